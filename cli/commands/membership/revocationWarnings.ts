@@ -5,11 +5,11 @@ import { diffMemberships } from '../../../protocol/membership/successor.ts';
 import { exposesValidatorSecrets, formerDevices, trustedKeysOf } from '../../../protocol/membership/trust.ts';
 import { Members, type Snapshot } from '../../../protocol/membership/types.ts';
 
-/** Checks whether a change locks out a member, or revokes a validator's secrets or an operator's key. */
-export const endsAccess = (before: Snapshot, after: Snapshot): boolean => {
-  const { hasNewLogins, removed, revoked } = diffMemberships(before, after);
+/** Checks whether a change revokes the key of a member or an operator, or a validator's secrets. */
+export const isRevocation = (before: Snapshot, after: Snapshot): boolean => {
+  const { revoked } = diffMemberships(before, after);
   const isValidatorRevoked = exposesValidatorSecrets(trustedKeysOf(new Members(before)), new Members(after));
-  return removed.length > 0 || revoked.length > 0 || hasNewLogins || isValidatorRevoked;
+  return revoked.length > 0 || isValidatorRevoked;
 };
 
 /** Returns warnings about the validators that keep accepting what the change revokes. */

@@ -27,7 +27,7 @@ import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { formatCount } from '../../render/text.ts';
-import { endsAccess, revocationWarnings } from './revocationWarnings.ts';
+import { isRevocation, revocationWarnings } from './revocationWarnings.ts';
 
 /**
  * Returns the validators whose release is too old to support this membership field. The list includes `host` if the
@@ -204,7 +204,7 @@ export const confirmAndApplyMembership = async (
 
 /**
  * Warns about validators that do not enforce a change, and returns the exit code. A change that no node has received
- * fails only if it should have locked somebody out or was a repeated push, because others can be signed offline.
+ * fails only if it is a revocation or a repeated push, because scripts make other changes before they deploy the nodes.
  */
 export const reportDelivery = (
   context: Context,
@@ -217,7 +217,7 @@ export const reportDelivery = (
   context.output.warn(
     `the change is saved in ${dir}, but is not in effect on nodes that are already deployed. When a validator is reachable, and before you start a new or replaced node, run: ${commandFor(context, dir, pushCommandWords(dir))}`,
   );
-  return endsAccess(before, after) || equalBytes(before.hash, after.hash)
+  return isRevocation(before, after) || equalBytes(before.hash, after.hash)
     ? exitCodes.failure
     : pushExitCode(pushResults);
 };

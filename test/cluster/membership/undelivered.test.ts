@@ -43,7 +43,7 @@ const storedSnapshot = (): Snapshot => readClusterMembership(readClusterFiles(di
 
 test.each<[string, number, Command]>([
   ['membership revoke', 1, revoke],
-  ['membership remove', 1, change({ action: 'remove', operand: 'device-1' })],
+  ['membership remove', 0, change({ action: 'remove', operand: 'device-1' })],
   ['membership new-logins', 1, change({ action: 'new-logins' })],
   ['membership hand-over', 1, change({ action: 'hand-over' })],
   ['membership push', 1, (context) => change({ action: 'push', operand: clusterPaths(dir).membership })(context)],
