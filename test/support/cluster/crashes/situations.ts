@@ -69,6 +69,18 @@ const timeSituations: readonly Situation[] = [
     run: afterBoot((stage) => stage.play({ type: 'crash', node: 'validator-3', atMs: 0, forMs: 8_000 })),
   },
   {
+    name: 'a failover after a timeout',
+    options: { validators: 3, threshold: 1 },
+    run: afterBoot((stage) =>
+      stage.play({
+        type: 'partition',
+        groups: [['validator-3'], [follower, leader, device]],
+        atMs: 0,
+        forMs: 8_000,
+      }),
+    ),
+  },
+  {
     name: 'a failover to a full disk',
     run: afterBoot(async (stage) => {
       const freeDisk = preventLeadership(stage);
