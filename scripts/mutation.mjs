@@ -52,7 +52,7 @@ const runStryker = async ({ file, tests }) => {
     vitest: { configFile: 'test/mutation/vitest.config.mjs', related: false },
     concurrency: 1,
     // A timeout counts as caught, so it must not happen merely because the machine is busy.
-    timeoutMS: 10_000,
+    timeoutMS: 120_000,
     reporters: [],
     logLevel: 'error',
     // Stryker mutates a copy of the sources. The copy is inside the project, and therefore finds its dependencies.
@@ -86,13 +86,18 @@ const formatScore = (name, mutants) => {
   return `${scoreOf(mutants).toFixed(1).padStart(5)} %  ${name}: ${counts}`;
 };
 
-const printMissed = (file, mutants) => {
+/** Stryker stops an endless loop by counting its iterations. Any other timeout may be due to a busy machine. */
+const isWallClockTimeout = ({ status, statusReason = '' }) =>
+  status === 'Timeout' ? !statusReason.startsWith('Hit limit reached') : /^(Test|Hook) timed out/.test(statusReason);
+
+const printForReview = (file, mutants) => {
   const lines = readFileSync(file, 'utf8').split('\n');
   const shorten = (code) => code.replace(/\s+/g, ' ').slice(0, 80);
-  const missed = mutants.filter((mutant) => !isCaught(mutant));
-  for (const { location, replacement, status } of missed.sort(
-    (a, b) => a.location.start.line - b.location.start.line,
-  )) {
+  const listed = mutants.filter((mutant) => !isCaught(mutant) || isWallClockTimeout(mutant));
+  listed.sort((a, b) => a.location.start.line - b.location.start.line);
+  for (const mutant of listed) {
+    const { location, replacement } = mutant;
+    const status = isCaught(mutant) ? 'Timeout' : mutant.status;
     const { start, end } = location;
     const original = lines[start.line - 1].slice(
       start.column - 1,
@@ -109,7 +114,7 @@ const allMutants = [];
 for (const target of targets) {
   const mutants = await runStryker(target);
   print(formatScore(target.file, mutants));
-  printMissed(target.file, mutants);
+  printForReview(target.file, mutants);
   allMutants.push(...mutants);
 }
 print(formatScore('total', allMutants));
