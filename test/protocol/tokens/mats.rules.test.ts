@@ -1,15 +1,17 @@
 /** The exact limits of a token's validity and of the revocation set, and the incremental encoding of that set. */
 import { describe, expect, test } from 'vitest';
-import { concatBytes, fromHex, toBase64, toHex, u32Bytes } from '../../../protocol/bytes.ts';
+import { concatBytes, fromHex, toBase64, toHex, u32Bytes, utf8 } from '../../../protocol/bytes.ts';
 import { createSigner, sha256 } from '../../../protocol/crypto.ts';
 import {
   banId,
   cutoffId,
   decodeToken,
   decodeTokenBase64,
+  generateTokenId,
   oldestRetainedEpoch,
   Revocations,
   revocationsHash,
+  revocationsMax,
   validateToken,
 } from '../../../protocol/tokens/mats.ts';
 import { signMessage } from '../../../protocol/wire.ts';
@@ -42,6 +44,11 @@ test.each([
 test('text that is too long or not base64 decodes to no bytes', () => {
   const texts = [toBase64(filled(3_072, 1)), toBase64(filled(3_075, 1)), '?'];
   expect(texts.map((text) => decodeTokenBase64(text).length)).toEqual([3_072, 0, 0]);
+});
+
+test("a token ID starts with a hash of the cluster's name and genesis time", () => {
+  const id = generateTokenId({ clusterId: 'lab', genesisMs: 5 }, (length) => filled(length, 1));
+  expect(id).toEqual(concatBytes(sha256(utf8('lab\u00005')).subarray(0, 4), filled(12, 1)));
 });
 
 describe('a cutoff', () => {
@@ -144,4 +151,41 @@ test('the hash that is updated with each change equals that of the whole sorted 
       expect(revocationsHash(set.entries(epoch).toReversed())).toEqual(expected);
     }
   }
+});
+
+test('a full set refuses a new entry, but still extends a known one', () => {
+  const set = new Revocations(
+    1,
+    Array.from({ length: 2 * revocationsMax - 1 }, (_, index) => [`${index}`, 10]),
+  );
+  expect(set.merge([entryOf(1), entryOf(2), entryOf(1, 11)], 10)).toEqual([entryOf(1), entryOf(1, 11)]);
+});
+
+test('after more changes than are remembered, the list is encoded from scratch', () => {
+  const set = new Revocations(1);
+  expect(set.count(12)).toBe(0);
+  set.merge([entryOf(0, 10)], 10);
+  // These entries are not relevant in epoch 12, which keeps the encoded list short.
+  const [last, ...others] = Array.from({ length: 16_384 }, (_, index) => entryOf(index + 1, 9));
+  set.merge(others, 10);
+  expect(set.changesSince(0, 12)).toEqual([[idOf(0), 10]]);
+  set.merge([last!], 10);
+  expect([set.changesSince(0, 12), set.count(12)]).toEqual([undefined, 1]);
+});
+
+test('a hash that was computed earlier does not keep a forgotten entry', () => {
+  const set = new Revocations(1);
+  set.merge([entryOf(1, 8), entryOf(2, 9)], 10);
+  expect(set.count(10)).toBe(2);
+  const retainedHash = set.hash(11);
+  set.forget(12);
+  expect(set.hash(11)).toBe(retainedHash);
+  expect(set.hash(10)).toEqual(revocationsHash([[idOf(2), 9]]));
+});
+
+test('only the hashes of the last two epochs are cached', () => {
+  const set = new Revocations(1);
+  const [first, second] = [10, 11, 12].map((epoch) => set.hash(epoch));
+  expect(set.hash(11)).toBe(second);
+  expect(set.hash(10)).not.toBe(first);
 });
