@@ -3,6 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { LossGuard } from '../../../actors/ledger/lossGuard.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
+import type { Store } from '../../../storage/store.ts';
 
 const setUp = (height: number, damage?: string) => {
   const world = { store: createMemoryStore(), log: { ...silentLog, warn: vi.fn() } };
@@ -50,4 +51,13 @@ test('a damaged ledger is hidden but not deleted until the loss is accepted', ()
   guard.store.putAll({ 'ledger.second': 4 });
   guard.store.delete('other');
   expect(guard.store.keys('')).toEqual(['ledger.first', 'ledger.second']);
+});
+
+test('the store that hides a damaged ledger keeps the bulk file, and closes the real store', () => {
+  const world = setUp(0);
+  const store = { ...world.store, bulk: {} as NonNullable<Store['bulk']>, close: vi.fn() };
+  const guard = new LossGuard({ ...world, store }, undefined, 'a torn block');
+  expect(guard.store.bulk).toBe(store.bulk);
+  guard.store.close();
+  expect(store.close).toHaveBeenCalledOnce();
 });

@@ -1,7 +1,7 @@
 /** Each condition under which a node accepts a certificate from a ledger recovery. */
 import { expect, test } from 'vitest';
 import { KnownSets } from '../../../actors/ledger/validatorSets.ts';
-import { fromBase64, utf8 } from '../../../protocol/bytes.ts';
+import { fromBase64, fromUtf8, toHex, utf8 } from '../../../protocol/bytes.ts';
 import type { Signer } from '../../../protocol/cryptoTypes.ts';
 import { generateNkey } from '../../../protocol/identity/identity.ts';
 import {
@@ -14,10 +14,12 @@ import {
 } from '../../../protocol/ledger/certificate.ts';
 import {
   encodeRecovery,
+  ledgerValidatorsOf,
   needsRecovery,
   needsSystemKey,
   type RecoveryFields,
   signRecovery,
+  verifyRecovery,
 } from '../../../protocol/ledger/recovery.ts';
 import { issueAdminProof } from '../../../protocol/material.ts';
 import { signEnvelope } from '../../../protocol/membership/envelope.ts';
@@ -25,6 +27,7 @@ import { nkeySigner } from '../../../protocol/nkeys.ts';
 import { WireReader } from '../../../protocol/tlv.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
+import { members } from '../../support/cluster/membership.ts';
 
 const random = createSeededRandom(1);
 const newKey = () => generateNkey((length) => random.bytes(length));
@@ -65,36 +68,70 @@ const faultOf = (recovery: Uint8Array, signers = voters, sets = trusting) => {
   return findCertificateFault(chain, readCertificate(new WireReader(bytes)), sets.lookup, sets.recoveryVoters);
 };
 
+const expectRefusal = (recovery: Uint8Array, reason: string): void => {
+  expect(faultOf(recovery)).toBe('unknown_set');
+  expect(() => verifyRecovery(recovery, set, { chain, systemKey: systemKey.publicKey })).toThrow(
+    expect.objectContaining({ code: 'LEDGER_RECOVERY_REFUSED', message: expect.stringContaining(reason) }),
+  );
+};
+
+test('an authorisation keeps the format in which certificates store it', () => {
+  const { payloadType, payload } = signRecovery({ ...fields, issuedAtMs: 1e12 + 0.5 }, [admin]);
+  expect(payloadType).toBe('application/vnd.isochron.ledger-recovery+json');
+  expect(JSON.parse(fromUtf8(fromBase64(payload)))).toEqual({
+    cluster_id: chain,
+    set: 0,
+    set_hash: toHex(set.hash),
+    after_height: 4,
+    voters: voters.map(({ publicKey }) => toHex(publicKey)),
+    issued_at_ms: 1e12,
+    admin_proof: fields.adminProof,
+  });
+});
+
+test("only a membership's validators have a vote", () => {
+  expect(new Set(ledgerValidatorsOf({ members }))).toEqual(
+    new Set(members.slice(0, 2).map(({ peerKey }) => ({ key: peerKey, power: 1 }))),
+  );
+});
+
 test('a recovery certificate needs the vote of every authorised voter', () => {
   expect(faultOf(authorise())).toBeUndefined();
   expect(faultOf(authorise(), newcomers)).toBe('no_quorum');
   expect(faultOf(authorise(), [...newcomers, lost])).toBe('bad_signature');
 });
 
-test.each<[string, Partial<RecoveryFields>]>([
-  ['another cluster', { chain: 'other' }],
-  ['another set number', { set: new ValidatorSet(1, set.validators) }],
-  ['a set with other keys', { set: new ValidatorSet(0, validatorsOf([survivor])) }],
-  ['later heights', { afterHeight: 5 }],
-  ['an expired administrator', { issuedAtMs: 2e12 }],
-  ['a self-appointed administrator', { adminProof: issueAdminProof(appointment, adminKey) }],
-  ["another cluster's administrator", { adminProof: issueAdminProof({ ...appointment, cluster: 'other' }, systemKey) }],
-  ['a duplicate voter', { voters: validatorsOf([survivor, survivor]) }],
-  ['no voters', { voters: [] }],
-])('an authorisation that names %s is rejected', (_, changes) => {
-  expect(faultOf(authorise(changes))).toBe('unknown_set');
+test.each<[string, Partial<RecoveryFields>, string]>([
+  ['another cluster', { chain: 'other' }, 'for another cluster'],
+  ['another set number', { set: new ValidatorSet(1, set.validators) }, 'for another validator set'],
+  ['a set with other keys', { set: new ValidatorSet(0, validatorsOf([survivor])) }, 'for another validator set'],
+  ['an expired administrator', { issuedAtMs: 2e12 }, 'is invalid (admin_proof'],
+  ['a self-appointed administrator', { adminProof: issueAdminProof(appointment, adminKey) }, 'is invalid (admin_proof'],
+  [
+    "another cluster's administrator",
+    { adminProof: issueAdminProof({ ...appointment, cluster: 'other' }, systemKey) },
+    'for another cluster',
+  ],
+  ['a duplicate voter', { voters: validatorsOf([survivor, survivor]) }, 'the same key appears twice'],
+  ['no voters', { voters: [] }, '0, expected 1 to 1000'],
+])('an authorisation that names %s is rejected', (_, changes, reason) => {
+  expectRefusal(authorise(changes), reason);
+});
+
+test('an authorisation covers only later heights', () => {
+  expect(faultOf(authorise({ afterHeight: 5 }))).toBe('unknown_set');
 });
 
 test('an authorisation is rejected if it is malformed, signed by a validator or signed as another document type', () => {
   const payload = fromBase64(signRecovery(fields, [admin]).payload);
-  expect(faultOf(utf8('{'))).toBe('unknown_set');
-  expect(faultOf(authorise({}, [survivor]))).toBe('unknown_set');
-  expect(faultOf(encodeRecovery(signEnvelope('text/plain', payload, admin)))).toBe('unknown_set');
+  expectRefusal(utf8('{'), 'the authorisation is invalid (it is malformed)');
+  expectRefusal(authorise({}, [survivor]), 'not signed by an administrator');
+  expectRefusal(encodeRecovery(signEnvelope('text/plain', payload, admin)), 'not signed by an administrator');
 });
 
 test('without a survivor, the system key must sign too', () => {
   const changes = { voters: validatorsOf(newcomers) };
-  expect(faultOf(authorise(changes), newcomers)).toBe('unknown_set');
+  expectRefusal(authorise(changes), 'the system key must also sign');
   expect(faultOf(authorise(changes, [admin, nkeySigner(systemKey.seed)]), newcomers)).toBeUndefined();
 });
 

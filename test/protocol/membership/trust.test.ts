@@ -10,7 +10,7 @@ const snapshot = verify(envelopeOf());
 const [first, second, device] = members as [Member, Member, Member];
 const ofGeneration = (generation: number) => ({ adminProof: { ...snapshot.adminProof, generation } });
 const membersWith = (change: Partial<Snapshot>) => new Members({ ...snapshot, ...ofGeneration(1), ...change });
-const before = trustedKeysOf(membersWith({}));
+const before = () => trustedKeysOf(membersWith({}));
 
 test.each<[string, Partial<Snapshot>, boolean]>([
   ['no change', {}, false],
@@ -21,7 +21,7 @@ test.each<[string, Partial<Snapshot>, boolean]>([
   ['the revocation of the token key', { revoked: [encodeNkeyPublic(snapshot.groupKey)] }, true],
   ['a new administrator', ofGeneration(2), true],
 ])("after %s, the validators' secrets are treated correctly", (_, change, isExposed) => {
-  expect(exposesValidatorSecrets(before, membersWith(change))).toBe(isExposed);
+  expect(exposesValidatorSecrets(before(), membersWith(change))).toBe(isExposed);
 });
 
 test.each<[string, Member[], boolean]>([
@@ -31,11 +31,11 @@ test.each<[string, Member[], boolean]>([
   ['has become a client', [{ ...device, role: 'client' }], true],
 ])('a device that %s is treated correctly', (_, devices, isFormer) => {
   const former = { mac: toHex(device.mac), name: device.name, kexKey: toHex(device.kexKey) };
-  expect(formerDevices(before, membersWith({ members: [first, ...devices] }))).toEqual(isFormer ? [former] : []);
+  expect(formerDevices(before(), membersWith({ members: [first, ...devices] }))).toEqual(isFormer ? [former] : []);
 });
 
 test('a list of members without a signed snapshot has no token key to revoke', () => {
   const unsigned = new Members({ members });
   expect(trustedKeysOf(unsigned)).toMatchObject({ groupKey: '', adminGeneration: 0 });
-  expect(exposesValidatorSecrets(before, unsigned)).toBe(false);
+  expect(exposesValidatorSecrets(before(), unsigned)).toBe(false);
 });
