@@ -53,6 +53,7 @@ const runStryker = async ({ file, tests }) => {
     concurrency: 1,
     // A timeout counts as caught, so it must not happen merely because the machine is busy.
     timeoutMS: 120_000,
+    dryRunTimeoutMinutes: 20,
     reporters: [],
     logLevel: 'error',
     // Stryker mutates a copy of the sources. The copy is inside the project, and therefore finds its dependencies.
@@ -88,16 +89,14 @@ const formatScore = (name, mutants) => {
 
 /** Stryker stops an endless loop by counting its iterations. Any other timeout may be due to a busy machine. */
 const isWallClockTimeout = ({ status, statusReason = '' }) =>
-  status === 'Timeout' ? !statusReason.startsWith('Hit limit reached') : /^(Test|Hook) timed out/.test(statusReason);
+  status === 'Timeout' && !statusReason.startsWith('Hit limit reached');
 
 const printForReview = (file, mutants) => {
   const lines = readFileSync(file, 'utf8').split('\n');
   const shorten = (code) => code.replace(/\s+/g, ' ').slice(0, 80);
   const listed = mutants.filter((mutant) => !isCaught(mutant) || isWallClockTimeout(mutant));
   listed.sort((a, b) => a.location.start.line - b.location.start.line);
-  for (const mutant of listed) {
-    const { location, replacement } = mutant;
-    const status = isCaught(mutant) ? 'Timeout' : mutant.status;
+  for (const { location, replacement, status } of listed) {
     const { start, end } = location;
     const original = lines[start.line - 1].slice(
       start.column - 1,

@@ -14,7 +14,8 @@ export default {
     isolate: false,
     cache: false,
     reporters: [{}],
-    // A test that times out would count as failed, so a busy machine must not cause that.
-    testTimeout: 30_000,
+    // A test that times out would count as failed, so only Stryker's timeout applies, which is reported as such.
+    testTimeout: 0,
+    hookTimeout: 0,
   },
 };
