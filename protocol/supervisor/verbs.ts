@@ -406,7 +406,7 @@ export const supervisorMethods = {
         .boolean()
         .optional()
         .describe(
-          'For a keyed actor, `true` activates it. Otherwise its stored state is read. If there is none, `false` fails with `NO_STATE`, and the default returns the state in which the actor would start.',
+          'For a keyed actor, `true` activates it, unless the caller is a viewer. Otherwise its stored state is read. If there is none, `false` fails with `NO_STATE`, and the default returns the state in which the actor would start.',
         ),
     }),
     reply: actorSnapshotSchema,

@@ -28,7 +28,7 @@ export type ResendOutcome =
   | { readonly outcome: 'failed'; readonly reason: DeadLetterReason };
 
 /** Internally, true means handled, false means ignored, and `away` means that no acknowledgement arrived in time. */
-const toPublicOutcome = (eventOutcome: EventOutcome): ResendOutcome => {
+export const toPublicOutcome = (eventOutcome: EventOutcome): ResendOutcome => {
   if (eventOutcome === true) return { outcome: 'handled' };
   if (eventOutcome === false || eventOutcome === 'stopped') return { outcome: 'refused' };
   return eventOutcome === 'away' ? { outcome: 'unknown' } : { outcome: 'failed', reason: eventOutcome };

@@ -10,6 +10,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import type { z } from 'zod';
 import type { BusRequest, RequestHandler } from '../../bus/bus.ts';
+import { BusDeniedError } from '../../bus/errors.ts';
 import type { DeepReadonly, RpcMethodSpec } from '../../protocol/declaration.ts';
 import type { HistoryStep, TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { supervisorMethods } from '../../protocol/supervisor/verbs.ts';
@@ -25,7 +26,7 @@ import { pendingWorkOf } from '../core/state/pendingWork.ts';
 import { isPlainObject } from '../core/state/values.ts';
 import { initialViewOf, isRejectedAtStart } from '../durable/keyed/queries/initialView.ts';
 import { idPartOf, tokenOf } from '../durable/record.ts';
-import { DeadLetterQueue, decodeCallReply, LetterNotFoundError } from '../durable/requests.ts';
+import { DeadLetterQueue, decodeCallReply, LetterNotFoundError, toPublicOutcome } from '../durable/requests.ts';
 import { IsolatedChild } from '../isolation/isolatedUnit.ts';
 import { audit } from '../observability/audit.ts';
 import type { Check } from '../observability/health.ts';
@@ -84,7 +85,9 @@ export const serveSystemMethods = (
     'supervisor.explain': ({ payload }) => tree.explain(payload.id),
     'actor.send': ({ payload }) => handleSend(tree, world, payload),
     'actor.delete': ({ payload }) => handleDelete(tree, payload),
-    'actor.snapshot': ({ payload }) => handleSnapshot(tree, world, payload),
+    // Activating a keyed actor creates it and runs its effects, so a viewer gets the stored or initial state instead.
+    'actor.snapshot': ({ from, payload }) =>
+      handleSnapshot(tree, world, from === viewer && payload.wakes ? { ...payload, wakes: undefined } : payload),
     'actor.keys': async ({ payload: { id, details = false, ...query } }) => {
       const { total, actors } = await tree.actorsOf(id).reading.keys(query);
       const keys = actors.map(({ key }) => key);
@@ -136,8 +139,21 @@ export const serveSystemMethods = (
     'live.watch': ({ payload }) => tree.watching.lease(payload),
   };
   return Object.entries(handlers).map(([verb, handler]) =>
-    bus.answer(verb, withAuditLog(log, verb as Verb, handler as RequestHandler)),
+    bus.answer(verb, withViewerCheck(verb as Verb, withAuditLog(log, verb as Verb, handler as RequestHandler))),
   );
+};
+
+/** The name of the read-only user. No node can have it. */
+const viewer = 'viewer';
+
+/** A cluster's servers reject a viewer's changes, but an application's own server does not know the methods. */
+const withViewerCheck = (verb: Verb, handler: RequestHandler): RequestHandler => {
+  const spec: RpcMethodSpec = supervisorMethods[verb];
+  if (spec.askedBy.includes(viewer)) return handler;
+  return (request) => {
+    if (request.from === viewer) throw new BusDeniedError(`a viewer may not call ${verb}: call it as operator`);
+    return handler(request);
+  };
 };
 
 /** The common shape of audited requests, all of which identify a child by `id`. */
@@ -182,7 +198,7 @@ const handleSend = async (
   // Wait until a singleton has stored the event or its effect, so that a successful reply means the event is durable.
   const { kind, definition } = baseDefinition;
   if (kind === 'program' && definition.isSingleton && isAccepted instanceof Promise && !(await isAccepted))
-    throw new UnitStateError(id, `did not accept the event ${event.type}`);
+    throw new UnitStateError(id, `did not accept the event ${event.type}, or did not acknowledge it in time`);
   return { done: true };
 };
 
@@ -202,11 +218,19 @@ const sendToKeyedActor = async (tree: RunningTree, world: World, request: KeyedE
   // An `errors` entry makes failed guards a refusal, but only a request evaluates it.
   const result: CallResult = Object.hasOwn(errors, event.type)
     ? await actors.call(token, key, event)
-    : { outcome: await actors.send(token, key, event) };
+    : { outcome: await actors.request(token, key, event) };
   if (result.outcome === true) return { done: true };
+  throw new UnitStateError(id, describeFailure(`the event ${event.type} for the key '${key}'`, result));
+};
+
+/** Only a rejected event is safe to send again: a failed one can be resent as a dead letter, and a late one may arrive. */
+const describeFailure = (eventText: string, result: CallResult): string => {
+  const { outcome, reason } = toPublicOutcome(result.outcome);
+  if (outcome === 'unknown')
+    return `did not acknowledge ${eventText} in time. It may still be handled, so check the state before you send it again`;
+  if (outcome === 'failed') return `failed to handle ${eventText} (${reason}); see its dead letters`;
   const code = (decodeCallReply(result) as RequestError | undefined)?.code;
-  const reason = code === undefined ? '' : `: ${code}`;
-  throw new UnitStateError(id, `did not accept the event ${event.type} for the key '${key}'${reason}`);
+  return `did not accept ${eventText}${code === undefined ? '' : `: ${code}`}`;
 };
 
 /**

@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest';
 import { type AnyEventObject, assign, createMachine, fromPromise } from 'xstate';
 import { actor, defineActor, keyed, singleton } from '../../../index.ts';
+import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
 import { connectOperator } from '../../support/runtime/operator.ts';
 
@@ -18,6 +19,7 @@ const setUp = async () => {
   let tasks = 0;
   const tenant = defineActor({
     name: 'tenant',
+    operable: ['password'],
     durable: { version: 1, index: ['login'] },
     machine: createMachine({
       invoke: { src: fromPromise(async () => void tasks++) },
@@ -31,11 +33,12 @@ const setUp = async () => {
       },
     }),
   });
-  const { system, hub } = await start([
+  const { system, hub, broker } = await start([
     keyed(tenant, { historyMs: 60_000, idleMs: 100 }),
     singleton(tenant, { name: 'sole' }),
   ]);
   const bus = connectOperator(hub, clock);
+  const viewerBus = hub.connect({ cluster: 'local', node: 'viewer', clock, random: createSeededRandom(8) });
   await settle(system.actor('sole').snapshot());
   tasks = 0;
   return {
@@ -43,10 +46,13 @@ const setUp = async () => {
     tenant,
     settle,
     clock,
+    broker,
     tasks: () => tasks,
     send: (fails: boolean) => settle(system.actor(tenant, 'a').send({ type: 'password', login, fails })),
     call: (verb: string, request: object = {}) =>
-      settle(bus.ask('one', verb, { id: 'one/tenant', key: 'a', ...request })),
+      settle(bus.ask('one', verb, { id: 'one/tenant', key: 'a', ...request }, { timeoutMs: 55_000 })),
+    callAsViewer: (verb: string, request: object = {}) =>
+      settle(viewerBus.ask('one', verb, { id: 'one/tenant', key: 'a', ...request })),
   };
 };
 
@@ -81,6 +87,37 @@ test('reads neither create an actor nor activate a stored one', async () => {
     }
   expect(tasks()).toBe(1);
   expect((await settle(system.keys(tenant))).total).toBe(1);
+});
+
+test('only an operator can activate a keyed actor by reading it', async () => {
+  const { call, callAsViewer, tasks } = await setUp();
+  expect(await callAsViewer('actor.snapshot', { wakes: true })).toMatchObject({ actor: 'tenant' });
+  expect(tasks()).toBe(0);
+  await call('actor.snapshot', { wakes: true });
+  expect(tasks()).toBe(1);
+});
+
+test('a viewer can change nothing, even if the server lets its requests through', async () => {
+  const { send, callAsViewer } = await setUp();
+  await send(false);
+  const commands = ['stop', 'start', 'restart', 'kill'].map((command) => `supervisor.${command}`);
+  for (const verb of ['actor.send', 'actor.delete', 'actor.resend', 'actor.discard', ...commands])
+    await expect(callAsViewer(verb, { event: { type: 'password' }, letter: 1 }), verb).rejects.toMatchObject({
+      code: 'BUS_DENIED',
+    });
+});
+
+test('an event that crashes a keyed actor is not reported as rejected', async () => {
+  const { call } = await setUp();
+  await expect(call('actor.send', { event: { type: 'password', login: {}, fails: true } })).rejects.toThrow(
+    "failed to handle the event password for the key 'a' (crashed)",
+  );
+});
+
+test('an event whose outcome is unknown is not reported as rejected', async () => {
+  const { call, broker } = await setUp();
+  broker.close();
+  await expect(call('actor.send', { event: { type: 'password' } })).rejects.toThrow('may still be handled');
 });
 
 test('a singleton on a broker can be inspected', async () => {
