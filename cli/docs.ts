@@ -84,7 +84,7 @@ const targetSection = [
   '',
   "A command warns if it addresses something other than what `ISOCHRON_INSPECT` or `NATS_URL` specifies. If a command does not apply to the selected application, it reports that and exits 2. It exits 6 if it needs a cluster and finds only an application, or if `stop`, `start`, `restart`, `kill` or `explain` is given a whole process of an application. Most commands need the operator's key, so in a node's directory they print the command line to run instead.",
   '',
-  'An ID in an application is `PROCESS/ACTOR`. You can omit the process if only one process runs the actor. For keyed actors, you can also omit it if the processes share them. If several applications use the name, `stop --delete` exits 2, and other commands use the application whose process name sorts first and print a warning.',
+  'An ID in an application is `PROCESS/ACTOR`. You can omit the process if only one process runs the actor. For keyed actors, you can also omit it if the processes share them. If several applications use the name, `stop --delete` and `dead-letters --discard` exit 2, and other commands use the application whose process name sorts first and print a warning.',
   '',
   'JSON in an option is rejected if parsing would round one of its integers, such as a 64-bit ID. Write such a number as a string.',
   '',

@@ -27,7 +27,10 @@ export const resolveKeyedAddress = async (
   return address;
 };
 
-/** @throws UnknownIdError; UsageError if the ID is ambiguous */
+/**
+ * Resolves an ID for a command that deletes data, which must never guess the application.
+ * @throws UnknownIdError; UsageError if the ID is ambiguous
+ */
 export const resolveUnambiguousKeyedAddress = async (connection: Connection, text: string): Promise<ActorAddress> => {
   const { address, ambiguity } = await resolve(connection, text);
   if (ambiguity !== undefined) throw new UsageError(ambiguity);

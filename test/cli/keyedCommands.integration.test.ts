@@ -1,12 +1,13 @@
 /** Commands for keyed actors, when several applications and processes use the same actor name. */
 // @module-tag slow
-import { verbs } from '../../protocol/verbs.ts';
+
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createMachine } from 'xstate';
 import { connectNats } from '../../bus/nats/transport.ts';
 import { withoutColours } from '../../cli/render/text.ts';
 import { type ActorSystem, createSystem, defineActor, keyed } from '../../index.ts';
+import { verbs } from '../../protocol/verbs.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { createSharedCli } from '../support/cli.ts';
@@ -83,6 +84,7 @@ describe.each(['nats', 'local'] as const)('two %s applications with the same act
     const choices = 'exists in several applications; specify one of prod-1/order, staging-1/order';
     const refusal = { code: 2, stderr: expect.stringContaining(choices) };
     expect(await call('stop order --key A --delete --yes')).toMatchObject(refusal);
+    expect(await call('dead-letters order --discard all')).toMatchObject(refusal);
     for (const line of releasedLines)
       expect(await call(line)).toMatchObject({ code: 0, stderr: expect.stringContaining('using prod-1/order, but') });
     expect(JSON.parse((await call('status --json')).stdout).actors).toHaveLength(2);

@@ -5,7 +5,7 @@
 import { type ActorAddress, type Connection, requestForActor } from '../../../cluster/actorRouting.ts';
 import { callerName, connectTarget } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
-import { resolveKeyedAddress } from '../../../cluster/keyedRouting.ts';
+import { resolveKeyedAddress, resolveUnambiguousKeyedAddress } from '../../../cluster/keyedRouting.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
@@ -28,7 +28,10 @@ export const run = async (context: Context, args: Arguments<'dead-letters'>): Pr
   if (data !== undefined && resend === undefined) throw new UsageError('--data can only be used with --resend');
   const event = data === undefined ? undefined : await readJsonObject(context, data);
   const connection = await connectTarget(context);
-  const address = await resolveKeyedAddress(connection, text, context.output);
+  const address =
+    discard === undefined
+      ? await resolveKeyedAddress(connection, text, context.output)
+      : await resolveUnambiguousKeyedAddress(connection, text);
   const client = new DeadLetterClient(connection, address, args.key);
   const selection = resend ?? discard;
   if (selection === undefined) return printPage(context, await client.fetchPage(0, args.limit));
