@@ -241,8 +241,14 @@ it('adds a node with an admin bundle, and revokes it', async () => {
   await row.getByText('healthy').waitFor();
   await page.getByRole('button', { name: 'Revoke device-9' }).click();
   await page.getByText('2 keys will be permanently revoked').waitFor();
-  await page.getByRole('button', { name: 'Sign and publish' }).click();
+  // Both clicks happen in one task, so the second edit is staged while the first is being published.
+  await page.evaluate(`
+    document.querySelector('[aria-label="Changes"] button.primary').click();
+    document.querySelector('[aria-label="Remove validator-1"]').click();
+  `);
   await row.waitFor({ state: 'detached' });
+  expect(await page.locator('[data-member="validator-1"]').count()).toBe(1);
+  await page.getByText('− validator-1 (validator)').waitFor();
   await page.close();
 });
 

@@ -71,25 +71,28 @@ const randomBytes = (length: number): Uint8Array => crypto.getRandomValues(new U
 const auditName = 'admin page';
 
 const publish = async (): Promise<void> => {
+  // Both props can change while the requests below are pending. Sign only what the administrator has reviewed.
+  const current = membership;
+  const reviewedEdits = edits;
   isSending = true;
   errorMessage = '';
   try {
     const nowMs = signingTime(Date.now(), await fetchClusterTime(bus, Date.now()));
-    const editedMembership = applyEdits(membership.snapshot, edits);
-    const removesValidator = removedValidators(membership.snapshot, editedMembership).length > 0;
+    const editedMembership = applyEdits(current.snapshot, reviewedEdits);
+    const removesValidator = removedValidators(current.snapshot, editedMembership).length > 0;
     const outdatedNodes = removesValidator
-      ? (await listOutdatedNodes(bus, membership, auditName, 'routes')).filter((name) => name !== 'host')
+      ? (await listOutdatedNodes(bus, current, auditName, 'routes')).filter((name) => name !== 'host')
       : [];
     const needsNewKey = removesValidator && outdatedNodes.length === 0;
     const tokenKey = needsNewKey
       ? await dealTokenKey(
           editedMembership.members,
           randomBytes,
-          await fetchTokenThreshold(bus, membership.snapshot, editedMembership.members),
+          await fetchTokenThreshold(bus, current.snapshot, editedMembership.members),
         )
       : undefined;
-    const next = signEdits(membership, edits, administrator, clusterIdentity, { nowMs, tokenKey });
-    const push = { envelope: next.envelope, currentSnapshot: membership.snapshot, next: next.snapshot, by: auditName };
+    const next = signEdits(current, reviewedEdits, administrator, clusterIdentity, { nowMs, tokenKey });
+    const push = { envelope: next.envelope, currentSnapshot: current.snapshot, next: next.snapshot, by: auditName };
     const { isRefused, nodes } = await pushMembership(bus, push);
     if (isRefused) {
       errorMessage = `The nodes rejected this change: ${nodes.find(({ error }) => error !== null)?.error?.message}`;
@@ -97,7 +100,7 @@ const publish = async (): Promise<void> => {
     }
     publishResult = { seq: next.snapshot.seq, nodes, outdatedNodes };
     await onpublished();
-    if (nodes.some(({ error }) => error === null)) onedits([]);
+    if (nodes.some(({ error }) => error === null)) onedits(edits.filter((edit) => !reviewedEdits.includes(edit)));
   } catch (error) {
     errorMessage = errorText(error);
   } finally {
@@ -114,7 +117,9 @@ const publish = async (): Promise<void> => {
       <button disabled={joinRequest.trim() === ''}>Add</button>
     </div>
   </form>
-  {#if typeof difference === 'string'}
+  {#if isSending}
+    <p>Publishing the changes…</p>
+  {:else if typeof difference === 'string'}
     <p class="bad" role="alert">{difference}. Undo the changes and start again.</p>
   {:else if edits.length > 0}
     <h2>Changes in version {membership.snapshot.seq + 1}</h2>
