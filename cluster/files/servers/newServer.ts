@@ -21,7 +21,7 @@ import {
   prepareServerFile,
   type ServerJson,
 } from './serverFile.ts';
-import { planServer, serverJson, serverMultiaddrs } from './serverPlan.ts';
+import { hasDefaultRoutePort, planServer, serverJson, serverMultiaddrs } from './serverPlan.ts';
 
 export interface NewServer {
   readonly url: string;
@@ -66,7 +66,7 @@ export const planNewServer = async (
   const { drafts: certificateFiles, tls } = prepareCertificate(files, name, url, previousFile?.url === url);
   return {
     url,
-    addresses: serverMultiaddrs(plan),
+    addresses: isLoopback(hostAndPort(url).host) && !hasDefaultRoutePort(plan) ? [] : serverMultiaddrs(plan),
     tls,
     drafts: [...certificateFiles, prepareServerFile(clusterPaths(dir).node(name), file)],
   };

@@ -54,6 +54,12 @@ const multiaddrProtocol = (host: string): string => {
   return host.startsWith('[') ? 'ip6' : 'dns4';
 };
 
+/**
+ * Whether the membership may list a server's address. Its peers derive the route port from a listed address, and
+ * otherwise read it from their `server.json`.
+ */
+export const hasDefaultRoutePort = ({ routePort, url }: PlannedServer): boolean => routePort === defaultRoutePort(url);
+
 /** Returns a server's libp2p addresses, such as `/dns4/example.com/tcp/4222`: one for nodes and one for browsers. */
 export const serverMultiaddrs = (server: ServerEndpoint): readonly string[] => {
   const { host, port } = hostAndPort(server.url);

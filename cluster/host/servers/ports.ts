@@ -25,7 +25,12 @@ export const planLocalServers = async (
 ): Promise<PlannedServers> => {
   const scheme = isLoopback(host) ? 'nats' : 'tls';
   const count = Math.min(validators, serversMax);
-  const ports = await findFreePorts(random, count * portsPerServer);
+  // The membership lists the address of every server that is not on loopback, and its peers derive the route port from
+  // that address.
+  const ports =
+    scheme === 'tls'
+      ? await findPortsAtDefaultOffsets(random, count)
+      : await findFreePorts(random, count * portsPerServer);
   const servers = Array.from({ length: count }, (_, index) => {
     const [port = 0, websocketPort = 0, routePort = 0] = ports.slice(index * portsPerServer);
     return { url: `${scheme}://${host}:${port}`, websocketPort, routePort };
@@ -52,6 +57,18 @@ export const findFreePorts = async (random: Random, count = 2): Promise<readonly
     if (ports.length === count) return ports;
   }
   throw new Error(`fewer than ${count} of ${attemptsMax} random ports between ${firstPort} and ${lastPort} are free`);
+};
+
+/** Returns the client, WebSocket and route ports of each of `count` servers. */
+const findPortsAtDefaultOffsets = async (random: Random, count: number): Promise<readonly number[]> => {
+  const ports: number[] = [];
+  while (ports.length < count * portsPerServer) {
+    const port = await findFreeServerPort(random);
+    const url = `nats://127.0.0.1:${port}`;
+    const serverPorts = [port, defaultWebsocketPort(url), defaultRoutePort(url)];
+    if (!serverPorts.some((candidate) => ports.includes(candidate))) ports.push(...serverPorts);
+  }
+  return ports;
 };
 
 /**

@@ -19,8 +19,10 @@ import {
 import { dealShares } from '../../../../cluster/files/tokenKey.ts';
 import { writeFilesAtomic } from '../../../../cluster/files/write.ts';
 import { withCurrentServerName } from '../../../../cluster/host/servers/jetStreamPlan.ts';
-import { createRandom } from '../../../../runtime/world/random.ts';
-import { sharedCluster } from '../../../support/cluster/clusterFiles.ts';
+import { planLocalServers } from '../../../../cluster/host/servers/ports.ts';
+import { createRandom, createSeededRandom } from '../../../../runtime/world/random.ts';
+import { sharedCluster, writeCluster } from '../../../support/cluster/clusterFiles.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
 
 const hosts = ['v1.example.com', '192.0.2.2', '[2001:db8::3]'];
 const servers = hosts.map((host) => ({ url: `tls://${host}:4222`, websocketPort: 5222, routePort: 6222 }));
@@ -47,6 +49,30 @@ it('each server advertises the address that its certificate is valid for', () =>
   );
   expect(advertised).toEqual(hosts.map((host) => `${host}:6222`));
 });
+
+it.each(['127.0.0.1', '192.0.2.2'])(
+  'servers on random ports of %s dial the route ports of their peers, before and after they are replaced',
+  { tags: 'slow' },
+  async (host) => {
+    const localDir = temporaryDirectory();
+    const nats = await planLocalServers(2, createSeededRandom(1), host);
+    await writeCluster(localDir, { nats, devices: 0 });
+    const files = readClusterFiles(localDir);
+    const { snapshot } = readMembership(clusterPaths(localDir).membership, files.config);
+    const replacement = await planNewServer(files, snapshot, 'validator-2', undefined, createRandom());
+    const members = snapshot.members.map((member) =>
+      member.name === 'validator-2' ? { ...member, addresses: replacement?.addresses ?? [] } : member,
+    );
+    const own = clusterPaths(localDir).node('validator-1');
+    const file = readServerFile(own);
+    if (file === undefined) throw new Error('validator-1 has no server');
+    const options = { cluster: 'lab', name: 'validator-1', tls: undefined, dir: own, parameters: files.parameters };
+    for (const membership of [snapshot, { ...snapshot, members }])
+      expect(clusteredServerConfig(file, { ...options, membership }).routes?.others).toEqual([
+        `${host}:${nats.servers?.[1]?.routePort}`,
+      ]);
+  },
+);
 
 it('only a server with an IP address has the host names of the others in its certificate', () => {
   const valid = hosts.map((_, at) => {
