@@ -17,7 +17,9 @@ const resolveFolderArgument = ({ cwd }: Context, args: Arguments<'replicate'>): 
 const openCoordinator = (context: Context, args: Arguments<'replicate'>) => {
   const folder = resolveFolderArgument(context, args);
   const replicaConfig = readReplicaConfig(folder);
-  const coordinator = createShareCoordinator(context, replicaConfig, (keys) => saveShareKeys(folder, keys));
+  const coordinator = createShareCoordinator(context, replicaConfig, (keys, rotation) =>
+    saveShareKeys(folder, keys, rotation),
+  );
   context.onExit(() => coordinator.close());
   return { coordinator, replicaConfig };
 };

@@ -118,7 +118,7 @@ const createCoordinator = async (
   context: Context,
   args: Arguments<'replicate'>,
   replicaConfig: ReplicaConfig,
-  onKeysChanged?: (keys: readonly string[]) => void,
+  onKeysChanged?: (keys: readonly string[], rotation: string) => void,
 ): Promise<Coordinator> => {
   const credentials = await import('../../replication/process/credentials.ts');
   const { createWarningHandlers } = await import('../../storage/jetstream/connection.ts');
@@ -188,7 +188,7 @@ const replicate = async (
     onFailure: (error) => reporter.reportFailure(error),
     onDataLost: () =>
       output.warn(
-        'the server has lost data from this sync group, or was restored from a backup; uploading the files again',
+        'the server has lost data from this sync group, or was restored from a backup; uploading the files again. A backup also restores the credentials of removed members, so check: isochron replicate people',
       ),
     onRound: () => reporter.reportRound(),
     healthPort: args.healthPort,
@@ -196,7 +196,7 @@ const replicate = async (
     keepMs: args.keep,
     only: args.only,
     coordinator: (replicaConfig) =>
-      createCoordinator(context, args, replicaConfig, (keys) => saveShareKeys(folder, keys)),
+      createCoordinator(context, args, replicaConfig, (keys, rotation) => saveShareKeys(folder, keys, rotation)),
   });
   try {
     const { healthUrl, isEncrypted, region: replicaName, share: syncGroup } = replica;

@@ -100,12 +100,12 @@ export const createShareCoordinator = (
 /** Wraps a coordinator with encryption if the folder has a sync group key. */
 export const withEncryption = (
   coordinator: Coordinator,
-  { key, oldKeys = [], region, share, shareKey }: Omit<ReplicaConfig, 'nats'>,
+  { key, oldKeys = [], region, rotation, share, shareKey }: Omit<ReplicaConfig, 'nats'>,
   random: Random,
   onKeys?: KeyOwner['onKeys'],
 ): Coordinator => {
   if (shareKey === undefined) return coordinator;
-  const keyring = new ShareKeyring({ share, region, key, keys: [shareKey, ...oldKeys], random, onKeys });
+  const keyring = new ShareKeyring({ share, region, key, keys: [shareKey, ...oldKeys], rotation, random, onKeys });
   return encryptedCoordinator(coordinator, keyring, share);
 };
 

@@ -30,6 +30,8 @@ const replicaConfigSchema = z.object({
     .optional(),
   /** Previous share keys, newest first. The key is rotated when a member is removed. */
   oldKeys: z.array(z.string().regex(/^[0-9a-f]{64}$/)).optional(),
+  /** The signed entry that distributed the current key (server/keyring.ts). It lists the remaining members. */
+  rotation: z.string().optional(),
   /** The server URLs, without credentials. Absent if the folder was set up without a key or an invitation. */
   nats: z.string().optional(),
   /**
@@ -174,8 +176,8 @@ export const saveAddresses = (folder: string, addresses: readonly string[]): voi
 };
 
 /** Saves the keys of an encrypted sync group, current key first. */
-export const saveShareKeys = (folder: string, [shareKey, ...oldKeys]: readonly string[]): void =>
-  writeReplicaConfig(folder, { ...readReplicaConfig(folder), shareKey, oldKeys });
+export const saveShareKeys = (folder: string, [shareKey, ...oldKeys]: readonly string[], rotation: string): void =>
+  writeReplicaConfig(folder, { ...readReplicaConfig(folder), shareKey, oldKeys, rotation });
 
 /** Removes the replica configuration after a failed join. */
 export const removeReplicaConfig = (folder: string): void => rmSync(replicaConfigPath(folder), { force: true });

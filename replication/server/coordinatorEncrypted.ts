@@ -90,9 +90,18 @@ class EncryptedCoordinator implements Coordinator {
 
   async #refreshKeys(): Promise<void> {
     const entry = await this.#inner.getEntry(keyRotationEntryKey);
-    if (entry === undefined) return;
-    await this.#keyring.applyRotation(entry.text, async (region) => (await this.getEntry(`region.${region}`))?.text);
-    this.#keysRevision = entry.revision;
+    await this.#keyring.applyRotation(entry?.text, async (region) => (await this.getEntry(`region.${region}`))?.text);
+    this.#keysRevision = entry?.revision ?? 0;
+  }
+
+  /** Stores the rotation again if the server has lost it, because replicas that missed it need the current key. */
+  async #restoreLostRotation(): Promise<void> {
+    // Another replica may have stored it in the meantime.
+    await this.#refreshKeys();
+    const text = this.#keyring.reissueLostRotation();
+    if (text === undefined) return;
+    await this.#inner.setEntry(keyRotationEntryKey, text, this.#keysRevision);
+    await this.#refreshKeys();
   }
 
   async members(): Promise<ReadonlyMap<string, string>> {
@@ -156,7 +165,9 @@ class EncryptedCoordinator implements Coordinator {
     });
   }
 
-  publish(region: string, id: string, data: Uint8Array): Promise<number> {
+  async publish(region: string, id: string, data: Uint8Array): Promise<number> {
+    // This is not done in `open`, because read-only replicas may not write the entry.
+    if (this.#keyring.isRotationLost) await this.#restoreLostRotation();
     const { currentSealer } = this.#keyring;
     const messageId = toHex(currentSealer.fingerprint('ids of messages', utf8(id)));
     return this.#inner.publish(region, messageId, currentSealer.seal(`messages ${region}`, data));

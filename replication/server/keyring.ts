@@ -5,7 +5,7 @@
  *
  * Storage format: the share's `keys` entry holds a 64-byte signature in base64, a space, and the signed JSON. That JSON
  * names the rotating replica and the last sequence before the rotation, and has all keys, newest first, sealed to each
- * replica's public key.
+ * replica's public key. Each replica saves the latest entry, so that a removal survives the loss of the server's data.
  */
 
 import { z } from 'zod';
@@ -28,9 +28,11 @@ export interface KeyOwner {
   readonly key: string;
   /** The sync group's keys in hex, current key first. */
   readonly keys: readonly string[];
+  /** The latest rotation entry that `onKeys` has persisted. */
+  readonly rotation?: string | undefined;
   readonly random: Random;
-  /** Called to persist new keys. */
-  readonly onKeys?: ((keys: readonly string[]) => void) | undefined;
+  /** Called to persist new keys and the entry that distributed them. */
+  readonly onKeys?: ((keys: readonly string[], rotation: string) => void) | undefined;
 }
 
 const rotationSchema = z.object({
@@ -52,10 +54,14 @@ export class ShareKeyring {
   readonly #owner: KeyOwner;
   #sealers: ReadonlyMap<string, Sealer>;
   #rotation: KeyRotation | undefined;
+  /** The latest rotation entry that this replica has read from the server. */
+  #savedEntry: string | undefined;
+  #isRotationLost = false;
 
   constructor(owner: KeyOwner) {
     this.#owner = owner;
     this.#sealers = this.#createSealers(owner.keys);
+    this.#savedEntry = owner.rotation;
   }
 
   /** One sealer per key, current key first. */
@@ -67,6 +73,11 @@ export class ShareKeyring {
     const [sealer] = this.#sealers.values();
     if (sealer === undefined) throw new ReplicationError('KEY_DIFFERS', 'this sync group has no key');
     return sealer;
+  }
+
+  /** Whether the server lacks the rotation that introduced the current key. */
+  get isRotationLost(): boolean {
+    return this.#isRotationLost;
   }
 
   /** Decrypts with any of the keys, and reports whether the current key was used. */
@@ -103,7 +114,7 @@ export class ShareKeyring {
    * @param sequence the last stream sequence before the rotation
    */
   createRotation(members: ReadonlyMap<string, string>, sequence: number): string {
-    const { key, random, region, share } = this.#owner;
+    const { random, region, share } = this.#owner;
     const randomBytes = (length: number): Uint8Array => random.bytes(length);
     const currentKey = toHex(randomBytes(shareKeyBytes));
     const keys = fromHex([currentKey, ...this.#sealers.keys()].join(''));
@@ -117,21 +128,30 @@ export class ShareKeyring {
       return [name, toBase64(ciphertext)] as const;
     });
     const fingerprint = keyFingerprint(new Sealer(fromHex(currentKey), share, randomBytes));
-    const text = JSON.stringify({
-      by: region,
-      sequence,
-      mark: fingerprint,
-      sealed: Object.fromEntries(sealedKeys),
-    } satisfies KeyRotation);
+    return this.#sign({ by: region, sequence, mark: fingerprint, sealed: Object.fromEntries(sealedKeys) });
+  }
+
+  /** Returns an entry that replaces the rotation that the server has lost, or undefined if it has lost none. */
+  reissueLostRotation(): string | undefined {
+    return this.#isRotationLost && this.#rotation !== undefined
+      ? this.#sign({ ...this.#rotation, by: this.#owner.region })
+      : undefined;
+  }
+
+  #sign(rotation: KeyRotation): string {
+    const { key, share } = this.#owner;
+    const text = JSON.stringify(rotation);
     return `${toBase64(ed25519Sign(fromHex(key), signedBytes('share keys', share, utf8(text))))} ${text}`;
   }
 
   /**
-   * Loads the keys from a rotation entry.
+   * Loads the keys from the server's rotation entry, which is undefined if the server has none.
    * @throws ReplicationError `KEY_DIFFERS` if this replica has been removed
    */
-  async applyRotation(entry: string, lookUpPublicKey: PublicKeyLookup): Promise<void> {
+  async applyRotation(entry: string | undefined, lookUpPublicKey: PublicKeyLookup): Promise<void> {
     const { key, onKeys, region, share } = this.#owner;
+    this.#isRotationLost = false;
+    if (entry === undefined) return this.#applySavedRotation();
     const rotation = await this.#parseRotation(entry, lookUpPublicKey);
     if (rotation === undefined) return;
     const ciphertext = ownValue(rotation.sealed, region);
@@ -141,14 +161,31 @@ export class ShareKeyring {
         `${rotation.by} has removed this folder from '${share}': it receives no more changes, and its local files are kept`,
       );
     this.#rotation = rotation;
-    if (ciphertext === undefined) return;
-    const keys =
-      toHex(decryptWithSigningKey(fromHex(key), fromBase64(ciphertext), this.#sealContextFor(region))).match(
-        /.{64}/g,
-      ) ?? [];
-    if (keys.every((shareKey) => this.#sealers.has(shareKey))) return;
-    this.#sealers = this.#createSealers([...keys, ...this.#sealers.keys()]);
-    onKeys?.([...this.#sealers.keys()]);
+    const plaintext =
+      ciphertext && toHex(decryptWithSigningKey(fromHex(key), fromBase64(ciphertext), this.#sealContextFor(region)));
+    const keys = plaintext?.match(/.{64}/g) ?? [];
+    if (keys.some((shareKey) => !this.#sealers.has(shareKey)))
+      this.#sealers = this.#createSealers([...keys, ...this.#sealers.keys()]);
+    else if (!this.#isForCurrentKey(rotation)) return this.#applySavedRotation();
+    else if (entry === this.#savedEntry) return;
+    this.#savedEntry = entry;
+    onKeys?.([...this.#sealers.keys()], entry);
+  }
+
+  /**
+   * Keeps the latest removal in effect on a server that has lost it. That server reuses sequence numbers, so no message
+   * from a removed member can be shown to predate the removal. The remaining replicas republish that member's files.
+   */
+  #applySavedRotation(): void {
+    if (this.#savedEntry === undefined) return;
+    const rotation = rotationSchema.parse(JSON.parse(this.#savedEntry.slice(this.#savedEntry.indexOf(' ') + 1)));
+    if (!this.#isForCurrentKey(rotation)) return;
+    this.#rotation = { ...rotation, sequence: 0 };
+    this.#isRotationLost = true;
+  }
+
+  #isForCurrentKey({ mark }: KeyRotation): boolean {
+    return mark === keyFingerprint(this.currentSealer);
   }
 
   /** Parses a rotation entry. Returns undefined if it is malformed or not signed by a replica. */

@@ -58,6 +58,49 @@ test("a removed replica's changes count only up to its removal", async () => {
   expect((await us.read(1, 3)).map(({ data }) => fromUtf8(data))).toEqual(['before', '', 'new key']);
 });
 
+test.each([
+  ['has no rotation', false],
+  ['has an earlier rotation', true],
+])('a removal survives a server that was restored from a backup that %s', async (_, hasEarlierRotation) => {
+  const random = createSeededRandom(1);
+  const saved = new Map<string, { keys: readonly string[]; rotation: string }>();
+  const start = async (server: ReturnType<typeof createMemoryServer>, region: string) => {
+    const keyring = new ShareKeyring({
+      share: 'files',
+      region,
+      key: toHex(seedOf(region)),
+      keys: ['01'.repeat(32)],
+      ...saved.get(region),
+      random,
+      onKeys: (keys, rotation) => saved.set(region, { keys, rotation }),
+    });
+    const link = server.link(() => true);
+    const coordinator = encryptedCoordinator(link, keyring, 'files');
+    await coordinator.open();
+    return coordinator;
+  };
+  const [original, restored] = [createMemoryServer(), createMemoryServer()];
+  for (const server of [original, restored]) await (await start(server, 'eu')).setEntry('region.eu', publicKeyOf('eu'));
+  const remover = await start(original, 'eu');
+  if (hasEarlierRotation) {
+    await remover.rotateKey?.(membersOf('eu', 'us', 'asia'));
+    const entry = await original.link(() => true).getEntry('keys');
+    await restored.link(() => true).setEntry('keys', entry?.text ?? '');
+  }
+  // The removal's sequence number is beyond the end of the backup.
+  await remover.publish('eu', 'lost', utf8('lost'));
+  await remover.rotateKey?.(membersOf('eu', 'us'));
+
+  // `us` was offline during the removal, and lacks the new key.
+  const [asia, us, eu] = [await start(restored, 'asia'), await start(restored, 'us'), await start(restored, 'eu')];
+  await asia.publish('asia', 'first', utf8('removed'));
+  await us.publish('us', 'second', utf8('old key'));
+  expect((await eu.read(1, 2)).map(({ data }) => fromUtf8(data))).toEqual(['', 'old key']);
+  await eu.publish('eu', 'third', utf8('new key'));
+  expect((await us.read(1, 3)).map(({ data }) => fromUtf8(data))).toEqual(['', 'old key', 'new key']);
+  await expect(asia.open()).rejects.toMatchObject({ code: 'KEY_DIFFERS' });
+});
+
 test('a concurrent key rotation cannot readmit a removed replica', async () => {
   const { us } = await setUp();
   expect(await us.rotateKey?.(membersOf('us', 'asia'))).toBe(false);
