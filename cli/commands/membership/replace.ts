@@ -1,6 +1,7 @@
 /**
  * `isochron replace` sets up a node on a new disk or machine, and `isochron move` changes the address of its server.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { isLoopback } from '../../../bus/nats/servers.ts';
 import { commandText } from '../../../cluster/commandText.ts';
 import { UsageError } from '../../../cluster/errors.ts';
@@ -71,6 +72,12 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
       name,
       `copy ${dir}/ to ${name}'s machine, replacing its old directory; add machine-specific settings, such as health ports, to its isochron.json`,
     ),
+    // `up` restarts only the nodes whose keys or addresses have changed.
+    ...(membership.connection?.record !== undefined &&
+      updatedMember.peerId === member.peerId &&
+      isDeepStrictEqual(updatedMember.addresses, addresses) && {
+        closingLine: `${name} keeps its keys and address. To restart it, run: ${commandText(['restart', name])}`,
+      }),
   });
 };
 
