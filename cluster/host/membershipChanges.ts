@@ -134,8 +134,8 @@ interface JoinOptions {
 }
 
 /**
- * Starts or restarts the members that are new or have different keys or addresses, if their directories are in the
- * cluster directory. A node that cannot start is logged and does not affect the others.
+ * Starts or restarts the members that are new or have different keys, addresses or ranks, if their directories are in
+ * the cluster directory. A node that cannot start is logged and does not affect the others.
  */
 export const startJoinedNodes = async (
   { loadedCluster, system, log, defineProcess, startServer }: JoinOptions,
@@ -144,10 +144,13 @@ export const startJoinedNodes = async (
 ): Promise<void> => {
   const previousMembers = new Map(previous.members.map((member) => [member.name, member]));
   const host = system.supervisor('host');
-  for (const { addresses, name, peerId } of members) {
+  for (const { addresses, name, peerId, rank } of members) {
     const dir = clusterPaths(loadedCluster.dir).node(name);
     const previousMember = previousMembers.get(name);
-    const isUnchanged = previousMember?.peerId === peerId && isDeepStrictEqual(previousMember.addresses, addresses);
+    const isUnchanged =
+      previousMember?.peerId === peerId &&
+      previousMember.rank === rank &&
+      isDeepStrictEqual(previousMember.addresses, addresses);
     if (isUnchanged || !existsSync(nodePaths(dir).config)) continue;
     try {
       const node = await readNode(loadedCluster, mergeClusterConfig(dir, name, loadedCluster));

@@ -1,7 +1,6 @@
 /**
  * `isochron replace` sets up a node on a new disk or machine, and `isochron move` changes the address of its server.
  */
-import { isDeepStrictEqual } from 'node:util';
 import { isLoopback } from '../../../bus/nats/servers.ts';
 import { commandText } from '../../../cluster/commandText.ts';
 import { UsageError } from '../../../cluster/errors.ts';
@@ -72,11 +71,11 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
       name,
       `copy ${dir}/ to ${name}'s machine, replacing its old directory; add machine-specific settings, such as health ports, to its isochron.json`,
     ),
-    // `up` restarts only the nodes whose keys or addresses have changed.
+    // `up` restarts only the nodes whose membership entry has changed. A validator always gets a new rank.
     ...(membership.connection?.record !== undefined &&
-      updatedMember.peerId === member.peerId &&
-      isDeepStrictEqual(updatedMember.addresses, addresses) && {
-        closingLine: `${name} keeps its keys and address. To restart it, run: ${commandText(['restart', name])}`,
+      role !== 'validator' &&
+      updatedMember.peerId === member.peerId && {
+        closingLine: `${name} keeps its keys. To restart it, run: ${commandText(['restart', name])}`,
       }),
   });
 };

@@ -11,7 +11,7 @@ import {
   readNkey,
 } from '../../../cluster/files/clusterFiles.ts';
 import { signNextMembership } from '../../../cluster/files/nextMembership.ts';
-import { followMembership } from '../../../cluster/host/membershipChanges.ts';
+import { followMembership, startJoinedNodes } from '../../../cluster/host/membershipChanges.ts';
 import { createClock } from '../../../index.ts';
 import { snapshotSummaryOf, withoutMember } from '../../../protocol/membership/successor.ts';
 import { verbs } from '../../../protocol/verbs.ts';
@@ -78,6 +78,18 @@ test('a snapshot that several nodes offer is fetched once, and again if the repl
   await clock.advance(10_000);
   expect(await offers).toEqual([{ wanted: true }, { wanted: true }]);
   expect([asked, changes, stored()]).toEqual([['validator-1', 'validator-1'], [2], 2]);
+});
+
+test('a replaced validator is restarted for its new rank, even if it keeps its keys and addresses', async () => {
+  const loadedCluster = readClusterFiles(made);
+  const { snapshot } = readClusterMembership(loadedCluster);
+  const previous = snapshot.members.map((member) => (member.name === 'validator-2' ? { ...member, rank: 9 } : member));
+  const commands: string[][] = [];
+  const host = { command: (...command: string[]) => commands.push(command) };
+  const system = { supervisor: () => host, has: () => true, idOf: (name: string) => name };
+  const options = { loadedCluster, system, log: recordingLog([]), startServer: async () => {} };
+  await startJoinedNodes(options as never, snapshot, { members: previous });
+  expect(commands).toEqual([['command.restart', 'validator-2']]);
 });
 
 test('a snapshot that failed with an unexpected error is fetched again when it is offered again', async () => {
