@@ -6364,8 +6364,9 @@ components:
           minLength: 1
           maxLength: 128
         wakes:
-          description: For a keyed actor, `true` activates it. Otherwise its stored state is read. If there is none, `false` fails
-            with `NO_STATE`, and the default returns the state in which the actor would start.
+          description: For a keyed actor, `true` activates it, unless the caller is a viewer. Otherwise its stored state is read.
+            If there is none, `false` fails with `NO_STATE`, and the default returns the state in which the actor would
+            start.
           type: boolean
       required:
         - id
