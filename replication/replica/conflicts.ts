@@ -147,7 +147,7 @@ export const createConflictEffects = (world: ActorWorld, context: ReplicaContext
       if (typeof strategy === 'string') return { index: -1 };
       const choose = async () => strategy.choose(path, [...candidateVersions]);
       const chosenVersion = await deadline(world.clock, chooseTimeoutMs, choose, { what: 'choose' });
-      const index = candidateVersions.findIndex((version) => version === chosenVersion);
+      const index = chosenVersion === undefined ? -1 : candidateVersions.indexOf(chosenVersion);
       if (index < 0)
         throw new TypeError(`choose must return one of its versions, but it returned ${describeChoice(chosenVersion)}`);
       return { index };

@@ -3,8 +3,9 @@
  * disks and broken links. A token (`Mat`) is a device's short-lived proof of admission. An invariant's `look` callback
  * is its periodic check.
  */
-import { duplicateStopReason } from '../../actors/membership/duplicateNodes.ts';
+
 import { clockFact, currentKeysFact } from '../../actors/facts.ts';
+import { duplicateStopReason } from '../../actors/membership/duplicateNodes.ts';
 import type { Mat } from '../../protocol/messages.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
 import type { SimulatedCluster } from '../cluster.ts';

@@ -103,10 +103,8 @@ describe.each(['prepared', 'committed', 'childPrepared'] as const)('the certific
     ['bad_signature', ({ signatures }) => ({ signatures: signatures.slice(0, 3) })],
   ])('has the fault %s (%#)', (fault, change) => {
     const valid = fixture()[name];
-    const { prepared, committed, child, childPrepared, faultOf } = {
-      ...fixture(),
-      [name]: { ...valid, ...change(valid) },
-    };
+    const changed = { ...fixture(), [name]: { ...valid, ...change(valid) } };
+    const { prepared, committed, child, childPrepared, faultOf } = changed;
     const proof: CommitProof =
       name === 'childPrepared'
         ? { kind: 'consecutive', prepared, child, childPrepared }

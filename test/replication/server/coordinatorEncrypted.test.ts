@@ -170,12 +170,14 @@ it('a folder from version 0.1 is opened unchanged', () => {
   const text = `{"region":"eu","share":"files","key":"${'01'.repeat(32)}"}\n`;
   mkdirSync(join(folder, '.isochron'));
   writeFileSync(file, text);
-  const names = { region: undefined, share: undefined, nats: 'nats://127.0.0.1' };
+  const names = { region: undefined, share: undefined, nats: undefined };
   expect(ensureReplicaConfig(folder, names, random)).toEqual(JSON.parse(text));
   expect(() => ensureReplicaConfig(folder, { ...names, isEncrypted: true }, random)).toThrow(
     'was created without encryption',
   );
   expect(readFileSync(file, 'utf8')).toBe(text);
+  const nats = 'nats://127.0.0.1';
+  expect(ensureReplicaConfig(folder, { ...names, nats }, random)).toEqual({ ...JSON.parse(text), lastNats: nats });
 });
 
 describe('an invitation', () => {
