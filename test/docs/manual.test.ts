@@ -151,7 +151,7 @@ const sourceWords = (): ReadonlySet<string> => {
     sources
       .filter(({ path }) => !path.endsWith('.md') || generatedPages.includes(path))
       .filter(({ path }) => !path.startsWith('test/') || /^test\/(support|long)\//.test(path))
-      .flatMap(({ text }) => text.match(/[A-Za-z_]\w+/g) ?? []),
+      .flatMap(({ path, text }) => `${path} ${text}`.match(/[A-Za-z_]\w+/g) ?? []),
   );
   return words;
 };
