@@ -10,8 +10,7 @@ test('a site survives a power cut with cold clocks, a full disk, a broken link a
   const site = await FieldSite.start(3);
   const { device, machines } = site;
   const [first, second, leader] = site.validators as [Machine, Machine, Machine];
-  const follows = (name: string) =>
-    second.next('epoch_began', ({ term }) => Number(term) % 256 === Number(name.at(-1)));
+  const isLedByLeader = ({ term }: Record<string, unknown>) => Number(term) % 256 === Number(leader.name.at(-1));
   /** Keys stay valid for one more epoch, so only a later epoch proves that the device is still served. */
   const isStillServed = () => site.isServed(Number(second.logged('epoch_began').at(-1)?.epoch) + 2);
 
@@ -29,15 +28,17 @@ test('a site survives a power cut with cold clocks, a full disk, a broken link a
   expect(earlierVerdicts).not.toContain('ok');
   expect(await site.admin('membership', 'renew', '--dir', 'site', '--yes')).toMatchObject({ code: 0 });
 
-  await follows(leader.name);
+  await second.next('epoch_began', isLedByLeader);
   const repairLink = site.breakLink(first, leader);
   await first.next('server_left');
   await Promise.all([isStillServed(), site.works()]);
   repairLink();
 
-  const steppedDown = leader.next('leader_stepped_down');
+  // On a busy machine, the leader may lose an election before it can step down.
+  const unfit = leader.next('unfit_to_lead');
   const freeDisk = leader.fillDisk();
-  await steppedDown;
+  await unfit;
+  await second.next('epoch_began', (line) => !isLedByLeader(line));
   await isStillServed();
   freeDisk();
   await site.works();
