@@ -6,7 +6,7 @@
  * Trade-off: content is encrypted deterministically, so the server can see which parts are identical. Removing a member
  * requires a new key (server/keyring.ts).
  */
-import { concatBytes, fromHex, toHex, utf8 } from '../../protocol/bytes.ts';
+import { BytesTextError, concatBytes, fromHex, toHex, utf8 } from '../../protocol/bytes.ts';
 import { aesGcmOpen, aesGcmSeal, equalBytes, hmacSha256 } from '../../protocol/crypto.ts';
 import { DecryptionError } from '../../protocol/cryptoTypes.ts';
 import type { RandomBytes } from '../../protocol/identity/identity.ts';
@@ -62,12 +62,7 @@ export class Sealer {
   /** Decrypts a blob name to its content hash. Returns undefined if no replica created the name. */
   decryptName(name: string): string | undefined {
     if (!hexNamePattern.test(name)) return undefined;
-    try {
-      return toHex(this.open('names', fromHex(name)));
-    } catch (error) {
-      if (error instanceof DecryptionError) return undefined;
-      throw error;
-    }
+    return tryDecrypt(() => toHex(this.open('names', fromHex(name))));
   }
 
   // ── Contents ──────────────────────────────────────────────────────────────
@@ -123,3 +118,13 @@ export class Sealer {
     return hmacSha256(this.#key, signedBytes('replication key', this.#share, utf8(purpose)));
   }
 }
+
+/** Returns undefined if the data is malformed or fails authentication. */
+export const tryDecrypt = <T>(decrypt: () => T): T | undefined => {
+  try {
+    return decrypt();
+  } catch (error) {
+    if (error instanceof DecryptionError || error instanceof BytesTextError) return undefined;
+    throw error;
+  }
+};

@@ -139,7 +139,7 @@ const removalNotes = (region: string, isHosted: boolean, nats = 'the server'): r
   ...(isHosted
     ? []
     : [
-        `It can still log in to ${nats}, where it can delete stored data, see who is active, and regain access with a modified client: ask the owner of that server to revoke its credentials.`,
+        `It can still log in to ${nats}, where it can delete stored data, see who is active, and hide its removal from replicas that are offline now: ask the owner of that server to revoke its credentials.`,
       ]),
 ];
 

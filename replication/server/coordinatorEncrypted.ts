@@ -3,12 +3,11 @@
  * messages, key-value entries, blobs (file contents) and blob names with the group's key. The server sees only replica
  * names, sizes and times. A `share` is the sync group, a `region` is a replica's name, and a sealer wraps one key.
  */
-import { BytesTextError, fromBase64, fromUtf8, toBase64, toHex, utf8 } from '../../protocol/bytes.ts';
-import { DecryptionError } from '../../protocol/cryptoTypes.ts';
+import { fromBase64, fromUtf8, toBase64, toHex, utf8 } from '../../protocol/bytes.ts';
 import { releasePieceBuffer } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { invitationLifetimeMs } from '../messages/hosting.ts';
-import type { Sealer } from '../messages/seal.ts';
+import { type Sealer, tryDecrypt } from '../messages/seal.ts';
 import type {
   Announcement,
   AnnouncementKind,
@@ -18,7 +17,7 @@ import type {
   StoredMessage,
   StreamState,
 } from './coordinator.ts';
-import type { ShareKeyring } from './keyring.ts';
+import type { Decrypted, Sealed, ShareKeyring } from './keyring.ts';
 import type { PeerSource, PeerTransferStatus } from './peerProtocol.ts';
 
 /**
@@ -30,6 +29,8 @@ const encryptedNotice =
   "(this share is encrypted; a newer isochron joins it with a line from 'isochron replicate invite') ";
 /** The entry that distributes a rotated key, sealed separately for each replica. */
 const keyRotationEntryKey = 'keys';
+/** Prefix of the entries in which replicas register their public keys. */
+export const registrationPrefix = 'region.';
 /** Prefix of encrypted entries. It stops a replica that tries to join without the key from overwriting them. */
 const encryptedPrefix = 'encrypted.';
 /**
@@ -90,8 +91,14 @@ class EncryptedCoordinator implements Coordinator {
 
   async #refreshKeys(): Promise<void> {
     const entry = await this.#inner.getEntry(keyRotationEntryKey);
-    await this.#keyring.applyRotation(entry?.text, async (region) => (await this.getEntry(`region.${region}`))?.text);
+    await this.#keyring.applyRotation(entry?.text, (region) => this.#readRegistration(region));
     this.#keysRevision = entry?.revision ?? 0;
+  }
+
+  async #readRegistration(region: string): Promise<Sealed | undefined> {
+    const key = registrationPrefix + region;
+    const entry = await this.#inner.getEntry(toStoredKey(key));
+    return entry && parseSealedEntry(key, entry.text);
   }
 
   /** Stores the rotation again if the server has lost it, because replicas that missed it need the current key. */
@@ -106,13 +113,16 @@ class EncryptedCoordinator implements Coordinator {
 
   async members(): Promise<ReadonlyMap<string, string>> {
     await this.#refreshKeys();
+    return this.#registeredMembers();
+  }
+
+  async #registeredMembers(): Promise<ReadonlyMap<string, string>> {
     const publicKeys = new Map<string, string>();
-    for (const key of await this.listEntryKeys('region.')) {
-      const entry = await this.#inner.getEntry(toStoredKey(key));
-      const decrypted = entry && this.#decrypt(`entry ${key}`, entry.text);
-      const region = key.slice('region.'.length);
-      if (decrypted && this.#keyring.isMember(region, decrypted.usesCurrentKey))
-        publicKeys.set(region, fromUtf8(decrypted.plaintext));
+    for (const key of await this.listEntryKeys(registrationPrefix)) {
+      const region = key.slice(registrationPrefix.length);
+      const registration = this.#decrypt(await this.#readRegistration(region));
+      if (registration && this.#keyring.isMember(region, registration.usesCurrentKey))
+        publicKeys.set(region, this.#keyring.publicKeyOf(region, registration));
     }
     return publicKeys;
   }
@@ -122,9 +132,10 @@ class EncryptedCoordinator implements Coordinator {
    * concurrently could receive the new key.
    */
   async rotateKey(members: ReadonlyMap<string, string>): Promise<boolean> {
-    const { last: lastSequence } = await this.#inner.state();
-    const text = this.#keyring.createRotation(members, lastSequence);
     const expectedRevision = this.#keysRevision;
+    const previousMembers = await this.#registeredMembers();
+    const { id: stream, last: sequence } = await this.#inner.state();
+    const text = this.#keyring.createRotation(members, previousMembers, { sequence, stream });
     // A write can fail although it was stored, so the outcome is determined by reading the entry back.
     let failure: unknown;
     await this.#inner.setEntry(keyRotationEntryKey, text, expectedRevision).catch((error: unknown) => {
@@ -136,8 +147,8 @@ class EncryptedCoordinator implements Coordinator {
     return storedEntry?.text === text;
   }
 
-  #decrypt(purpose: string, text: string): ReturnType<ShareKeyring['open']> {
-    return tryDecrypt(() => this.#keyring.open(purpose, fromBase64(text)));
+  #decrypt(sealed: Sealed | undefined): Decrypted | undefined {
+    return sealed && this.#keyring.open(sealed.purpose, sealed.ciphertext);
   }
 
   state(): Promise<StreamState> {
@@ -155,14 +166,22 @@ class EncryptedCoordinator implements Coordinator {
     const decrypt = ({ data, region }: StoredMessage) => this.#keyring.open(`messages ${region}`, data);
     // A message that cannot be decrypted may use a newly rotated key, so reload the keys.
     if (messages.some((message) => decrypt(message) === undefined)) await this.#refreshKeys();
-    return messages.map((message) => {
+    let stream: string | undefined;
+    const predatesRemoval = async ({ region, sequence }: StoredMessage): Promise<boolean> => {
+      stream ??= (await this.#inner.state()).id;
+      return this.#keyring.predatesRemoval(region, { sequence, stream });
+    };
+    const decryptedMessages: StoredMessage[] = [];
+    for (const message of messages) {
       const decrypted = decrypt(message);
       const isFromMember =
-        decrypted && this.#keyring.isMember(message.region, decrypted.usesCurrentKey, message.sequence);
+        decrypted &&
+        (this.#keyring.isMember(message.region, decrypted.usesCurrentKey) || (await predatesRemoval(message)));
       // Replace an unauthenticated message with an empty one, which then fails the signature check like any other
       // forgery.
-      return { ...message, data: isFromMember ? decrypted.plaintext : new Uint8Array() };
-    });
+      decryptedMessages.push({ ...message, data: isFromMember ? decrypted.plaintext : new Uint8Array() });
+    }
+    return decryptedMessages;
   }
 
   async publish(region: string, id: string, data: Uint8Array): Promise<number> {
@@ -229,8 +248,13 @@ class EncryptedCoordinator implements Coordinator {
     const entry = await this.#inner.getEntry(toStoredKey(key));
     if (entry === undefined || key.startsWith(invitationPrefix)) return entry;
     const ciphertext = key === strategyEntryKey ? this.#stripEncryptionNotice(entry.text) : entry.text;
-    const decrypted = this.#decrypt(`entry ${key}`, ciphertext);
-    if (decrypted !== undefined) return { ...entry, text: fromUtf8(decrypted.plaintext) };
+    const decrypted = this.#decrypt(parseSealedEntry(key, ciphertext));
+    if (decrypted !== undefined) {
+      const text = key.startsWith(registrationPrefix)
+        ? this.#keyring.publicKeyOf(key.slice(registrationPrefix.length), decrypted)
+        : fromUtf8(decrypted.plaintext);
+      return { ...entry, text };
+    }
     if (key !== strategyEntryKey) return undefined;
     throw new ReplicationError(
       'KEY_DIFFERS',
@@ -253,7 +277,7 @@ class EncryptedCoordinator implements Coordinator {
 
   setEntry(key: string, text: string, expectedRevision?: number): Promise<void> {
     if (key.startsWith(invitationPrefix)) return this.#inner.setEntry(key, text, expectedRevision);
-    const ciphertext = toBase64(this.#keyring.currentSealer.seal(`entry ${key}`, utf8(text)));
+    const ciphertext = toBase64(this.#keyring.currentSealer.seal(entryPurpose(key), utf8(text)));
     return this.#inner.setEntry(
       toStoredKey(key),
       key === strategyEntryKey ? encryptedNotice + ciphertext : ciphertext,
@@ -332,15 +356,11 @@ const sealedDeltaBase = (sealer: Sealer, hash: string, deltaBase: Uint8Array | u
 const decryptContent = (sealer: Sealer, hash: string, ciphertext: Uint8Array | undefined): Uint8Array | undefined =>
   ciphertext === undefined ? undefined : tryDecrypt(() => sealer.openContent(hash, ciphertext));
 
-/** Returns undefined if the data is malformed or fails authentication. */
-const tryDecrypt = <T>(decrypt: () => T): T | undefined => {
-  try {
-    return decrypt();
-  } catch (error) {
-    if (error instanceof DecryptionError || error instanceof BytesTextError) return undefined;
-    throw error;
-  }
-};
+const entryPurpose = (key: string): string => `entry ${key}`;
+
+/** Returns undefined if the entry's text is not base64. */
+const parseSealedEntry = (key: string, text: string): Sealed | undefined =>
+  tryDecrypt(() => ({ purpose: entryPurpose(key), ciphertext: fromBase64(text) }));
 
 const toStoredKey = (key: string): string =>
   key === strategyEntryKey || key.startsWith(invitationPrefix) ? key : encryptedPrefix + key;

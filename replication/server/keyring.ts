@@ -3,23 +3,27 @@
  * the new key, and old keys still decrypt existing data. Nothing is re-encrypted, because the removed member has
  * already seen it. A `region` is the name of a replica, and a sealer encrypts and decrypts with one key.
  *
- * Storage format: the share's `keys` entry holds a 64-byte signature in base64, a space, and the signed JSON. That JSON
- * names the rotating replica and the last sequence before the rotation, and has all keys, newest first, sealed to each
- * replica's public key. Each replica saves the latest entry, so that a removal survives the loss of the server's data.
+ * Invariant: a removed member knows the old keys and may still be able to write to the server, so an old key proves
+ * nothing. After a rotation, a replica is a member only if that rotation lists it or it uses the new key. Each replica
+ * saves the latest rotation, so that a removal stays in effect whatever the server returns.
  */
-
-import { z } from 'zod';
-import { BytesTextError, fromBase64, fromHex, toBase64, toHex, utf8 } from '../../protocol/bytes.ts';
-import { ed25519Sign, ed25519Verify } from '../../protocol/crypto.ts';
-import { DecryptionError } from '../../protocol/cryptoTypes.ts';
+import { fromBase64, fromHex, fromUtf8, toBase64, toHex, utf8 } from '../../protocol/bytes.ts';
 import type { SealContext } from '../../protocol/identity/seal.ts';
 import { decryptWithSigningKey, encryptToSigningKey } from '../../protocol/identity/sealToSigner.ts';
-import { decodeNkeyPublic, NkeyError } from '../../protocol/nkeys.ts';
+import { decodeNkeyPublic } from '../../protocol/nkeys.ts';
 import { ownValue } from '../../protocol/ownValue.ts';
-import { signedBytes } from '../../protocol/wire.ts';
 import type { Random } from '../../runtime/world/world.ts';
 import { ReplicationError } from '../messages/errors.ts';
-import { Sealer, shareKeyBytes } from '../messages/seal.ts';
+import { Sealer, shareKeyBytes, tryDecrypt } from '../messages/seal.ts';
+import {
+  isRotationSignedBy,
+  type KeyRotation,
+  lastValidSequence,
+  type MessagePosition,
+  parseRotation,
+  recordRemovals,
+  signRotation,
+} from './keyRotation.ts';
 
 export interface KeyOwner {
   readonly share: string;
@@ -35,18 +39,19 @@ export interface KeyOwner {
   readonly onKeys?: ((keys: readonly string[], rotation: string) => void) | undefined;
 }
 
-const rotationSchema = z.object({
-  /** The replica that rotated the key. */
-  by: z.string(),
-  /** The last stream sequence before the rotation. */
-  sequence: z.number(),
-  /** A fingerprint of the new key. */
-  mark: z.string(),
-  /** The sync group's keys, encrypted for each member, by replica. */
-  sealed: z.record(z.string(), z.string()),
-});
-type KeyRotation = z.infer<typeof rotationSchema>;
-type PublicKeyLookup = (region: string) => Promise<string | undefined>;
+export interface Decrypted {
+  readonly plaintext: Uint8Array;
+  readonly usesCurrentKey: boolean;
+}
+
+/** Encrypted data, and the purpose for which it was sealed. */
+export interface Sealed {
+  readonly purpose: string;
+  readonly ciphertext: Uint8Array;
+}
+
+/** Reads the encrypted entry in which a replica has registered its public key. */
+type ReadRegistration = (region: string) => Promise<Sealed | undefined>;
 
 const keySealInfo = utf8('isochron/share-keys/v1');
 
@@ -54,7 +59,7 @@ export class ShareKeyring {
   readonly #owner: KeyOwner;
   #sealers: ReadonlyMap<string, Sealer>;
   #rotation: KeyRotation | undefined;
-  /** The latest rotation entry that this replica has read from the server. */
+  /** The latest rotation entry that this replica has accepted from the server. */
   #savedEntry: string | undefined;
   #isRotationLost = false;
 
@@ -62,6 +67,7 @@ export class ShareKeyring {
     this.#owner = owner;
     this.#sealers = this.#createSealers(owner.keys);
     this.#savedEntry = owner.rotation;
+    this.#rotation = this.#savedRotation;
   }
 
   /** One sealer per key, current key first. */
@@ -81,39 +87,53 @@ export class ShareKeyring {
   }
 
   /** Decrypts with any of the keys, and reports whether the current key was used. */
-  open(
-    purpose: string,
-    ciphertext: Uint8Array,
-  ): { readonly plaintext: Uint8Array; readonly usesCurrentKey: boolean } | undefined {
-    for (const sealer of this.sealers)
-      try {
-        return { plaintext: sealer.open(purpose, ciphertext), usesCurrentKey: sealer === this.currentSealer };
-      } catch (error) {
-        if (!(error instanceof DecryptionError)) throw error;
-      }
+  open(purpose: string, ciphertext: Uint8Array): Decrypted | undefined {
+    for (const sealer of this.sealers) {
+      const plaintext = tryDecrypt(() => sealer.open(purpose, ciphertext));
+      if (plaintext !== undefined) return { plaintext, usesCurrentKey: sealer === this.currentSealer };
+    }
     return undefined;
   }
 
+  // ── Membership
+
+  /** Whether data that names this sender can come from a member. The caller must still verify its signature. */
+  isMember(region: string, usesCurrentKey: boolean): boolean {
+    return this.#rotation === undefined || usesCurrentKey || Object.hasOwn(this.#rotation.sealed, region);
+  }
+
+  /** Whether a message was stored before its sender was removed. */
+  predatesRemoval(region: string, { sequence, stream }: MessagePosition): boolean {
+    return this.#rotation === undefined || sequence <= lastValidSequence(this.#rotation, stream, region);
+  }
+
   /**
-   * Whether data comes from a legitimate member. A removed member can still encrypt with the old keys, so data under an
-   * old key is accepted only if it predates the rotation or its sender is still a member.
+   * Returns the public key of a current or former member. A removed member can overwrite a registration using an old
+   * key, so the key that the saved rotation lists takes precedence over such a registration.
    */
-  isMember(region: string, usesCurrentKey: boolean, sequence = Number.POSITIVE_INFINITY): boolean {
-    const rotation = this.#rotation;
+  publicKeyOf(region: string, registration: Decrypted): string {
     return (
-      rotation === undefined ||
-      usesCurrentKey ||
-      sequence <= rotation.sequence ||
-      Object.hasOwn(rotation.sealed, region)
+      (registration.usesCurrentKey ? undefined : this.#listedPublicKey(region)) ?? fromUtf8(registration.plaintext)
     );
   }
+
+  #listedPublicKey(region: string): string | undefined {
+    return ownValue(this.#savedRotation?.publicKeys ?? {}, region);
+  }
+
+  // ── Creating a rotation
 
   /**
    * Generates a new key and returns the signed entry that distributes it.
    * @param members the public keys of the recipients
-   * @param sequence the last stream sequence before the rotation
+   * @param previousMembers the public keys of the members before the rotation
+   * @param lastMessage the end of the stream before the rotation
    */
-  createRotation(members: ReadonlyMap<string, string>, sequence: number): string {
+  createRotation(
+    members: ReadonlyMap<string, string>,
+    previousMembers: ReadonlyMap<string, string>,
+    lastMessage: MessagePosition,
+  ): string {
     const { random, region, share } = this.#owner;
     const randomBytes = (length: number): Uint8Array => random.bytes(length);
     const currentKey = toHex(randomBytes(shareKeyBytes));
@@ -127,8 +147,14 @@ export class ShareKeyring {
       );
       return [name, toBase64(ciphertext)] as const;
     });
-    const fingerprint = keyFingerprint(new Sealer(fromHex(currentKey), share, randomBytes));
-    return this.#sign({ by: region, sequence, mark: fingerprint, sealed: Object.fromEntries(sealedKeys) });
+    const removedMembers = [...previousMembers.keys()].filter((name) => !members.has(name));
+    return this.#sign({
+      by: region,
+      ...recordRemovals(this.#rotation, removedMembers, lastMessage),
+      mark: keyFingerprint(new Sealer(fromHex(currentKey), share, randomBytes)),
+      sealed: Object.fromEntries(sealedKeys),
+      publicKeys: { ...this.#rotation?.publicKeys, ...Object.fromEntries([...previousMembers, ...members]) },
+    });
   }
 
   /** Returns an entry that replaces the rotation that the server has lost, or undefined if it has lost none. */
@@ -139,68 +165,98 @@ export class ShareKeyring {
   }
 
   #sign(rotation: KeyRotation): string {
-    const { key, share } = this.#owner;
-    const text = JSON.stringify(rotation);
-    return `${toBase64(ed25519Sign(fromHex(key), signedBytes('share keys', share, utf8(text))))} ${text}`;
+    return signRotation(rotation, this.#owner.share, fromHex(this.#owner.key));
   }
+
+  // ── Applying a rotation
 
   /**
    * Loads the keys from the server's rotation entry, which is undefined if the server has none.
    * @throws ReplicationError `KEY_DIFFERS` if this replica has been removed
    */
-  async applyRotation(entry: string | undefined, lookUpPublicKey: PublicKeyLookup): Promise<void> {
-    const { key, onKeys, region, share } = this.#owner;
+  async applyRotation(entry: string | undefined, readRegistration: ReadRegistration): Promise<void> {
+    const { onKeys, region, share } = this.#owner;
+    const rotation = entry === undefined ? undefined : parseRotation(entry);
+    if (entry === undefined || rotation === undefined) return this.#noteLostRotation();
+    const registration = await readRegistration(rotation.by);
+    const keys = this.#unsealKeys(rotation);
+    const isKeyKnown = this.sealers.some((sealer) => keyFingerprint(sealer) === rotation.mark);
     this.#isRotationLost = false;
-    if (entry === undefined) return this.#applySavedRotation();
-    const rotation = await this.#parseRotation(entry, lookUpPublicKey);
-    if (rotation === undefined) return;
-    const ciphertext = ownValue(rotation.sealed, region);
-    if (ciphertext === undefined && !this.sealers.some((sealer) => keyFingerprint(sealer) === rotation.mark))
+    if (entry !== this.#savedEntry) {
+      const authorKey = this.#authorPublicKey(rotation.by, registration, keys);
+      if (authorKey === undefined || !isRotationSignedBy(entry, share, authorKey)) {
+        // An entry for an unknown key is not replaced, because it may be a later rotation that removes this replica.
+        if (isKeyKnown) this.#noteLostRotation();
+        return;
+      }
+    }
+    if (!isKeyKnown && keys.length === 0)
       throw new ReplicationError(
         'KEY_DIFFERS',
-        `${rotation.by} has removed this folder from '${share}': it receives no more changes, and its local files are kept`,
+        Object.hasOwn(rotation.sealed, region)
+          ? `${rotation.by} has given the key of '${share}' to another folder named '${region}': join again under a new name`
+          : `${rotation.by} has removed this folder from '${share}': it receives no more changes, and its local files are kept`,
       );
     this.#rotation = rotation;
-    const plaintext =
-      ciphertext && toHex(decryptWithSigningKey(fromHex(key), fromBase64(ciphertext), this.#sealContextFor(region)));
-    const keys = plaintext?.match(/.{64}/g) ?? [];
     if (keys.some((shareKey) => !this.#sealers.has(shareKey)))
       this.#sealers = this.#createSealers([...keys, ...this.#sealers.keys()]);
-    else if (!this.#isForCurrentKey(rotation)) return this.#applySavedRotation();
+    else if (!this.#isForCurrentKey(rotation)) return this.#noteLostRotation();
     else if (entry === this.#savedEntry) return;
     this.#savedEntry = entry;
     onKeys?.([...this.#sealers.keys()], entry);
+  }
+
+  /** Returns the keys that a rotation gives to this replica, newest first. */
+  #unsealKeys({ sealed }: KeyRotation): readonly string[] {
+    const { key, region } = this.#owner;
+    const ciphertext = ownValue(sealed, region);
+    if (ciphertext === undefined) return [];
+    const keys = tryDecrypt(() =>
+      decryptWithSigningKey(fromHex(key), fromBase64(ciphertext), this.#sealContextFor(region)),
+    );
+    return (keys && toHex(keys).match(/.{64}/g)) ?? [];
+  }
+
+  /**
+   * Returns the public key of a rotation's author, if the author is a member. The author may have joined under a key
+   * that this replica missed while it was offline. Such a key is trusted if the rotation lists it as newer than the
+   * current key, because only a member knows the current key.
+   */
+  #authorPublicKey(author: string, registration: Sealed | undefined, keys: readonly string[]): string | undefined {
+    const decryptRegistration = (sealers: Iterable<Sealer>): string | undefined =>
+      [...sealers]
+        .map(
+          (sealer) =>
+            registration && tryDecrypt(() => fromUtf8(sealer.open(registration.purpose, registration.ciphertext))),
+        )
+        .find((publicKey) => publicKey !== undefined);
+    const currentKeyIndex = keys.findIndex((shareKey) => this.#sealers.get(shareKey) === this.currentSealer);
+    const missedSealers = this.#createSealers(keys.slice(0, Math.max(0, currentKeyIndex))).values();
+    const trustedKey = decryptRegistration([...missedSealers, this.currentSealer]);
+    if (trustedKey !== undefined) return trustedKey;
+    const rotation = this.#savedRotation;
+    if (rotation !== undefined && !Object.hasOwn(rotation.sealed, author)) return undefined;
+    return this.#listedPublicKey(author) ?? decryptRegistration(this.sealers);
   }
 
   /**
    * Keeps the latest removal in effect on a server that has lost it. That server reuses sequence numbers, so no message
    * from a removed member can be shown to predate the removal. The remaining replicas republish that member's files.
    */
-  #applySavedRotation(): void {
-    if (this.#savedEntry === undefined) return;
-    const rotation = rotationSchema.parse(JSON.parse(this.#savedEntry.slice(this.#savedEntry.indexOf(' ') + 1)));
-    if (!this.#isForCurrentKey(rotation)) return;
-    this.#rotation = { ...rotation, sequence: 0 };
-    this.#isRotationLost = true;
+  #noteLostRotation(): void {
+    const rotation = this.#savedRotation;
+    this.#isRotationLost = rotation !== undefined;
+    if (rotation !== undefined) this.#rotation = { ...rotation, sequence: 0 };
+  }
+
+  /** The saved rotation, if it introduced the current key. A replica that has just been invited has none. */
+  get #savedRotation(): KeyRotation | undefined {
+    const rotation = this.#savedEntry === undefined ? undefined : parseRotation(this.#savedEntry);
+    return rotation && this.#isForCurrentKey(rotation) ? rotation : undefined;
   }
 
   #isForCurrentKey({ mark }: KeyRotation): boolean {
     return mark === keyFingerprint(this.currentSealer);
-  }
-
-  /** Parses a rotation entry. Returns undefined if it is malformed or not signed by a replica. */
-  async #parseRotation(entry: string, lookUpPublicKey: PublicKeyLookup): Promise<KeyRotation | undefined> {
-    const separatorIndex = entry.indexOf(' ');
-    const text = entry.slice(separatorIndex + 1);
-    try {
-      const rotation = rotationSchema.parse(JSON.parse(text));
-      const authorKey = decodeNkeyPublic((await lookUpPublicKey(rotation.by)) ?? '');
-      const signedData = signedBytes('share keys', this.#owner.share, utf8(text));
-      return ed25519Verify(authorKey, signedData, fromBase64(entry.slice(0, separatorIndex))) ? rotation : undefined;
-    } catch (error) {
-      if (isMalformed(error)) return undefined;
-      throw error;
-    }
   }
 
   #createSealers(keys: readonly string[]): ReadonlyMap<string, Sealer> {
@@ -216,6 +272,3 @@ export class ShareKeyring {
 const fingerprintChars = 32;
 const keyFingerprint = (sealer: Sealer): string =>
   toHex(sealer.fingerprint('present key', new Uint8Array())).slice(0, fingerprintChars);
-
-const isMalformed = (error: unknown): boolean =>
-  [SyntaxError, z.ZodError, NkeyError, BytesTextError].some((errorClass) => error instanceof errorClass);

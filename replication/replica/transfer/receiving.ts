@@ -11,7 +11,7 @@ import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { verifyBody } from '../../messages/change.ts';
 import { ReplicationError } from '../../messages/errors.ts';
 import type { ShareEntry, StoredMessage, StreamState } from '../../server/coordinator.ts';
-import { checkNotEncrypted } from '../../server/coordinatorEncrypted.ts';
+import { checkNotEncrypted, registrationPrefix } from '../../server/coordinatorEncrypted.ts';
 import type { ConflictDetectionResult, StepResult } from '../../statecharts/replication.ts';
 import { type ReplicaContext, strategyName } from '../context.ts';
 import { clockConfirmedKey } from '../history/retention.ts';
@@ -23,7 +23,7 @@ import { isReadOnlyReplica } from '../status.ts';
 const messagesPerRound = 32;
 
 /** Returns the key of the entry that holds a replica's public key. */
-export const replicaEntryKey = (region: string): string => `region.${region}`;
+export const replicaEntryKey = (region: string): string => registrationPrefix + region;
 const strategyEntryKey = 'strategy';
 
 /**

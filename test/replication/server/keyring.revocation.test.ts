@@ -26,9 +26,16 @@ const open = (
       saved.keys = next;
     },
   });
-  return { keyring, saved, apply: (entry: string) => keyring.applyRotation(entry, async (name) => members.get(name)) };
+  const readRegistration = async (name: string) => {
+    const publicKey = members.get(name);
+    const firstSealer = keyring.sealers.at(-1);
+    if (publicKey === undefined || firstSealer === undefined) return undefined;
+    return { purpose: name, ciphertext: firstSealer.seal(name, utf8(publicKey)) };
+  };
+  return { keyring, saved, apply: (entry: string) => keyring.applyRotation(entry, readRegistration) };
 };
-const rotation = open('eu').keyring.createRotation(members, 10);
+const lastMessage = { stream: 'first', sequence: 10 };
+const rotation = open('eu').keyring.createRotation(members, members, lastMessage);
 
 test('members switch to a key that the removed replica lacks, and can still read old data', async () => {
   const [member, removed] = [open('us'), open('asia')];
@@ -43,28 +50,30 @@ test('members switch to a key that the removed replica lacks, and can still read
 });
 
 test.each([
-  ['a removed replica before its removal', true, 'asia', false, 10],
-  ['a removed replica after its removal', false, 'asia', false, 11],
-  ['a removed replica without a sequence number', false, 'asia', false, undefined],
-  ['a member that still uses the old key', true, 'eu', false, 11],
-  ['a replica that was invited with the new key', true, 'africa', true, 11],
+  ['a removed replica before its removal', true, 'asia', false, { sequence: 10 }],
+  ['a removed replica after its removal', false, 'asia', false, { sequence: 11 }],
+  ['a removed replica in a recreated stream', false, 'asia', false, { sequence: 1, stream: 'second' }],
+  ['a member that still uses the old key', true, 'eu', false, { sequence: 11 }],
+  ['a replica that was invited with the new key', true, 'africa', true, { sequence: 11 }],
 ])(
   'data from %s is accepted, before and after a restart: %s',
-  async (_, isAccepted, region, usesCurrentKey, sequence) => {
+  async (_, isAccepted, region, usesCurrentKey, position) => {
     const first = open('us');
     await first.apply(rotation);
     const restarted = open('us', first.saved);
     await restarted.apply(rotation);
     for (const { keyring } of [first, restarted])
-      expect(keyring.isMember(region, usesCurrentKey, sequence)).toBe(isAccepted);
+      expect(
+        keyring.isMember(region, usesCurrentKey) || keyring.predatesRemoval(region, { ...lastMessage, ...position }),
+      ).toBe(isAccepted);
   },
 );
 
 test.each([
   ['was changed', rotation.replace('"sequence":10', '"sequence":11')],
-  ['was signed with another key', open('eu', { signer: 'asia' }).keyring.createRotation(members, 10)],
-  ['has an unknown author', open('asia').keyring.createRotation(members, 10)],
-  ['is for another sync group', open('eu', { share: 'other' }).keyring.createRotation(members, 10)],
+  ['was signed with another key', open('eu', { signer: 'asia' }).keyring.createRotation(members, members, lastMessage)],
+  ['has an unknown author', open('asia').keyring.createRotation(members, members, lastMessage)],
+  ['is for another sync group', open('eu', { share: 'other' }).keyring.createRotation(members, members, lastMessage)],
 ])('a rotation that %s is ignored', async (_, entry) => {
   const { keyring, apply } = open('us');
   await apply(entry);
