@@ -201,6 +201,14 @@ it('the README and the changelog state the package version', () => {
   expect(headingsOf('CHANGELOG.md')).toContain(version);
 });
 
+it("the README's performance figures are those of the benchmarks", () => {
+  const figuresIn = (text: string): readonly string[] => text.match(/\d(?:[\d,.]*\d)?/g) ?? [];
+  const section = /^## Performance$([\s\S]*?)^## /m.exec(pageText('README.md'))?.[1] ?? '';
+  const measured = new Set(figuresIn(pageText('docs/benchmarks.md')));
+  expect(figuresIn(section).length).toBeGreaterThan(10);
+  expect(figuresIn(section).filter((figure) => !measured.has(figure))).toEqual([]);
+});
+
 it('every address that a released version prints still resolves', () => {
   const printed =
     'agreement captures client configuration delivery durable hardware health identity isolation#forgotten-promises keyed log#reasons-for-which-messages-are-refused machines membership production samples simulation time wire';
