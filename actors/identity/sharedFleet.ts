@@ -68,9 +68,11 @@ const otherValidators = ({ facts, identity }: NodeActorWorld): readonly string[]
 /** How often to check whether a comparison should run. */
 const checkIntervalMs = 1_000;
 const comparisonIntervalMs = 30_000;
+/** Retry delay after a validator did not reply. It may be the only one that knows of a removal. */
+const unreachableRetryMs = 2_000;
 /**
- * Retry delay after a comparison that made no progress. This happens if the server denies the request, or if a device
- * has two different keys and neither is newer.
+ * Maximum delay between comparisons that make no progress. This happens if the server denies the request, or if a
+ * device has two different keys and neither is newer.
  */
 const stalledRetryMs = 600_000;
 const compareTimeoutMs = 5_000;
@@ -78,22 +80,44 @@ const compareTimeoutMs = 5_000;
 /** Number of link secrets computed before yielding to the event loop (about 20 ms). */
 const devicesPerYield = 256;
 
+/** When to compare with one validator again, and how many consecutive comparisons made no progress. */
+interface NextComparison {
+  readonly atMs: number;
+  readonly stalls: number;
+}
+
+type ComparisonOutcome = 'compared' | 'stalled' | 'unreachable' | 'denied';
+
+/**
+ * Returns the delay until the next comparison. Until then, this validator may serve a device that the other has
+ * removed. A first stall usually means that the other validator is behind, so only repeated stalls back off.
+ */
+const comparisonDelayMs = (outcome: ComparisonOutcome, stalls: number): number => {
+  if (outcome === 'unreachable') return unreachableRetryMs;
+  // A NATS server with outdated permissions denies this request every time, so retry rarely to keep the log short.
+  if (outcome === 'denied') return stalledRetryMs;
+  return Math.min(stalledRetryMs, comparisonIntervalMs * 2 ** Math.max(0, stalls - 1));
+};
+
 /** Keeps comparing the fleet with those of all other validators until the signal aborts. */
 export const replicateFleet = async (world: NodeActorWorld, signal: AbortSignal): Promise<void> => {
   const { bus, clock } = world;
   await renewSecrets(world, signal);
-  const nextComparisonMs = new Map<string, number>();
+  const nextComparisons = new Map<string, NextComparison>();
   let isComparing = false;
   const compareIfDue = async (): Promise<void> => {
     if (bus.status().type !== 'connected') {
       fleetSyncState.of(world).isCurrent = false;
-      nextComparisonMs.clear();
+      nextComparisons.clear();
     }
     if (isComparing || bus.status().type !== 'connected' || !world.facts.get(membersFact)) return;
     isComparing = true;
     for (const name of otherValidators(world)) {
-      if (signal.aborted || clock.elapsed() < (nextComparisonMs.get(name) ?? 0)) continue;
-      nextComparisonMs.set(name, clock.elapsed() + (await syncFleetWith(world, name, signal)));
+      const next = nextComparisons.get(name) ?? { atMs: 0, stalls: 0 };
+      if (signal.aborted || clock.elapsed() < next.atMs) continue;
+      const outcome = await syncFleetWith(world, name, signal);
+      const stalls = outcome === 'stalled' ? next.stalls + 1 : 0;
+      nextComparisons.set(name, { atMs: clock.elapsed() + comparisonDelayMs(outcome, stalls), stalls });
     }
     fleetSyncState.of(world).isCurrent = !signal.aborted;
     isComparing = false;
@@ -102,18 +126,19 @@ export const replicateFleet = async (world: NodeActorWorld, signal: AbortSignal)
   everyAligned(clock, checkIntervalMs, () => void compareIfDue(), signal);
 };
 
-/** Copies missing devices from one validator, and returns the delay in ms until the next comparison with it. */
-const syncFleetWith = async (world: NodeActorWorld, name: string, signal: AbortSignal): Promise<number> => {
+/** Copies missing and newer devices from one validator. */
+const syncFleetWith = async (world: NodeActorWorld, name: string, signal: AbortSignal): Promise<ComparisonOutcome> => {
   try {
     const { differing: differingCount, merged: mergedCount } = await pullDevicesFrom(world, name, signal);
     fleetSyncState.of(world).hasCompared = true;
     if (mergedCount > 0) world.log.info('fleet_learned', { from: name, devices: mergedCount });
-    return differingCount > 0 && mergedCount === 0 ? stalledRetryMs : comparisonIntervalMs;
+    // A full disk also prevents progress, but only until there is space again.
+    return differingCount > 0 && mergedCount === 0 && world.store.failure === undefined ? 'stalled' : 'compared';
   } catch (error) {
-    if (signal.aborted) return comparisonIntervalMs;
+    if (signal.aborted) return 'unreachable';
     if (!(error instanceof IsochronError)) throw error;
-    // A NATS server with outdated permissions denies this request every time, so retry rarely to keep the log short.
-    return error.code === 'BUS_DENIED' ? stalledRetryMs : comparisonIntervalMs;
+    if (error.code === 'BUS_DENIED') return 'denied';
+    return error.status >= 500 ? 'unreachable' : 'compared';
   }
 };
 

@@ -3,6 +3,7 @@
  * others.
  */
 import { expect, test } from 'vitest';
+import { findEnrolled, isRemoved } from '../../../actors/identity/enrolled.ts';
 import { keyRotation } from '../../../actors/identity/keyRotation.ts';
 import { fromBase64, fromHex, toBase64, toHex } from '../../../protocol/bytes.ts';
 import { createSigner, x25519Agree, x25519Public } from '../../../protocol/crypto.ts';
@@ -93,6 +94,52 @@ test("a validator that was down adopts the key that replaced a device's old one"
   };
   for (const name of ['validator-1', 'validator-2', 'validator-3'])
     expect(toHex(cluster.store(name).get('fleet.0') as Uint8Array), name).toBe(`${deviceMac}${secretOf(name)}`);
+});
+
+const isRemovedOn = (cluster: SimulatedCluster, name: string): boolean => {
+  const device = findEnrolled(cluster.world(name), deviceMac);
+  return device !== undefined && isRemoved(device);
+};
+
+test('a validator that boots first learns of a removal within seconds of the others returning', {
+  tags: 'slow',
+}, async () => {
+  const cluster = await startSimulatedCluster();
+  await enrol(cluster, ['validator-1', 'validator-2']);
+  cluster.crash('validator-2');
+  await enrol(cluster, ['validator-1'], removedDeviceKey);
+  cluster.crash('validator-1');
+  cluster.start('validator-2');
+  await cluster.clock.advance(8_000);
+  expect(isRemovedOn(cluster, 'validator-2')).toBe(false);
+  cluster.start('validator-1');
+  await cluster.clock.advance(5_000);
+  expect(isRemovedOn(cluster, 'validator-2')).toBe(true);
+});
+
+test('a validator that missed a removal on a full disk learns of it once there is space', {
+  tags: 'slow',
+}, async () => {
+  const cluster = await startSimulatedCluster();
+  await enrol(cluster, ['validator-1', 'validator-2']);
+  const freeDisk = cluster.fillDisk('validator-2');
+  await enrol(cluster, ['validator-1'], removedDeviceKey);
+  await cluster.clock.advance(70_000);
+  freeDisk();
+  await cluster.clock.advance(32_000);
+  expect(isRemovedOn(cluster, 'validator-2')).toBe(true);
+});
+
+test('a validator keeps comparing its fleet with one that was behind', { tags: 'slow' }, async () => {
+  const cluster = await startSimulatedCluster();
+  await enrol(cluster, ['validator-1', 'validator-2']);
+  await enrol(cluster, ['validator-1'], keyOf(5));
+  // The restart makes validator-1 compare first, so it finds only a key that is older than its own.
+  await restart(cluster, 'validator-1', false);
+  await cluster.clock.advance(35_000);
+  await enrol(cluster, ['validator-2'], removedDeviceKey);
+  await cluster.clock.advance(32_000);
+  expect(isRemovedOn(cluster, 'validator-1')).toBe(true);
 });
 
 /** Makes validators unable to compare their fleets, like those of an older version. */
