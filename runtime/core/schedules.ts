@@ -12,6 +12,7 @@ import { type EventSchedules, resolveSchedules, type ScheduleState, type TimesFo
 import { deriveSchedules } from './schedules/derive.ts';
 import { nextOccurrenceAfter } from './schedules/occurrences.ts';
 import {
+  adjustAllToClock,
   afterSending,
   earliestDueMs,
   findChangedEntries,
@@ -20,7 +21,6 @@ import {
   type PendingSchedule,
   readPendingSchedules,
   scheduleKeysOf,
-  withoutFutureTimes,
 } from './schedules/pending.ts';
 
 /**
@@ -122,7 +122,7 @@ export class ScheduleRunner {
     const nowMs = this.#clock.now();
     const previousSchedules =
       this.#pendingSchedules ??
-      withoutFutureTimes(readPendingSchedules(this.#schedules, this.#store, this.#owner.id), nowMs);
+      adjustAllToClock(readPendingSchedules(this.#schedules, this.#store, this.#owner.id), nowMs);
     this.#pendingSchedules = deriveSchedules(this.#schedules, {
       actorName: this.#owner.definition.name,
       state,
@@ -152,7 +152,7 @@ export class ScheduleRunner {
       // One check sends one event, so that each event's state is validated and saved separately.
       const [dueSchedule] = this.findDue(0);
       if (dueSchedule !== undefined) return this.send(dueSchedule);
-      this.#pendingSchedules = withoutFutureTimes(schedules, this.#clock.now());
+      this.#pendingSchedules = adjustAllToClock(schedules, this.#clock.now());
       if (this.#pendingSchedules === schedules) this.#waitForNext(schedules);
       else this.save();
     });

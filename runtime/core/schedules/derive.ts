@@ -79,12 +79,14 @@ const inheritFrom = (
   const sinceMs = Math.max(deployedAtMs, predecessor.sinceMs);
   const endMs = predecessor.removedMs ?? deployedAtMs;
   const last = lastOccurrenceOf(predecessor, endMs);
-  if (last === undefined) return schedule;
+  const { rewoundFromMs } = predecessor;
+  const successor = { ...schedule, ...(rewoundFromMs !== undefined && { rewoundFromMs }) };
+  if (last === undefined) return successor;
   const dueMs = nextDueMs(predecessor, sinceMs);
   const firstMs = nextOccurrenceAfter(schedule, sinceMs);
   const isRepeat = firstMs !== undefined && isSamePeriod(last, { ...schedule, atMs: firstMs });
   return {
-    ...schedule,
+    ...successor,
     sinceMs,
     startedMs: sinceMs,
     inherited: last,

@@ -31,8 +31,10 @@ export type PendingSchedule = ZonedSchedule & {
   readonly inherited?: Occurrence;
   /** An occurrence of the previous pattern that was due before the deployment, and whose event is still to be sent. */
   readonly missedMs?: number;
-  /** An occurrence that would repeat the last one of the previous pattern. */
+  /** An occurrence that would repeat the last one of the previous pattern, or the last one before the clock went back. */
   readonly skippedMs?: number;
+  /** Earlier values of `sinceMs` that lie in the future because the clock went back, latest first. */
+  readonly rewoundFromMs?: readonly number[];
   /** When a deployment removed the schedule. It stays stored, so that it repeats nothing if it is added again. */
   readonly removedMs?: number;
 };
@@ -40,23 +42,49 @@ export type PendingSchedule = ZonedSchedule & {
 type StoredSchedule = PendingSchedule & { readonly processTimeZone?: string };
 type ReadableStore = Pick<Store, 'get'>;
 
-/** A last-sent time further in the future than this came from a wrong clock, and is replaced by the current time. */
+/** A last-sent time further in the future than this shows that the clock is wrong, or was wrong when it was stored. */
 const clockAheadMaxMs = 600_000;
+/** A machine that boots in 1970 adds an entry to `rewoundFromMs` each time, so only the latest times are retained. */
+const rewindCountMax = 4;
 
-const isFromWrongClock = ({ sinceMs }: PendingSchedule, nowMs: number): boolean => sinceMs > nowMs + clockAheadMaxMs;
+/**
+ * Returns the schedule as it applies at this reading of the clock, or the same object if nothing changes.
+ *
+ * A last-sent time in the future does not show which of the two readings was wrong. The schedule therefore continues
+ * from the current time, so that it cannot stall. It also remembers the last-sent time, and returns to it once the
+ * clock has caught up, so that it does not send old occurrences again.
+ */
+const adjustToClock = (schedule: PendingSchedule, nowMs: number): PendingSchedule => {
+  const isFuture = (timeMs: number): boolean => timeMs > nowMs + clockAheadMaxMs;
+  if (!isFuture(schedule.sinceMs) && (schedule.rewoundFromMs?.every(isFuture) ?? true)) return schedule;
+  const { rewoundFromMs = [], ...rest } = schedule;
+  const times = [schedule.sinceMs, ...rewoundFromMs].sort((a, b) => b - a);
+  const futureTimes = times.filter(isFuture).slice(0, rewindCountMax);
+  const sinceMs = times.find((timeMs) => !isFuture(timeMs)) ?? nowMs;
+  const hasSent = schedule.sinceMs !== schedule.startedMs;
+  const sentMs = hasSent && isFuture(schedule.sinceMs) ? lastOccurrenceUntil(schedule, schedule.sinceMs) : undefined;
+  return {
+    ...rest,
+    sinceMs,
+    ...(!hasSent && { startedMs: sinceMs }),
+    ...(sentMs !== undefined && { skippedMs: sentMs }),
+    ...(futureTimes.length > 0 && { rewoundFromMs: futureTimes }),
+  };
+};
 
-/** Resets last-sent times that lie far in the future. Returns the same array if there are none. */
-export const withoutFutureTimes = (schedules: readonly PendingSchedule[], nowMs: number): readonly PendingSchedule[] =>
-  schedules.some((schedule) => isFromWrongClock(schedule, nowMs))
-    ? schedules.map((schedule) => (isFromWrongClock(schedule, nowMs) ? { ...schedule, sinceMs: nowMs } : schedule))
+/** Adjusts the schedules to a clock that has jumped. Returns the same array if none of them changes. */
+export const adjustAllToClock = (schedules: readonly PendingSchedule[], nowMs: number): readonly PendingSchedule[] =>
+  schedules.some((schedule) => adjustToClock(schedule, nowMs) !== schedule)
+    ? schedules.map((schedule) => adjustToClock(schedule, nowMs))
     : schedules;
 
 /** Returns when the schedule's next event is due, or `Infinity` if it has no further occurrence. */
 export const nextDueMs = (schedule: PendingSchedule, nowMs: number): number => {
   if (schedule.missedMs !== undefined) return Math.min(schedule.missedMs, nowMs);
+  const { sinceMs, skippedMs } = adjustToClock(schedule, nowMs);
   const nextAfter = (afterMs: number): number => nextOccurrenceAfter(schedule, afterMs) ?? Number.POSITIVE_INFINITY;
-  const nextMs = nextAfter(isFromWrongClock(schedule, nowMs) ? nowMs : schedule.sinceMs);
-  return nextMs === schedule.skippedMs ? nextAfter(nextMs) : nextMs;
+  const nextMs = nextAfter(sinceMs);
+  return nextMs === skippedMs ? nextAfter(nextMs) : nextMs;
 };
 
 const isDue = (schedule: PendingSchedule, nowMs: number): boolean => nextDueMs(schedule, nowMs) <= nowMs;
@@ -74,8 +102,14 @@ export const lastDueMs = ({ missedMs: _, ...schedule }: PendingSchedule, nowMs: 
 export const afterSending = ({ missedMs: _, ...schedule }: PendingSchedule, nowMs: number): PendingSchedule => {
   // The event was due only under the previous pattern.
   if (!isDue(schedule, nowMs)) return schedule;
-  const { type, at, timeZone } = schedule;
-  return { type, at, ...(timeZone !== undefined && { timeZone }), sinceMs: nowMs };
+  const { type, at, timeZone, rewoundFromMs } = adjustToClock(schedule, nowMs);
+  return {
+    type,
+    at,
+    ...(timeZone !== undefined && { timeZone }),
+    sinceMs: nowMs,
+    ...(rewoundFromMs !== undefined && { rewoundFromMs }),
+  };
 };
 
 const fixedKey = (id: string): string => `actor.${id}.every`;
