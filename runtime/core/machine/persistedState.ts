@@ -18,6 +18,8 @@ export interface DelayedEvent {
   readonly delayMs: number;
   /** When the event would have fired, in Unix milliseconds. */
   readonly dueMs: number;
+  /** The earlier `dueMs` of a timer that was restored while the clock was set back. */
+  readonly rewoundFromMs?: number;
   /** The remaining delay when the state was saved, in milliseconds. */
   readonly leftMs: number;
   /** Among timers with the same deadline, the one with the lower number fires first. */

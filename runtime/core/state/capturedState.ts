@@ -31,6 +31,8 @@ export interface CapturedChild {
 export interface CapturedDelay {
   readonly send: DelayedSend;
   readonly delayMs: number;
+  /** See `DelayedEvent.rewoundFromMs`. */
+  readonly rewoundFromMs: number | undefined;
   /** The due time on the monotonic clock. */
   readonly dueElapsedMs: number;
 }

@@ -16,13 +16,15 @@ import {
 } from './capturedState.ts';
 import { type PersistOptions, rootStateOf, StateWriter } from './stateWriter.ts';
 
+type RestoredTimer = Pick<CapturedDelay, 'delayMs' | 'rewoundFromMs'>;
+
 const noChildren: readonly CapturedChild[] = [];
 
 export class MachineState {
   /**
    * These four tables are created lazily, because most actors need none, and weak maps slow down the garbage collector.
    */
-  #fullDelays: WeakMap<AnyEventObject, number> | undefined;
+  #restoredTimers: WeakMap<AnyEventObject, RestoredTimer> | undefined;
   #records: WeakMap<AnyActorRef, PersistedChild> | undefined;
   #failures: WeakMap<AnyActorRef, TaskFailure> | undefined;
   #retries: WeakMap<AnyActorRef | AnyEventObject, RetryState> | undefined;
@@ -40,11 +42,11 @@ export class MachineState {
   }
 
   /**
-   * The original delay of each restored timer, because the timer itself may be scheduled with only its remaining time.
+   * The original times of each restored timer, because the timer itself may be scheduled with only its remaining time.
    */
-  get fullDelays(): WeakMap<AnyEventObject, number> {
-    this.#fullDelays ??= new WeakMap();
-    return this.#fullDelays;
+  get restoredTimers(): WeakMap<AnyEventObject, RestoredTimer> {
+    this.#restoredTimers ??= new WeakMap();
+    return this.#restoredTimers;
   }
 
   /** What to store for the children whose live snapshot is unusable, such as placeholders and failed tasks. */
@@ -114,9 +116,11 @@ export class MachineState {
   }
 
   #captureDelay(send: DelayedSend): CapturedDelay {
+    const restored = this.#restoredTimers?.get(send.event);
     return {
       send,
-      delayMs: this.#fullDelays?.get(send.event) ?? Math.max(send.delay, 0),
+      delayMs: restored?.delayMs ?? Math.max(send.delay, 0),
+      rewoundFromMs: restored?.rewoundFromMs,
       dueElapsedMs: this.#clock.elapsed() + send.delay,
     };
   }

@@ -48,6 +48,7 @@ import type { DispatchCause } from './crashRecovery.ts';
 import type { MachineState } from './machineState.ts';
 import {
   findPolicy,
+  findRewoundDeadline,
   type IdempotentTasks,
   type RestorePolicies,
   restoredDelayMs,
@@ -189,7 +190,8 @@ export class Restoration {
         return { ...timer, waitMs: (backoffMs > 0 ? Math.max(remainingMs, backoffMs) : remainingMs) || justOverdueMs };
       })
       .sort((a, b) => a.waitMs - b.waitMs || a.dueMs - b.dueMs || (a.order ?? 0) - (b.order ?? 0));
-    for (const { id, event, from, to, delayMs, waitMs, retry } of timers) {
+    for (const timer of timers) {
+      const { id, event, from, to, delayMs, waitMs, retry } = timer;
       const source = this.#actorsByPath.get(pathKey(from));
       const target = this.#actorsByPath.get(pathKey(to));
       // Skip the timer if its sender or target was not restored from a snapshot, because that child starts from
@@ -197,7 +199,7 @@ export class Restoration {
       if (source === undefined || target === undefined || state.records.has(source)) continue;
       // Copy the event before using it as a map key, because XState reuses one event object for every visit of a state.
       const copy = hideCaller({ ...this.#resolveRefs(event, from) });
-      state.fullDelays.set(copy, delayMs);
+      state.restoredTimers.set(copy, { delayMs, rewoundFromMs: findRewoundDeadline(timer, nowMs) });
       if (retry !== undefined) state.retries.set(copy, retry);
       sendLater(source, target, copy, waitMs, id);
       this.#warnIfPolicyIsMissing(event);

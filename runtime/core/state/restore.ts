@@ -144,6 +144,25 @@ export const findPolicy = (type: string, policies: RestorePolicies): RestorePoli
 export const usesRemainingPolicy = (policies: RestorePolicies): boolean =>
   Object.values(policies).includes('remaining');
 
+/** A deadline that is out of reach by less than this does not show that the clock was set back. */
+const clockToleranceMs = 1_000;
+
+/**
+ * Returns the deadline that a restored timer must remember, because it is further away than the full delay. The timer
+ * is limited to its full delay in case the earlier clock was ahead. If the current clock is behind instead, as after a
+ * boot in 1970, the limited timer would fire as soon as the clock is corrected.
+ */
+export const findRewoundDeadline = (delayed: DelayedEvent, nowMs: number): number | undefined => {
+  const latestMs = Math.max(delayed.dueMs, delayed.rewoundFromMs ?? delayed.dueMs);
+  return latestMs - nowMs > delayed.delayMs + clockToleranceMs ? latestMs : undefined;
+};
+
+/** Returns a timer's deadline, which is the remembered one once the clock has caught up with the timer's start. */
+const deadlineOf = (delayed: DelayedEvent, nowMs: number): number => {
+  const { dueMs, rewoundFromMs = dueMs } = delayed;
+  return findRewoundDeadline(delayed, nowMs) === undefined ? Math.max(dueMs, rewoundFromMs) : dueMs;
+};
+
 /**
  * Returns a restored timer's delay in milliseconds, which is negative if the timer is overdue. It never exceeds the full
  * delay, even if the wall clock was set back.
@@ -151,7 +170,7 @@ export const usesRemainingPolicy = (policies: RestorePolicies): boolean =>
 export const restoredDelayMs = (delayed: DelayedEvent, policies: RestorePolicies, nowMs: number): number => {
   switch (findPolicy(delayed.event.type, policies) ?? 'restart') {
     case 'deadline':
-      return Math.min(delayed.dueMs - nowMs, delayed.delayMs);
+      return Math.min(deadlineOf(delayed, nowMs) - nowMs, delayed.delayMs);
     case 'remaining':
       return delayed.leftMs;
     case 'restart':

@@ -100,7 +100,7 @@ export class StateWriter {
     const rootPath: ActorPath = [];
     const pathOf = (actor: AnyActorRef) => (actor === this.#root ? rootPath : this.#childrenByActor.get(actor)?.path);
     const { delayed, children } = this.#captured;
-    return delayed.flatMap(({ send: { id, event, source, target }, delayMs, dueElapsedMs }, order) => {
+    return delayed.flatMap(({ send: { id, event, source, target }, delayMs, dueElapsedMs, rewoundFromMs }, order) => {
       const from = pathOf(source);
       const to = pathOf(target);
       // Omit a timer whose sender or target has stopped, because it would have no effect.
@@ -112,6 +112,7 @@ export class StateWriter {
           id,
           event: this.#withStoredRefs(exposeCaller(event)),
           ...times,
+          ...(rewoundFromMs !== undefined && { rewoundFromMs }),
           ...(origin !== undefined && { origin }),
           ...this.#retryField(event),
           ...(children.length > 0 && { order }),

@@ -187,7 +187,7 @@ const matchListedActor = (definition: AnyDefinition, token: string, data: Uint8A
 const shapeKeysMax = 10_000;
 /** The fields of a stored state that enter its shape key, without the nested `perActorFields`. */
 const shapeKeyFields = ['history', 'invoked', 'finished', 'timers', 'spent'];
-const perActorFields = new Set(['input', 'output', 'error', 'dueMs', 'delayMs', 'leftMs', 'retry']);
+const perActorFields = new Set(['input', 'output', 'error', 'dueMs', 'delayMs', 'leftMs', 'rewoundFromMs', 'retry']);
 
 /**
  * Returns a cache key for a state's structure. Current-version states with the same key are equally compatible with the
