@@ -35,7 +35,13 @@ export const ignoreIsochronError = (error: unknown): undefined => {
 export const errorText = (error: unknown): string => {
   if (error instanceof Error) return error.message;
   try {
-    return String(error);
+    const text = String(error);
+    if (text !== '[object Object]') return text;
+    const { message } = error as { readonly message?: unknown };
+    // Field values are left out, because a thrown response or request may contain credentials.
+    return typeof message === 'string'
+      ? message
+      : `an object with the fields [${Object.keys(error as object).join(', ')}]`;
   } catch {
     // User code can throw anything, including an object without a prototype.
     return 'a value that cannot be converted to text';
