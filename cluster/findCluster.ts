@@ -72,7 +72,7 @@ export interface FoundCluster {
  *
  * Flags take precedence over all environment variables. `--nats` and `ISOCHRON_NATS` also override a directory's server
  * URL, and `NATS_URL` does so if there is no record.
- * @throws ClusterUnavailableError, UsageError, FileError; CLUSTER_AMBIGUOUS if several are running and none is selected
+ * @throws ClusterUnavailableError, UsageError, FileError; CLUSTER_AMBIGUOUS if several running clusters match
  */
 export const locateCluster = (
   { cwd, env, globals }: Pick<Caller, 'cwd' | 'env' | 'globals'>,
@@ -129,17 +129,40 @@ export class NoClusterError extends UsageError {
   }
 }
 
+/**
+ * Returns the one record that matches a selection, so that a command never acts on an arbitrary cluster.
+ * @throws IsochronError `CLUSTER_AMBIGUOUS` if several records match
+ */
+export const soleRecordOf = (matches: readonly ClusterRecord[]): ClusterRecord | undefined => {
+  if (matches.length <= 1) return matches[0];
+  const clusters = matches.map(({ dir }) => dir);
+  const message = `${clusters.length} clusters are running; choose with --dir: ${clusters.join(', ')}`;
+  throw new IsochronError('CLUSTER_AMBIGUOUS', 400, message, { details: { clusters } });
+};
+
 /** Resolves `--dir`. It may also be the name of a running cluster, unless a directory with that name exists. */
-const resolveDirOption = (records: ClusterRecords, dir: string, name: string): string =>
-  existsSync(dir)
-    ? dir
-    : ([...records.running(), ...records.inMemory()].find((record) => readClusterName(record.dir) === name)?.dir ??
-      dir);
+const resolveDirOption = (records: ClusterRecords, dir: string, name: string): string => {
+  if (existsSync(dir)) return dir;
+  return soleRecordOf(records.live().filter((record) => readClusterName(record.dir) === name))?.dir ?? dir;
+};
+
+/** Returns the server URLs in a cluster's configuration, or none if the configuration is unreadable. */
+export const configuredUrlsOf = (dir: string): readonly string[] => {
+  if (readClusterName(dir) === null) return [];
+  const { servers = [], url } = readClusterFiles(dir).config.nats;
+  return [url, ...servers].flatMap((text) => splitServerUrls(text));
+};
 
 /** @param url one URL, or a comma-separated list */
 const findRunningByUrl = (records: ClusterRecords, url: string): FoundCluster | undefined => {
+  if (url === '') return undefined;
   const urls = splitServerUrls(url).map(normalizeUrl);
-  const record = records.running().find(({ nats }) => nats !== null && urls.includes(normalizeUrl(nats)));
+  const isSelected = (server: string | null): boolean => server !== null && urls.includes(normalizeUrl(server));
+  const running = records.running();
+  // A record lists only the first server of its cluster.
+  const record =
+    soleRecordOf(running.filter(({ nats }) => isSelected(nats))) ??
+    soleRecordOf(running.filter(({ dir }) => configuredUrlsOf(dir).some(isSelected)));
   return record && { dir: record.dir, nats: url, record };
 };
 
@@ -163,8 +186,7 @@ const listClusterDirs = (cwd: string): readonly string[] => {
 };
 
 const soleRunningCluster = (records: ClusterRecords, cwd: string): FoundCluster => {
-  const runningRecords = records.running();
-  const [soleRecord] = runningRecords;
+  const soleRecord = soleRecordOf(records.running());
   if (soleRecord?.nats == null) {
     const [inMemory] = records.inMemory();
     if (inMemory !== undefined) throw new InMemoryClusterError(inMemory);
@@ -174,11 +196,6 @@ const soleRunningCluster = (records: ClusterRecords, cwd: string): FoundCluster 
         ? `start one with: ${commandText(['up'])}`
         : `to use the one in ${subdirectory}/, pass --dir ${shellQuote(subdirectory)}`;
     throw new ClusterUnavailableError(`no cluster is running here; ${remedy}`);
-  }
-  if (runningRecords.length > 1) {
-    const clusters = runningRecords.map(({ dir }) => dir);
-    const message = `${clusters.length} clusters are running; choose with --dir: ${clusters.join(', ')}`;
-    throw new IsochronError('CLUSTER_AMBIGUOUS', 400, message, { details: { clusters } });
   }
   return { dir: soleRecord.dir, nats: soleRecord.nats, record: soleRecord };
 };

@@ -7,11 +7,11 @@ import { splitServerUrls, withoutCredentials } from '../bus/nats/servers.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import { isInspectionRequested } from '../runtime/world/inspection.ts';
 import { ClusterUnavailableError, messageOf, UsageError } from './errors.ts';
-import { readClusterFiles, readClusterName } from './files/clusterFiles.ts';
+import { readClusterName } from './files/clusterFiles.ts';
 import { nodeConfigSchema } from './files/configSchema.ts';
 import { nodePaths } from './files/nodeFiles.ts';
 import { readValidatedJson } from './files/read.ts';
-import { type Caller, type FoundCluster, locateCluster, NoClusterError } from './findCluster.ts';
+import { type Caller, configuredUrlsOf, type FoundCluster, locateCluster, NoClusterError } from './findCluster.ts';
 import type { LocalApplications } from './localApplications.ts';
 import { findNodeDir } from './status/localNode.ts';
 
@@ -129,8 +129,7 @@ const isClusterOfNode = (cluster: FoundCluster | IsochronError, nodeDir: string)
 /** Whether the cluster lists none of these URLs. False if its configuration is unreadable, as the command reports. */
 const isUnknownServer = ({ dir, record }: FoundCluster, url: string): boolean => {
   if (readClusterName(dir) === null) return false;
-  const { servers = [], url: firstUrl } = readClusterFiles(dir).config.nats;
-  const knownUrls = [firstUrl, ...servers, record?.nats ?? ''].flatMap((text) => splitServerUrls(text));
+  const knownUrls = [...configuredUrlsOf(dir), ...splitServerUrls(record?.nats ?? '')];
   return !splitServerUrls(url).some((candidate) => knownUrls.includes(candidate));
 };
 

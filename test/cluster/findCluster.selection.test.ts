@@ -1,7 +1,7 @@
 /** Tests how a command finds its cluster. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { type ClusterRecord, ClusterRecords, stateDirectory } from '../../cluster/clusterRecords.ts';
 import { ClusterUnavailableError, FileError, UsageError } from '../../cluster/errors.ts';
@@ -30,11 +30,12 @@ const recordOf = (dir: string, more: Partial<ClusterRecord> = {}): ClusterRecord
 });
 
 /** Creates a minimal cluster directory. */
-const clusterDir = (name: string, url = 'nats://127.0.0.1:4999'): string => {
+const clusterDir = (name: string, url = 'nats://127.0.0.1:4999', servers?: readonly string[]): string => {
   const dir = join(root, name);
   mkdirSync(join(dir, 'keys'), { recursive: true });
   const systemKey = encodeNkeyPublic(new Uint8Array(32).fill(1));
-  writeFileSync(join(dir, 'isochron.json'), JSON.stringify({ cluster: name, preset: 'lab', systemKey, nats: { url } }));
+  const config = { cluster: basename(name), preset: 'lab', systemKey, nats: { url, servers } };
+  writeFileSync(join(dir, 'isochron.json'), JSON.stringify(config));
   return dir;
 };
 
@@ -111,6 +112,21 @@ describe('the selected cluster', () => {
   it('is ambiguous when several are running, and the error lists them', () => {
     for (const name of ['a', 'b']) records.claim(recordOf(clusterDir(name)));
     expect(() => find()).toThrow(/2 clusters.*a, .*b/);
+  });
+
+  it.each([{ dir: 'lab' }, { nats: ofRecord }])('is ambiguous when several running clusters match %j', (globals) => {
+    records.claim(recordOf(clusterDir('unrelated', other), { nats: other }));
+    const first = clusterDir('x/lab');
+    records.claim(recordOf(first));
+    expect(find(globals).dir).toBe(first);
+    records.claim(recordOf(clusterDir('y/lab')));
+    expect(() => find(globals)).toThrow(/2 clusters.*x\/lab, .*y\/lab$/);
+  });
+
+  it('is the running cluster that has the --nats server, even if that is not its first server', () => {
+    const dir = clusterDir('a', ofRecord, [ofRecord, other]);
+    records.claim(recordOf(dir));
+    expect(find({ nats: other })).toMatchObject({ dir, nats: other });
   });
 
   it('is missing when no cluster is running', () => {

@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import { type ClusterRecord, ClusterRecords } from '../../../cluster/clusterRecords.ts';
 import { ClusterUnavailableError } from '../../../cluster/errors.ts';
 import { resolveRealDir } from '../../../cluster/files/clusterFiles.ts';
-import { type FoundCluster, locateCluster } from '../../../cluster/findCluster.ts';
+import { type FoundCluster, locateCluster, soleRecordOf } from '../../../cluster/findCluster.ts';
 import { findRecordedProcess } from '../../../cluster/processIdentity.ts';
 import { findHiddenCluster } from '../../../cluster/status/localNode.ts';
 import { describeApplication } from '../../../cluster/target.ts';
@@ -56,7 +56,7 @@ const findTarget = (context: Context, dirOption: string | undefined): Partial<Pi
   try {
     return locateCluster(context);
   } catch (error) {
-    if (error instanceof ClusterUnavailableError) return { record: records.live()[0] };
+    if (error instanceof ClusterUnavailableError) return { record: soleRecordOf(records.live()) };
     throw error;
   }
 };

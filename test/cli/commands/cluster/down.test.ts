@@ -1,9 +1,11 @@
-/** Tests `down` and `status` on a cluster whose record and server are hidden, as they are from another container. */
+/** Tests `down` and `status` on clusters that are ambiguous, or hidden as they are from another container. */
 // @module-tag slow
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { ClusterRecords } from '../../../../cluster/clusterRecords.ts';
 import { clusterPaths } from '../../../../cluster/files/clusterFiles.ts';
 import { nodePaths } from '../../../../cluster/files/nodeFiles.ts';
 import { openStore } from '../../../../storage/sqlite/store.ts';
@@ -31,4 +33,18 @@ test.each([
   expect([code, stdout + stderr]).toEqual([1, expect.stringContaining('PROCESS_NOT_VISIBLE')]);
   store.close();
   expect(await cli.call(...words, '--dir', dir)).toMatchObject({ code: stoppedCode });
+});
+
+test('down does not choose between clusters that are still starting', async () => {
+  const cli = createCli();
+  const records = new ClusterRecords({ XDG_STATE_HOME: join(cli.root, 'state') });
+  for (const name of ['a', 'b']) {
+    const child = spawn(process.execPath, ['-e', 'process.stdin.resume()']);
+    onTestFinished(() => void child.kill());
+    await once(child, 'spawn');
+    const record = { dir: join(cli.root, name), nats: null, console: null, health: null, pid: Number(child.pid) };
+    records.claim({ ...record, temporary: false });
+    onTestFinished(() => records.release(record.dir, record.pid));
+  }
+  expect(await cli.call('down')).toMatchObject({ code: 2, stderr: expect.stringContaining('2 clusters are running') });
 });
