@@ -45,10 +45,11 @@ export const runCommandLine = async (argv: readonly string[], environment: Proce
   const createOutput = (json: boolean, quiet: boolean): Output =>
     new Output({ stdout, stderr, json, quiet, env, program });
   try {
-    const { globals, request } = parseCommandLine(argv);
+    const { globals, request, warnings } = parseCommandLine(argv);
     const output = createOutput(globals.json, globals.quiet);
     const runsCommand = !('text' in request);
     onOutput?.(output, runsCommand && request.spec.runsUntilSignal === true);
+    for (const warning of warnings) output.warn(warning);
     if (!runsCommand) output.write(request.text);
     const code = runsCommand ? await executeCommand({ ...request, argv }, globals, output, environment) : exitCodes.ok;
     // Flushing ensures that a stream error is handled before the process exits.
@@ -91,6 +92,7 @@ interface Invocation {
   readonly globals: GlobalArguments;
   /** The command to run, or the help or version text to print. */
   readonly request: ParsedCommand | { readonly text: string };
+  readonly warnings: ReadonlySet<string>;
 }
 
 /**
@@ -101,6 +103,7 @@ export const parseCommandLine = (argv: readonly string[]): Invocation => {
   checkMangledArguments(argv);
   let text = '';
   let call: ParsedCommand | undefined;
+  const warnings = new Set<string>();
   const program = new Command('isochron')
     .description(
       'Isochron is a fault-tolerant actor runtime and a cluster built on it.\nRun `isochron up` to start a local cluster, or `isochron help <command>` for details.',
@@ -121,9 +124,9 @@ export const parseCommandLine = (argv: readonly string[]): Invocation => {
       writeErr: () => undefined,
       outputError: () => undefined,
     });
-  for (const option of globalOptions) program.addOption(buildOption(option));
+  for (const option of globalOptions) program.addOption(buildOption(option, warnings));
   for (const spec of manifest) {
-    const command = buildCommand(spec, (parsedCommand) => {
+    const command = buildCommand(spec, warnings, (parsedCommand) => {
       call = parsedCommand;
     });
     program.addCommand(command.copyInheritedSettings(program), { hidden: spec.hidden === true });
@@ -135,7 +138,7 @@ export const parseCommandLine = (argv: readonly string[]): Invocation => {
     if (error.exitCode !== 0) throw new UsageError(commanderMessageText(error, program.args[0]), { cause: error });
   }
   const globals = withDefaults({ options: globalOptions }, explicitOptionValues(globalOptions, program));
-  return { globals: globals as GlobalArguments, request: call ?? { text } };
+  return { globals: globals as GlobalArguments, request: call ?? { text }, warnings };
 };
 
 const optionNames = new Set([...globalOptions, ...manifest.flatMap(collectOptions)].map(({ name }) => name));
@@ -193,7 +196,7 @@ const expandListAlias = (argv: readonly string[]): readonly string[] => {
     : argv;
 };
 
-const buildCommand = (spec: ManifestEntry, onParsed: (call: ParsedCommand) => void): Command => {
+const buildCommand = (spec: ManifestEntry, warnings: Set<string>, onParsed: (call: ParsedCommand) => void): Command => {
   const { args = [] } = spec;
   const options = collectOptions(spec);
   const command = new Command(spec.name).summary(spec.summary).helpGroup(`${spec.group}:`);
@@ -204,7 +207,7 @@ const buildCommand = (spec: ManifestEntry, onParsed: (call: ParsedCommand) => vo
     if (variadic !== true && name !== 'action') argument.argParser(createValueParser(`<${name}>`, value));
     command.addArgument(argument);
   }
-  for (const option of options.flatMap(withAliases)) command.addOption(buildOption(option));
+  for (const option of options.flatMap(withAliases)) command.addOption(buildOption(option, warnings));
   if (spec.hidden === true) command.allowUnknownOption();
   return command.action(() => {
     const values = explicitOptionValues(options, command);
@@ -243,14 +246,16 @@ const withAliases = (spec: OptionSpec): readonly OptionSpec[] => {
   return [spec, ...aliases.map((name) => ({ ...sharedFields, name }))];
 };
 
-const buildOption = (spec: OptionSpec): Option => {
+const buildOption = (spec: OptionSpec, warnings: Set<string>): Option => {
   const option = new Option(optionFlags(spec), spec.summary);
   if (spec.value === undefined) return option;
   const parse = createValueParser(`--${spec.name}`, spec.value);
   const isRepeatable = spec.repeatable === true;
-  option.argParser<ArgumentValue>((text, previousValues) =>
-    isRepeatable ? [...(Array.isArray(previousValues) ? previousValues : []), String(parse(text))] : parse(text),
-  );
+  option.argParser<ArgumentValue>((text, previousValues) => {
+    if (spec.selectsOne === true && previousValues !== undefined)
+      warnings.add(`--${spec.name} takes one value, so only the last is used; run the command once for each value`);
+    return isRepeatable ? [...(Array.isArray(previousValues) ? previousValues : []), String(parse(text))] : parse(text);
+  });
   return option;
 };
 

@@ -60,6 +60,17 @@ describe('a command line', () => {
     expect([globals.json, globals.dir]).toEqual([true, 'x']);
   });
 
+  it.each([
+    ['stop order --delete', '--key'],
+    ['dead-letters order', '--key'],
+    ['dead-letters order', '--resend'],
+    ['dead-letters order', '--discard'],
+  ])('warns that %s uses only the last %s', (command, option) => {
+    const once = [...command.split(' '), option, '1'];
+    expect([...parse(...once).warnings]).toEqual([]);
+    expect([...parse(...once, option, '2').warnings]).toEqual([expect.stringContaining(`${option} takes one value`)]);
+  });
+
   it('passes everything after -- through as arguments', () => {
     expect(callOf('complete', '--', 'up', '--f', '').args.words).toEqual(['up', '--f', '']);
   });
