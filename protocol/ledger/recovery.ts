@@ -51,6 +51,14 @@ const votingPower = (set: ValidatorSet, validators: readonly LedgerValidator[]):
 export const needsRecovery = (set: ValidatorSet, currentValidators: readonly LedgerValidator[]): boolean =>
   !set.isQuorum(votingPower(set, currentValidators));
 
+/** Whether a membership change leaves too few of the earlier validators to commit blocks. */
+export const changeNeedsRecovery = (before: Pick<Snapshot, 'members'>, after: Pick<Snapshot, 'members'>): boolean => {
+  const previousValidators = ledgerValidatorsOf(before);
+  return (
+    previousValidators.length > 0 && needsRecovery(new ValidatorSet(0, previousValidators), ledgerValidatorsOf(after))
+  );
+};
+
 /**
  * Whether the system key must co-sign a recovery. It must if the lost validators form a quorum by themselves, because
  * they could have committed a block that none of the remaining voters has seen.

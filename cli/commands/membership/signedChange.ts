@@ -17,8 +17,7 @@ import { pushCommandWords } from '../../../cluster/membership/undelivered.ts';
 import { formatClockOffset, problemSentences } from '../../../cluster/status/view.ts';
 import { equalBytes } from '../../../protocol/crypto.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
-import { ValidatorSet } from '../../../protocol/ledger/certificate.ts';
-import { ledgerValidatorsOf, needsRecovery } from '../../../protocol/ledger/recovery.ts';
+import { changeNeedsRecovery } from '../../../protocol/ledger/recovery.ts';
 import { diffMemberships, type MembershipDiff } from '../../../protocol/membership/successor.ts';
 import type { ExtensionField, Snapshot, SnapshotFields } from '../../../protocol/membership/types.ts';
 import { issuerClockSkewMs } from '../../../protocol/membership/verify.ts';
@@ -144,12 +143,7 @@ const adminLines = (before: Snapshot, after: Snapshot): readonly string[] => {
 };
 
 const recoveryLines = (context: Context, dir: string, before: Snapshot, after: Snapshot): readonly string[] => {
-  const previousValidators = ledgerValidatorsOf(before);
-  if (
-    previousValidators.length === 0 ||
-    !needsRecovery(new ValidatorSet(0, previousValidators), ledgerValidatorsOf(after))
-  )
-    return [];
+  if (!changeNeedsRecovery(before, after)) return [];
   return [
     `When every validator is running, resume the ledger with: ${commandFor(context, dir, ['ledger', 'recover'])}`,
   ];
