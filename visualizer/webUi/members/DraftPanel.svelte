@@ -10,6 +10,7 @@ import {
   type VerifiedMembership,
 } from '../../../cluster/membership/heldMembership.ts';
 import { errorText } from '../../../protocol/errors.ts';
+import { changeNeedsRecovery } from '../../../protocol/ledger/recovery.ts';
 import { diffMemberships } from '../../../protocol/membership/successor.ts';
 import { dealTokenKey } from '../../../protocol/tokens/groupKey.ts';
 import type { BrowserBus } from '../bus.ts';
@@ -44,6 +45,7 @@ let publishResult = $state.raw<{
   readonly nodes: readonly PushResult[];
   /** Validators that are too old to read a new token key share from the membership, and must be upgraded first. */
   readonly outdatedNodes: readonly string[];
+  readonly needsLedgerRecovery: boolean;
 }>();
 
 const difference = $derived.by(() => {
@@ -98,7 +100,8 @@ const publish = async (): Promise<void> => {
       errorMessage = `The nodes rejected this change: ${nodes.find(({ error }) => error !== null)?.error?.message}`;
       return;
     }
-    publishResult = { seq: next.snapshot.seq, nodes, outdatedNodes };
+    const needsLedgerRecovery = changeNeedsRecovery(current.snapshot, next.snapshot);
+    publishResult = { seq: next.snapshot.seq, nodes, outdatedNodes, needsLedgerRecovery };
     await onpublished();
     if (nodes.some(({ error }) => error === null)) onedits(edits.filter((edit) => !reviewedEdits.includes(edit)));
   } catch (error) {
@@ -158,6 +161,12 @@ const publish = async (): Promise<void> => {
       <p class="warn">
         Upgrade and restart {publishResult.outdatedNodes.join(', ')}. Then run <code>isochron mat redeal</code> to
         invalidate the removed validator's share of the token key.
+      </p>
+    {/if}
+    {#if publishResult.needsLedgerRecovery}
+      <p class="warn">
+        The ledger has lost its quorum. When every validator is running, resume it with
+        <code>isochron ledger recover</code>.
       </p>
     {/if}
     <ul class="difference">
