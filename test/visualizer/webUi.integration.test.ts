@@ -296,13 +296,16 @@ it('removes a validator and replaces the token key, refuses to remove the last o
   await page.getByRole('button', { name: 'Undo validator-2' }).click();
   await page.getByRole('button', { name: 'Sign and publish' }).click();
   await page.locator('[data-member="validator-1"]').waitFor({ state: 'detached' });
+  await page.getByText('isochron ledger recover').waitFor();
   await expect.poll(share).not.toBe(before);
   const grant = () => cli.call('mat', 'grant', '9f3c51d07a2be84466d1c0aa');
   await expect.poll(grant, { timeout: browserTimeoutMs }).toMatchObject({ code: 0 });
 
   expect(await cli.call('membership', 'new-logins', '--yes')).toMatchObject({ code: 0 });
   await page.getByText('The cluster rejected this key').waitFor();
-  const again = await open(JSON.parse((await cli.call('viz', '--json')).stdout).console);
+  const { console: newUrl } = JSON.parse((await cli.call('viz', '--json')).stdout);
+  expect(JSON.parse((await cli.call('ls', '--json')).stdout).clusters).toMatchObject([{ console: newUrl }]);
+  const again = await open(newUrl);
   await headOf(again);
   await Promise.all([page.close(), again.close()]);
 });

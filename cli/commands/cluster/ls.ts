@@ -1,19 +1,29 @@
 /** `isochron ls` lists the clusters that are running on this machine. */
 import { type ClusterRecord, ClusterRecords } from '../../../cluster/clusterRecords.ts';
+import { FileError } from '../../../cluster/errors.ts';
 import { readClusterName } from '../../../cluster/files/clusterFiles.ts';
 import type { Context } from '../../context.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
+import { currentWebUiUrl } from './webUiUrl.ts';
 
 export const ls = async ({ env, output }: Context): Promise<undefined> => {
-  const rows = new ClusterRecords(env)
-    .live()
-    .map(({ temporary: _temporary, processStart: _processStart, hasLock: _hasLock, ...record }) => ({
-      cluster: readClusterName(record.dir),
-      ...record,
-    }));
+  const rows = new ClusterRecords(env).live().map((record) => {
+    const { temporary: _temporary, processStart: _processStart, hasLock: _hasLock, ...fields } = record;
+    return { cluster: readClusterName(record.dir), ...fields, console: viewerUrlOf(record) };
+  });
   output.result({ clusters: rows }, () =>
     rows.length === 0 ? 'No cluster is running on this machine.' : tableLines(columns, rows, output).join('\n'),
   );
+};
+
+const viewerUrlOf = (record: ClusterRecord): string | null => {
+  try {
+    return currentWebUiUrl(record, 'viewer') ?? null;
+  } catch (error) {
+    // A cluster whose directory was deleted must still be listed, so that the user can stop it.
+    if (error instanceof FileError) return record.console;
+    throw error;
+  }
 };
 
 type ClusterRow = Omit<ClusterRecord, 'temporary' | 'processStart' | 'hasLock'> & { readonly cluster: string | null };

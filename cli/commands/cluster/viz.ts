@@ -8,9 +8,9 @@ import type { MemoryHub } from '../../../bus/memory.ts';
 import type { ServerLogin } from '../../../bus/nats/credentials.ts';
 import { commandText } from '../../../cluster/commandText.ts';
 import { ClusterUnavailableError, messageOf, UsageError } from '../../../cluster/errors.ts';
-import { clusterPaths, readClusterFiles, readNkey } from '../../../cluster/files/clusterFiles.ts';
+import { readClusterFiles } from '../../../cluster/files/clusterFiles.ts';
 import { withFileErrors } from '../../../cluster/files/read.ts';
-import { type FoundCluster, findCluster } from '../../../cluster/findCluster.ts';
+import { findCluster } from '../../../cluster/findCluster.ts';
 import { connectLocalApplications } from '../../../cluster/localApplications.ts';
 import { listApplications } from '../../../cluster/serverApplications.ts';
 import { resolveServerLogin } from '../../../cluster/serverLogin.ts';
@@ -24,6 +24,7 @@ import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { parseJsonOption } from '../../manifest/values.ts';
 import { waitForAbort } from '../../terminal.ts';
+import { currentWebUiUrl } from './webUiUrl.ts';
 
 export const run = async (context: Context, args: Arguments<'viz'>): Promise<ExitCode | undefined> => {
   const [file, ...otherPaths] = args.file;
@@ -121,7 +122,7 @@ const serveWhileAwaitingApplications = async (context: Context, port: number | u
 
 const showCluster = async (context: Context, { role, port }: AccessOptions): Promise<ExitCode | undefined> => {
   const cluster = findCluster(context);
-  const existingUrl = port === undefined ? findWebUiUrl(cluster, role) : undefined;
+  const existingUrl = port === undefined ? currentWebUiUrl(cluster.record, role) : undefined;
   if (existingUrl === undefined)
     return printAndWait(
       context,
@@ -136,17 +137,6 @@ const printAndWait = async ({ output, signal }: Context, webUiUrl: string): Prom
   output.result({ console: webUiUrl }, () => webUiUrl);
   output.message('Press Ctrl-C to stop the web UI.');
   await waitForAbort(signal);
-};
-
-/**
- * Returns the URL of the web UI that `up` serves, with the current key for the requested role, or undefined if it
- * serves none.
- */
-const findWebUiUrl = ({ dir, record }: FoundCluster, role: 'operator' | 'viewer'): string | undefined => {
-  const webUiUrl = record?.console;
-  return webUiUrl == null
-    ? undefined
-    : `${webUiUrl.split('#', 1)[0]}#${role}=${readNkey(clusterPaths(dir).key(role)).seed}`;
 };
 
 interface MachineOptions {
