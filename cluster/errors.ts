@@ -124,7 +124,8 @@ export class AncestorInactiveError extends IsochronError {
   constructor(id: string, ancestor: string, status: string) {
     const hint =
       status === 'stopped' || status === 'failed' ? `; start it with: ${commandText(['start', ancestor])}` : '';
-    super('UNIT_STATE', 409, `'${id}' is not running: '${ancestor}' is ${status}${hint}`, {
+    const consequence = id === ancestor ? '' : `'${id}' is not running: `;
+    super('UNIT_STATE', 409, `${consequence}'${ancestor}' is ${status}${hint}`, {
       details: { id, above: ancestor, status },
     });
   }
