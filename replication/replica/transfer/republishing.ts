@@ -28,7 +28,8 @@ export const republish = async (world: ActorWorld, context: ReplicaContext, sign
   if (dataLostAtMs === undefined || link.backlogSinceMs !== undefined || records.queue.size > 0) return;
   const isFirstReplica = [...peers.values()].every((peer) => peer.region > region || peer.atMs < dataLostAtMs);
   const remainingMs = dataLostAtMs + (isFirstReplica ? firstReplicaDelayMs : republishDelayMs) - clock.now();
-  if (remainingMs > 0 && remainingMs <= republishDelayMs) {
+  // With `--once`, the process would exit during the delay and report success while the server still lacks files.
+  if (context.isOnce !== true && remainingMs > 0 && remainingMs <= republishDelayMs) {
     clock.after(remainingMs, requestSyncRound);
     return;
   }

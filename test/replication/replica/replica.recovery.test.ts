@@ -18,6 +18,8 @@ import { pieceBytes } from '../../../replication/messages/content.ts';
 import type { FolderContext } from '../../../replication/replica/context.ts';
 import type { QueuedChange } from '../../../replication/replica/outgoingQueue.ts';
 import { scanAll } from '../../../replication/replica/scanning.ts';
+import { fetchMessages, joinShare } from '../../../replication/replica/transfer/receiving.ts';
+import { republish } from '../../../replication/replica/transfer/republishing.ts';
 import { pushQueued } from '../../../replication/replica/transfer/sending.ts';
 import { listConflicts } from '../../../replication/replica/versionQueries.ts';
 import { wrongClock } from '../../support/faults/clocks.ts';
@@ -258,4 +260,21 @@ it('a new replica gets the files of departed members, even after the server was 
   // A returning member has no conflict with the republished changes.
   await exchange(left, eu, us, late, left);
   for (const { site } of [left, eu, us, late]) expect(listConflicts(site.replica)).toEqual([]);
+});
+
+it('a replica that syncs only once republishes the files of departed members before it exits', async () => {
+  const { meeting, eu, us } = createPair();
+  const wipeServer = meeting.backup();
+  await write(us, 'letter');
+  await exchange(us, eu);
+  wipeServer();
+  const site = { ...eu.site, isOnce: true };
+  const { signal } = new AbortController();
+  await joinShare(eu.world, site);
+  await fetchMessages(eu.world, site);
+  await republish(eu.world, site, signal);
+  await pushQueued(eu.world, site, 1_000, signal);
+  const late = createMember('new', meeting);
+  await exchange(late);
+  expect(late.site.replica.records.file('letter')).toBeDefined();
 });
