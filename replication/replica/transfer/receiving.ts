@@ -55,6 +55,7 @@ export const joinShare = async (world: ActorWorld, context: ReplicaContext): Pro
   context.backgroundUploads.verifiedHashes.clear();
   const publishInitialState = async (): Promise<void> => {
     checkHostDisk(context);
+    if (!isReadOnlyReplica(context)) await renewRegistration(world, context);
     await checkClock(world, context);
     // Publish this replica's state first, so that other replicas do not garbage-collect data that it is about to use.
     await exchangeState(world, context, { isJoining: true });
@@ -63,6 +64,15 @@ export const joinShare = async (world: ActorWorld, context: ReplicaContext): Pro
     if (!(error instanceof ReplicationError) || error.code !== 'STORE_FULL') throw error;
     context.link.serverFullError = error;
   });
+};
+
+/**
+ * Registers this replica again if it was removed and then reinvited. Its registration still uses an old key, which does
+ * not prove that it is a member.
+ */
+const renewRegistration = async ({ identity }: ActorWorld, { coordinator, replica }: ReplicaContext): Promise<void> => {
+  if ((await coordinator.members?.())?.has(replica.region) === false)
+    await coordinator.setEntry(replicaEntryKey(replica.region), identity.peerId);
 };
 
 type JoinContext = Pick<ReplicaContext, 'coordinator' | 'share' | 'strategy'>;
