@@ -1,12 +1,7 @@
 /**
  * Lists and removes the members of a sync group (`share`). Each member is a replica, identified by its `region` name.
  */
-import { encodeCborArray } from '../../bus/codec.ts';
-import { fromHex } from '../../protocol/bytes.ts';
-import { ed25519Sign } from '../../protocol/crypto.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { signBody } from '../messages/change.ts';
-import { hashOf } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import type { AccessLevel } from '../messages/hosting.ts';
 import { isOnline, parseReplicaState } from '../messages/regionState.ts';
@@ -14,6 +9,7 @@ import { stateKeyPrefix } from '../replica/stateExchange.ts';
 import { inactiveAfterMsDefault } from '../replica/transfer/garbageCollection.ts';
 import { replicaEntryKey } from '../replica/transfer/receiving.ts';
 import type { Coordinator } from '../server/coordinator.ts';
+import { publishChanges, republishLateChanges } from './lateChanges.ts';
 import type { ReplicaConfig } from './regionFile.ts';
 
 interface Member {
@@ -119,13 +115,23 @@ export const removeRegion = async (
       'NOT_ALLOWED',
       `'${share}' is not encrypted, and isochron does not manage the credentials at ${localReplica.nats ?? 'its server'}: only the owner of that server can remove '${region}', by revoking its credentials`,
     );
+  // A restored server can list a member whose removal is already in effect. That member has no key here, and its
+  // changes are not republished.
+  const publicKey = (await coordinator.members?.())?.get(region);
+  const { last: sequenceBefore } = await coordinator.state();
   // The key rotation fails if another removal rotated the key first, so retry with the updated member list.
-  while (isEncrypted && !(await tryRotateKey(coordinator, localReplica, region, clock.now())));
+  while (isEncrypted && !(await tryRotateKey(coordinator, region, clock.now())));
+  // The other replicas fetch the new key when they cannot decrypt this empty message with the old one.
+  const announcementSequence = isEncrypted ? await publishChanges(coordinator, localReplica, []) : sequenceBefore;
   await coordinator.askHost?.({ ask: 'remove', region });
   // Delete the member's entries, so that other replicas stop waiting for it.
   for (const key of [`${stateKeyPrefix}${region}`, `clock.${region}`]) {
     const entry = await coordinator.getEntry(key);
     if (entry !== undefined) await coordinator.removeEntry(key, entry.revision);
+  }
+  if (publicKey !== undefined) {
+    const removalWindow = { region, publicKey, from: sequenceBefore + 1, to: announcementSequence };
+    await republishLateChanges(coordinator, localReplica, removalWindow);
   }
   return {
     region,
@@ -147,12 +153,7 @@ const removalNotes = (region: string, isHosted: boolean, nats = 'the server'): r
  * Gives a new key to every member except the removed one. Returns false if another rotation came first.
  * @throws ReplicationError `REGIONS_OUTDATED` if an active member's release cannot learn a new key
  */
-const tryRotateKey = async (
-  coordinator: Coordinator,
-  localReplica: LocalIdentity,
-  removedReplica: string,
-  nowMs: number,
-): Promise<boolean> => {
+const tryRotateKey = async (coordinator: Coordinator, removedReplica: string, nowMs: number): Promise<boolean> => {
   const host = await coordinator.askHost?.({ ask: 'state' });
   const publicKeys =
     host?.people.map(({ key, region }) => [region, key] as const) ?? (await coordinator.members?.()) ?? [];
@@ -168,13 +169,5 @@ const tryRotateKey = async (
       'REGIONS_OUTDATED',
       `update isochron on ${outdatedReplicas.join(', ')} first, and run it there once: the installed version cannot read data encrypted with a new key. Nothing has been changed`,
     );
-  if ((await coordinator.rotateKey?.(members)) === false) return false;
-  await announceNewKey(coordinator, localReplica);
-  return true;
-};
-
-/** Publishes an empty message. The other replicas fetch the new key when they cannot decrypt it with the old one. */
-const announceNewKey = async (coordinator: Coordinator, { key, region, share }: LocalIdentity): Promise<void> => {
-  const message = signBody(share, region, encodeCborArray([]), (bytes) => ed25519Sign(fromHex(key), bytes));
-  await coordinator.publish(region, hashOf(message), message);
+  return (await coordinator.rotateKey?.(members)) !== false;
 };

@@ -114,6 +114,8 @@ export interface Coordinator {
    * rotation won the race.
    */
   rotateKey?(members: ReadonlyMap<string, string>): Promise<boolean>;
+  /** For an encrypted sync group, returns the messages of a removed replica that `read` withholds from this range. */
+  readAfterRemoval?(region: string, from: number, to: number): Promise<readonly StoredMessage[]>;
   close(): Promise<void>;
 }
 

@@ -184,6 +184,15 @@ class EncryptedCoordinator implements Coordinator {
     return decryptedMessages;
   }
 
+  async readAfterRemoval(region: string, from: number, to: number): Promise<readonly StoredMessage[]> {
+    const { id: stream } = await this.#inner.state();
+    return (await this.#inner.read(from, to)).flatMap((message) => {
+      if (message.region !== region || this.#keyring.predatesRemoval(region, { ...message, stream })) return [];
+      const decrypted = this.#keyring.open(`messages ${region}`, message.data);
+      return decrypted === undefined ? [] : [{ ...message, data: decrypted.plaintext }];
+    });
+  }
+
   async publish(region: string, id: string, data: Uint8Array): Promise<number> {
     // This is not done in `open`, because read-only replicas may not write the entry.
     if (this.#keyring.isRotationLost) await this.#restoreLostRotation();

@@ -15,9 +15,18 @@ import { prepareJoin } from '../../../replication/process/joining.ts';
 import { fetchMembers, removeRegion } from '../../../replication/process/members.ts';
 import { checkFolder } from '../../../replication/process/region.ts';
 import { type ReplicaConfig, resolveHostedServers } from '../../../replication/process/regionFile.ts';
+import { pushQueued } from '../../../replication/replica/transfer/sending.ts';
+import { listConflicts } from '../../../replication/replica/versionQueries.ts';
 import { createIdentity } from '../../../runtime/world/identity.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
-import { clock, createMember, createMemoryServer, exchange, type Member } from '../../support/replication/members.ts';
+import {
+  clock,
+  createMember,
+  createMemoryServer,
+  exchange,
+  type Member,
+  write,
+} from '../../support/replication/members.ts';
 import type { MemoryServer } from '../../support/replication/memoryServer.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { treeOf } from '../../support/trees.ts';
@@ -229,4 +238,77 @@ it('the original server file format still opens, and only current members get cr
     ['share-files', key('A')],
     ['share-files-readers', key('B')],
   ]);
+});
+
+/** Creates replicas that have all synced, and a way to invite one with the keys that the first of them has now. */
+const createGroup = async <const Names extends readonly [string, ...string[]]>(...names: Names) => {
+  const server = createMemoryServer();
+  const members = names.map((name) => personOf(server, name)) as { [Index in keyof Names]: Person };
+  await exchange(...members, ...members);
+  const currentKeys = async (): Promise<Partial<ReplicaConfig>> => {
+    let keys: readonly string[] = [];
+    const link = server.link(() => true);
+    await withEncryption(link, members[0].about, random, (all) => (keys = all)).open();
+    return { shareKey: keys[0], oldKeys: keys.slice(1) };
+  };
+  const invite = async (name: string): Promise<Person> => personOf(server, name, await currentKeys());
+  const reinvite = async (member: Person): Promise<Person> => {
+    const about = { ...member.about, ...(await currentKeys()) };
+    const link = server.link(() => true);
+    return { ...member, about, site: { ...member.site, coordinator: withEncryption(link, about, random) } };
+  };
+  return { server, members, invite, reinvite };
+};
+
+it('a new member gets the files of a member who was removed, reinvited and removed again', {
+  tags: 'slow',
+}, async () => {
+  const { members, invite, reinvite } = await createGroup('anna', 'eve');
+  const [anna, eve] = members;
+  await removeRegion(anna.site.coordinator, anna.about, 'eve', clock);
+  writeFileSync(join(eve.folder, 'plan'), 'after the second invitation');
+  await exchange(await reinvite(eve));
+  await removeRegion(anna.site.coordinator, anna.about, 'eve', clock);
+  const carl = await invite('carl');
+  await exchange(anna, carl);
+  for (const { folder } of [anna, carl]) expect(Object.keys(treeOf(folder))).toEqual(['plan']);
+});
+
+it('a removal by a reinvited member takes effect on the other members', { tags: 'slow' }, async () => {
+  const { members, reinvite } = await createGroup('anna', 'ben', 'eve');
+  const [anna, ben] = members;
+  await removeRegion(anna.site.coordinator, anna.about, 'eve', clock);
+  const eve = await reinvite(members[2]);
+  await exchange(eve, ben);
+  await removeRegion(eve.site.coordinator, eve.about, 'ben', clock);
+  writeFileSync(join(eve.folder, 'plan'), 'not for ben');
+  await exchange(eve, anna);
+  expect(Object.keys(treeOf(anna.folder))).toEqual(['plan']);
+  await expect(exchange(ben)).rejects.toMatchObject({ code: 'KEY_DIFFERS' });
+});
+
+it('a change that a member sends while it is being removed reaches every replica, and a later one reaches none', {
+  tags: 'slow',
+}, async () => {
+  const { server, members, invite } = await createGroup('anna', 'ben', 'eve');
+  const [anna, ben, eve] = members;
+  const link = server.link(() => true);
+  const setEntry: typeof link.setEntry = async (...args) => {
+    // The rotation already names the end of the stream, but it has not been stored yet.
+    writeFileSync(join(eve.folder, 'last words'), pieces);
+    await exchange(eve, ben);
+    await link.setEntry(...args);
+  };
+  await removeRegion(withEncryption({ ...link, setEntry }, anna.about, random), anna.about, 'eve', clock);
+  await write(eve, 'too late');
+  await pushQueued(eve.world, eve.site, 1_000, new AbortController().signal);
+  expect(eve.site.replica.records.queue.size).toBe(0);
+
+  const carl = await invite('carl');
+  await exchange(anna, ben, carl, anna, ben);
+  for (const { folder, site } of [anna, ben, carl]) {
+    expect(treeOf(folder)).toEqual(treeOf(eve.folder));
+    expect(site.replica.records.file('too late')).toBeUndefined();
+    expect(listConflicts(site.replica)).toEqual([]);
+  }
 });
