@@ -34,13 +34,14 @@ import {
   type ConflictStrategy,
   createReplicaContext,
   type ReplicaContext,
+  strategyName,
   type TransferProgress,
 } from '../replica/context.ts';
 import { retentionKey } from '../replica/history/retention.ts';
 import { mirrorLocks } from '../replica/openDocuments.ts';
 import { openReplica, type Replica } from '../replica/replica.ts';
 import { publishStopped } from '../replica/stateExchange.ts';
-import { replicationLagSeconds, replicationMetrics, trackProgress } from '../replica/status.ts';
+import { replicationLagSeconds, trackProgress } from '../replica/status.ts';
 import type { Coordinator } from '../server/coordinator.ts';
 import { serveControlApi } from './controlApi.ts';
 import {
@@ -232,8 +233,8 @@ const startHealthServer = async (
   const { replica, share } = context;
   const { region } = replica;
   // Initialise the counters to 0, so that Prometheus sees the first increment.
-  const { strategy: strategies } = replicationMetrics.conflicts_total.labels;
-  for (const strategy of strategies) metrics.counter('conflicts_total', { region, strategy });
+  for (const strategy of ['lww', 'fork', strategyName(context.strategy)])
+    metrics.counter('conflicts_total', { region, strategy });
   metrics.counter('sync_failures_total', { region });
   metrics.beforeRead(() => {
     metrics.gauge('sync_queue_size', replica.records.queue.size, { region });

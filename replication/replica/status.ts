@@ -177,7 +177,7 @@ export const replicationMetrics = {
   conflicts_total: {
     kind: 'counter',
     help: 'Conflicts: files that were changed concurrently on two replicas.',
-    labels: { region: replicaLabelHelp, strategy: ['lww', 'fork', 'function'] },
+    labels: { region: replicaLabelHelp, strategy: "`lww`, `fork`, or a strategy module's file name and hash" },
     isBare: true,
   },
   sync_events_total: {
