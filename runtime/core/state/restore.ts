@@ -4,6 +4,7 @@
  */
 import type { AnyStateMachine, MachineContext } from 'xstate';
 import { backoffMs } from '../../../timing/backoff.ts';
+import { wasClockSetSince } from '../../../timing/unsetClock.ts';
 import { DefinitionError } from '../../options/definitionError.ts';
 import { collectMachines, eventTypesOf, stateNodesOf } from '../definition/machineNames.ts';
 import type { RenamedStates } from '../evolution/stateNames.ts';
@@ -157,10 +158,16 @@ export const findRewoundDeadline = (delayed: DelayedEvent, nowMs: number): numbe
   return latestMs - nowMs > delayed.delayMs + clockToleranceMs ? latestMs : undefined;
 };
 
-/** Returns a timer's deadline, which is the remembered one once the clock has caught up with the timer's start. */
+/**
+ * Returns a timer's deadline, which is the remembered one once the clock has caught up with the timer's start. A
+ * deadline from a clock that was not set is meaningless, so that timer waits for the time that it had left.
+ */
 const deadlineOf = (delayed: DelayedEvent, nowMs: number): number => {
-  const { dueMs, rewoundFromMs = dueMs } = delayed;
-  return findRewoundDeadline(delayed, nowMs) === undefined ? Math.max(dueMs, rewoundFromMs) : dueMs;
+  const { dueMs, leftMs, rewoundFromMs = dueMs } = delayed;
+  const deadlineMs = findRewoundDeadline(delayed, nowMs) === undefined ? Math.max(dueMs, rewoundFromMs) : dueMs;
+  // A migration may use the deadline 0 to fire a timer at once.
+  const isFromUnsetClock = deadlineMs !== 0 && wasClockSetSince(deadlineMs - leftMs, nowMs);
+  return isFromUnsetClock ? nowMs + leftMs : deadlineMs;
 };
 
 /**

@@ -12,6 +12,7 @@ import { isPageToken } from '../../../storage/tokens.ts';
 import { backoffMs } from '../../../timing/backoff.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { Timeout } from '../../../timing/timeout.ts';
+import { wasClockSetSince } from '../../../timing/unsetClock.ts';
 
 export interface Retention {
   /** When the actor finished. Releases up to 0.5 did not store it. */
@@ -22,7 +23,8 @@ export interface Retention {
 
 /**
  * Returns when an actor finished, and when its state expires under `keepMs`. If the finishing time was not stored, it
- * is estimated in a way that never shortens an unchanged retention period.
+ * is estimated in a way that never shortens an unchanged retention period. If the clock was not set when the actor
+ * finished, the period starts now.
  */
 export const retentionOf = (
   stored: Retention,
@@ -32,7 +34,8 @@ export const retentionOf = (
 ): Retention => {
   if (keepMs === undefined || !Number.isFinite(nowMs + keepMs)) return { atMs: stored.atMs, untilMs: undefined };
   const { untilMs = Number.POSITIVE_INFINITY } = stored;
-  const atMs = stored.atMs ?? Math.min(nowMs, Math.max(lastEventMs, untilMs - keepMs));
+  const finishedMs = stored.atMs ?? Math.min(nowMs, Math.max(lastEventMs, untilMs - keepMs));
+  const atMs = wasClockSetSince(finishedMs, nowMs) ? nowMs : finishedMs;
   return { atMs, untilMs: atMs + keepMs };
 };
 

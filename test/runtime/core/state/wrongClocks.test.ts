@@ -24,6 +24,7 @@ test.each([
   ['waits its full delay once if the clock stays in 1970', [correctMs, 0], 11],
   ['waits its full delay once if it started ten years ahead', [correctMs + 10 * yearMs, correctMs], 11],
   ['keeps a deadline that a clock five hours ahead has set', [correctMs + 5 * hourMs, correctMs], 15],
+  ['waits the time that it had left if it started in 1970', [0, correctMs], 11],
 ])('a timer %s', async (_, clockErrorsMs, expiredRun) => {
   const { start, settle, clock } = createDeployment('a local store');
   for (let run = 0; run <= expiredRun; run++) {
@@ -35,6 +36,35 @@ test.each([
     const views = [system.peek(order, 'busy'), system.peek(order, 'idle'), system.actor(auction).snapshot()];
     const states = (await settle(Promise.all(views))).map((view) => view?.value);
     expect(states, `run ${run}`).toEqual(Array(3).fill(run < expiredRun ? 'open' : 'expired'));
+    await stop();
+  }
+});
+
+test('the timer of an idle actor keeps its duration if the clock is set while the process runs', async () => {
+  const { start, settle, clock } = createDeployment('a local store');
+  const { system, clock: processClock } = await start([keyed(order)]);
+  await settle(system.actor(order, 'idle').send({ type: 'use' }));
+  await clock.advance(hourMs);
+  processClock.step(correctMs);
+  await clock.advance(9 * hourMs);
+  expect((await settle(system.peek(order, 'idle')))?.value).toBe('open');
+  await clock.advance(hourMs);
+  expect((await settle(system.peek(order, 'idle')))?.value).toBe('expired');
+});
+
+test('an actor that finished in 1970 is retained for keepMs after the first start with a correct clock', async () => {
+  const { start, settle, clock } = createDeployment('a local store');
+  const ticket = defineActor({
+    name: 'ticket',
+    durable: { version: 1 },
+    machine: createMachine({ initial: 'open', states: { open: { on: { use: 'used' } }, used: { type: 'final' } } }),
+  });
+  for (const [run, state] of ['used', 'used', 'used', undefined].entries()) {
+    const clockErrorMs = run === 0 ? 0 : correctMs;
+    const { system, stop } = await start([keyed(ticket, { keepMs: 2.5 * hourMs })], { clockErrorMs });
+    if (run === 0) await settle(system.actor(ticket, 'a').send({ type: 'use' }));
+    await clock.advance(hourMs);
+    expect((await settle(system.peek(ticket, 'a')))?.value, `run ${run}`).toBe(state);
     await stop();
   }
 });
