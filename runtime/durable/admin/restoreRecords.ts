@@ -3,7 +3,7 @@
  *
  * - By default, it *adds* the backup to a target that has none of its actors.
  * - With `replaces`, the backup's namespaces *return* to the backup.
- * - If the server has lost data, it *repairs* the lost parts and leaves all others alone.
+ * - If the server has lost data, it *repairs* the actors there that are missing or older than the backup.
  *
  * Everything is checked first. A stored note, the *marker*, then keeps applications from starting until the last write,
  * and tells a repeated run what the first one had found.
@@ -19,6 +19,7 @@ import { isActorState } from './backup.ts';
 import { DatabaseTarget } from './restore/databaseTarget.ts';
 import { hashOf, Inventory } from './restore/inventory.ts';
 import { Comparison, formatKeys } from './restore/plan.ts';
+import { compareWithBackup, type RecordAge } from './restore/recordAge.ts';
 import { ServerTarget } from './restore/serverTarget.ts';
 import type { RestoreSettings, RestoreTarget } from './restore/target.ts';
 import { RestoreWriter } from './restore/writer.ts';
@@ -123,10 +124,13 @@ class Restore {
           await writer.clearHistories(target.nameOf(actor), histories);
       }
     const repairedKeys: string[] = [];
+    const uncertainKeys: string[] = [];
     let count = 0;
     let skippedLetterCount = 0;
     for await (const item of items()) {
-      if (!(await this.#isNeeded(item, marker, comparison))) {
+      const survivorAge = await this.#findSurvivorAge(item, marker, comparison, writer);
+      if (survivorAge === 'unknown') uncertainKeys.push(keyOf(item.name));
+      if (survivorAge !== 'older' && !(await this.#isNeeded(item, marker, comparison))) {
         const { letters } = comparison.stored.get(target.nameOf(item.actor));
         if (item.kind === 'letter' && !letters.get(item.name)?.has(hashOf(item.data))) skippedLetterCount++;
         continue;
@@ -142,11 +146,30 @@ class Restore {
       this.#settings.onWarning?.(
         `these actors were in lost storage and have returned to the backup, even if they were deleted since: ${formatKeys(repairedKeys)}`,
       );
+    if (uncertainKeys.length > 0)
+      this.#settings.onWarning?.(
+        `these actors were in lost storage, but were left unchanged because they may be newer than the backup: ${formatKeys(uncertainKeys)}; --replace returns all actors to the backup`,
+      );
     if (skippedLetterCount > 0)
       this.#settings.onWarning?.(
         `dead letters that only the backup has were not restored (${skippedLetterCount}), because their stream is in use and they may have been resent; --replace restores them`,
       );
     return count;
+  }
+
+  /** Compares an actor with its record in storage that has lost data. Returns undefined if there is no such record. */
+  async #findSurvivorAge(
+    item: StoredItem,
+    { lostSources }: RestoreMarker,
+    { stored }: Comparison,
+    writer: RestoreWriter,
+  ): Promise<RecordAge | undefined> {
+    if (lostSources === undefined || item.kind !== 'record' || !isActorState(item)) return undefined;
+    if (!stored.get(this.#target.nameOf(item.actor)).records.has(item.name)) return undefined;
+    const data = await writer.readRecord(item);
+    const age = data && compareWithBackup(data, item.data);
+    if (age === undefined || age === 'notOlder') return age;
+    return (await this.#target.wasLost(item, ownValue(lostSources, item.actor) ?? [])) ? age : undefined;
   }
 
   /** Whether an item must be written. Shard counts and the entries of `world.store` are restored separately. */

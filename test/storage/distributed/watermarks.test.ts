@@ -243,6 +243,76 @@ describe('a server is lost with the watermarks, one log stream and the record st
   });
 });
 
+describe.each(layouts)('a restore after a rollback in the %s layout', (layout) => {
+  const prepare = async () => {
+    const { clock, connect, server, settle, start } = deploy();
+    await settle(selectLayout(layout, connect(), address));
+    /** Runs a process that adds to an actor, and returns the sum. */
+    const addTo = async (key: string, count: number, { deletesFirst = false } = {}) => {
+      const { system, stop } = await start([keyed(counter)]);
+      if (deletesFirst) await settle(system.forget(counter, key));
+      if (deletesFirst) await clock.advance(600_000);
+      for (let i = 0; i < count; i++) await settle(system.actor(counter, key).send(add));
+      const view = await settle(system.peek(counter, key));
+      await clock.advance(noticeMs);
+      await stop();
+      return view?.context.sum;
+    };
+    /** Returns a function that rolls the streams back to their current content. */
+    const copyStreams = () => {
+      const streams = [...server.streams].filter(([name]) => !name.startsWith('KV_'));
+      const copies = streams.map(([name, log]) => [name, log.snapshot()] as const);
+      return () => {
+        for (const [name, log] of copies) server.streams.set(name, log);
+      };
+    };
+    /** Returns a function that restores the backup, and returns the number of actors and the warnings. */
+    const backUp = async () => {
+      const items: StoredItem[] = [];
+      const read = async () => {
+        for await (const item of readSharedItems(connect(), 'local', clock)) items.push(item);
+      };
+      await settle(read());
+      async function* readBackup() {
+        yield* items;
+      }
+      return async () => {
+        const onWarning = vi.fn();
+        const target = { location: 'nats://memory', broker: connect(), clock: clock.clockOf(), replaces: false };
+        const count = await settle(restoreItems(readBackup, { ...target, random: createSeededRandom(9), onWarning }));
+        return { count, warnings: onWarning.mock.calls.join() };
+      };
+    };
+    return { addTo, copyStreams, backUp };
+  };
+
+  test('replaces an actor that is older than the backup', { tags: 'slow' }, async () => {
+    const { addTo, copyStreams, backUp } = await prepare();
+    await addTo('a', 1);
+    const rollBack = copyStreams();
+    await addTo('a', 2);
+    const restore = await backUp();
+    rollBack();
+    expect(await restore()).toEqual({ count: 1, warnings: expect.stringContaining('returned to the backup') });
+    expect(await addTo('a', 1)).toBe(4);
+  });
+
+  test.each([
+    ['has changed', false, 6, ''],
+    ['was deleted and created again', true, 1, expect.stringContaining('may be newer than the backup: a')],
+  ])('keeps an actor that %s since the backup', { tags: 'slow' }, async (_, deletesFirst, sum, warnings) => {
+    const { addTo, copyStreams, backUp } = await prepare();
+    await addTo('a', 5);
+    const restore = await backUp();
+    await addTo('a', 1, { deletesFirst });
+    const rollBack = copyStreams();
+    await addTo('a', 1);
+    rollBack();
+    expect(await restore()).toEqual({ count: 0, warnings });
+    expect(await addTo('a', 0)).toBe(sum);
+  });
+});
+
 test.each(['keyed', 'singleton'])('a loss is reported repeatedly, because health reports expire: %s', async (kind) => {
   const { clock, server, settle, start } = deploy();
   const { system } = await start([kind === 'keyed' ? keyed(counter) : singleton(counter)]);

@@ -131,6 +131,16 @@ export class RestoreWriter {
       await (await this.#storageOf(actor)).deadLetters.add(name, [{ id, data }]);
   }
 
+  /** Returns the record that the target currently has for the key of a backup's record. */
+  async readRecord({ actor, name: token }: StoredItem): Promise<Uint8Array | undefined> {
+    return (await (await this.#partitionOf(this.#target.nameOf(actor), token)).get(token))?.data;
+  }
+
+  async #partitionOf(actor: string, token: string): Promise<Partition> {
+    const placement = await this.#placementOf(actor);
+    return waitForOwnership(this.#settings, actor, () => placement.owned(token));
+  }
+
   async #queueRecord(record: RecordWrite): Promise<void> {
     if (this.#pendingRecords.push(record) >= batchSize) await this.flush();
   }
@@ -140,8 +150,7 @@ export class RestoreWriter {
   }
 
   async #commit({ actor, name: token, data, dueMs }: RecordWrite): Promise<void> {
-    const placement = await this.#placementOf(actor);
-    const partition = await waitForOwnership(this.#settings, actor, () => placement.owned(token));
+    const partition = await this.#partitionOf(actor, token);
     const isStored = this.#comparison.stored.get(actor).records.has(token);
     const pages = isStored ? await findPageDeletions(partition, token) : undefined;
     await Promise.all(partition.commit([{ token, data, pages, dueMs }]));
