@@ -95,6 +95,11 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
     output.warn(
       `no node has run from ${to} yet; if the node runs on another machine, it will not see these actors, so restore them there`,
     );
+  const otherNamespaces = namespace === undefined ? [] : await findOtherNamespaces(file, namespace);
+  if (otherNamespaces.length > 0 && isServerUrl(storeLocation))
+    output.warn(
+      `--namespace applies only to actors without a namespace; the others were restored to their own: ${otherNamespaces.join(', ')}`,
+    );
   const needsNamespaceHint = namespace === undefined && isServerUrl(to) && (await isFromDatabase(file));
   const hint = needsNamespaceHint
     ? '\nThey have no namespace. If your application sets `namespace`, restore them again with --namespace.'
@@ -112,6 +117,12 @@ async function* readInNamespace(file: string, namespace = ''): AsyncGenerator<St
       ? item
       : { ...item, actor: qualifiedName(namespace, item.actor) };
 }
+
+const findOtherNamespaces = async (file: string, namespace: string): Promise<readonly string[]> => {
+  const namespaces = new Set<string>();
+  for await (const { actor } of readBackup(file)) namespaces.add(namespaceOf(actor));
+  return [...namespaces].filter((other) => other !== '' && other !== namespace);
+};
 
 const isFromDatabase = async (file: string): Promise<boolean> => {
   for await (const { kind } of readBackup(file)) if (kind === 'store') return true;

@@ -83,4 +83,10 @@ test('--namespace moves the actors of a database into a namespace', async () => 
   expect(await cli.call('restore', file, server.url, '--namespace', 'a.b')).toMatchObject({ code: 2 });
   expect(await cli.call('restore', file, server.url, '--namespace', 'shop')).toMatchObject({ code: 0, stderr: '' });
   await expectSumAfterAdding(server.url, 2, { namespace: 'shop' });
+
+  expect((await cli.call('backup', file, '--from', server.url)).code).toBe(0);
+  expect(await cli.call('restore', file, server.url, '--namespace', 'staging', '--replace')).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('restored to their own: shop'),
+  });
 });
