@@ -177,13 +177,19 @@ export const unknownStorageReport = (reason: string): StorageReport => ({
 });
 
 /** Describes the storage problems. Streams with the same problem share one line. */
-export const describeStorageProblems = ({ error, nearlyFull, underReplicated }: StorageReport): readonly string[] => [
+export const describeStorageProblems = ({
+  error,
+  isAccountNearlyFull,
+  nearlyFull,
+  underReplicated,
+}: StorageReport): readonly string[] => [
   ...(error === null ? [] : [`the streams cannot be listed: ${error}`]),
   ...[...new Set(underReplicated.map(({ problem }) => problem))].map((problem) => {
     const streams = underReplicated.filter((entry) => entry.problem === problem).map(({ stream }) => stream);
     return `under-replicated: ${formatNameList(streams)}: ${problem}`;
   }),
   ...(nearlyFull.length === 0 ? [] : [`nearly full: ${formatNameList(nearlyFull)}: raise nats.maxBytes (--max-bytes)`]),
+  ...(isAccountNearlyFull ? ['the NATS account is nearly full: delete data, or raise its limit (max_file)'] : []),
 ];
 
 /** Like `describeStorageProblems`, but storage that is disabled or cannot be inspected from here is not a problem. */

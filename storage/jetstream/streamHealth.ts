@@ -1,7 +1,8 @@
 /** Finds the streams of Isochron that are stored on fewer servers than they should be, or are nearly full. */
-import { jetstreamManager, type StreamInfo } from '@nats-io/jetstream';
+import { type JetStreamManager, jetstreamManager, type StreamInfo } from '@nats-io/jetstream';
 import type { NatsConnection } from 'nats';
 import { errorText } from '../../protocol/errors.ts';
+import { parseAccountLimits } from './accountLimits.ts';
 import { type JetStreamSettings, jetStreamOptions } from './connection.ts';
 import { isStreamMissing, requestTimeoutMs } from './jetStream.ts';
 import { isStandalone } from './leaderInfo.ts';
@@ -17,11 +18,14 @@ export interface StreamsHealth {
   readonly replicas: number | null;
   readonly underReplicated: readonly StreamProblem[];
   readonly nearlyFull: readonly string[];
+  readonly isAccountNearlyFull?: true;
 }
 
 /** The streams of durable actors, synced folders and deliveries. An account may hold others too. */
 const ownStreamPattern = /^(?:KV_|OBJ_)?(?:isochron-|replication-)|^delivery$|^KV_leases/;
 const nearlyFullFraction = 0.9;
+/** This is lower than for a stream, because `accountSpace.ts` refuses writes to old servers at 90%. */
+const accountNearlyFullFraction = 0.85;
 /** A follower that lags by more than this many operations is reported as catching up. */
 const lagMax = 1_000;
 
@@ -40,6 +44,15 @@ const findReplicationProblem = (
   return followers.length + 1 < configuredReplicas
     ? `${configuredReplicas - followers.length - 1} replicas have no server`
     : undefined;
+};
+
+const isAccountNearlyFull = async (manager: JetStreamManager, replicas: number): Promise<boolean> => {
+  // A user may be allowed to inspect the streams but not the account, which must not hide the streams' problems.
+  const account = await manager.getAccountInfo().catch(() => undefined);
+  if (account === undefined) return false;
+  const { tier, bytes } = parseAccountLimits(account, replicas);
+  const { storage } = new Map(Object.entries(account.tiers ?? {})).get(`R${tier}`) ?? account;
+  return storage > accountNearlyFullFraction * bytes;
 };
 
 /** @throws the server's error if the streams cannot be listed */
@@ -70,5 +83,6 @@ export const inspectStreams = async (
     replicas: infos.length === 0 ? null : Math.min(...infos.map(({ config }) => config.num_replicas)),
     underReplicated,
     nearlyFull: infos.filter(isNearlyFull).map(({ config }) => config.name),
+    ...((await isAccountNearlyFull(manager, settings.replicas)) && { isAccountNearlyFull: true }),
   };
 };

@@ -22,6 +22,7 @@ import {
 import { generateNkey } from '../../../protocol/identity/identity.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';
+import { inspectStreams } from '../../../storage/jetstream/streamHealth.ts';
 import { type Cli, createCli } from '../../support/cli.ts';
 import { writeCertificate } from '../../support/cluster/certificate.ts';
 import { testWorld } from '../../support/runtime/runtime.ts';
@@ -210,4 +211,14 @@ test('actors and folders reach the JetStream domain of a hub through a leaf node
   expect(await leaf.configs()).toEqual([]);
   const counts = (await (await brokerAt(hub)).configs()).map(({ num_replicas }) => num_replicas);
   expect(new Set(counts)).toEqual(new Set([1]));
+});
+
+test('the storage report shows that an account is nearly full', async () => {
+  const connection = await connect({ servers: await serverWith(account('max_file: 1MB')) });
+  onTestFinished(() => connection.close());
+  await (await jetstreamManager(connection)).streams.add({ name: 'other', subjects: ['other'] });
+  await connection.request('other', new Uint8Array(500_000));
+  expect(await inspectStreams(connection, { replicas: 1 })).not.toHaveProperty('isAccountNearlyFull');
+  await connection.request('other', new Uint8Array(430_000));
+  await expect.poll(() => inspectStreams(connection, { replicas: 1 })).toHaveProperty('isAccountNearlyFull', true);
 });
