@@ -11,16 +11,20 @@ import { resolve } from 'node:path';
 import { isLoopback } from '../../../bus/nats/servers.ts';
 import { commandText } from '../../../cluster/commandText.ts';
 import { FileError, UsageError } from '../../../cluster/errors.ts';
-import { type ClusterFiles, clusterPaths, readMembership } from '../../../cluster/files/clusterFiles.ts';
+import { clusterPaths, readMembership } from '../../../cluster/files/clusterFiles.ts';
 import { normalizeServerUrl } from '../../../cluster/files/configSchema.ts';
 import { loadOrGenerateKeys, prepareNewNodeFiles } from '../../../cluster/files/newNode.ts';
 import type { Administrator, LoginKeys } from '../../../cluster/files/nextMembership.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { planNewServer } from '../../../cluster/files/servers/newServer.ts';
-import { initialValidatorNames } from '../../../cluster/files/servers/serverFile.ts';
 import { dealShares, thresholdAdvice } from '../../../cluster/files/tokenKey.ts';
 import { secretFile } from '../../../cluster/files/write.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
+import {
+  assertKeepsJetStream,
+  hasJetStream,
+  keepsJetStreamQuorum,
+} from '../../../cluster/membership/jetStreamNodes.ts';
 import { type Membership, openMembership } from '../../../cluster/membership/members.ts';
 import {
   findUndeliveredMembership,
@@ -39,12 +43,7 @@ import {
   withoutMember,
   withRevokedMember,
 } from '../../../protocol/membership/successor.ts';
-import {
-  type ExtensionField,
-  type Member,
-  MembershipError,
-  type Snapshot,
-} from '../../../protocol/membership/types.ts';
+import { type ExtensionField, MembershipError, type Snapshot } from '../../../protocol/membership/types.ts';
 import { isName, reservedNames } from '../../../protocol/roles.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
@@ -214,6 +213,7 @@ const removeOrRevoke = async (
     );
   if (isRevoked) await assertStillMember(context, membership, name);
   const fields = (isRevoked ? withRevokedMember : withoutMember)(currentMembership.snapshot, name);
+  assertKeepsJetStream(files, fields.members, name);
   const admin = loadAdministrator(context, args, membership);
   if (currentMembership.snapshot.members.every((member) => member.name !== name || member.role !== 'validator'))
     return confirmAndApplyMembership(context, membership, signChange(context, membership, admin, fields));
@@ -243,16 +243,6 @@ const removeOrRevoke = async (
     ? [`Tokens now need both validators. To let each one sign alone, run: ${lowerThreshold}`]
     : [];
   return confirmAndApplyMembership(context, membership, { ...signedMembership, next: nextSteps, notes });
-};
-
-const hasJetStream = ({ config }: ClusterFiles, name: string): boolean =>
-  initialValidatorNames(config.nats.servers?.length ?? 0).includes(name);
-
-/** Returns whether JetStream keeps its quorum if the servers of all non-members are disconnected at once. */
-const keepsJetStreamQuorum = ({ config }: ClusterFiles, members: readonly Pick<Member, 'name'>[]): boolean => {
-  const jetStreamNodes = initialValidatorNames(config.nats.servers?.length ?? 0);
-  const remainingNodes = jetStreamNodes.filter((name) => members.some((member) => member.name === name));
-  return remainingNodes.length > jetStreamNodes.length / 2;
 };
 
 const routeSecretHint = (name: string, dir: string): string =>

@@ -1,0 +1,34 @@
+/** The last validator that stores JetStream data cannot leave the membership. */
+// @module-tag slow
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { run as membership } from '../../../../cli/commands/membership/membership.ts';
+import { readClusterFiles, readClusterMembership } from '../../../../cluster/files/clusterFiles.ts';
+import { validatorNamesOf } from '../../../../protocol/membership/types.ts';
+import { argumentsOf, commandContext, initCluster } from '../../../support/commandContext.ts';
+import { startClosingServer } from '../../../support/servers/closingServer.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
+
+test('the last original validator can be removed only after another one has been added again', async () => {
+  const dir = join(temporaryDirectory(), 'site');
+  await initCluster(dir, { nats: 'tls://v1.example.com:4222,tls://v2.example.com:4222' });
+  // The commands first try to reach the cluster, and must not look for it at the example addresses.
+  const nats = `tls://${await startClosingServer()}`;
+  const change = (values: Parameters<typeof argumentsOf<'membership'>>[1]) => {
+    const { context, release } = commandContext({ globals: { dir, nats, yes: true } });
+    return membership(context, argumentsOf('membership', values)).finally(release);
+  };
+  const validators = () => validatorNamesOf(readClusterMembership(readClusterFiles(dir)).snapshot).toSorted();
+  await change({ action: 'add', operand: 'validator-3', role: 'validator' });
+  await change({ action: 'remove', operand: 'validator-1' });
+
+  for (const action of ['remove', 'revoke'] as const)
+    await expect(change({ action, operand: 'validator-2' })).rejects.toThrow(
+      /last validator that stores JetStream data.*add validator-1 again/,
+    );
+  expect(validators()).toEqual(['validator-2', 'validator-3']);
+
+  await change({ action: 'add', operand: 'validator-1', role: 'validator' });
+  await change({ action: 'remove', operand: 'validator-2' });
+  expect(validators()).toEqual(['validator-1', 'validator-3']);
+});
