@@ -260,6 +260,8 @@ export class Members {
   /** The settings signed by the administrator. */
   readonly settings: Settings | undefined;
   readonly tokenShares: TokenShares | undefined;
+  /** The operator and viewer keys, once they have been replaced. */
+  readonly logins: Logins | undefined;
   /** The public keys (`U…`) that are permanently revoked. */
   readonly revoked: ReadonlySet<string>;
   /**
@@ -284,6 +286,7 @@ export class Members {
     this.adminProof = snapshot.adminProof;
     this.settings = snapshot.settings;
     this.tokenShares = snapshot.tokenShares;
+    this.logins = snapshot.logins;
     this.revoked = new Set(snapshot.revoked);
     this.revocationVersion = (snapshot.adminProof?.generation ?? 0) * (revokedKeysMax + 1) + this.revoked.size;
     this.issuedAtMs = snapshot.issuedAtNs === undefined ? undefined : Number(snapshot.issuedAtNs / 1_000_000n);
