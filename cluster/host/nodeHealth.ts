@@ -5,7 +5,7 @@
 import { clockFact, membersFact, presenceFact } from '../../actors/facts.ts';
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
 import { duplicateDetector, duplicateNodeText, duplicateStopReason } from '../../actors/membership/duplicateNodes.ts';
-import { findReinstatedMembers } from '../../actors/membership/lostRevocations.ts';
+import { findLostRevocations } from '../../actors/membership/lostRevocations.ts';
 import { isCurrentGroupKeyRevoked } from '../../actors/tokens/groupKeys.ts';
 import type { NodeWorld } from '../../actors/world.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
@@ -204,14 +204,25 @@ const soleSignerWarning = (threshold: number, validatorCount: number): Pick<Heal
   };
 };
 
-/** Reports members whose revocation was undone by a conflicting membership change. */
-const checkLostRevocations = (system: NodeSystem): readonly HealthCheck[] =>
-  findReinstatedMembers(system).map(({ name }) => ({
-    name: 'revocations',
-    ready: true,
-    reason: `${name} was revoked, but a conflicting membership change has made it a member again`,
-    fix: { advice: 'revoke it again on the admin workstation', command: ['membership', 'revoke', name] },
-  }));
+const lostRevocationCheck = (reason: string, command: string[]): HealthCheck => ({
+  name: 'revocations',
+  ready: true,
+  reason,
+  fix: { advice: 'revoke it again on the admin workstation', command },
+});
+
+/** Reports the revocations that a conflicting membership change has undone. */
+const checkLostRevocations = (system: NodeSystem): readonly HealthCheck[] => {
+  const { hasLogins, hasTokenKey, members } = findLostRevocations(system);
+  const undone = 'was revoked, but a conflicting membership change has made it';
+  return [
+    ...members.map(({ name }) =>
+      lostRevocationCheck(`${name} ${undone} a member again`, ['membership', 'revoke', name]),
+    ),
+    ...(hasTokenKey ? [lostRevocationCheck(`the token key ${undone} valid again`, ['mat', 'redeal', '--revoke'])] : []),
+    ...(hasLogins ? [lostRevocationCheck(`the operator key ${undone} valid again`, ['membership', 'new-logins'])] : []),
+  ];
+};
 
 /**
  * Checks whether this validator can issue admission tokens. They are signed with a threshold key (`groupKey`), of which

@@ -4,7 +4,7 @@ import { currentKeysFact } from '../../../actors/facts.ts';
 import { keyRotation } from '../../../actors/identity/keyRotation.ts';
 import { keyring } from '../../../actors/identity/keyring.ts';
 import { enforceRevocations } from '../../../actors/membership/enforcement.ts';
-import { findReinstatedMembers } from '../../../actors/membership/lostRevocations.ts';
+import { findLostRevocations } from '../../../actors/membership/lostRevocations.ts';
 import { mat } from '../../../actors/tokens/mat.ts';
 import { verifyToken } from '../../../actors/tokens/verify.ts';
 import { fromBase64, toHex, utf8 } from '../../../protocol/bytes.ts';
@@ -250,7 +250,7 @@ describe('an enrolled device', () => {
 
 test('a revocation that a conflicting membership undoes is reported until it is repeated, or a hand-over', () => {
   const node = enforcing();
-  const reinstated = (judge: TestNode) => findReinstatedMembers(judge.world).map(({ name }) => name);
+  const reinstated = (judge: TestNode) => findLostRevocations(judge.world).members.map(({ name }) => name);
   node.setMembers(withRevokedMember(firstSnapshot, 'device-1'));
   const winner = withRevokedMember(firstSnapshot, 'device-2');
   node.setMembers(winner);

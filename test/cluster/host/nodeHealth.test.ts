@@ -3,10 +3,11 @@ import { expect, test } from 'vitest';
 import { presenceFact } from '../../../actors/facts.ts';
 import { enforceRevocations } from '../../../actors/membership/enforcement.ts';
 import { runNodeChecks } from '../../../cluster/host/nodeHealth.ts';
-import { withoutMember, withRevokedMember } from '../../../protocol/membership/successor.ts';
+import { withoutMember, withRevokedGroupKey, withRevokedMember } from '../../../protocol/membership/successor.ts';
 import type { SnapshotFields } from '../../../protocol/membership/types.ts';
+import { encodeNkeyPublic } from '../../../protocol/nkeys.ts';
 import { treeOf } from '../../support/cluster/clusterViews.ts';
-import { firstSnapshot, TestNode } from '../../support/cluster/testNode.ts';
+import { filled, firstSnapshot, TestNode } from '../../support/cluster/testNode.ts';
 
 const checksAfter = (...changes: readonly Partial<SnapshotFields>[]) => {
   const node = new TestNode();
@@ -33,4 +34,27 @@ test.each([
   [['mat', 'redeal'], [withRevokedMember(firstSnapshot, 'validator-1')]],
 ])('an incomplete revocation asks for %j', (command, changes) => {
   expect(checksAfter(...changes).map(({ fix }) => fix?.command)).toContainEqual(command);
+});
+
+const keyOf = (byte: number): string => encodeNkeyPublic(filled(32, byte));
+const loginsOf = (byte: number) => ({ operator: keyOf(byte), viewer: keyOf(byte + 1) });
+const newLogins = (byte: number, replaced: number) => ({
+  logins: loginsOf(byte),
+  revoked: Object.values(loginsOf(replaced)),
+});
+const revokedRedeal = (byte: number) => ({ ...withRevokedGroupKey(firstSnapshot), groupKey: filled(32, byte) });
+
+test.each<[string, Partial<SnapshotFields>, Partial<SnapshotFields>, Partial<SnapshotFields>]>([
+  ['mat redeal --revoke', {}, revokedRedeal(40), revokedRedeal(41)],
+  ['membership new-logins', {}, newLogins(42, 40), newLogins(44, 40)],
+  ['membership new-logins', { logins: loginsOf(40) }, newLogins(42, 40), newLogins(44, 40)],
+])('%s is asked for if a conflicting membership undoes it, until it is repeated', (command, base, lost, repeated) => {
+  const fixesAfter = (...changes: readonly Partial<SnapshotFields>[]) =>
+    checksAfter(base, ...changes).flatMap(({ fix, name }) => (name === 'revocations' ? [fix?.command?.join(' ')] : []));
+  const winner = { ...base, ...withRevokedMember(firstSnapshot, 'device-1') };
+  const afterWinner = { ...winner, ...repeated, revoked: [...(winner.revoked ?? []), ...(repeated.revoked ?? [])] };
+  expect(fixesAfter(lost)).toEqual([]);
+  expect(fixesAfter(winner)).toEqual([]);
+  expect(fixesAfter(lost, winner)).toEqual([command]);
+  expect(fixesAfter(lost, winner, afterWinner)).toEqual([]);
 });
