@@ -140,6 +140,16 @@ export const mergeClusterConfig = (nodeDir: string, name: string, { dir, config 
   return { file, config: mergedConfig, isChanged: !isDeepStrictEqual(mergedConfig, storedConfig) };
 };
 
+/**
+ * Writes the cluster's modules to the configuration file of a node that joins a running cluster, because the node's
+ * process reads them from that file. The other settings are left alone: after a move, the file has newer server URLs.
+ */
+export const saveClusterModules = ({ file, config: { actors, keyEngine } }: NodeConfigFile): void => {
+  const storedConfig = readValidatedJson(file, nodeConfigSchema);
+  const config = { ...storedConfig, ...(actors && { actors }), ...(keyEngine && { keyEngine }) };
+  if (!isDeepStrictEqual(config, storedConfig)) writeFileAtomic(readableFile(file, jsonText(config)));
+};
+
 /** Returns the servers for a node: its entry in `nodeUrls`, or else all servers with its own first. */
 const resolveNodeServers = (
   nodeDir: string,

@@ -21,7 +21,7 @@ import { messageOf, systemCodeOf } from '../errors.ts';
 import { type ClusterFiles, clusterPaths } from '../files/clusterFiles.ts';
 import { prepareMembershipFiles } from '../files/membershipFiles.ts';
 import { type NodeFiles, nodePaths } from '../files/nodeFiles.ts';
-import { type LoadedCluster, mergeClusterConfig, readNode } from '../files/readCluster.ts';
+import { type LoadedCluster, mergeClusterConfig, readNode, saveClusterModules } from '../files/readCluster.ts';
 import { installCertificates } from '../files/servers/certificateFiles.ts';
 import { writeFilesAtomic } from '../files/write.ts';
 import { defineHostChild } from './hostSystem.ts';
@@ -153,7 +153,9 @@ export const startJoinedNodes = async (
       isDeepStrictEqual(previousMember.addresses, addresses);
     if (isUnchanged || !existsSync(nodePaths(dir).config)) continue;
     try {
-      const node = await readNode(loadedCluster, mergeClusterConfig(dir, name, loadedCluster));
+      const configFile = mergeClusterConfig(dir, name, loadedCluster);
+      const node = await readNode(loadedCluster, configFile);
+      saveClusterModules(configFile);
       await startServer(node);
       if (system.has(system.idOf(name))) host.command('command.restart', name);
       else host.add(defineHostChild(defineProcess(node), loadedCluster.config.preset));

@@ -1,5 +1,5 @@
 /** How `host` receives and stores membership changes, with real files in virtual time. */
-import { cpSync, renameSync } from 'node:fs';
+import { cpSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { fetchOfferedSnapshot } from '../../../actors/membership/snapshotUpdates.ts';
@@ -90,6 +90,23 @@ test('a replaced validator is restarted for its new rank, even if it keeps its k
   const options = { loadedCluster, system, log: recordingLog([]), startServer: async () => {} };
   await startJoinedNodes(options as never, snapshot, { members: previous });
   expect(commands).toEqual([['command.restart', 'validator-2']]);
+});
+
+test("a node that joins a running cluster is started with the cluster's actors module", { tags: 'slow' }, async () => {
+  const { dir } = setUp();
+  const files = readClusterFiles(dir);
+  writeFileSync(join(dir, 'actors.mjs'), 'export const children = () => [];');
+  const loadedCluster = { ...files, config: { ...files.config, actors: './actors.mjs' } };
+  const { snapshot } = readClusterMembership(files);
+  const modules: unknown[] = [];
+  const configFile = join(clusterPaths(dir).node('validator-2'), 'isochron.json');
+  // The node's process reads its settings from this file.
+  const host = { command: () => modules.push(JSON.parse(readFileSync(configFile, 'utf8')).actors) };
+  const system = { supervisor: () => host, has: () => true, idOf: (name: string) => name };
+  const options = { loadedCluster, system, log: recordingLog([]), startServer: async () => {} };
+  const members = snapshot.members.filter(({ name }) => name !== 'validator-2');
+  await startJoinedNodes(options as never, snapshot, { members });
+  expect(modules).toEqual(['../../actors.mjs']);
 });
 
 test('a snapshot that failed with an unexpected error is fetched again when it is offered again', async () => {
