@@ -20,6 +20,7 @@ import { systemCodeOf } from '../errors.ts';
 import { type ClusterFiles, type ClusterKey, clusterPaths, readNkey } from '../files/clusterFiles.ts';
 import type { Caller } from '../findCluster.ts';
 import { LogReader } from '../logs/logReader.ts';
+import { jetStreamNodes } from '../membership/jetStreamNodes.ts';
 import { hasLoopbackHost, isSameOrigin, toHttpErrorResponse } from '../service/requests.ts';
 import type { Gatherer } from '../status/gather.ts';
 import { keyProof, Timeline } from '../status/timeline.ts';
@@ -64,7 +65,7 @@ export const serveClusterWebUi = async (
   const logs = (id: string, sinceMs: number): readonly LogLine[] =>
     readLogs(clusterPaths(files.dir).logs, id, Math.max(sinceMs, clock.now() - logWindowMs));
   const history = { isValidProof, timeline: () => recorder?.history(), logs };
-  const cluster = { name, systemKey, websockets: () => websockets, history };
+  const cluster = { name, systemKey, jetStreamNodes: jetStreamNodes(files), websockets: () => websockets, history };
   const { url, close } = await serveWebUi({
     clock,
     cluster,
@@ -141,6 +142,7 @@ interface WebUiOptions {
     | {
         readonly name: string;
         readonly systemKey: string;
+        readonly jetStreamNodes: readonly string[];
         websockets(): readonly WebsocketAddress[];
         readonly history: ClusterHistory;
       }
@@ -247,6 +249,7 @@ const describeServer = ({ cluster, folders, getLocalHub, server }: WebUiOptions)
   version,
   cluster: cluster?.name ?? null,
   systemKey: cluster?.systemKey ?? null,
+  jetStreamNodes: cluster?.jetStreamNodes ?? [],
   server: getLocalHub?.() ? 'this machine' : server && checkServers(server).servers.join(', '),
   inboxPrefix: server?.inboxPrefix,
   hasFolders: folders !== undefined,

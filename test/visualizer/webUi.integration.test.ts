@@ -252,6 +252,22 @@ it('adds a node with an admin bundle, and revokes it', async () => {
   await page.close();
 });
 
+it('refuses to remove the last validator that stores JetStream data', async () => {
+  const page = await open(`${viewer}&view=members`);
+  const about = await (await page.request.get(new URL('/about', viewer).href)).json();
+  expect(about.jetStreamNodes).toEqual(['validator-1', 'validator-2']);
+  // The page is told that validator-2 was added later, which saves starting a third validator.
+  await page.route('**/about', (route) => route.fulfill({ json: { ...about, jetStreamNodes: ['validator-1'] } }));
+  await page.reload();
+  await page.getByRole('button', { name: 'Change members' }).click();
+  await page.getByLabel('Admin bundle').fill(readFileSync(join(dir, 'admin-bundle.txt'), 'utf8'));
+  await page.getByRole('button', { name: 'Continue' }).click();
+  await page.getByRole('button', { name: 'Remove validator-1' }).click();
+  await page.getByRole('alert').getByText('validator-1 is the last validator that stores JetStream data').waitFor();
+  expect(await page.getByRole('button', { name: 'Sign and publish' }).isDisabled()).toBe(true);
+  await page.close();
+});
+
 it('has no accessibility violations in the light or dark theme', async () => {
   const page = await open(viewer);
   for (const view of ['cluster', 'actors', 'members', 'actors&actor=validator-1/election']) {

@@ -214,6 +214,7 @@ const onkeydown = (event: KeyboardEvent): void => {
       <MembersView
         bus={session.connected.bus}
         clusterIdentity={{ cluster: session.serverInfo.cluster, systemKey: session.serverInfo.systemKey }}
+        jetStreamNodes={session.serverInfo.jetStreamNodes}
         {administrator}
         onadministrator={useAdministrator}
       />

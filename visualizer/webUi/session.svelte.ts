@@ -13,6 +13,8 @@ interface ServerInfo {
   readonly cluster: string | null;
   /** The public system key, which authorises the cluster's administrator. */
   readonly systemKey: string | null;
+  /** The validators that store the cluster's JetStream data. */
+  readonly jetStreamNodes: readonly string[];
   /** The address of a plain NATS server, if the UI was started without a cluster. */
   readonly server?: string;
   /** The inbox prefix to use on a plain NATS server, whose permissions may restrict reply subjects. */

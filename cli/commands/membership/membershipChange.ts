@@ -20,11 +20,7 @@ import { planNewServer } from '../../../cluster/files/servers/newServer.ts';
 import { dealShares, thresholdAdvice } from '../../../cluster/files/tokenKey.ts';
 import { secretFile } from '../../../cluster/files/write.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
-import {
-  assertKeepsJetStream,
-  hasJetStream,
-  keepsJetStreamQuorum,
-} from '../../../cluster/membership/jetStreamNodes.ts';
+import { hasJetStream, jetStreamNodes, keepsJetStreamQuorum } from '../../../cluster/membership/jetStreamNodes.ts';
 import { type Membership, openMembership } from '../../../cluster/membership/members.ts';
 import {
   findUndeliveredMembership,
@@ -38,6 +34,7 @@ import { envelopeSchema } from '../../../protocol/membership/envelope.ts';
 import { decodeJoinRequest, isJoinRequest } from '../../../protocol/membership/joinRequest.ts';
 import {
   assertExtendsSnapshot,
+  assertKeepsJetStream,
   isSuccessor,
   withMember,
   withoutMember,
@@ -213,7 +210,7 @@ const removeOrRevoke = async (
     );
   if (isRevoked) await assertStillMember(context, membership, name);
   const fields = (isRevoked ? withRevokedMember : withoutMember)(currentMembership.snapshot, name);
-  assertKeepsJetStream(files, fields.members, name);
+  assertKeepsJetStream(jetStreamNodes(files), currentMembership.snapshot, fields);
   const admin = loadAdministrator(context, args, membership);
   if (currentMembership.snapshot.members.every((member) => member.name !== name || member.role !== 'validator'))
     return confirmAndApplyMembership(context, membership, signChange(context, membership, admin, fields));

@@ -8,7 +8,7 @@ import { httpVerdict } from '../../support/web/requests.ts';
 const serve = async (): Promise<string> => {
   const clock = createVirtualClock({ startMs: 0 });
   const history = { isValidProof: (proof: string) => proof === 'proof', timeline: () => ({}), logs: () => [] };
-  const cluster = { name: 'lab', systemKey: '', websockets: () => [], history };
+  const cluster = { name: 'lab', systemKey: '', jetStreamNodes: [], websockets: () => [], history };
   const { url, close } = await serveWebUi({ clock, cluster, programs: createProgramHub({ clock }), port: 0 });
   onTestFinished(close);
   return url;

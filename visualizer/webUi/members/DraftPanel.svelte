@@ -11,7 +11,7 @@ import {
 } from '../../../cluster/membership/heldMembership.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import { changeNeedsRecovery } from '../../../protocol/ledger/recovery.ts';
-import { diffMemberships } from '../../../protocol/membership/successor.ts';
+import { assertKeepsJetStream, diffMemberships } from '../../../protocol/membership/successor.ts';
 import { dealTokenKey } from '../../../protocol/tokens/groupKey.ts';
 import type { BrowserBus } from '../bus.ts';
 import { countText } from '../text.ts';
@@ -31,11 +31,13 @@ interface Props {
   readonly edits: readonly Edit[];
   readonly administrator: AdminSession;
   readonly clusterIdentity: ClusterIdentity;
+  /** The validators that store the cluster's JetStream data. */
+  readonly jetStreamNodes: readonly string[];
   readonly onedits: (edits: readonly Edit[]) => void;
   /** Resolves once the view shows the new membership. */
   readonly onpublished: () => Promise<unknown>;
 }
-const { bus, membership, edits, administrator, clusterIdentity, onedits, onpublished }: Props = $props();
+const { bus, membership, edits, administrator, clusterIdentity, jetStreamNodes, onedits, onpublished }: Props = $props();
 
 let joinRequest = $state('');
 let errorMessage = $state('');
@@ -50,7 +52,9 @@ let publishResult = $state.raw<{
 
 const difference = $derived.by(() => {
   try {
-    return diffMemberships(membership.snapshot, applyEdits(membership.snapshot, edits));
+    const editedMembership = applyEdits(membership.snapshot, edits);
+    assertKeepsJetStream(jetStreamNodes, membership.snapshot, editedMembership);
+    return diffMemberships(membership.snapshot, editedMembership);
   } catch (error) {
     return errorText(error);
   }

@@ -23,10 +23,11 @@ import {
 interface Props {
   readonly bus: BrowserBus;
   readonly clusterIdentity: ClusterIdentity;
+  readonly jetStreamNodes: readonly string[];
   readonly administrator: AdminSession | undefined;
   readonly onadministrator: (administrator: AdminSession | undefined) => void;
 }
-const { bus, clusterIdentity, administrator, onadministrator }: Props = $props();
+const { bus, clusterIdentity, jetStreamNodes, administrator, onadministrator }: Props = $props();
 
 /**
  * How long before the administrator's authorisation expires a warning appears. It comes early, because renewal needs
@@ -160,6 +161,7 @@ const onsubmit = (event: SubmitEvent): void => {
         {edits}
         {administrator}
         {clusterIdentity}
+        {jetStreamNodes}
         onedits={(next) => (edits = next)}
         onpublished={() => watcher?.read() ?? Promise.resolve()}
       />
