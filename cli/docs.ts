@@ -96,7 +96,7 @@ export const renderCliReference = (): string =>
     '',
     'This page is generated from the same declarations as `--help` and shell completion (`npm run docs`).',
     '',
-    'Results go to stdout and messages to stderr. Commands that print a list also accept the word `list`, as in `isochron servers list`. Flags override environment variables (`ISOCHRON_DIR`, `ISOCHRON_NATS`, `NATS_URL`, `ISOCHRON_LOG_LEVEL`, `ISOCHRON_HARDWARE`), which override configuration files ([configuration](configuration.md)).',
+    'Results go to stdout and messages to stderr. If the reader closes the pipe, as `head` does, a command still finishes its work and returns its usual exit code. Streams such as `logs` and `tail` end with exit 0 instead. Commands that print a list also accept the word `list`, as in `isochron servers list`. Flags override environment variables (`ISOCHRON_DIR`, `ISOCHRON_NATS`, `NATS_URL`, `ISOCHRON_LOG_LEVEL`, `ISOCHRON_HARDWARE`), which override configuration files ([configuration](configuration.md)).',
     '',
     'A command that needs confirmation asks whenever stdin is a terminal, even if its output is redirected. Without a terminal it proceeds, unless the next line of stdin is `n` or `no` and arrives within half a second (on Linux, within a minute if another command is piped directly into this one). Scripts should pass `--yes`, which leaves stdin unread. Commands that can expose or destroy a secret or stored data require it.',
     '',

@@ -33,22 +33,21 @@ const installSignalHandlers = (controller: AbortController, runsUntilSignal: boo
 };
 
 /**
- * When the reader of the output closes the pipe (`isochron logs | head`), the command ends with success. Any other
- * write error, such as a full disk, is a failure. Commands with `runsUntilSignal` keep running in both cases, because a
- * cluster matters more than its output.
+ * When the reader closes the pipe, a command that only streams (`isochron logs | head`) ends with success. Every other
+ * command finishes its work and returns its own exit code. Any other write error, such as a full disk, is a failure.
+ * Commands with `runsUntilSignal` keep running even then, because a cluster matters more than its output.
  */
 const handleBrokenPipe = (runsUntilSignal: boolean, output: Output): void => {
-  process.stderr.on('error', (error) => {
-    // The error is not reported, because stderr itself has failed.
-    if (systemCodeOf(error) === 'EPIPE' && !runsUntilSignal) process.exit(exitCodes.ok);
-  });
+  // The error cannot be reported, because stderr itself has failed.
+  process.stderr.on('error', () => undefined);
   let isReported = false;
   process.stdout.on('error', (error) => {
     const isPipeClosed = systemCodeOf(error) === 'EPIPE';
     const text = `stdout: cannot be written: ${messageOf(error)}`;
     if (!isPipeClosed && !isReported) reportError(new IsochronError('OUTPUT_LOST', 503, text), output);
     isReported = true;
-    if (!runsUntilSignal) process.exit(isPipeClosed ? exitCodes.ok : exitCodes.unavailable);
+    if (isPipeClosed && output.isStreaming) process.exit(exitCodes.ok);
+    if (!isPipeClosed && !runsUntilSignal) process.exit(exitCodes.unavailable);
   });
 };
 

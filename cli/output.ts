@@ -64,6 +64,7 @@ export class Output {
   readonly #stdout: OutputSink;
   readonly #stderr: OutputSink;
   readonly #program: string;
+  #isStreaming = false;
 
   constructor({ stdout, stderr, json, quiet, env, program = 'isochron' }: OutputOptions) {
     this.#program = program;
@@ -92,6 +93,16 @@ export class Output {
   /** The terminal height, or undefined without a terminal. */
   get rows(): number | undefined {
     return this.#stdout.rows;
+  }
+
+  /** Whether `beginStream` has been called. */
+  get isStreaming(): boolean {
+    return this.#isStreaming;
+  }
+
+  /** Declares that printing is the command's only remaining work, so that it can end when the reader closes stdout. */
+  beginStream(): void {
+    this.#isStreaming = true;
   }
 
   /**

@@ -137,6 +137,7 @@ export const showRepeatedly = async <View>(
   viewSource: WatchedView<View>,
 ): Promise<void> => {
   const { output, signal, clock } = context;
+  output.beginStream();
   const screen = output.interactive ? inlineScreen(output) : undefined;
   if (screen !== undefined) context.onExit(() => screen.close());
   while (!signal.aborted) {

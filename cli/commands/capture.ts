@@ -58,6 +58,7 @@ export const run = async (context: Context, args: Arguments<'capture'>): Promise
   };
   try {
     if (args.keys) return await showKeyAgreement(context, names, inputs, readAbort.signal);
+    if (files.length === 0 && args.out === undefined) output.beginStream();
     const csv = args.csv
       ? new CsvRows({ withCsi: args.csi, withPhases: args.phase, withFiles: names.length > 1 })
       : undefined;

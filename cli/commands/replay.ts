@@ -38,6 +38,7 @@ const browseTrace = async (context: Context, file: string): Promise<ExitCode> =>
 
 const printTrace = async ({ output, signal }: Context, file: string): Promise<undefined> => {
   const reader = await TraceReader.open(file);
+  output.beginStream();
   for await (const { record, text } of reader.records()) {
     if (signal.aborted) break;
     const colour = recordColour(record);

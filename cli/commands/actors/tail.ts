@@ -32,6 +32,7 @@ export const run = async (context: Context, args: Arguments<'tail'>): Promise<un
       await rejectApplication(context, target, `tail ${subject}`, 'to follow its actors, omit the subject');
   }
   const observer = await connectObserver({ ...context, target });
+  context.output.beginStream();
   const printer = new LinePrinter(context, args.count);
   reportConnectionStatus(context, observer);
   if (selection.mode === 'live') await tailActorEvents(context, observer, selection, printer);

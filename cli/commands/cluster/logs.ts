@@ -45,6 +45,7 @@ export const run = async (context: Context, args: Arguments<'logs'>): Promise<Ex
     level: args.level,
     sinceMs: sinceMs ?? Number.NEGATIVE_INFINITY,
   });
+  output.beginStream();
   const dateHeading = output.json ? () => [] : createDateHeadings(clock.now(), output.paint);
   const printLines = async (lines: readonly LogLine[]): Promise<number> => {
     const texts = lines.flatMap(({ text, timeMs }) => [...dateHeading(timeMs), formatLogLine(context, text)]);

@@ -255,6 +255,27 @@ it('status exits 3 for an actor whose supervisor is stopped, and 4 for an unknow
   await waitForStatus('validator-1/beacon', 0);
 });
 
+describe('after the reader has closed the pipe', () => {
+  const runUnread = async (...args: readonly string[]): Promise<number | null> => {
+    const { child, ended } = cli.start(args);
+    child.stdout?.destroy();
+    child.stderr?.destroy();
+    return (await ended).code;
+  };
+
+  it('a command finishes its work and keeps its exit code', async () => {
+    const ids = ['validator-1/gossip', 'validator-1/mat', 'validator-1/keyRotation'];
+    expect(await runUnread('stop', ...ids)).toBe(0);
+    for (const id of ids) await waitForStatus(id, 3);
+    expect(await runUnread('status', 'validator-1/gossip')).toBe(3);
+    expect((await cli.call('start', ...ids.toReversed(), '--wait')).code).toBe(0);
+  });
+
+  it.each(['logs --follow', 'tail', 'ps --watch'])('%s ends with success', async (line) => {
+    expect(await runUnread(...line.split(' '))).toBe(0);
+  });
+});
+
 describe('an invalid control command', () => {
   it('exits 7 instead of stopping the last server', async () => {
     expect((await cli.call('stop', 'nats-server-2')).code).toBe(0);
