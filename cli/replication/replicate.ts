@@ -240,6 +240,8 @@ const printDryRun = async (
     coordinator,
     signal,
   });
+  // An interrupted scan gives an incomplete plan.
+  signal.throwIfAborted();
   for (const action of plannedActions) output.result(action, () => formatPlannedAction(action));
   output.message(plannedActions.length === 0 ? 'nothing to do' : formatCount(plannedActions.length, 'change'));
 };

@@ -69,6 +69,8 @@ export class SyncReporter {
       .then(() => undefined);
     const error = await Promise.race([inSync, this.#firstFailure.promise, waitForAbort(signal)]);
     if (error !== undefined) return exitCodeOf(error);
+    // An interrupted replica may not know yet which changes it lacks, so its counts prove nothing.
+    if (signal.aborted) return exitCodes.interrupted;
     this.reportRound();
     const { due: incomingCount, may: access, queued: outgoingCount } = buildReplicaStatus(replica.context, clock.now());
     // A read-only replica never sends its local changes, so they do not count as unfinished work.

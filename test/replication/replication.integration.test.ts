@@ -1,5 +1,6 @@
 /** End-to-end tests with real folders, separate processes and a plain nats-server. */
 // @module-tag slow
+import { once } from 'node:events';
 import {
   appendFileSync,
   chmodSync,
@@ -11,8 +12,9 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
-import { beforeAll, expect, test } from 'vitest';
+import { beforeAll, expect, onTestFinished, test } from 'vitest';
 import { encodeInvitation } from '../../replication/process/invitation.ts';
 import { type CommandResult, linesOf, type RunningCommand } from '../support/cli.ts';
 import { disturb } from '../support/replication/disturbedFolders.ts';
@@ -222,4 +224,16 @@ test('old versions are listed and restored with the CLI, on a running and a stop
 test('three folders converge without data loss after random edits and process kills', async () => {
   const { lost, written } = await disturbed;
   expect({ lost, isBusy: written > 8 }).toEqual({ lost: [], isBusy: true });
+});
+
+test('an interrupted --once does not report success', async () => {
+  const silentServer = createServer((socket) => socket.on('error', () => undefined));
+  await once(silentServer.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void silentServer.close());
+  const url = `nats://127.0.0.1:${(silentServer.address() as AddressInfo).port}`;
+  const connected = once(silentServer, 'connection');
+  const command = cli.start(['replicate', folderOf('interrupted'), '--region', 'eu', '--nats', url, '--once']);
+  await connected;
+  command.signal('SIGINT');
+  expect((await command.ended).code).toBe(130);
 });
