@@ -6,7 +6,15 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { createMachine } from 'xstate';
 import { connectNats } from '../../bus/nats/transport.ts';
 import { withoutColours } from '../../cli/render/text.ts';
-import { type ActorSystem, createSystem, defineActor, keyed } from '../../index.ts';
+import {
+  type ActorSystem,
+  actor,
+  createSystem,
+  defineActor,
+  defineSupervisor,
+  keyed,
+  supervisor,
+} from '../../index.ts';
 import { verbs } from '../../protocol/verbs.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
@@ -172,4 +180,15 @@ test('a narrow terminal shows the columns that matter, and no line exceeds it', 
     expect(await show('dead-letters order --kept', columns)).toMatch(/ERROR\n.*jammed/);
     expect(await show('status', columns)).toContain('isochron dead-letters shop/order --kept\n');
   }
+});
+
+test('kill does not promise a restart that the supervisor will not make', async () => {
+  const idle = defineActor({ name: 'idle', machine: createMachine({}) });
+  const strict = defineSupervisor({ name: 'strict', strategy: 'one_for_one', intensity: 0, children: [actor(idle)] });
+  const children = [actor(idle, { name: 'once', restart: 'temporary' }), supervisor(strict)];
+  const system = await createSystem({ name: 'mill', children, attributeErrors: false, nats: { servers: server.url } });
+  onTestFinished(async () => void (await system.stop()));
+  const kill = async (id: string) => (await cli.call('kill', id, '--nats', server.url)).stdout;
+  expect(await kill('mill/once')).toBe('mill/once was killed; its supervisor will not restart it\n');
+  expect(await kill('mill/idle')).toContain('its supervisor has no restarts left');
 });

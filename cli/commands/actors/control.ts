@@ -25,7 +25,7 @@ import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { pollUntil } from '../../../timing/waiting.ts';
 import type { Arguments, Handler } from '../../arguments.ts';
 import { confirm } from '../../confirm.ts';
-import type { Context } from '../../context.ts';
+import { type Context, interactiveTimeout } from '../../context.ts';
 import { type ExitCode, exitCodeOf, exitCodes, reportError, WaitTimeoutError } from '../../exitCodes.ts';
 import { startTimeoutMsDefault } from '../../manifest/defaults.ts';
 import { hasStarted } from './startProgress.ts';
@@ -181,6 +181,7 @@ const applyAction = async (
   const { id, status } = target;
   if (status !== undefined && status === targetStatusByAction[action])
     return output.confirmation({ id, action, done: true }, () => `${id} is already ${status}`);
+  const killOutcome = action === 'kill' ? await predictKill(connection, target, hasEarlierTargets) : '';
   const shouldRetry = hasEarlierTargets && (action === 'start' || status === 'running');
   let lastError: unknown;
   const trySend = async (): Promise<boolean> => {
@@ -195,9 +196,31 @@ const applyAction = async (
   };
   const timeoutMs = shouldRetry ? recoveryTimeoutMs : 0;
   if (!(await pollUntil(clock, trySend, { intervalMs: pollIntervalMs, timeoutMs, signal }))) throw lastError;
-  output.confirmation({ id, action, done: true }, () =>
-    successMessages[action](id, commandOn(context, connection, ['start', id])),
+  output.confirmation(
+    { id, action, done: true },
+    () => successMessages[action](id, commandOn(context, connection, ['start', id])) + killOutcome,
   );
+};
+
+/** Asks the supervisor what a kill will lead to. Returns the end of the success message, or '' if that is unknown. */
+const predictKill = async (
+  connection: OperatorConnection,
+  target: Target,
+  hasEarlierTargets: boolean,
+): Promise<string> => {
+  const { id, status } = target;
+  if (status !== 'running') return '';
+  const prediction = await requestForActor(connection, target, 'supervisor.explain', { id }, interactiveTimeout).catch(
+    (error: unknown) => {
+      if (!isTransientError(error)) throw error;
+    },
+  );
+  if (prediction === undefined) return '';
+  const { restarts, escalates } = prediction;
+  if (escalates) return '; its supervisor has no restarts left, and stops all of its children';
+  // The supervisor may not have counted the earlier kills yet, so a predicted restart cannot be promised.
+  if (hasEarlierTargets) return '';
+  return `; its supervisor will ${restarts.includes(id) ? '' : 'not '}restart it`;
 };
 
 const isAncestorStopped = (error: unknown): boolean =>
@@ -224,7 +247,7 @@ const successMessages: Readonly<Record<ControlAction, (id: string, startCommand:
   restart: (id) => `${id} is being restarted`,
   stop: (id, startCommand) => `${id} is being stopped; start it again with: ${startCommand}`,
   start: (id) => `${id} is being started`,
-  kill: (id) => `${id} was killed; its supervisor will restart it`,
+  kill: (id) => `${id} was killed`,
 };
 
 // ── --wait ──────────────────────────────────────────────────────────────────
