@@ -11,6 +11,7 @@ import { every } from '../../timing/waiting.ts';
 import type { Arguments } from '../arguments.ts';
 import type { Context } from '../context.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
+import { assertNotAnInput } from '../outputFile.ts';
 import { wrappedTableLines } from '../render/table.ts';
 import { resolveActorsModule } from '../sim/actorsModule.ts';
 import { type ChosenRuns, chooseRuns } from '../sim/chooseRuns.ts';
@@ -36,6 +37,9 @@ export const run = async (
   createPool: (threads: number, actorsUrl?: string) => ScenarioRunner = (...options) => new SimulationPool(...options),
 ): Promise<ExitCode | undefined> => {
   if (args.list) return listScenarios(context);
+  assertNotAnInput(context.cwd, '--trace', args.trace, [args.scenario, args.actors]);
+  // --out may replace the scenario file with its shrunk version.
+  assertNotAnInput(context.cwd, '--out', args.out, [args.actors]);
   const actorsUrl = await resolveActorsModule(context.cwd, args.actors);
   return new SimulationBatch(context, args, (threads) => createPool(threads, actorsUrl)).run();
 };

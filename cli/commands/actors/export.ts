@@ -23,12 +23,14 @@ import { readStatechart, type Statechart } from '../../../visualizer/chart/state
 import type { Arguments } from '../../arguments.ts';
 import { type Context, interactiveTimeout } from '../../context.ts';
 import type { ExportedMachine, ModuleReply } from '../../export/moduleThread.ts';
+import { assertNotAnInput } from '../../outputFile.ts';
 
 export const run = async (context: Context, args: Arguments<'export'>): Promise<undefined> => {
   const { json } = context.output;
   if ([json, args.svg, args.mermaid].filter(Boolean).length > 1) {
     throw new UsageError('choose only one of --svg, --mermaid or --json');
   }
+  assertNotAnInput(context.cwd, '--output', args.output, [args.what]);
   const statechart = await loadStatechart(context, args.what, args.name);
   const text = await renderStatechart(context, statechart, args);
   const file = args.output;

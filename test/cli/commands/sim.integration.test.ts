@@ -28,6 +28,12 @@ describe('sim', () => {
     expect(first.at(-1)).toMatchObject({ summary: { runs: 3, failed: 0, firstSeed: 40, violations: {} } });
   });
 
+  it('does not overwrite the scenario with the trace', async () => {
+    writeScenario('deaf.json', deaf);
+    expect((await cli.call('sim', '--scenario', 'deaf.json', '--trace', 'deaf.json')).code).toBe(2);
+    expect(readFileSync(join(cli.root, 'deaf.json'), 'utf8')).toBe(JSON.stringify(deaf));
+  });
+
   it('prints a summary and leaves no file behind', async () => {
     const { code, stdout, stderr } = await cli.call('sim', '--scenario', 'calm', '--minutes', '1', '--seed', '2');
     expect([code, stderr]).toEqual([0, '']);

@@ -53,3 +53,12 @@ test('an input that cannot be drawn gets a one-line explanation', { tags: 'slow'
   ];
   for (const [values, message] of refusals) await expect(exported(values), message.source).rejects.toThrow(message);
 });
+
+test('the module that is being drawn is never overwritten', async () => {
+  const cwd = temporaryDirectory();
+  const source = "export const machine = 'precious';";
+  writeFileSync(join(cwd, 'machine.mjs'), source);
+  const args = argumentsOf('export', { what: 'machine.mjs', output: './machine.mjs' });
+  await expect(run(commandContext({ cwd }).context, args)).rejects.toThrow('is an input of this command');
+  expect(readFileSync(join(cwd, 'machine.mjs'), 'utf8')).toBe(source);
+});
