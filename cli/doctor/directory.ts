@@ -244,6 +244,7 @@ const nodeCheck = async (name: string, dir: string, files: ClusterFiles | undefi
     );
   try {
     const { config } = await readNodeFiles(dir, files && mergeClusterConfig(dir, name, files).config);
+    if (config.name !== name) return fail(name, `${dir} contains the files of another node, ${config.name}`);
     return ok(name, `${config.role}, its keys match the membership`);
   } catch (error) {
     return fail(name, messageOf(error));

@@ -40,6 +40,7 @@ const damages: readonly (readonly [check: string, damage: (dir: string) => void]
   ['device-1 store', (dir) => writeFileSync(join(dir, 'nodes/device-1/data.sqlite'), '')],
   ['validator-1 deliveries', (dir) => writeFileSync(join(dir, 'nodes/validator-1/delivery.sqlite'), '')],
   ['device-1', (dir) => rmSync(join(dir, 'nodes/device-1/kex.key'))],
+  ['validator-1', (dir) => cpSync(join(dir, 'nodes/validator-2'), join(dir, 'nodes/validator-1'), { recursive: true })],
 ];
 
 describe('doctor', () => {
