@@ -74,5 +74,8 @@ const Page = () => {
   );
 };
 
+// Ignore the second half of a double click. It would press Cancel, which takes the place of Pay.
+document.addEventListener('click', (event) => event.detail > 1 && event.stopPropagation(), { capture: true });
+
 const main = document.querySelector('main') as HTMLElement;
 createRoot(main, { onUncaughtError: (error) => main.append(`This link does not work. ${error}`) }).render(<Page />);

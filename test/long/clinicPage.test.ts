@@ -61,6 +61,8 @@ test('two tabs stay in sync when the process that owns their booking is killed',
   await kill(owner);
   await phone.getByRole('button', { name: 'Pay' }).click();
   await bothShow('You are booked');
+  // The second half of a double click on Pay lands on Cancel.
+  await phone.getByRole('button', { name: 'Cancel' }).dispatchEvent('click', { detail: 2 });
 
   // This process holds the event streams of all tabs.
   await kill(live.shift() ?? 0);

@@ -199,6 +199,11 @@ it.concurrent('resolves a conflict on both replicas, and restores a file and a w
   await page.getByRole('link', { name: 'resolve 1 conflict' }).click();
   await expect.poll(() => page.locator('mark').allInnerTexts()).toEqual(['us', 'eu']);
   await expectAccessible(page, 'conflicts');
+  // The second half of a double click that began on another button must not resolve the conflict.
+  const isDelivered = await page.evaluate(
+    "document.querySelector('.card .primary').dispatchEvent(new MouseEvent('click', { detail: 2, cancelable: true }))",
+  );
+  expect(isDelivered).toBe(false);
   await page.getByRole('button', { name: 'the version from eu' }).click();
   await until('the version of eu', () => (texts().every((text) => text === 'first\nby eu\n') ? true : undefined));
   await page.getByText('No conflicts').waitFor();
