@@ -61,6 +61,8 @@ test('two tabs stay in sync when the process that owns their booking is killed',
   await kill(owner);
   await phone.getByRole('button', { name: 'Pay' }).click();
   await bothShow('You are booked');
+  const phoneBodies: string[] = [];
+  phone.on('request', (request) => phoneBodies.push(request.postData() ?? ''));
   // The second half of a double click on Pay lands on Cancel.
   await phone.getByRole('button', { name: 'Cancel' }).dispatchEvent('click', { detail: 2 });
 
@@ -70,6 +72,7 @@ test('two tabs stay in sync when the process that owns their booking is killed',
   await bothShow('Your visit is cancelled');
   await stranger.getByRole('button', { name: '10:00', disabled: false }).waitFor();
   expect(calls().filter((call) => call.startsWith('charge'))).toEqual(['charge ann@example.com']);
+  expect(phoneBodies.join()).not.toContain('"cancel"');
   expect(errors).toEqual([]);
   await stranger.goto(`${url}/?guessed`);
   await stranger.getByText('This link does not work').waitFor();
