@@ -108,8 +108,11 @@ const conflictInfix = '.conflict-';
 /** Returns the path of a replica's copy under the `fork` strategy. */
 export const forkCopyPath = (path: string, region: string): string => withSuffix(path, `${conflictInfix}${region}`);
 
-/** Matches a file extension, including one such as `.db-wal`. */
-const extensionPattern = /(?<=[^/])\.[\w-]{1,16}$/;
+/**
+ * Matches a file extension, including one such as `.db-wal`. The journal suffix of a SQLite database without an
+ * extension counts too, because SQLite finds a journal by appending that suffix to the database's name.
+ */
+const extensionPattern = /(?<=[^/])(?:\.[\w-]{1,16}|-wal|-journal)$/;
 
 /**
  * Returns the path of a losing version's conflict copy, such as `report.conflict-eu-20261222-045501.txt`. The time is
@@ -127,7 +130,7 @@ export const conflictCopyPath = (path: string, { region, updatedAt }: ChangeEven
   return withSuffix(name, `${conflictInfix}${region}-${day}-${time}${suffix}${extension}`);
 };
 
-const conflictCopyPattern = /\.conflict-[a-z\d-]+-\d{8}-\d{6}(?:-[\da-f]{6})?(\.[\w-]{1,16})?$/;
+const conflictCopyPattern = /\.conflict-[a-z\d-]+-\d{8}-\d{6}(?:-[\da-f]{6})?(\.[\w-]{1,16}|-wal|-journal)?$/;
 
 /** Returns the original path of a conflict copy, or the path itself if it is not one. */
 export const originalPathOf = (path: string): string => {
@@ -183,6 +186,12 @@ export const reattributeTo = (version: ChangeEvent, region: string): ChangeEvent
 });
 
 const copyIdChars = 24;
+const copyClockKey = (uniqueKey: string): string => `copy-${hashOf(utf8(uniqueKey)).slice(0, copyIdChars)}`;
+
+/** Whether these versions are the conflict copy that was created with `uniqueKey`, or later changes to that copy. */
+export const descendsFromCopy = (versions: readonly ChangeEvent[], uniqueKey: string): boolean =>
+  versions.some(({ clock }) => counterOf(clock, copyClockKey(uniqueKey)) > 0);
+
 /**
  * Returns the change that creates a conflict copy. Its vector clock is derived from `uniqueKey`, so all replicas create
  * the same version, and a later edit or deletion of the copy supersedes that version everywhere.
@@ -192,16 +201,13 @@ export const createConflictCopyChange = (
   region: string,
   path: string,
   uniqueKey = `${changeIdOf(version)} ${version.file.path}`,
-): ChangeEvent => {
-  const copyId = hashOf(utf8(uniqueKey)).slice(0, copyIdChars);
-  return {
-    type: 'CREATE',
-    region,
-    clock: ensureSenderInClock(region, { [`copy-${copyId}`]: 1 }),
-    updatedAt: { ...version.updatedAt, region },
-    file: { ...version.file, path },
-  };
-};
+): ChangeEvent => ({
+  type: 'CREATE',
+  region,
+  clock: ensureSenderInClock(region, { [copyClockKey(uniqueKey)]: 1 }),
+  updatedAt: { ...version.updatedAt, region },
+  file: { ...version.file, path },
+});
 
 /**
  * Creates a change that replaces all versions of a path with this file. Every replica produces an equivalent change, so

@@ -48,6 +48,7 @@ import {
   createConflictCopyChange,
   createForkChanges,
   createResolutionChange,
+  descendsFromCopy,
   forkCopyPath,
   losingVersions,
   markIfMetadataOnly,
@@ -527,7 +528,7 @@ export class Replica {
 
   /** Deletes the conflict copy of a version that has now become the winner. */
   deleteConflictCopy(version: ChangeEvent): void {
-    const conflictPath = conflictCopyPath(version.file.path, version);
+    const conflictPath = this.conflictCopyPathOf(version);
     const existingFile = this.records.file(conflictPath)?.versions[0].file;
     if (existingFile !== undefined && isSameContent(existingFile, version.file))
       this.overrideVersions(contentlessMetadata(conflictPath, 'deleted'));
@@ -535,6 +536,8 @@ export class Replica {
 
   /** Returns the path of a losing version's conflict copy. */
   conflictCopyPathOf(version: ChangeEvent): string {
+    const existingPath = this.#findEarlierCopy(version);
+    if (existingPath !== undefined) return existingPath;
     const { hash, path } = version.file;
     const defaultPath = conflictCopyPath(path, version);
     const isDefaultPathFree = this.findUnusedPath(defaultPath, version) === defaultPath;
@@ -543,22 +546,35 @@ export class Replica {
       : conflictCopyPath(path, version, `-${hashOf(utf8(hash)).slice(0, disambiguationChars)}`);
   }
 
+  /**
+   * Finds the path at which a version has already been copied, even if a user has since edited or deleted the copy. A
+   * republished version names another replica than its copy does, but its author is still in its vector clock.
+   */
+  #findEarlierCopy(version: ChangeEvent): string | undefined {
+    const { clock, file } = version;
+    return [version.region, ...Object.keys(clock)]
+      .map((region) => conflictCopyPath(file.path, { ...version, region }))
+      .find((path) => descendsFromCopy(this.records.file(path)?.versions ?? [], copyKeyOf(path, file)));
+  }
+
   /** Whether the conflict copy of a losing version still exists. */
   hasConflictCopy(version: ChangeEvent): boolean {
-    return this.records.file(this.conflictCopyPathOf(version))?.versions[0].file.kind === 'file';
+    const kind = this.records.file(this.conflictCopyPathOf(version))?.versions[0].file.kind;
+    return kind === 'file' || kind === 'link';
   }
 
   /** Saves a losing version under a name of its own, unless it has no useful content or there are too many copies. */
   #createConflictCopy(version: ChangeEvent): void {
     const { file } = version;
     const { path } = file;
-    if (file.kind !== 'file' || file.size === 0 || path.endsWith(sharedMemorySuffix)) return;
+    const hasContent = file.kind === 'link' || (file.kind === 'file' && file.size > 0);
+    if (!hasContent || path.endsWith(sharedMemorySuffix)) return;
     const conflictPath = this.conflictCopyPathOf(version);
     if (this.records.countConflictCopies(conflictPath) >= conflictCopiesMax) return;
-    this.#applyIdempotent(createConflictCopyChange(version, this.region, conflictPath, `${conflictPath} ${file.hash}`));
+    this.#applyIdempotent(createConflictCopyChange(version, this.region, conflictPath, copyKeyOf(conflictPath, file)));
     // If this is a SQLite journal, copy its database too. The journal holds the latest writes but is useless without
     // the database.
-    const databaseVersions = journalSuffixPattern.test(path)
+    const databaseVersions = journalSuffixPattern.test(conflictPath)
       ? this.records.file(path.replace(journalSuffixPattern, ''))?.versions
       : undefined;
     const databaseVersion = databaseVersions?.find(({ region }) => region === version.region) ?? databaseVersions?.[0];
@@ -569,7 +585,7 @@ export class Replica {
           databaseVersion,
           this.region,
           databaseCopy,
-          `${databaseCopy} ${databaseVersion.file.hash}`,
+          copyKeyOf(databaseCopy, databaseVersion.file),
         ),
       );
   }
@@ -603,6 +619,9 @@ export const validateReceivedChange = (
  * republishing.
  */
 export const serverDataLostAtKey = 'serverLostAt';
+
+/** Identifies a conflict copy, so that all replicas create the same version of it. */
+const copyKeyOf = (copyPath: string, { hash }: FileMetadata): string => `${copyPath} ${hash}`;
 
 /** Number of hash characters that disambiguate two copies with the same name. */
 const disambiguationChars = 6;

@@ -5,9 +5,11 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
+  readlinkSync,
   renameSync,
   rmSync,
   statSync,
+  symlinkSync,
   utimesSync,
   writeFileSync,
 } from 'node:fs';
@@ -21,7 +23,8 @@ import { unpackBranches } from '../../../replication/replica/git/repositories.ts
 import { scanAll } from '../../../replication/replica/scanning.ts';
 import { fetchMessages, mergeFetchedChanges } from '../../../replication/replica/transfer/receiving.ts';
 import { listConflicts, resolveManually } from '../../../replication/replica/versionQueries.ts';
-import { clock, resolvingPair } from '../../support/replication/members.ts';
+import { clock, createMember, createMemoryServer, exchange, resolvingPair } from '../../support/replication/members.ts';
+import type { MemoryServer } from '../../support/replication/memoryServer.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { treeOf } from '../../support/trees.ts';
 
@@ -328,13 +331,13 @@ it('conflicts that an older release left in disposable git files are closed', as
   for (const { site } of [pair.eu, pair.us]) expect(listConflicts(site.replica)).toEqual([]);
 });
 
-it('after concurrent SQLite writes, the conflict copy includes data that was only in the write-ahead log', async () => {
+it.each(['notes.db', 'notes'])('the conflict copy of %s includes its SQLite write-ahead log', async (path) => {
   const { here, there, exchangeAll } = resolvingPair();
   const work = temporaryDirectory();
   const first = new Database(join(work, 'first.db'));
   first.exec('PRAGMA journal_mode = WAL; CREATE TABLE note (text)');
   first.close();
-  copyFileSync(join(work, 'first.db'), join(here, 'notes.db'));
+  copyFileSync(join(work, 'first.db'), join(here, path));
   write(here, 'other', 'other');
   await exchangeAll();
   for (const [folder, name] of [
@@ -344,7 +347,7 @@ it('after concurrent SQLite writes, the conflict copy includes data that was onl
     copyFileSync(join(work, 'first.db'), join(work, `${name}.db`));
     const open = new Database(join(work, `${name}.db`));
     open.exec(`INSERT INTO note VALUES ('by ${name}')`);
-    copyFileSync(join(work, `${name}.db-wal`), join(folder, 'notes.db-wal'));
+    copyFileSync(join(work, `${name}.db-wal`), join(folder, `${path}-wal`));
     open.close();
   }
   await exchangeAll();
@@ -356,7 +359,61 @@ it('after concurrent SQLite writes, the conflict copy includes data that was onl
   };
   const copies = readdirSync(here).filter((name) => name.includes('.conflict-'));
   expect(copies).toHaveLength(2);
-  const texts = ['notes.db', copies[0] as string].flatMap(notesIn);
+  const texts = [path, copies[0] as string].flatMap(notesIn);
   expect(texts).toHaveLength(2);
   expect(texts).toEqual(expect.arrayContaining([{ text: 'by eu' }, { text: 'by us' }]));
 });
+
+it('the conflict branch of a branch that is named like a SQLite journal keeps its own commit', async () => {
+  const pair = resolvingPair();
+  write(pair.here, '.git/refs/heads/fix', 'unrelated');
+  await editConcurrently(pair, '.git/refs/heads/fix-journal');
+  expect(Object.values(treeOf(join(pair.there, '.git/refs/heads')))).toEqual(['unrelated', 'by us', 'by eu']);
+});
+
+it('a symbolic link that loses a conflict stays as a conflict copy', async () => {
+  const { here, there, exchangeAll } = resolvingPair();
+  symlinkSync('release-1', join(here, 'current'));
+  symlinkSync('release-2', join(there, 'current'));
+  await exchangeAll();
+  for (const folder of [here, there]) {
+    const names = readdirSync(folder).filter((name) => name.startsWith('current'));
+    const targets = names.map((name) => readlinkSync(join(folder, name)));
+    expect(targets.sort()).toEqual(['release-1', 'release-2']);
+  }
+});
+
+/** Syncs a new replica, and returns its files. */
+const treeOfNewReplica = async (server: MemoryServer) => {
+  const folder = temporaryDirectory();
+  const member = createMember('asia', server, folder);
+  await exchange(member);
+  await resolveAllConflicts(member.world, member.site);
+  await exchange(member);
+  return treeOf(folder);
+};
+
+const conflictCopyIn = (folder: string): string => readdirSync(folder).find((name) => name.includes('.conflict-'))!;
+
+it('a new replica does not recreate a conflict copy that has been edited', { tags: 'slow' }, async () => {
+  const pair = resolvingPair();
+  await editConcurrently(pair, 'plan');
+  write(pair.here, conflictCopyIn(pair.here), 'by eu, corrected');
+  await pair.exchangeAll();
+  expect(await treeOfNewReplica(pair.meeting)).toEqual(treeOf(pair.here));
+});
+
+it.each(['kept', 'deleted'])(
+  'a losing version that another replica republishes gets no second conflict copy if the first was %s',
+  { tags: 'slow' },
+  async (fate) => {
+    const pair = resolvingPair();
+    await editConcurrently(pair, 'plan');
+    if (fate === 'deleted') rmSync(join(pair.here, conflictCopyIn(pair.here)));
+    await pair.exchangeAll();
+    const emptyServer = createMemoryServer();
+    const us = { ...pair.us, site: { ...pair.us.site, coordinator: emptyServer.link(() => true), isOnce: true } };
+    await exchange(us, us);
+    expect(await treeOfNewReplica(emptyServer)).toEqual(treeOf(pair.there));
+  },
+);
