@@ -95,12 +95,15 @@ export class VersionHistory {
     // version.
     const replacingChange = record !== undefined && record.writeState !== 'done' ? record.versions[0] : undefined;
     const type = replacingChange?.file.kind === 'deleted' ? 'DELETE' : 'UPDATE';
-    const file = toFileMetadata(path, record?.disk) ?? {
-      path,
-      kind: 'file',
-      size: 0,
-      modifiedMs: 0,
-      isExecutable: false,
+    const scannedFile = toFileMetadata(path, record?.disk);
+    // A restore can replace an edit that no scan has seen. Record the version before that edit too, as a scan would have.
+    const isScanned = scannedFile?.hash === hash;
+    if (record !== undefined && !isScanned)
+      this.#writeNow(() => this.#recordReplaced(record, hash, 'UPDATE', this.nowMs - 1));
+    const file: FileMetadata = {
+      ...(scannedFile ?? { path, kind: 'file', isExecutable: false }),
+      ...(isScanned ? scannedFile : parseArchiveStamp(stamp)),
+      hash,
     };
     const details = {
       untilMs: this.nowMs,
@@ -109,14 +112,19 @@ export class VersionHistory {
       name,
       stamp,
     } as const;
-    this.record({ ...details, file: { ...file, hash } });
+    this.record({ ...details, file });
   }
 
   /**
    * Records a local edit or deletion. This replica retains the old content only if it was inlined, but other replicas
    * archive it.
    */
-  recordLocalChange({ disk, path, versions }: FileRecord, { file: { hash }, type }: ChangeEvent): void {
+  recordLocalChange(record: FileRecord, { file: { hash }, type }: ChangeEvent): void {
+    this.#recordReplaced(record, hash, type, this.nowMs);
+  }
+
+  /** Records the last scanned version of a file, which has been replaced by content with this hash. */
+  #recordReplaced({ disk, path, versions }: FileRecord, hash: string, type: ChangeType, untilMs: number): void {
     const file = toFileMetadata(path, disk);
     if (file === undefined || file.hash === hash) return;
     // Skip the version if a restore has already archived it, or if another one was recorded moments ago.
@@ -129,7 +137,7 @@ export class VersionHistory {
     );
     const canInline = data !== undefined && this.#inlineBytes + data.length < inlineHistoryBytesMax;
     if (canInline) this.#inlineBytes += data.length;
-    const details = { untilMs: this.nowMs, region: this.#region, type, name: undefined, stamp: undefined };
+    const details = { untilMs, region: this.#region, type, name: undefined, stamp: undefined };
     this.#add({ ...details, file: canInline ? { ...file, data } : file });
   }
 
@@ -288,6 +296,13 @@ export class VersionHistory {
     return this.#tables.rows(`SELECT ${columns} FROM version WHERE ${condition}`, ...parameters).map(toOldVersion);
   }
 }
+
+const nsPerMs = 1_000_000;
+
+const parseArchiveStamp = (stamp: string): Pick<FileMetadata, 'modifiedMs' | 'size'> => {
+  const [size = 0, modifiedNs = 0] = stamp.split(':').map(Number);
+  return { size, modifiedMs: Math.round(modifiedNs / nsPerMs) };
+};
 
 const toFileMetadata = (path: string, disk: DiskRecord | undefined): FileMetadata | undefined => {
   if (disk === undefined || disk.kind !== 'file') return undefined;

@@ -96,13 +96,18 @@ export const buildPointInTimeView = async (
     : 0;
   const isNew = (record: FileRecord): boolean => addedAtMs(record) > atMs && atMs >= syncGroupCreatedAtMs;
   const addedFiles = unchangedRecords.filter(isNew).map(winningFile);
-  const unchangedFiles = unchangedRecords.filter((record) => !isNew(record)).map(winningFile);
-  return {
+  const currentFiles: FileMetadata[] = [];
+  // The path may be a single file, which is not among the files below it.
+  const ownRecord = oldVersions.length === 0 ? replica.records.file(path) : undefined;
+  if (ownRecord !== undefined && hasUnscannedChange(disk, ownRecord, atMs)) currentFiles.push(winningFile(ownRecord));
+  for (const record of unchangedRecords.filter((candidate) => !isNew(candidate))) {
+    await yielder.yieldIfDue();
     // A restore to another destination also needs the files that have not changed.
-    files: [
-      ...changedFiles.filter((file) => !isNewerThanTarget(file)),
-      ...(destination === path ? [] : unchangedFiles),
-    ].filter(isFile),
+    if (destination !== path || (hasUnscannedChange(disk, record, atMs) && !isSkipped(winningFile(record))))
+      currentFiles.push(winningFile(record));
+  }
+  return {
+    files: [...changedFiles.filter((file) => !isNewerThanTarget(file)), ...currentFiles].filter(isFile),
     later: [...changedFiles.filter(isNewerThanTarget), ...addedFiles]
       .filter((file) => !isSkipped(file))
       .sort((a, b) => (a.path < b.path ? 1 : -1)),
@@ -111,6 +116,18 @@ export const buildPointInTimeView = async (
 };
 
 const winningFile = ({ versions: [winner] }: FileRecord): FileMetadata => winner.file;
+
+/**
+ * Whether a file has been deleted, or edited after `atMs`, without a scan noticing it. This happens while the replica is
+ * stopped. The recorded version is then the one to restore, although it is not in the history yet.
+ */
+const hasUnscannedChange = (disk: Disk, record: FileRecord, atMs: number): boolean => {
+  const file = winningFile(record);
+  if (record.writeState !== 'done' || !isFile(file) || file.modifiedMs > atMs || disk.isIgnored(file.path))
+    return false;
+  const entry = disk.stat(file.path);
+  return entry === undefined || (entry.stamp !== record.disk?.stamp && entry.modifiedMs > atMs);
+};
 
 const isFile = ({ kind }: FileMetadata): boolean => kind === 'file';
 

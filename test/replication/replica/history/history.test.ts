@@ -429,3 +429,27 @@ it('old versions of git-internal files are listed only for the git directory', a
   const pathsIn = (path: string) => listOldVersions(us.site.replica, path).map((one) => one.path);
   expect([pathsIn(''), pathsIn('site/.git')]).toEqual([['site/page'], ['site/.git/index']]);
 });
+
+it('a restore reverts the changes that were made while the replica was stopped, and keeps them as old versions', async () => {
+  const { here, eu, exchangeAll } = createPair();
+  for (const name of ['deleted', 'edited', 'edited earlier', 'single']) write(here, `notes/${name}`, 'old');
+  await exchangeAll();
+  write(here, 'notes/edited earlier', 'before the restore point');
+  const atMs = clock.now();
+  await clock.advance(hourMs);
+  rmSync(join(here, 'notes/deleted'));
+  for (const name of ['edited', 'single']) write(here, `notes/${name}`, 'never scanned');
+  const editedMs = clock.now();
+  await clock.advance(hourMs);
+
+  expect(await restore(eu, { path: 'notes/single', atMs })).toMatchObject({ restored: ['notes/single'] });
+  for (const restored of [['notes/deleted', 'notes/edited'], []]) {
+    const result = await restore(eu, { path: 'notes', atMs, removeLater: true });
+    expect({ ...result, restored: result.restored.toSorted() }).toMatchObject({ restored, removed: [], failed: [] });
+  }
+  expect(Object.values(treeOf(join(here, 'notes')))).toEqual(['old', 'old', 'before the restore point', 'old']);
+  const [edit] = listOldVersions(eu.site.replica, 'notes/edited');
+  expect(edit).toMatchObject({ size: 'never scanned'.length, modifiedMs: editedMs, isHere: true });
+  await restore(eu, { path: 'notes/edited', atMs: edit!.untilMs, to: 'recovered' });
+  expect(readFileSync(join(here, 'recovered'), 'utf8')).toBe('never scanned');
+});
