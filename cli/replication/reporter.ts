@@ -57,7 +57,7 @@ export class SyncReporter {
   /** Resolves when the signal aborts or, with `--once`, after one complete sync. */
   async waitUntilDone(replica: RunningReplica, signal: AbortSignal): Promise<ExitCode> {
     this.#replica = replica;
-    const { clock } = this.#context;
+    const { clock, output } = this.#context;
     if (!this.#syncsOnce) {
       await waitForAbort(signal);
       return exitCodes.ok;
@@ -72,6 +72,12 @@ export class SyncReporter {
     // An interrupted replica may not know yet which changes it lacks, so its counts prove nothing.
     if (signal.aborted) return exitCodes.interrupted;
     this.reportRound();
+    if (replica.context.coordinator.mayBeRemoved?.() === true) {
+      output.warn(
+        `this folder seems to have been removed from '${replica.share}': it was not given the latest key, so the other replicas reject its changes. Ask a member for a new invitation`,
+      );
+      return exitCodes.failure;
+    }
     const { due: incomingCount, may: access, queued: outgoingCount } = buildReplicaStatus(replica.context, clock.now());
     // A read-only replica never sends its local changes, so they do not count as unfinished work.
     return incomingCount + (access === 'read' ? 0 : outgoingCount) === 0 ? exitCodes.ok : exitCodes.failure;

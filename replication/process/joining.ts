@@ -99,6 +99,7 @@ export const prepareJoin = async (options: JoinOptions): Promise<PreparedJoin> =
   const joinedReplicaConfig = { ...replicaConfig, ...redemption?.keys };
   const coordinator = withEncryption(unencryptedCoordinator, joinedReplicaConfig, random);
   await checkJoinable({ coordinator, share, strategy });
+  if (redemption !== undefined) await checkKeyIsCurrent(coordinator, share);
   await checkNameAvailable(
     coordinator,
     share,
@@ -111,6 +112,22 @@ export const prepareJoin = async (options: JoinOptions): Promise<PreparedJoin> =
     await unencryptedCoordinator.close();
   };
   return { replicaConfig: joinedReplicaConfig, join };
+};
+
+/** @throws ReplicationError `INVITATION_OVER` if a removal has replaced the key that the invitation supplied */
+const checkKeyIsCurrent = async (coordinator: Coordinator, share: string): Promise<void> => {
+  const isReplaced = await coordinator.keyRecipients?.().then(
+    () => coordinator.mayBeRemoved?.() === true,
+    (error: unknown) => {
+      if (error instanceof ReplicationError && error.code === 'KEY_DIFFERS') return true;
+      throw error;
+    },
+  );
+  if (isReplaced)
+    throw new ReplicationError(
+      'INVITATION_OVER',
+      `this invitation is no longer valid, because a member has since been removed from '${share}'. Create a new one with: isochron replicate invite`,
+    );
 };
 
 /** Returns the server URLs. An invitation omits the `tls://` prefix for a hosted server. */

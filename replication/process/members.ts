@@ -82,7 +82,7 @@ export const fetchMembers = async (
 /**
  * Removes a member: revokes its credentials if `isochron replicate serve` runs the server, and rotates the key of an
  * encrypted sync group.
- * @throws ReplicationError `REGION_UNKNOWN`, `REGIONS_OUTDATED`, `NOT_ALLOWED`
+ * @throws ReplicationError `REGION_UNKNOWN`, `REGIONS_OUTDATED`, `NOT_ALLOWED`, `KEY_DIFFERS`
  */
 export const removeRegion = async (
   coordinator: Coordinator,
@@ -124,6 +124,7 @@ export const removeRegion = async (
   // The other replicas fetch the new key when they cannot decrypt this empty message with the old one.
   const announcementSequence = isEncrypted ? await publishChanges(coordinator, localReplica, []) : sequenceBefore;
   await coordinator.askHost?.({ ask: 'remove', region });
+  await rotateAgainIfNeeded(coordinator, localReplica, region, clock);
   // Delete the member's entries, so that other replicas stop waiting for it.
   for (const key of [`${stateKeyPrefix}${region}`, `clock.${region}`]) {
     const entry = await coordinator.getEntry(key);
@@ -138,6 +139,36 @@ export const removeRegion = async (
     ended: [...(isHosted ? (['login'] as const) : []), ...(isEncrypted ? (['key'] as const) : [])],
     notes: removalNotes(region, isHosted, localReplica.nats),
   };
+};
+
+const extraRotationsMax = 5;
+
+/**
+ * Ensures that only current members have the key. `isochron replicate serve` lists a member until its credentials are
+ * revoked, so a concurrent removal may have given it a later key. The removal that finishes last detects this.
+ * @throws ReplicationError `KEY_DIFFERS` if the rotations do not take effect
+ */
+const rotateAgainIfNeeded = async (
+  coordinator: Coordinator,
+  localReplica: LocalIdentity,
+  region: string,
+  clock: Pick<Clock, 'now'>,
+): Promise<void> => {
+  for (let attempt = 0; await hasFormerMemberKey(coordinator); attempt++) {
+    if (attempt === extraRotationsMax)
+      throw new ReplicationError(
+        'KEY_DIFFERS',
+        `'${region}' can no longer log in, but a removed member still has the current key of '${localReplica.share}'`,
+      );
+    if (await tryRotateKey(coordinator, region, clock.now())) await publishChanges(coordinator, localReplica, []);
+  }
+};
+
+/** Whether the current key was given to a replica that `isochron replicate serve` no longer lists. */
+const hasFormerMemberKey = async (coordinator: Coordinator): Promise<boolean> => {
+  const recipients = (await coordinator.keyRecipients?.()) ?? [];
+  const host = await coordinator.askHost?.({ ask: 'state' });
+  return host !== undefined && recipients.some((name) => !host.people.some(({ region }) => region === name));
 };
 
 const removalNotes = (region: string, isHosted: boolean, nats = 'the server'): readonly string[] => [

@@ -114,6 +114,10 @@ export interface Coordinator {
    * rotation won the race.
    */
   rotateKey?(members: ReadonlyMap<string, string>): Promise<boolean>;
+  /** For an encrypted sync group, returns the replicas to which the latest rotation gave the key. */
+  keyRecipients?(): Promise<readonly string[]>;
+  /** For an encrypted sync group, whether a key rotation that cannot be verified excludes this replica. */
+  mayBeRemoved?(): boolean;
   /** For an encrypted sync group, returns the messages of a removed replica that `read` withholds from this range. */
   readAfterRemoval?(region: string, from: number, to: number): Promise<readonly StoredMessage[]>;
   close(): Promise<void>;

@@ -116,6 +116,15 @@ class EncryptedCoordinator implements Coordinator {
     return this.#registeredMembers();
   }
 
+  async keyRecipients(): Promise<readonly string[]> {
+    await this.#refreshKeys();
+    return this.#keyring.recipients;
+  }
+
+  mayBeRemoved(): boolean {
+    return this.#keyring.mayBeRemoved;
+  }
+
   async #registeredMembers(): Promise<ReadonlyMap<string, string>> {
     const publicKeys = new Map<string, string>();
     for (const key of await this.listEntryKeys(registrationPrefix)) {

@@ -62,6 +62,7 @@ export class ShareKeyring {
   /** The latest rotation entry that this replica has accepted from the server. */
   #savedEntry: string | undefined;
   #isRotationLost = false;
+  #mayBeRemoved = false;
 
   constructor(owner: KeyOwner) {
     this.#owner = owner;
@@ -84,6 +85,19 @@ export class ShareKeyring {
   /** Whether the server lacks the rotation that introduced the current key. */
   get isRotationLost(): boolean {
     return this.#isRotationLost;
+  }
+
+  /** The replicas to which the latest rotation gave the current key. */
+  get recipients(): readonly string[] {
+    return Object.keys(this.#rotation?.sealed ?? {});
+  }
+
+  /**
+   * Whether the server holds a rotation that excludes this replica, but whose author it cannot verify. Either the author
+   * registered under a key that was introduced after this replica's removal, or the entry is forged.
+   */
+  get mayBeRemoved(): boolean {
+    return this.#mayBeRemoved;
   }
 
   /** Decrypts with any of the keys, and reports whether the current key was used. */
@@ -177,8 +191,9 @@ export class ShareKeyring {
   async applyRotation(entry: string | undefined, readRegistration: ReadRegistration): Promise<void> {
     const { onKeys, region, share } = this.#owner;
     const rotation = entry === undefined ? undefined : parseRotation(entry);
+    const registration = rotation === undefined ? undefined : await readRegistration(rotation.by);
+    this.#mayBeRemoved = false;
     if (entry === undefined || rotation === undefined) return this.#noteLostRotation();
-    const registration = await readRegistration(rotation.by);
     const keys = this.#unsealKeys(rotation);
     const isKeyKnown = this.sealers.some((sealer) => keyFingerprint(sealer) === rotation.mark);
     this.#isRotationLost = false;
@@ -187,6 +202,7 @@ export class ShareKeyring {
       if (authorKey === undefined || !isRotationSignedBy(entry, share, authorKey)) {
         // An entry for an unknown key is not replaced, because it may be a later rotation that removes this replica.
         if (isKeyKnown) this.#noteLostRotation();
+        else this.#mayBeRemoved = keys.length === 0;
         return;
       }
     }

@@ -9,6 +9,7 @@ import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
 import { needsNewLimit, summarizeFreeSpace } from '../../../replication/host/capacity.ts';
 import { hostConfig } from '../../../replication/host/hostConfig.ts';
 import { createHostDirectory, readHostFile } from '../../../replication/host/hostFile.ts';
+import type { HostRequest } from '../../../replication/messages/hosting.ts';
 import { withEncryption } from '../../../replication/process/credentials.ts';
 import { createInvitation, parseInvitation } from '../../../replication/process/invitation.ts';
 import { prepareJoin } from '../../../replication/process/joining.ts';
@@ -17,6 +18,7 @@ import { checkFolder } from '../../../replication/process/region.ts';
 import { type ReplicaConfig, resolveHostedServers } from '../../../replication/process/regionFile.ts';
 import { pushQueued } from '../../../replication/replica/transfer/sending.ts';
 import { listConflicts } from '../../../replication/replica/versionQueries.ts';
+import type { Coordinator } from '../../../replication/server/coordinator.ts';
 import { createIdentity } from '../../../runtime/world/identity.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import {
@@ -311,4 +313,29 @@ it('a change that a member sends while it is being removed reaches every replica
     expect(site.replica.records.file('too late')).toBeUndefined();
     expect(listConflicts(site.replica)).toEqual([]);
   }
+});
+
+it('on a folder server, a removal during another removal leaves neither member with the current key', {
+  tags: 'slow',
+}, async () => {
+  const { server, members } = await createGroup('anna', 'ben', 'eve', 'max');
+  const [anna, ben, eve, max] = members;
+  const people = new Map(members.map(({ about, world }) => [about.region, world.identity.peerId]));
+  const remove = ({ about }: Person, region: string, beforeRevoking?: () => Promise<unknown>) => {
+    const askHost = async (request: HostRequest) => {
+      if (request.ask === 'remove') {
+        await beforeRevoking?.();
+        people.delete(request.region);
+      }
+      return { may: 'write', people: [...people].map(([name, key]) => ({ region: name, key, may: 'write' })) };
+    };
+    const link = { ...server.link(() => true), askHost } as Coordinator;
+    return removeRegion(withEncryption(link, about, random), about, region, clock);
+  };
+  // Ben's removal runs after Anna has rotated the key, while the server still lists Eve.
+  await remove(anna, 'eve', () => remove(ben, 'max'));
+  for (const one of [eve, max]) await expect(exchange(one)).rejects.toMatchObject({ code: 'KEY_DIFFERS' });
+  writeFileSync(join(ben.folder, 'plan'), 'new');
+  await exchange(ben, anna);
+  expect(treeOf(anna.folder)).toEqual({ plan: 'new' });
 });

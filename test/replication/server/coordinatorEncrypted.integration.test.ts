@@ -23,6 +23,32 @@ const fill = (name: string): void => {
   writeFileSync(join(folder, 'stored apart'), `${name} large `.repeat(1_000));
 };
 
+test('a removal invalidates earlier invitations, and --once fails for a member that cannot verify its removal', async () => {
+  const [anna, ben, eve, max] = [folderOf('anna'), folderOf('ben'), folderOf('eve'), folderOf('max')];
+  const succeed = async (...args: readonly string[]): Promise<string> => {
+    const { code, stderr, stdout } = await cli.call('replicate', ...args);
+    expect(code, stderr).toBe(0);
+    return stdout;
+  };
+  const admit = async (folder: string, region: string) =>
+    succeed('join', folder, await succeed('invite', anna), '--region', region, '--once');
+  await succeed(anna, '--region', 'anna', '--share', 'removals', '--encrypt', '--once', ...nats);
+  await admit(eve, 'eve');
+  await admit(max, 'max');
+  const earlierInvitation = await succeed('invite', anna);
+  await succeed('remove', anna, '--region', 'eve', '--yes');
+
+  const late = await cli.call('replicate', 'join', ben, earlierInvitation, '--region', 'ben', '--once');
+  expect([late.code, late.stderr]).toEqual([1, expect.stringContaining('a member has since been removed')]);
+  await admit(ben, 'ben');
+
+  // Ben registered under a key that Eve never had, so she cannot verify the rotation that he signs.
+  await succeed('remove', ben, '--region', 'max', '--yes');
+  const removed = await cli.call('replicate', eve, '--once');
+  expect([removed.code, removed.stderr]).toEqual([1, expect.stringContaining('seems to have been removed')]);
+  await succeed(anna, '--once');
+});
+
 test('a folder joins an encrypted share by invitation, and the server stores no plaintext names or content', async () => {
   for (const name of ['hidden', 'join']) fill(name);
   const [hidden, guest] = [folderOf('hidden'), folderOf('guest')];
