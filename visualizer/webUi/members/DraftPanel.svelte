@@ -37,7 +37,8 @@ interface Props {
   /** Resolves once the view shows the new membership. */
   readonly onpublished: () => Promise<unknown>;
 }
-const { bus, membership, edits, administrator, clusterIdentity, jetStreamNodes, onedits, onpublished }: Props = $props();
+const { bus, membership, edits, administrator, clusterIdentity, jetStreamNodes, onedits, onpublished }: Props =
+  $props();
 
 let joinRequest = $state('');
 let errorMessage = $state('');
