@@ -149,7 +149,8 @@ test('clients receive their shares during a rolling restart of all validators', 
       until(`${status} from ${validator}`, async () =>
         (await fetch(`http://127.0.0.1:${ports[at]}/health`)).status === status ? true : undefined,
       );
-    await cli.run('--dir', dir, 'send', `${validator}/deliveries`, 'operator.drain');
+    await health(200);
+    expect(await cli.run('--dir', dir, 'send', `${validator}/deliveries`, 'operator.drain')).toMatchObject({ code: 0 });
     await health(503);
     running.get(validator)?.signal('SIGTERM');
     await running.get(validator)?.ended;

@@ -27,7 +27,9 @@ const setUp = async () => {
   const backup = async (): Promise<readonly string[]> => {
     const file = join(cli.root, 'actors.backup');
     expect(await cli.run('backup', file, '--from', server.url)).toMatchObject({ code: 0 });
-    return readFileSync(file, 'utf8').split('\n').slice(1).sort();
+    // A migration changes the shard count, and with it the trailer that counts the items.
+    const isActorData = (line: string): boolean => line.startsWith('{"kind":') && !line.startsWith('{"kind":"shards"');
+    return readFileSync(file, 'utf8').split('\n').slice(1).filter(isActorData).sort();
   };
   return { cli, server, connection, streams, run, backup };
 };
