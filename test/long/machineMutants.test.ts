@@ -35,11 +35,9 @@ const equal: Readonly<Record<string, readonly string[]>> = {
   ],
   // The event is ignored anyway. The model cannot observe the root's invoke, which starts before the first event.
   keyRotation: ['active.on.channel.measured#0 is missing', ' lacks its invoke 0'],
-  // The capture before the estimate has already reset the count of empty windows.
-  sampler: [
-    'attached.measuring.estimating.invoke.onDone#0 lacks its action 0',
-    'attached.measuring.estimating.invoke.onDone#1 lacks its action 0',
-  ],
+  // These are invokes of the root too.
+  election: [' lacks its invoke 0'],
+  sampler: [' lacks its invoke 0'],
   // With an empty queue, selectingSigners moves to idle anyway. Without a target, it evaluates its guards again too.
   mat: [
     'rotating.always#0 is missing',
