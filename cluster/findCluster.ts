@@ -159,7 +159,7 @@ const findRunningByUrl = (records: ClusterRecords, url: string): FoundCluster | 
   const urls = splitServerUrls(url).map(normalizeUrl);
   const isSelected = (server: string | null): boolean => server !== null && urls.includes(normalizeUrl(server));
   const running = records.running();
-  // A record lists only the first server of its cluster.
+  // A record lists only the first of the cluster's servers.
   const record =
     soleRecordOf(running.filter(({ nats }) => isSelected(nats))) ??
     soleRecordOf(running.filter(({ dir }) => configuredUrlsOf(dir).some(isSelected)));

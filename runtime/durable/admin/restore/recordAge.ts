@@ -14,10 +14,12 @@ const lastEventMsOf = ({ senders }: KeyedRecord): number | undefined => {
  * handled an event after the backup's last one, which a rolled-back record has not.
  */
 export const compareWithBackup = (survivorData: Uint8Array, backupData: Uint8Array): RecordAge => {
-  const [survivor, backup] = [tryDecodeRecord(survivorData), tryDecodeRecord(backupData)];
+  const survivor = tryDecodeRecord(survivorData);
+  const backup = tryDecodeRecord(backupData);
   if (survivor === undefined || backup === undefined) return 'unknown';
   if ((survivor.version ?? 0) >= (backup.version ?? 0)) return 'notOlder';
-  const [survivorMs, backupMs] = [lastEventMsOf(survivor), lastEventMsOf(backup)];
+  const survivorMs = lastEventMsOf(survivor);
+  const backupMs = lastEventMsOf(backup);
   if (survivorMs === undefined || backupMs === undefined || wasClockSetSince(survivorMs, backupMs)) return 'unknown';
   return survivorMs <= backupMs ? 'older' : 'unknown';
 };
