@@ -5,11 +5,10 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { beforeAll, expect, onTestFinished, test } from 'vitest';
-import { findFreePorts } from '../../cluster/host/servers/ports.ts';
-import { createRandom } from '../../runtime/world/random.ts';
 import { createCli, linesOf } from '../support/cli.ts';
 import { listingsOf, runListing, writeListings } from '../support/pages.ts';
 import { root } from '../support/repository.ts';
+import { reservePort } from '../support/servers/ports.ts';
 import { sharedDirectory } from '../support/temporary.ts';
 import { until } from '../support/until.ts';
 
@@ -42,7 +41,7 @@ const startCluster = async (actors: string, env: Readonly<Record<string, string>
 };
 
 test('a session lasts through ten epochs and a killed leader, and ends on revocation', async () => {
-  const [port] = await findFreePorts(createRandom(), 1);
+  const port = await reservePort();
   const { dir, run, waitForState } = await startCluster(actorsFile, { GATE_URL: `http://127.0.0.1:${port}` });
   const gate = spawn(process.execPath, ['device-auth/dist/gate.mjs', dir, String(port)], {
     cwd: project,

@@ -8,10 +8,9 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { DeliveryClient, keyFromText, overRest } from '../../client/delivery/index.ts';
-import { findFreePorts } from '../../cluster/host/servers/ports.ts';
 import { shareToText } from '../../protocol/delivery/share.ts';
-import { createRandom } from '../../runtime/world/random.ts';
 import { type Cli, createCli, type RunningCommand } from '../support/cli.ts';
+import { reservePorts } from '../support/servers/ports.ts';
 import { startRelayedServers } from '../support/servers/relayedServers.ts';
 import { until } from '../support/until.ts';
 import { scaled } from './scale.ts';
@@ -28,7 +27,7 @@ beforeEach(() => {
 const startSite = async (validators: readonly string[], backups: number, startServers?: typeof startRelayedServers) => {
   const dir = join(cli.root, 'lab');
   await cli.run('init', dir, '--validators', `${validators.length}`, '--devices', '0');
-  const ports = await findFreePorts(createRandom(), validators.length);
+  const ports = await reservePorts(validators.length);
   const nodeDirOf = (validator: string) => join(dir, 'nodes', validator);
   for (const [at, validator] of validators.entries()) {
     const file = join(nodeDirOf(validator), 'isochron.json');

@@ -6,11 +6,10 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { onTestFinished } from 'vitest';
-import { findFreePorts } from '../../cluster/host/servers/ports.ts';
-import { createRandom } from '../../runtime/world/random.ts';
 import { writeListings } from './pages.ts';
 import { root } from './repository.ts';
 import { startJetStream } from './servers/jetStreamServer.ts';
+import { reservePorts } from './servers/ports.ts';
 import { temporaryDirectory } from './temporary.ts';
 
 const links = {
@@ -47,12 +46,16 @@ export const startClinic = async () => {
   const run = (port: number): Promise<void> =>
     new Promise((resolve, reject) => {
       const env = { ...process.env, NATS_URL: nats.url, PORT: String(port) };
-      const child = spawn(process.execPath, ['dist/server.js'], { cwd, env, stdio: ['ignore', 'pipe', 'inherit'] });
+      const child = spawn(process.execPath, ['dist/server.js'], { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] });
       running.set(port, child);
-      child.once('exit', (code) => reject(new Error(`the process on port ${port} exited with code ${code}`)));
+      let errors = '';
+      child.stderr.on('data', (chunk) => (errors += chunk));
+      child.once('close', (code) =>
+        reject(new Error(`the process on port ${port} exited with code ${code}:\n${errors}`)),
+      );
       createInterface(child.stdout).on('line', (line) => (line.startsWith('listening') ? resolve() : calls.add(line)));
     });
-  const ports = await findFreePorts(createRandom(), 3);
+  const ports = await reservePorts(3);
   await Promise.all(ports.map(run));
   return {
     ports,

@@ -12,12 +12,11 @@ import type { Browser, Page } from 'playwright-core';
 import { build, createServer, type InlineConfig, preview } from 'vite';
 import { afterAll, beforeAll, it } from 'vitest';
 import { assign, setup } from 'xstate';
-import { findFreePorts } from '../../cluster/host/servers/ports.ts';
 import { createSystem, defineActor, defineSupervisor, keyed } from '../../index.ts';
-import { createRandom } from '../../runtime/world/random.ts';
 import { createSharedCli } from '../support/cli.ts';
 import { root } from '../support/repository.ts';
 import { type PlainServer, startJetStream } from '../support/servers/jetStreamServer.ts';
+import { reservePort } from '../support/servers/ports.ts';
 import { until } from '../support/until.ts';
 import { openBrowser } from '../support/web/browser.ts';
 import { expectAccessible, visit } from '../support/web/visitor.ts';
@@ -166,7 +165,7 @@ it.concurrent('shows the statecharts of a synced folder with its queued changes'
   mkdirSync(folder);
   writeFileSync(join(folder, 'a'), 'a');
   // No server listens on this port, so the replica's changes stay queued.
-  const [port] = await findFreePorts(createRandom());
+  const port = await reservePort();
   const args = ['replicate', folder, '--region', 'eu', '--nats', `nats://127.0.0.1:${port}`];
   const region = cli.start(args, { ISOCHRON_VIZ: new URL(programs).origin });
   const page = await open(programs);

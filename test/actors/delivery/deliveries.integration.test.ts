@@ -22,7 +22,6 @@ import {
   overRest,
 } from '../../../client/delivery/index.ts';
 import { createBusTransport } from '../../../client/delivery/transport.ts';
-import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
 import { fromBase64, toBase64 } from '../../../protocol/bytes.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
 import type { Share } from '../../../protocol/delivery/limits.ts';
@@ -35,6 +34,7 @@ import { createRandom } from '../../../runtime/world/random.ts';
 import { connectAsOperator, createSharedCli, mainFile } from '../../support/cli.ts';
 import { initCluster } from '../../support/commandContext.ts';
 import { requireNatsServer } from '../../support/servers/natsServer.ts';
+import { reservePorts } from '../../support/servers/ports.ts';
 import { until } from '../../support/until.ts';
 
 const names = ['alice', 'bob', 'carol', 'dave', 'erin'] as const;
@@ -65,7 +65,7 @@ const share = async (): Promise<{ backup: string; deliveries: string[] }> => {
 beforeAll(async () => {
   requireNatsServer();
   await initCluster(dir, { validators: 1, devices: 0 });
-  const [port, grpcPort] = await findFreePorts(random);
+  const [port, grpcPort] = await reservePorts(2);
   const file = join(dir, 'nodes', 'validator-1', 'isochron.json');
   writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), delivery: { port, grpcPort } }));
   const { nats } = await cli.start(['up', dir, '--json']).line('ready');

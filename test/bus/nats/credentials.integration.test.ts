@@ -8,13 +8,12 @@ import { jetstreamManager } from '@nats-io/jetstream';
 import { nkeys } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
 import { startNatsServer } from '../../../cluster/host/servers/natsServer.ts';
-import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
 import { type CreateSystemOptions, createClock } from '../../../index.ts';
 import { createJetStreamAccess } from '../../../replication/process/credentials.ts';
 import { openWorld } from '../../../runtime/system/libraryWorld.ts';
-import { createRandom } from '../../../runtime/world/random.ts';
 import type { JetStreamAccess } from '../../../storage/jetstream/connection.ts';
 import { requireNatsServer } from '../../support/servers/natsServer.ts';
+import { reservePort } from '../../support/servers/ports.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { until } from '../../support/until.ts';
 
@@ -151,7 +150,7 @@ test('a token is taken from the URL or the options', async () => {
 
 test('an authentication failure is reported even if the next server is unreachable', async () => {
   const refusing = await start('authorization { token: s3cret }');
-  const [port] = await findFreePorts(createRandom(), 1);
+  const port = await reservePort();
   const servers = [refusing, `nats://127.0.0.1:${port}`];
   await expect(program({ servers, token: 'other' })).rejects.toThrow('does not accept this token');
 });
@@ -170,7 +169,7 @@ test('credentials on the command line are rejected, because other users can read
 });
 
 test('an application that waits for its server logs the outage and the connection', async () => {
-  const [port = 0] = await findFreePorts(createRandom());
+  const port = await reservePort();
   const url = `nats://127.0.0.1:${port}`;
   const lines: unknown[] = [];
   const note = (action: string, fields?: object) => void lines.push({ action, ...fields });

@@ -9,11 +9,10 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { bootstrapChecks } from '../../../cli/doctor/bootstrap.ts';
 import { createAuthority } from '../../../cluster/files/servers/certificates.ts';
-import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
 import { createClock } from '../../../index.ts';
-import { createRandom } from '../../../runtime/world/random.ts';
 import { startDnsServer } from '../../support/servers/dnsServer.ts';
 import { startTestServer } from '../../support/servers/natsServer.ts';
+import { reservePort } from '../../support/servers/ports.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 test('doctor reports the DNS, port and certificate problems that would keep new nodes from joining', async () => {
@@ -29,7 +28,7 @@ test('doctor reports the DNS, port and certificate problems that would keep new 
   onTestFinished(() => void other.close());
   await once(other, 'listening');
   const mail = (other.address() as { readonly port: number }).port;
-  const [closed] = await findFreePorts(createRandom(), 1);
+  const closed = await reservePort();
   const { port } = new URL(server.url);
   const dns = await startDnsServer({
     'TXT _dnsaddr.good.test': [`dnsaddr=/ip4/127.0.0.1/tcp/${port}/tls`],

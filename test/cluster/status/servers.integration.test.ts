@@ -9,7 +9,6 @@ import { connectNats } from '../../../bus/nats/transport.ts';
 import { readLogin } from '../../../client/client.ts';
 import { readNkey } from '../../../cluster/files/clusterFiles.ts';
 import { deriveSystemAccountKey } from '../../../cluster/files/servers/serverFile.ts';
-import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
 import { probeServerInfo } from '../../../cluster/host/servers/serverInfo.ts';
 import type { ServersView } from '../../../cluster/status/servers.ts';
 import { createClock } from '../../../index.ts';
@@ -18,6 +17,7 @@ import { createRandom } from '../../../runtime/world/random.ts';
 import { type Cli, createCli, epochOf, unitOf } from '../../support/cli.ts';
 import { connectAs, waitForPeers } from '../../support/servers/jetStreamPeers.ts';
 import { requireNatsServer } from '../../support/servers/natsServer.ts';
+import { reservePorts } from '../../support/servers/ports.ts';
 import { until } from '../../support/until.ts';
 
 const all = ['validator-1', 'validator-2', 'validator-3', 'device-1'];
@@ -115,7 +115,7 @@ it('a cluster keeps running on one of three servers, and the last one cannot be 
 });
 
 it('standalone nodes run their own servers, survive the loss of one, and get new keys through the membership', async () => {
-  const ports = await findFreePorts(createRandom(), 3);
+  const ports = await reservePorts(3);
   await init('--nats', ports.map((port) => `tls://localhost:${port}`).join());
   const at = (name: string, file = ''): string => join(cli.root, 'machines', name, file);
   for (const name of all) cpSync(join(dir, 'nodes', name), at(name), { recursive: true });

@@ -4,8 +4,6 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
-import { createRandom } from '../../../runtime/world/random.ts';
 import {
   type Cli,
   connectAsOperator,
@@ -16,6 +14,7 @@ import {
 } from '../../support/cli.ts';
 import { initCluster } from '../../support/commandContext.ts';
 import { type ExpositionFamily, parseExposition } from '../../support/exposition.ts';
+import { reservePort } from '../../support/servers/ports.ts';
 import { until } from '../../support/until.ts';
 
 interface Readiness {
@@ -42,7 +41,7 @@ const figure = (families: readonly ExpositionFamily[], name: string, labels: Rea
 
 /** Sets a free health port in an isochron.json, and returns the URL. */
 const configure = async (file: string): Promise<string> => {
-  const [port] = await findFreePorts(createRandom());
+  const port = await reservePort();
   const config = JSON.parse(readFileSync(file, 'utf8')) as object;
   writeFileSync(file, JSON.stringify({ ...config, health: { port } }));
   return `http://127.0.0.1:${port}`;

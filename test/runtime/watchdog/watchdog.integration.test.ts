@@ -10,12 +10,12 @@ import { LogFile } from '../../../cluster/host/logFiles.ts';
 import { startNatsCluster } from '../../../cluster/host/natsCluster.ts';
 import { defineNodeProcess } from '../../../cluster/host/nodeProcess.ts';
 import { type RunningCluster, waitForAgreement } from '../../../cluster/host/runningCluster.ts';
-import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
 import { createClock, createMetrics, type ExitReason, type TreeNode } from '../../../index.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { createSharedCli } from '../../support/cli.ts';
 import { freeze } from '../../support/faults/processes.ts';
 import { requireNatsServer } from '../../support/servers/natsServer.ts';
+import { reservePorts } from '../../support/servers/ports.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { until } from '../../support/until.ts';
 
@@ -80,7 +80,7 @@ describe('a cluster in which a node and the nats-server were frozen', () => {
 
   beforeAll(async () => {
     requireNatsServer();
-    const [port = 0, websocketPort = 0] = await findFreePorts(random);
+    const [port = 0, websocketPort = 0] = await reservePorts(2);
     const dir = join(cli.root, 'lab');
     const nats = { url: `nats://127.0.0.1:${port}`, websocketPort };
     await makeCluster({ dir, validators: 2, devices: 1, preset: 'lab', nats }, clock, random);

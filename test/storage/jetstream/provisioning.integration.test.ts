@@ -9,7 +9,6 @@ import { connect } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { assign, createMachine } from 'xstate';
-import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
 import {
   type CreateSystemOptions,
   createClock,
@@ -20,13 +19,13 @@ import {
   singleton,
 } from '../../../index.ts';
 import { generateNkey } from '../../../protocol/identity/identity.ts';
-import { createRandom } from '../../../runtime/world/random.ts';
 import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';
 import { inspectStreams } from '../../../storage/jetstream/streamHealth.ts';
 import { type Cli, createCli } from '../../support/cli.ts';
 import { writeCertificate } from '../../support/cluster/certificate.ts';
 import { testWorld } from '../../support/runtime/runtime.ts';
 import { startConfigured } from '../../support/servers/jetStreamServer.ts';
+import { reservePort } from '../../support/servers/ports.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { until } from '../../support/until.ts';
 
@@ -200,7 +199,7 @@ test('the documented permissions are enough for actors, folders and the CLI, wit
 });
 
 test('actors and folders reach the JetStream domain of a hub through a leaf node', async () => {
-  const [port] = await findFreePorts(createRandom());
+  const port = await reservePort();
   const hub = await serverWith(`server_name: hub\nleafnodes { listen: "127.0.0.1:${port}" }`, 'domain: hub');
   const remotes = `leafnodes { remotes: [{ url: "nats://127.0.0.1:${port}" }] }`;
   const servers = await serverWith(`server_name: leaf\n${remotes}`, 'domain: leaf');

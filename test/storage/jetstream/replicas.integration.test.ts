@@ -7,7 +7,6 @@ import { connect } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
 import { createMachine } from 'xstate';
 import type { CheckResult } from '../../../cli/doctor/checkResult.ts';
-import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
 import {
   type ChildDefinition,
   type CreateSystemOptions,
@@ -18,7 +17,6 @@ import {
   singleton,
 } from '../../../index.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import { createRandom } from '../../../runtime/world/random.ts';
 import { ignoreMissing } from '../../../storage/jetstream/jetStream.ts';
 import { Provisioner } from '../../../storage/jetstream/provisioning.ts';
 import { createCli } from '../../support/cli.ts';
@@ -29,6 +27,7 @@ import {
   startJetStream,
   startRouted,
 } from '../../support/servers/jetStreamServer.ts';
+import { reservePort } from '../../support/servers/ports.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { until } from '../../support/until.ts';
 
@@ -110,7 +109,7 @@ test('a running process raises a stream that it uses but did not create', async 
 });
 
 test('doctor reads the fsync setting from the monitoring port', async () => {
-  const [port] = await findFreePorts(createRandom());
+  const port = await reservePort();
   const connection = await connect({ servers: (await startPlain('')).url });
   const isOld = connection.info?.version.startsWith('2.9.') === true;
   await connection.close();

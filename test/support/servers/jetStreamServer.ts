@@ -3,10 +3,9 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
-import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
-import { createRandom } from '../../../runtime/world/random.ts';
 import { until } from '../until.ts';
 import { requireNatsServer } from './natsServer.ts';
+import { reservePort, reservePorts } from './ports.ts';
 
 export interface PlainServer {
   readonly url: string;
@@ -39,19 +38,19 @@ export const killWithThisProcess = (server: ChildProcess): void => {
 
 /** Starts a server that stores its data in `directory`, so that the data survives restarts. */
 export const startJetStream = async (directory: string, firstStoreMb?: number): Promise<PlainServer> => {
-  const [port = 0] = await findFreePorts(createRandom());
+  const port = await reservePort();
   return start(directory, port, '', firstStoreMb);
 };
 
 /** Starts a server with additional configuration, such as accounts. `jetStream` is added to its `jetstream` block. */
 export const startConfigured = async (directory: string, config: string, jetStream = ''): Promise<PlainServer> => {
-  const [port = 0] = await findFreePorts(createRandom());
+  const port = await reservePort();
   return start(directory, port, config, undefined, jetStream);
 };
 
 /** Starts a cluster of routed servers. Its unique name keeps out servers left over from other tests. */
 export const startRouted = async (directory: string, count = 3): Promise<readonly PlainServer[]> => {
-  const ports = await findFreePorts(createRandom(), 2 * count);
+  const ports = await reservePorts(2 * count);
   const routes = ports.slice(count).map((port) => `"nats://127.0.0.1:${port}"`);
   const cluster = (i: number) =>
     `server_name: s${i}\ncluster { name: c${ports[0]}, host: 127.0.0.1, port: ${ports[count + i]}, routes: [${routes}] }`;

@@ -6,13 +6,12 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { findFreePorts } from '../../../cluster/host/servers/ports.ts';
-import { createRandom } from '../../../runtime/world/random.ts';
 import type { EndFault } from '../faults/lift.ts';
 import { relayTo } from '../faults/relay.ts';
 import { until } from '../until.ts';
 import { killWithThisProcess } from './jetStreamServer.ts';
 import { requireNatsServer } from './natsServer.ts';
+import { reservePorts } from './ports.ts';
 
 interface StreamStatus {
   readonly name: string;
@@ -152,7 +151,7 @@ export const relayedRoutes = async (ports: readonly number[]) => {
 
 /** Creates the servers without starting them. `jetStream` is added to their `jetstream` blocks. */
 export const partitionedCluster = async (directory: string, config = '', jetStream = '') => {
-  const ports = await findFreePorts(createRandom(), 9);
+  const ports = await reservePorts(9);
   const portOf = (kind: number, index: number): number => ports[3 * kind + index] as number;
   const relays = await relayedRoutes(ports.slice(3, 6));
   const servers = [0, 1, 2].map((index) => {

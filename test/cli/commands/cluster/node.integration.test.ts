@@ -10,10 +10,8 @@ import { nodePaths } from '../../../../cluster/files/nodeFiles.ts';
 import { loadCluster } from '../../../../cluster/files/readCluster.ts';
 import { hostAndPort } from '../../../../cluster/files/servers/addresses.ts';
 import { type ManagedServer, startNatsServer } from '../../../../cluster/host/servers/natsServer.ts';
-import { findFreePorts } from '../../../../cluster/host/servers/ports.ts';
 import { isPidInUse } from '../../../../cluster/processIdentity.ts';
 import { createClock } from '../../../../index.ts';
-import { createRandom } from '../../../../runtime/world/random.ts';
 import { openStore } from '../../../../storage/sqlite/store.ts';
 import {
   type Cli,
@@ -25,6 +23,7 @@ import {
 } from '../../../support/cli.ts';
 import { initCluster } from '../../../support/commandContext.ts';
 import { requireNatsServer } from '../../../support/servers/natsServer.ts';
+import { reservePort } from '../../../support/servers/ports.ts';
 import { until } from '../../../support/until.ts';
 
 let cli: Cli;
@@ -34,7 +33,7 @@ beforeEach(async () => {
   requireNatsServer();
   cli = createCli();
   dir = join(cli.root, 'lab');
-  const [port] = await findFreePorts(createRandom(), 1);
+  const port = await reservePort();
   await initCluster(dir, { nats: `nats://127.0.0.1:${port}` });
 });
 afterEach(async () => {

@@ -6,12 +6,11 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { Bus } from '../../../../bus/bus.ts';
 import type { ClusterRecord } from '../../../../cluster/clusterRecords.ts';
-import { findFreePorts } from '../../../../cluster/host/servers/ports.ts';
-import { createRandom } from '../../../../runtime/world/random.ts';
 import { type Cli, connectAsOperator, createCli, epochOf, pidsOf, unitOf, waitForExits } from '../../../support/cli.ts';
 import { writeCertificate } from '../../../support/cluster/certificate.ts';
 import { initCluster } from '../../../support/commandContext.ts';
 import { requireNatsServer } from '../../../support/servers/natsServer.ts';
+import { reservePort } from '../../../support/servers/ports.ts';
 import { until } from '../../../support/until.ts';
 
 const nodes = ['validator-1', 'validator-2', 'device-1'];
@@ -118,7 +117,7 @@ test('a cluster survives its terminal under nohup, is found from any folder, is 
 });
 
 test('only one up can run a directory, and a later up in the background keeps its epochs, terms and logs', async () => {
-  const [port] = await findFreePorts(createRandom(), 1);
+  const port = await reservePort();
   const url = `nats://[::1]:${port}`;
   await initCluster(dir, { nats: url, validators: 1, devices: 1 });
   const first = await startUp(['lab']);
@@ -184,7 +183,7 @@ test('a failed start prints one line and leaves nothing behind, in the foregroun
 });
 
 test('up serves TLS with a certificate at the path that init specifies', async () => {
-  const [port] = await findFreePorts(createRandom(), 1);
+  const port = await reservePort();
   const url = `tls://localhost:${port}`;
   await initCluster(dir, { nats: url, validators: 1, devices: 0 });
   mkdirSync(join(dir, 'tls'));

@@ -19,7 +19,6 @@ import {
   type ManagedServerOptions,
   startNatsServer,
 } from '../../../../cluster/host/servers/natsServer.ts';
-import { findFreePorts } from '../../../../cluster/host/servers/ports.ts';
 import { routeRecoveryMs, ServerReloader } from '../../../../cluster/host/servers/serverReloader.ts';
 import { defineNatsProcess } from '../../../../cluster/host/servers/supervisedServer.ts';
 import { findNatsServer } from '../../../../cluster/install/findNatsServer.ts';
@@ -30,6 +29,7 @@ import { createRandom } from '../../../../runtime/world/random.ts';
 import { connectJetStream } from '../../../../storage/jetstream/connection.ts';
 import { relayTo } from '../../../support/faults/relay.ts';
 import { clusterLogins, requireNatsServer, type TestLogin } from '../../../support/servers/natsServer.ts';
+import { reservePort, reservePorts } from '../../../support/servers/ports.ts';
 import { until } from '../../../support/until.ts';
 
 let directory: string;
@@ -107,7 +107,7 @@ describe('the managed nats-server', () => {
   });
 
   it('admits a new member without disconnecting the others', async () => {
-    const [port = 0] = await findFreePorts(createRandom(), 1);
+    const port = await reservePort();
     const [old, joining] = clusterLogins();
     const of = (...logins: readonly (TestLogin | undefined)[]) => ({
       ...(options({ port }).config as ServerConfig),
@@ -129,7 +129,7 @@ describe('the managed nats-server', () => {
   });
 
   it('disconnects a removed member, which is reachable through every server after it is readmitted', async () => {
-    const [portA = 0, portB = 0, routeA = 0, routeB = 0] = await findFreePorts(createRandom(), 4);
+    const [portA = 0, portB = 0, routeA = 0, routeB = 0] = await reservePorts(4);
     const [staying, leaving] = clusterLogins() as [TestLogin, TestLogin];
     const of = (port: number, route: number, other: number, users: readonly TestLogin[]): ServerConfig => ({
       cluster: 'test',

@@ -5,13 +5,12 @@ import { expect, it, onTestFinished } from 'vitest';
 import { deriveSystemAccountKey } from '../../../../cluster/files/servers/serverFile.ts';
 import { isJetStreamPeer } from '../../../../cluster/host/servers/jetStreamStore.ts';
 import { startNatsServer } from '../../../../cluster/host/servers/natsServer.ts';
-import { findFreePorts } from '../../../../cluster/host/servers/ports.ts';
 import { createClock } from '../../../../index.ts';
-import { createRandom } from '../../../../runtime/world/random.ts';
 import { connectJetStream } from '../../../../storage/jetstream/connection.ts';
 import { findPeers, peerIdOf, removePeer } from '../../../../storage/jetstream/peers.ts';
 import { waitForPeers } from '../../../support/servers/jetStreamPeers.ts';
 import { clusterLogins } from '../../../support/servers/natsServer.ts';
+import { reservePorts } from '../../../support/servers/ports.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 import { until } from '../../../support/until.ts';
 
@@ -40,7 +39,7 @@ const startServer = async (name: string, port: number, routePorts: readonly numb
 };
 
 const startCluster = async () => {
-  const ports = await findFreePorts(createRandom(), names.length);
+  const ports = await reservePorts(names.length);
   const servers = await Promise.all(names.map((name, i) => startServer(name, ports[i]!, ports)));
   const system = await connectJetStream({ servers: [servers[1]!.url], node: 'test', seed: systemKey.seed });
   onTestFinished(() => system.close());
