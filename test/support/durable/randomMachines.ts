@@ -30,6 +30,8 @@ export interface Surroundings {
   readonly work: RunningWork;
   /** Every custom action that has run, in order. */
   readonly effects: string[];
+  /** While this is set, callbacks that started earlier queue their replies here instead of sending them. */
+  heldReplies?: (() => void)[] | undefined;
 }
 
 /** The parts of a machine before it is created. `level` is 0 for the root machine. */
@@ -55,7 +57,8 @@ const actionsMax = 120;
 /** Each new child has its own count, so a few machines multiply their actions. They fail at this many in one step. */
 const effectsMax = 3_000;
 
-const logicFor = ({ work }: Surroundings) => {
+const logicFor = (outside: Surroundings) => {
+  const { work } = outside;
   const register = (name: string, next: (fails: boolean) => void) => {
     work.set(name, next);
     return () => void (work.get(name) === next && work.delete(name));
@@ -73,7 +76,12 @@ const logicFor = ({ work }: Surroundings) => {
         }),
     ),
     callback: fromCallback(({ input, sendBack, receive }: Untyped) => {
-      receive(({ type }: Untyped) => sendBack({ type: 'up', data: `echo ${type}` }));
+      const heldAtStart = outside.heldReplies;
+      receive(({ type }: Untyped) => {
+        const reply = () => sendBack({ type: 'up', data: `echo ${type}` });
+        if (outside.heldReplies === undefined || outside.heldReplies === heldAtStart) reply();
+        else outside.heldReplies.push(reply);
+      });
       return register(`callback ${input.name}`, () => sendBack({ type: 'up', data: input.name }));
     }),
     observable: fromObservable(({ input }: Untyped) => ({

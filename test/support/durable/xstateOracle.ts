@@ -88,7 +88,12 @@ export const plainRunner = (seed: number, revise?: Revise): Runner & { readonly 
     send: (event) => running.send(event),
     restart: async () => void (await clock.advance(2 * phaseMs)),
     sendAfterDowntime: async (event) => {
+      // A restored actor restarts its callbacks only after its overdue timers have fired, so they reply later.
+      const heldReplies: (() => void)[] = [];
+      outside.heldReplies = heldReplies;
       await clock.advance(phaseMs + tickMs);
+      outside.heldReplies = undefined;
+      for (const reply of heldReplies) reply();
       running.send(event);
     },
     view: () => clock.advance(phaseMs).then(() => running.getSnapshot()),
