@@ -178,6 +178,7 @@ export const unknownStorageReport = (reason: string): StorageReport => ({
 
 /** Describes the storage problems. Streams with the same problem share one line. */
 export const describeStorageProblems = ({
+  accountError,
   error,
   isAccountNearlyFull,
   nearlyFull,
@@ -190,10 +191,11 @@ export const describeStorageProblems = ({
   }),
   ...(nearlyFull.length === 0 ? [] : [`nearly full: ${formatNameList(nearlyFull)}: raise nats.maxBytes (--max-bytes)`]),
   ...(isAccountNearlyFull ? ['the NATS account is nearly full: delete data, or raise its limit (max_file)'] : []),
+  ...(accountError === undefined ? [] : [`the free space of the NATS account cannot be checked: ${accountError}`]),
 ];
 
 /** Like `describeStorageProblems`, but storage that is disabled or cannot be inspected from here is not a problem. */
-export const confirmedStorageProblems = (storage: StorageReport): readonly string[] =>
+export const confirmedStorageProblems = ({ accountError: _, ...storage }: StorageReport): readonly string[] =>
   storage.error === null || storage.isUnavailable ? describeStorageProblems(storage) : [];
 
 export const replicasText = ({ streams, replicas }: StorageReport): string => {

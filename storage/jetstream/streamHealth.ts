@@ -19,6 +19,8 @@ export interface StreamsHealth {
   readonly underReplicated: readonly StreamProblem[];
   readonly nearlyFull: readonly string[];
   readonly isAccountNearlyFull?: true;
+  /** Why the account's free space could not be checked. */
+  readonly accountError?: string;
 }
 
 /** The streams of durable actors, synced folders and deliveries. An account may hold others too. */
@@ -47,9 +49,7 @@ const findReplicationProblem = (
 };
 
 const isAccountNearlyFull = async (manager: JetStreamManager, replicas: number): Promise<boolean> => {
-  // A user may be allowed to inspect the streams but not the account, which must not hide the streams' problems.
-  const account = await manager.getAccountInfo().catch(() => undefined);
-  if (account === undefined) return false;
+  const account = await manager.getAccountInfo();
   const { tier, bytes } = parseAccountLimits(account, replicas);
   const { storage } = new Map(Object.entries(account.tiers ?? {})).get(`R${tier}`) ?? account;
   return storage > accountNearlyFullFraction * bytes;
@@ -78,11 +78,16 @@ export const inspectStreams = async (
   const underReplicated = (await Promise.all(names.map(inspect))).flat();
   const isNearlyFull = ({ config, state }: StreamInfo): boolean =>
     config.discard === 'new' && config.max_bytes > 0 && state.bytes > nearlyFullFraction * config.max_bytes;
+  // A user may be allowed to inspect the streams but not the account, which must not hide the streams' problems.
+  const accountHealth = await isAccountNearlyFull(manager, settings.replicas).then(
+    (isFull) => isFull && { isAccountNearlyFull: true as const },
+    (error: unknown) => ({ accountError: errorText(error) }),
+  );
   return {
     streams: names.length,
     replicas: infos.length === 0 ? null : Math.min(...infos.map(({ config }) => config.num_replicas)),
     underReplicated,
     nearlyFull: infos.filter(isNearlyFull).map(({ config }) => config.name),
-    ...((await isAccountNearlyFull(manager, settings.replicas)) && { isAccountNearlyFull: true }),
+    ...accountHealth,
   };
 };

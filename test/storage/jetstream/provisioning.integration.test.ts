@@ -221,3 +221,15 @@ test('the storage report shows that an account is nearly full', async () => {
   await connection.request('other', new Uint8Array(430_000));
   await expect.poll(() => inspectStreams(connection, { replicas: 1 })).toHaveProperty('isAccountNearlyFull', true);
 });
+
+test('the storage report says so if the account cannot be inspected, and still lists the streams', async () => {
+  const user = '{ user: shop, password: shop, permissions: { publish: { deny: "$JS.API.INFO" } } }';
+  const servers = await serverWith(`accounts { SHOP { jetstream: enabled, users: [${user}] } }\nno_auth_user: shop`);
+  const connection = await connect({ servers });
+  onTestFinished(() => connection.close());
+  await (await jetstreamManager(connection, { checkAPI: false })).streams.add({ name: 'isochron-shop' });
+  expect(await inspectStreams(connection, { replicas: 1 })).toMatchObject({
+    streams: 1,
+    accountError: expect.stringMatching(/permission/i),
+  });
+});
