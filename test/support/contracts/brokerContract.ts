@@ -181,7 +181,10 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
       message,
     }) => {
       const payloads: string[] = [];
-      broker.subscribe(`${name}.*`, ({ data }) => payloads.push(fromUtf8(data)));
+      // The server may publish a verdict before it delivers the message to subscribers.
+      const bothReceived = new Promise<void>((resolve) =>
+        broker.subscribe(`${name}.*`, ({ data }) => payloads.push(fromUtf8(data)) === 2 && resolve()),
+      );
       const appendAfter = async (lastSeq: number, key: string): Promise<number> => {
         const ack = new Promise<Uint8Array>((resolve) =>
           broker.subscribe(`ack.${name}.${key}`, ({ data }) => resolve(data)),
@@ -191,6 +194,7 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
       };
       expect(await appendAfter(0, 'a')).toBe(1);
       expect(await captureFailure(appendAfter(0, 'b'))).toBe('conflict');
+      await bothReceived;
       expect(payloads).toEqual(['a', 'b']);
     });
 
