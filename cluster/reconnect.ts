@@ -8,6 +8,7 @@ import { currentSnapshot } from '../actors/membership/currentSnapshot.ts';
 import type { NodeWorld } from '../actors/world.ts';
 import { askVerb } from '../bus/askVerb.ts';
 import type { Bus } from '../bus/bus.ts';
+import { isServerNamed, serverName } from '../bus/nats/serverConfig.ts';
 import { withoutCredentials } from '../bus/nats/servers.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import { toServerUrls } from '../protocol/membership/multiaddr.ts';
@@ -71,6 +72,8 @@ const probeIntervalPerMemberMs = 20;
 const probeRetryMs = 2_000;
 /** Number of consecutive failures after which the node reconnects. */
 const failuresMax = 3;
+/** The same limit for a missing route. It outlasts the gap while two servers renew their routes one after the other. */
+const missingRouteFailuresMax = 5;
 /**
  * A peer's report that it cannot reach this node is trusted only if it arrives within this time. This includes the
  * peer's 2 s ping timeout. A later report may just mean that the peer is overloaded.
@@ -88,21 +91,28 @@ interface ProbeContext extends ConnectionContext {
   /** The members to probe: the other validators, because each has a server. */
   readonly peerNames: () => readonly string[];
   readonly servers: () => readonly string[];
-  /** Checks whether a server is running at a URL. Set for a node whose own server may have lost its routes. */
-  readonly isServerUp?: ((url: string) => Promise<boolean>) | undefined;
+  /**
+   * Returns the URL of a validator's server if that server is running. Set for a node whose own server may have lost
+   * its routes.
+   */
+  readonly findRunningServer?: ((validator: string) => Promise<string | undefined>) | undefined;
 }
 
 /**
  * Asks each validator in turn to ping this node, and reconnects if the pings do not arrive. Reconnecting fixes both
- * likely causes. First, nats-server 2.9 sometimes loses its clients' subscriptions. Second, this node's server may have
- * been down while the secret between the servers changed, so the node must fetch the new one through another server.
+ * likely causes. First, nats-server 2.9 sometimes loses its clients' subscriptions. Second, some servers may have missed
+ * a change of the secret between the servers, and have routes only to each other. A validator that is absent although
+ * its server is running is a sign of that. This node then moves to that server, where the two sides exchange the
+ * membership that contains the secret.
  */
 export const monitorReachability = async (context: ProbeContext, signal: AbortSignal): Promise<void> => {
-  const { isServerUp, bus, clock, log, peerNames, random, reconnect, servers } = context;
+  const { bus, clock, findRunningServer, log, peerNames, random, reconnect, servers } = context;
   let peerIndex = Math.floor(random.fraction() * peerNames().length);
   let failures = 0;
   let reconnects = 0;
   let nextReconnectMs = 0;
+  /** The validator that caused the last reconnect. Only its reply shows that reconnecting has helped. */
+  let lastFailedPeer: string | undefined;
   while (!signal.aborted) {
     const names = peerNames();
     const intervalMs = Math.max(probeIntervalMs, names.length * probeIntervalPerMemberMs);
@@ -114,21 +124,22 @@ export const monitorReachability = async (context: ProbeContext, signal: AbortSi
       continue;
     }
     const { outcome, wasBlocked } = await probeAndWatchLag(context, name);
-    const isIsolated = outcome === 'noResponders' && isServerUp !== undefined;
-    const isProbeFailed = (outcome === 'unreachable' || outcome === 'timeout' || isIsolated) && !wasBlocked;
+    const mayReconnect = clock.elapsed() >= nextReconnectMs;
+    const peerServer = outcome === 'noResponders' && mayReconnect ? await findRunningServer?.(name) : undefined;
+    const isRouteMissing = peerServer !== undefined;
+    const isProbeFailed = (outcome === 'unreachable' || outcome === 'timeout' || isRouteMissing) && !wasBlocked;
     failures = isProbeFailed ? failures + 1 : 0;
-    // A member that replied but could not reach this node is probed again. One that did not reply may be hung, so move
-    // on to the next.
-    if (outcome !== 'unreachable') peerIndex++;
-    if (outcome === 'reachable' && clock.elapsed() > nextReconnectMs) reconnects = 0;
-    if (failures < failuresMax || clock.elapsed() < nextReconnectMs) continue;
-    const reorderedServers = moveCurrentToEnd(servers(), status.server);
-    // If no other server responds, the other validators are down and reconnecting would not help.
-    if (isIsolated && !(await Promise.all(reorderedServers.slice(0, -1).map(isServerUp))).includes(true)) continue;
+    // A fault that may concern only this peer is confirmed by probing it again. A peer that timed out may be hung, so
+    // move on to the next.
+    if (outcome !== 'unreachable' && !isRouteMissing) peerIndex++;
+    if (outcome === 'reachable' && name === lastFailedPeer && mayReconnect) reconnects = 0;
+    if (failures < (isRouteMissing ? missingRouteFailuresMax : failuresMax) || !mayReconnect || signal.aborted)
+      continue;
     log.warn('not_heard', { by: name, server: status.server, advice: 'reconnecting' });
     nextReconnectMs = clock.elapsed() + backoffMs(reconnects++, reconnectBackoff);
     failures = 0;
-    reconnect(reorderedServers);
+    lastFailedPeer = name;
+    reconnect(moveCurrentToEnd([...new Set([...(isRouteMissing ? [peerServer] : []), ...servers()])], status.server));
   }
 };
 
@@ -243,20 +254,26 @@ export const maintainConnection = (connection: NodeConnection, signal: AbortSign
   if (allowsDiscovery) void rediscoverServers({ ...context, servers, discoverServers }, signal);
   const probeServer = async (url: string): Promise<boolean> =>
     (await probeServerInfo(url, clock, serverInfoTimeoutMs)) !== undefined;
-  const isServerUp = hasServer ? probeServer : undefined;
-  void monitorReachability({ ...context, isServerUp, random, peerNames, servers: () => servers }, signal);
+
   // A validator that has moved or was added since this node started is listed only in the membership.
   const memberServers = (): readonly string[] =>
     (system.facts.get(membersFact)?.validators ?? []).flatMap(({ addresses }) => addresses.flatMap(toServerUrls));
+  const knownServers = (): readonly string[] => [...new Set([...servers, ...(allowsDiscovery ? memberServers() : [])])];
+  const findRunningServer = async (validator: string): Promise<string | undefined> => {
+    const urls = knownServers();
+    const infos = await Promise.all(urls.map((url) => probeServerInfo(url, clock, serverInfoTimeoutMs)));
+    const expectedName = serverName(config.cluster, validator);
+    return urls.find((_, index) => isServerNamed(expectedName, infos[index]?.server_name ?? ''));
+  };
+  const probeContext = { ...context, peerNames, servers: () => servers };
+  void monitorReachability({ ...probeContext, random, ...(hasServer && { findRunningServer }) }, signal);
   const serviceWatch = {
     ...context,
     beaconTimeoutMs: world.config.parameters.beaconTimeoutMs,
     receivesBeacons: () => system.facts.get(receivesBeaconsFact) === true,
-    servers: () => [...new Set([...servers, ...(allowsDiscovery ? memberServers() : [])])],
+    servers: knownServers,
     isServerUp: probeServer,
   };
   void watchService(serviceWatch, signal);
-  onQuorumRegained(
-    (quorumServer) => void reconnectToQuorumServer({ ...context, peerNames, servers: () => servers }, quorumServer),
-  );
+  onQuorumRegained((quorumServer) => void reconnectToQuorumServer(probeContext, quorumServer));
 };

@@ -166,6 +166,13 @@ export const natsConfig = (config: ServerConfig): string => {
 export const serverName = (cluster: string, server: string): string => `isochron-${cluster}-${server}`;
 
 /**
+ * Checks whether a reported name refers to this server. The name has a numeric suffix if the validator was removed and
+ * added again.
+ */
+export const isServerNamed = (server: string, name: string): boolean =>
+  name === server || (name.startsWith(`${server}-`) && /^\d+$/.test(name.slice(server.length + 1)));
+
+/**
  * Detects a dead client or route after 9 s instead of the default eight minutes, during which the server would still
  * route requests to it. A lost route is then retried every second.
  */

@@ -4,7 +4,7 @@
  * can log in to its system account: a validator checks its own server, and `up` checks all that it runs.
  */
 import { createConnector, type ServerLogin } from '../../bus/nats/credentials.ts';
-import { serverName } from '../../bus/nats/serverConfig.ts';
+import { isServerNamed, serverName } from '../../bus/nats/serverConfig.ts';
 import { fetchOwnServerStats } from '../../bus/nats/serverStats.ts';
 import type { HealthCheck } from '../../protocol/health.ts';
 import { toServerUrls } from '../../protocol/membership/multiaddr.ts';
@@ -14,7 +14,6 @@ import type { Clock } from '../../timing/clock.ts';
 import { messageOf } from '../errors.ts';
 import { type ClusterFiles, resolveTlsFiles } from '../files/clusterFiles.ts';
 import { deriveSystemAccountKey, initialValidatorNames } from '../files/servers/serverFile.ts';
-import { isServerNamed } from '../status/servers.ts';
 import { formatNameList } from '../status/view.ts';
 import { checkResultBuilders, DebouncedFault, type Monitor } from './monitor.ts';
 

@@ -1,7 +1,7 @@
 /** The operator's view of a cluster's NATS servers: which ones should exist, and which have routes to which. */
 import { existsSync } from 'node:fs';
 import { createConnector } from '../../bus/nats/credentials.ts';
-import { serverName } from '../../bus/nats/serverConfig.ts';
+import { isServerNamed, serverName } from '../../bus/nats/serverConfig.ts';
 import { fetchServerStats, type ServerStats } from '../../bus/nats/serverStats.ts';
 import { IsochronError, ignoreIsochronError } from '../../protocol/errors.ts';
 import { toServerUrls } from '../../protocol/membership/multiaddr.ts';
@@ -119,13 +119,6 @@ export const inspectServers = async (
       : null,
   };
 };
-
-/**
- * Checks whether a reported name refers to this server. The name has a numeric suffix if the validator was removed and
- * added again.
- */
-export const isServerNamed = (server: string, name: string): boolean =>
-  name === server || (name.startsWith(`${server}-`) && /^\d+$/.test(name.slice(server.length + 1)));
 
 const matchesServer =
   ({ server }: Pick<ExpectedServer, 'server'>) =>

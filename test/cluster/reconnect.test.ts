@@ -74,7 +74,7 @@ test.each([
         peerNames: () => validators,
         servers: () => servers,
         bus: { status: () => connected, ask: () => Promise.reject(gone) },
-        isServerUp: async () => isServerUp,
+        findRunningServer: async () => (isServerUp ? servers[1] : undefined),
         reconnect: (given) => tried.push(given),
       },
       new AbortController().signal,
@@ -83,6 +83,48 @@ test.each([
     expect(tried).toEqual(Array.from({ length: times }, () => [...servers].reverse()));
   },
 );
+
+/** Monitors validator-1 of four, which reaches only validator-2. The servers of `running` are up. */
+const monitorHalf = (running: readonly string[]) => {
+  const clock = createVirtualClock();
+  const urlOf = (name: string) => `nats://127.0.0.1:${4221 + Number(name.at(-1))}`;
+  const peers = ['validator-2', 'validator-3', 'validator-4'];
+  const firstChoices: (string | undefined)[] = [];
+  const ask = async (to: string) => {
+    if (to !== 'validator-2') throw new IsochronError('NO_RESPONDERS', 503, 'no responders');
+    return { lateMs: 0, heard: true };
+  };
+  void monitorReachability(
+    {
+      clock,
+      log: silentLog,
+      random: { fraction: () => 0 },
+      peerNames: () => peers,
+      servers: () => ['validator-1', ...peers].map(urlOf),
+      bus: { status: () => connected, ask: ask as Bus['ask'] },
+      findRunningServer: async (name) => (running.includes(name) ? urlOf(name) : undefined),
+      reconnect: ([first]) => firstChoices.push(first),
+    },
+    new AbortController().signal,
+  );
+  return { clock, firstChoices };
+};
+
+test.each([
+  [['validator-2', 'validator-3', 'validator-4'], ['nats://127.0.0.1:4224']],
+  [['validator-2', 'validator-4'], ['nats://127.0.0.1:4225']],
+  [['validator-2'], []],
+])('a validator that reaches some peers moves to the server of an absent one (running: %j)', async (running, moves) => {
+  const { clock, firstChoices } = monitorHalf(running);
+  await clock.advance(60_000);
+  expect(firstChoices).toEqual(moves);
+});
+
+test('replies from other peers do not reset the backoff for a validator that stays absent', async () => {
+  const { clock, firstChoices } = monitorHalf(['validator-2', 'validator-3']);
+  await clock.advance(3_600_000);
+  expect(firstChoices).toHaveLength(6);
+});
 
 test.each([
   ['no validator responds', '127.0.0.1:4223', false, 1],
