@@ -5,6 +5,7 @@ import type { BusTls } from '../bus/nats/servers.ts';
 import { FileError } from '../cluster/errors.ts';
 import { readMembership, resolveTlsFiles } from '../cluster/files/clusterFiles.ts';
 import { readText, readValidatedJson } from '../cluster/files/read.ts';
+import { readCurrentServers } from '../cluster/files/servers/currentServers.ts';
 import { validatorNamesOf } from '../protocol/membership/types.ts';
 import { type Role, roles } from '../protocol/roles.ts';
 import { LoginError } from './errors.ts';
@@ -66,7 +67,9 @@ const readCredentials = (directory: string): ClientCredentials => {
   const membership = join(directory, 'membership.json');
   if (name === undefined) {
     const natsSeed = readKey(directory, 'keys', `${role}.nk`);
-    return { ...commonFields, name: role, natsSeed, ...readOptionalMembership(membership, config) };
+    const { servers, url } = readCurrentServers({ config, dir: directory });
+    const addresses = { nats: url, servers };
+    return { ...commonFields, ...addresses, name: role, natsSeed, ...readOptionalMembership(membership, config) };
   }
   const { envelope, snapshot } = readMembership(membership, config);
   return {

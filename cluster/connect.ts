@@ -14,6 +14,7 @@ import { commandText } from './commandText.ts';
 import { ClusterStoppedError, ClusterUnavailableError, FileError } from './errors.ts';
 import { clusterPaths, readClusterFiles, readMembership, readNkey, tlsOption } from './files/clusterFiles.ts';
 import { withOwnServerFirst } from './files/servers/addresses.ts';
+import { readCurrentServers } from './files/servers/currentServers.ts';
 import { type Caller, commandFor, type FoundCluster, findCluster } from './findCluster.ts';
 import { listApplications } from './serverApplications.ts';
 import { resolveServerLogin } from './serverLogin.ts';
@@ -75,11 +76,13 @@ export const connectTarget = async (caller: TargetCaller): Promise<OperatorConne
 
 const connectToCluster = async (caller: Caller): Promise<OperatorConnection> => {
   const location = findCluster(caller);
-  const { config } = readClusterFiles(location.dir);
+  const files = readClusterFiles(location.dir);
+  const { config } = files;
   const { members } = readMembership(clusterPaths(location.dir).membership, config).snapshot;
   const { bus, seed } = await connectWithOperatorKey(caller, location, validatorNamesOf({ members })).catch(
     async (error: unknown) => {
-      const isLocalServer = location.nats === config.nats.url && isLoopback(new URL(location.nats).hostname);
+      const defaultUrl = readCurrentServers(files).url;
+      const isLocalServer = location.nats === defaultUrl && isLoopback(new URL(defaultUrl).hostname);
       if (location.record !== undefined || !isLocalServer || !(error instanceof BusUnavailableError)) throw error;
       // The module is loaded lazily, because commands that connect successfully do not need SQLite.
       const hiddenCluster = (await import('./status/localNode.ts')).findHiddenCluster(location.dir);
@@ -153,7 +156,7 @@ const connectWithOperatorKey = async (
   // Loaded lazily because most commands only read files.
   const { connectNats } = await import('../bus/nats/transport.ts');
   const { config } = readClusterFiles(dir);
-  const { servers = [], tls: tlsFiles } = config.nats;
+  const { servers = [] } = readCurrentServers({ config, dir });
   // If the URL is one of the cluster's servers, the other servers are used as fallbacks. The URL that `up` recorded
   // also counts as a cluster server, because it may be the old address of a server that has moved.
   const isClusterServer = servers.includes(nats) || (servers.length > 0 && nats === record?.nats);
@@ -169,8 +172,7 @@ const connectWithOperatorKey = async (
     const bus = await connectNats({
       servers: isClusterServer ? withOwnServerFirst(servers, nats) : nats,
       seed,
-      ...tlsOption(dir, tlsFiles),
-
+      ...tlsOption(dir, config.nats.tls),
       cluster: config.cluster,
       node: 'operator',
       role: 'operator',

@@ -13,6 +13,7 @@ import { type ClusterRecord, ClusterRecords } from './clusterRecords.ts';
 import { commandText, shellQuote } from './commandText.ts';
 import { ClusterUnavailableError, UsageError } from './errors.ts';
 import { isClusterDir, readClusterFiles, readClusterName, resolveRealDir } from './files/clusterFiles.ts';
+import { readCurrentServers } from './files/servers/currentServers.ts';
 import type { Env } from './userDirectories.ts';
 
 export interface GlobalOptions {
@@ -84,7 +85,7 @@ export const locateCluster = (
     const record = records.recordOf(resolvedDir);
     return {
       dir: resolvedDir,
-      nats: url || record?.nats || env.NATS_URL || readClusterFiles(resolvedDir).config.nats.url,
+      nats: url || record?.nats || env.NATS_URL || readCurrentServers(readClusterFiles(resolvedDir)).url,
       record,
     };
   };

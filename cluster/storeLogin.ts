@@ -15,6 +15,7 @@ import { clusterPaths, readClusterFiles, readClusterMembership, readNkey, tlsOpt
 import { type NodeConfigJson, nodeConfigSchema } from './files/configSchema.ts';
 import { nodePaths } from './files/nodeFiles.ts';
 import { readValidatedJson } from './files/read.ts';
+import { readCurrentServers } from './files/servers/currentServers.ts';
 import { hostStoreKey, jetStreamServers, replicaCountFor } from './files/servers/serverFile.ts';
 import { type Caller, findCluster } from './findCluster.ts';
 import { clusterNameOf, probeServerInfo } from './host/servers/serverInfo.ts';
@@ -59,9 +60,11 @@ export const clusterStoreLogin = async (
   dir: string,
   url?: string,
 ): Promise<StoreLogin> => {
-  const { cluster, nats } = readClusterFiles(dir).config;
+  const files = readClusterFiles(dir);
+  const { cluster, nats } = files.config;
   const { nats: firstUrl } = findCluster({ ...caller, globals: { ...caller.globals, dir } });
-  const servers = url ?? [...new Set([...splitServerUrls(firstUrl), ...(nats.servers ?? [])])].join();
+  const { servers: fallbackUrls = [] } = readCurrentServers(files);
+  const servers = url ?? [...new Set([...splitServerUrls(firstUrl), ...fallbackUrls])].join();
   const hostKey = clusterPaths(dir).key('host');
   const seeds = [
     ...(existsSync(hostKey) ? [hostStoreKey(readNkey(hostKey).seed).seed] : []),

@@ -9,6 +9,7 @@ import {
   tlsOption,
 } from '../../cluster/files/clusterFiles.ts';
 import { extractAdminProof, readAdministrator } from '../../cluster/files/nextMembership.ts';
+import { readCurrentServers } from '../../cluster/files/servers/currentServers.ts';
 import { Members } from '../../protocol/membership/types.ts';
 import { decodeNkeySeed, nkeySigner } from '../../protocol/nkeys.ts';
 import { verbs } from '../../protocol/verbs.ts';
@@ -42,6 +43,7 @@ export const openDealer = async (directory: string): Promise<OpenedDealer> => {
   const admin = existsSync(key('admin')) ? readAdministrator(key('admin')) : undefined;
   const isCurrentAdmin = admin?.publicKey === snapshot.adminProof.peerId;
   const seed = admin !== undefined && isCurrentAdmin ? admin.seed : operator.seed;
+  const { servers, url } = readCurrentServers({ config, dir: directory });
   const clock = createClock();
   const random = createRandom();
   const bus = await connectNats({
@@ -52,7 +54,7 @@ export const openDealer = async (directory: string): Promise<OpenedDealer> => {
     clock,
     random,
     seed: operator.seed,
-    servers: nats.servers ?? nats.url,
+    servers: servers ?? url,
     ...tlsOption(directory, nats.tls),
   });
   const router = new DeliveryRouter(

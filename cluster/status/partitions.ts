@@ -7,6 +7,7 @@ import { verbs } from '../../protocol/verbs.ts';
 import { DeadlineError, deadline } from '../../timing/waiting.ts';
 import { messageOf } from '../errors.ts';
 import { readClusterFiles, tlsOption } from '../files/clusterFiles.ts';
+import { readCurrentServers } from '../files/servers/currentServers.ts';
 import type { Caller } from '../findCluster.ts';
 import { Gatherer, type PartitionView } from './gather.ts';
 import { isResponding, type NodeView, type RemotePartition } from './view.ts';
@@ -31,7 +32,7 @@ export const probeOtherServers = async (
   connection: OperatorLink,
   missingNodes: readonly NodeView[],
 ): Promise<PartitionView> => {
-  const { servers = [] } = readClusterFiles(connection.dir).config.nats;
+  const { servers = [] } = readCurrentServers(readClusterFiles(connection.dir));
   const otherServers = servers.filter((url) => new URL(url).host !== new URL(connection.login.server).host);
   const results = await Promise.all(
     otherServers.map((server) => probeServer(caller, connection, server, missingNodes)),

@@ -52,7 +52,6 @@ export const serveClusterWebUi = async (
 ): Promise<string> => {
   const readSeed = (key: ClusterKey): string => readNkey(clusterPaths(files.dir).key(key)).seed;
   const { cluster: name, systemKey } = files.config;
-  const websockets = listWebsocketAddresses(files);
   const recorder = gatherer === undefined ? undefined : recordTimeline(clock, gatherer);
   const isValidProof = (proof: string): boolean => {
     try {
@@ -64,8 +63,18 @@ export const serveClusterWebUi = async (
   };
   const logs = (id: string, sinceMs: number): readonly LogLine[] =>
     readLogs(clusterPaths(files.dir).logs, id, Math.max(sinceMs, clock.now() - logWindowMs));
+  let knownWebsockets = listWebsocketAddresses(files);
+  const websockets = (): readonly WebsocketAddress[] => {
+    try {
+      // A validator may have been removed since the last connection.
+      knownWebsockets = listWebsocketAddresses(files);
+    } catch {
+      // The previous addresses still work while a file is unreadable, which `doctor` reports.
+    }
+    return knownWebsockets;
+  };
   const history = { isValidProof, timeline: () => recorder?.history(), logs };
-  const cluster = { name, systemKey, jetStreamNodes: jetStreamNodes(files), websockets: () => websockets, history };
+  const cluster = { name, systemKey, jetStreamNodes: jetStreamNodes(files), websockets, history };
   const { url, close } = await serveWebUi({
     clock,
     cluster,

@@ -7,7 +7,8 @@ import { connect as connectTls } from 'node:tls';
 import { isIpAddress } from '../../bus/nats/servers.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { type ClusterFiles, resolveTlsFiles } from '../files/clusterFiles.ts';
-import { hostAndPort } from '../files/servers/addresses.ts';
+import { defaultWebsocketPort, hostAndPort } from '../files/servers/addresses.ts';
+import { readCurrentServers } from '../files/servers/currentServers.ts';
 import { readServerFile } from '../files/servers/serverFile.ts';
 
 /** The WebSocket address of one nats-server. */
@@ -18,17 +19,24 @@ export interface WebsocketAddress {
   readonly tls?: { readonly ca: string | undefined };
 }
 
-/** Lists the cluster's main server, and then the server of each validator whose files are on this machine. */
+/** Lists the cluster's first server, and then the server of each validator whose files are on this machine. */
 export const listWebsocketAddresses = ({
   dir,
   config,
 }: Pick<ClusterFiles, 'dir' | 'config'>): readonly WebsocketAddress[] => {
   const nodes = join(dir, 'nodes');
   const names = config.nats.servers !== undefined && existsSync(nodes) ? readdirSync(nodes).sort() : [];
-  const validatorServers = names.flatMap((name) => readServerFile(join(nodes, name)) ?? []);
+  const { servers: currentUrls = [], url: firstUrl } = readCurrentServers({ config, dir });
+  const validatorServers = names
+    .flatMap((name) => readServerFile(join(nodes, name)) ?? [])
+    .filter(({ url }) => currentUrls.includes(url));
+  const firstServer = [config.nats, ...validatorServers].find(({ url }) => url === firstUrl) ?? {
+    url: firstUrl,
+    websocketPort: defaultWebsocketPort(firstUrl),
+  };
   const caFile = resolveTlsFiles(dir, config.nats.tls)?.caFile;
   const ca = caFile === undefined ? undefined : readFileSync(caFile, 'utf8');
-  const addresses = [config.nats, ...validatorServers].flatMap(({ url, websocketPort: port }) => {
+  const addresses = [firstServer, ...validatorServers].flatMap(({ url, websocketPort: port }) => {
     if (port === undefined) return [];
     const { host } = hostAndPort(url);
     return [{ host, port, ...(url.startsWith('tls:') || config.nats.tls !== undefined ? { tls: { ca } } : {}) }];
