@@ -15,6 +15,6 @@ test('an account whose free space cannot be checked is listed, but is not a conf
 });
 
 test('a nearly full account is a confirmed problem', () => {
-  const report = { ...healthy, isAccountNearlyFull: true };
+  const report = { ...healthy, isAccountNearlyFull: true as const };
   expect(confirmedStorageProblems(report)).toEqual([expect.stringContaining('nearly full')]);
 });
