@@ -5,18 +5,33 @@
  * (`kex.key`), and the disk key is replaced when a validator leaves. The signing key signs replies and is rotated
  * monthly. The validator's long-term member key certifies the signing key, so clients need to know only the member key.
  */
-import { concatBytes, fromHex, fromUtf8, toHex, utf8 } from '../../protocol/bytes.ts';
-import { aesGcmOpen, aesGcmSeal, createKeyAgreement, createSigner, hkdfSha256 } from '../../protocol/crypto.ts';
+import { concatBytes, fromHex, fromUtf8, utf8 } from '../../protocol/bytes.ts';
+import { aesGcmSeal, createKeyAgreement, createSigner, equalBytes } from '../../protocol/crypto.ts';
 import type { KeyAgreement, KeySigner } from '../../protocol/cryptoTypes.ts';
 import { DeliveryError } from '../../protocol/delivery/limits.ts';
 import { serverKeySigningInput } from '../../protocol/delivery/seal.ts';
-import { openSealed, sealFor } from '../../protocol/identity/seal.ts';
+import { sealFor } from '../../protocol/identity/seal.ts';
 import type { Member } from '../../protocol/membership/types.ts';
 import { StoreError } from '../../storage/errors.ts';
 import type { Backups } from '../../storage/sqlite/backups.ts';
 import type { Tables } from '../../storage/store.ts';
 import { membersFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
+import {
+  type DiskKeys,
+  decryptWithKeys,
+  diskKeyContext,
+  diskKeysVersion,
+  findDiskKeys,
+  listSealedEntries,
+  nonceBytes,
+  previousDiskKeyEntry,
+  readMeta,
+  sealedDiskKeyEntry,
+  sealedDiskKeyPrefix,
+  tryDecrypt,
+  unsealDiskKey,
+} from './diskKeys.ts';
 import { runCommand } from './storage/commands.ts';
 import { DeliveryRecords } from './storage/records.ts';
 import { deliveryTablesName } from './storage/schema.ts';
@@ -26,31 +41,45 @@ const dayMs = 86_400_000;
 export class ServerKeys {
   readonly #world: KeyWorld;
   readonly #tables: Tables;
-  #diskKey: Uint8Array;
-  /** The previous disk key, while some data is still encrypted with it. */
-  #previousDiskKey: Uint8Array | undefined;
+  /** The key-exchange keys with which this validator can unseal the disk key. */
+  readonly #exchangeKeys: readonly KeyAgreement[];
+  #cachedDiskKeys: { readonly version: string; readonly keys: DiskKeys } | undefined;
   /** True from the loss of the delivery database until an operator restores a backup or chooses to start empty. */
   readonly hasDataLoss: boolean;
   #signingKey: ServerKey | undefined;
   #signingKeySinceMs = 0;
 
-  private constructor(world: KeyWorld, tables: Tables, diskKey: Uint8Array) {
+  private constructor(world: KeyWorld, tables: Tables, exchangeKeys: readonly KeyAgreement[]) {
     this.#world = world;
     this.#tables = tables;
-    this.#diskKey = diskKey;
+    this.#exchangeKeys = exchangeKeys;
     this.hasDataLoss = readMeta(tables, dataLostEntry) !== undefined;
-    const encryptedPreviousKey = readMeta(tables, previousDiskKeyEntry);
-    this.#previousDiskKey = encryptedPreviousKey && decrypt(diskKey, encryptedPreviousKey, previousDiskKeyEntry);
   }
 
   /** Loads the keys, or creates them if there are none. */
   static async open(world: KeyWorld, tables: Tables, now: number): Promise<ServerKeys> {
-    const { diskKey, usedFormerKexKey } = await loadOrCreateDiskKey(world, tables);
-    const keys = new ServerKeys(world, tables, diskKey);
+    if (readMeta(tables, 'disk_key') === undefined) await createDiskKey(world, tables);
+    const ownKey = ownKeyExchange(world);
+    const needsFormerKexKey = findDiskKeys(tables, [() => unsealDiskKey(tables, ownKey)]) === undefined;
+    const exchangeKeys = [ownKey, ...(needsFormerKexKey ? await readKeyFiles(world.backups) : [])];
+    requireDiskKeys(tables, exchangeKeys);
+    if (world.store.get(diskKeyMarkerStoreKey) !== true) world.store.put(diskKeyMarkerStoreKey, true);
+    const keys = new ServerKeys(world, tables, exchangeKeys);
     keys.#loadSigningKey(now);
-    if (usedFormerKexKey) await keys.rotateDiskKey([ownKeyExchange(world).publicKey]);
+    if (needsFormerKexKey) await keys.rotateDiskKey([ownKey.publicKey]);
     await keys.rotateSigningKeyIfDue(now);
     return keys;
+  }
+
+  /**
+   * The disk keys always come from the tables. They can change without this object, through a write that timed out but
+   * was stored, or through an earlier takeover that is still running.
+   */
+  get #diskKeys(): DiskKeys {
+    const version = diskKeysVersion(this.#tables);
+    if (this.#cachedDiskKeys?.version !== version)
+      this.#cachedDiskKeys = { version, keys: requireDiskKeys(this.#tables, this.#exchangeKeys) };
+    return this.#cachedDiskKeys.keys;
   }
 
   /**
@@ -59,16 +88,15 @@ export class ServerKeys {
    */
   async shareDiskKey(validators: readonly Pick<Member, 'kexKey'>[]): Promise<void> {
     const kexKeyByEntry = new Map(validators.map(({ kexKey }) => [sealedDiskKeyEntry(kexKey), kexKey]));
-    const storedEntries = this.#tables
-      .rows(`SELECT name FROM meta WHERE name LIKE '${sealedDiskKeyPrefix}%'`)
-      .map(([name]) => name);
-    const missingEntries = [...kexKeyByEntry].filter(([name]) => !storedEntries.includes(name));
-    const departedEntries = storedEntries.filter((name) => typeof name === 'string' && !kexKeyByEntry.has(name));
-    if (departedEntries.length > 0) return this.rotateDiskKey([...kexKeyByEntry.values()]);
-    if (missingEntries.length === 0) return;
-    const sealedKeyRows = missingEntries.map(([, kexKey]) => this.#sealDiskKey(kexKey, this.#diskKey));
+    if (listSealedEntries(this.#tables).some((name) => !kexKeyByEntry.has(name)))
+      return this.rotateDiskKey([...kexKeyByEntry.values()]);
+    const findMissingKeys = (): readonly Uint8Array[] =>
+      [...kexKeyByEntry].flatMap(([name, kexKey]) => (readMeta(this.#tables, name) === undefined ? [kexKey] : []));
+    if (findMissingKeys().length === 0) return;
     await this.#tables.write(() => {
-      for (const row of sealedKeyRows) runCommand(this.#tables, 'meta.add', ...row);
+      const { current } = this.#diskKeys;
+      for (const kexKey of findMissingKeys())
+        runCommand(this.#tables, 'meta.add', ...this.#sealDiskKey(kexKey, current));
     });
   }
 
@@ -83,26 +111,26 @@ export class ServerKeys {
    * validators that have the current disk key.
    */
   async rotateDiskKey(recipients?: readonly Uint8Array[]): Promise<void> {
-    while (this.#previousDiskKey !== undefined) await this.finishDiskKeyRotation();
-    const names = this.#tables
-      .rows(`SELECT name FROM meta WHERE name LIKE '${sealedDiskKeyPrefix}%'`)
-      .flat()
-      .map(String);
+    // The tables hold only one previous key, so an unfinished rotation must end first.
+    while (!(await this.#tables.write(() => this.#replaceDiskKey(recipients)))) await this.finishDiskKeyRotation();
+    await this.finishDiskKeyRotation();
+  }
+
+  /** Stores a new disk key within a write. Returns false if an earlier rotation is unfinished. */
+  #replaceDiskKey(recipients: readonly Uint8Array[] | undefined): boolean {
+    const { current, previous } = this.#diskKeys;
+    if (previous !== undefined) return false;
+    const names = listSealedEntries(this.#tables);
     const currentRecipients = names.map((name) => fromHex(name.slice(sealedDiskKeyPrefix.length)));
     const kexKeys =
       recipients ?? (currentRecipients.length === 0 ? [ownKeyExchange(this.#world).publicKey] : currentRecipients);
-    const oldKey = this.#diskKey;
     const newKey = this.#world.random.bytes(32);
     const sealedKeyRows = kexKeys.map((kexKey) => this.#sealDiskKey(kexKey, newKey));
-    const encryptedPreviousKey = this.#encryptWithKey(newKey, oldKey, previousDiskKeyEntry);
-    await this.#tables.write(() => {
-      for (const name of names) runCommand(this.#tables, 'meta.remove', name);
-      for (const row of [...sealedKeyRows, [previousDiskKeyEntry, encryptedPreviousKey] as const])
-        runCommand(this.#tables, 'meta.add', ...row);
-    });
-    this.#previousDiskKey = oldKey;
-    this.#diskKey = newKey;
-    await this.finishDiskKeyRotation();
+    const encryptedPreviousKey = this.#encryptWithKey(newKey, current, previousDiskKeyEntry);
+    for (const name of names) runCommand(this.#tables, 'meta.remove', name);
+    for (const row of [...sealedKeyRows, [previousDiskKeyEntry, encryptedPreviousKey] as const])
+      runCommand(this.#tables, 'meta.add', ...row);
+    return true;
   }
 
   /**
@@ -110,14 +138,15 @@ export class ServerKeys {
    * it is deleted only after a pass finds nothing to re-encrypt.
    */
   async finishDiskKeyRotation(): Promise<void> {
-    if (this.#previousDiskKey === undefined) return;
+    const { previous } = this.#diskKeys;
+    if (previous === undefined) return;
     const records = new DeliveryRecords(this.#tables);
     let reencryptedCount = 0;
     const reencrypt = (ciphertext: Uint8Array, location: string): Uint8Array | undefined => {
-      if (this.#previousDiskKey === undefined || !canDecrypt(this.#previousDiskKey, ciphertext, location))
-        return undefined;
+      const plaintext = tryDecrypt(previous, ciphertext, location);
+      if (plaintext === undefined) return undefined;
       reencryptedCount += 1;
-      return this.encrypt(decrypt(this.#previousDiskKey, ciphertext, location), location);
+      return this.encrypt(plaintext, location);
     };
     await this.#tables.write(() => {
       for (const [publicKey, seed] of this.#tables.rows('SELECT public_key, seed FROM server_key')) {
@@ -130,13 +159,16 @@ export class ServerKeys {
       if (newCiphertext !== undefined) records.updateStoredShare(rowId, newCiphertext);
     });
     if (reencryptedCount > 0) return;
-    await this.#tables.write(() => runCommand(this.#tables, 'meta.remove', previousDiskKeyEntry));
-    this.#previousDiskKey = undefined;
+    await this.#tables.write(() => {
+      // Another rotation may have begun during the pass, and still needs its own previous key.
+      const isSameRotation = equalBytes(this.#diskKeys.previous ?? emptyBytes, previous);
+      if (isSameRotation) runCommand(this.#tables, 'meta.remove', previousDiskKeyEntry);
+    });
   }
 
   /** Encrypts data for storage. `location` is authenticated, so that the ciphertext cannot be moved elsewhere. */
   encrypt(plaintext: Uint8Array, location: string): Uint8Array {
-    return this.#encryptWithKey(this.#diskKey, plaintext, location);
+    return this.#encryptWithKey(this.#diskKeys.current, plaintext, location);
   }
 
   #encryptWithKey(key: Uint8Array, plaintext: Uint8Array, location: string): Uint8Array {
@@ -149,12 +181,7 @@ export class ServerKeys {
    * @throws DecryptionError if it was modified, moved, or encrypted by another node
    */
   decrypt(ciphertext: Uint8Array, location: string): Uint8Array {
-    const usesPreviousKey = this.#previousDiskKey !== undefined && !canDecrypt(this.#diskKey, ciphertext, location);
-    return decrypt(
-      usesPreviousKey && this.#previousDiskKey ? this.#previousDiskKey : this.#diskKey,
-      ciphertext,
-      location,
-    );
+    return decryptWithKeys(this.#diskKeys, ciphertext, location);
   }
 
   /** @throws StoreError if this node's deliveries were lost and no backup has been restored */
@@ -183,8 +210,8 @@ export class ServerKeys {
     const candidates = [ownKeyExchange(this.#world), ...extraKeys].map(
       (exchangeKey) => () => unsealDiskKey(backup, exchangeKey),
     );
-    const key = findDecryptingKey(backup, [() => this.#diskKey, ...candidates]);
-    return key && ((ciphertext, location) => decrypt(key, ciphertext, location));
+    const keys = findDiskKeys(backup, [() => this.#diskKeys.current, ...candidates]);
+    return keys && ((ciphertext, location) => decryptWithKeys(keys, ciphertext, location));
   }
 
   get signingKey(): ServerKey {
@@ -246,71 +273,26 @@ const signingKeyLifetimeMs: number = 30 * dayMs;
 /** Replies signed with a rotated key stay valid for this long, because they may still be in transit. */
 const signingKeyOverlapMs: number = dayMs;
 
-const nonceBytes = 12;
-
 const emptyBytes = new Uint8Array();
 
 type KeyWorld = Pick<NodeActorWorld, 'facts' | 'identity' | 'random' | 'store' | 'backups'>;
 
-const decrypt = (diskKey: Uint8Array, ciphertext: Uint8Array, location: string): Uint8Array =>
-  aesGcmOpen(diskKey, ciphertext.subarray(0, nonceBytes), ciphertext.subarray(nonceBytes), utf8(location));
-
-const canDecrypt = (key: Uint8Array, ciphertext: Uint8Array, location: string): boolean => {
-  try {
-    decrypt(key, ciphertext, location);
-    return true;
-  } catch {
-    // Authentication failed, so the data was encrypted with another key or is corrupt.
-    return false;
-  }
-};
-
-/**
- * Returns the first candidate key that decrypts at least one sample row. Some rows may be corrupt, so one match is
- * enough.
- */
-const findDecryptingKey = (
-  tables: Tables,
-  candidates: readonly (() => Uint8Array | undefined)[],
-): Uint8Array | undefined => {
-  const samplesSql = `SELECT seed, 'server_key' FROM server_key UNION ALL
-    SELECT * FROM (SELECT kept_share, delivery_id FROM delivery WHERE kept_share IS NOT NULL LIMIT 1)`;
-  const sampleRows = tables.rows(samplesSql) as unknown as readonly (readonly [Uint8Array, string])[];
-  for (const unseal of candidates) {
-    try {
-      const key = unseal();
-      if (key === undefined) continue;
-      if (sampleRows.length === 0 || sampleRows.some(([ciphertext, location]) => canDecrypt(key, ciphertext, location)))
-        return key;
-    } catch {
-      // This candidate was sealed for another key, so try the next one.
-    }
-  }
-  return undefined;
-};
-
-/**
- * Returns the disk key, and creates it for a new database. `usedFormerKexKey` is true if only one of this validator's
- * previous `kex.key` files decrypts it.
- */
-const loadOrCreateDiskKey = async (world: KeyWorld, tables: Tables) => {
-  if (readMeta(tables, 'disk_key') === undefined) await createDiskKey(world, tables);
-  const unsealWith = (exchangeKey: KeyAgreement) => () => unsealDiskKey(tables, exchangeKey);
-  const diskKeyFromCurrentKexKey = findDecryptingKey(tables, [unsealWith(ownKeyExchange(world))]);
-  const diskKey =
-    diskKeyFromCurrentKexKey ?? findDecryptingKey(tables, (await readKeyFiles(world.backups)).map(unsealWith));
-  if (diskKey === undefined && isDiskKeyShared(tables))
+/** @throws DeliveryError if none of the key-exchange keys unseals the disk key */
+const requireDiskKeys = (tables: Tables, exchangeKeys: readonly KeyAgreement[]): DiskKeys => {
+  const keys = findDiskKeys(
+    tables,
+    exchangeKeys.map((exchangeKey) => () => unsealDiskKey(tables, exchangeKey)),
+  );
+  if (keys !== undefined) return keys;
+  if (listSealedEntries(tables).length > 0)
     throw new DeliveryError(
       'DELIVERY_AWAY',
       'this validator has not yet received the delivery encryption key from another validator',
     );
-  if (diskKey === undefined)
-    throw new DeliveryError(
-      'KEY_MISMATCH',
-      `${deliveryTablesName}.sqlite was encrypted for another kex.key; copy that key file into backups/`,
-    );
-  if (world.store.get(diskKeyMarkerStoreKey) !== true) world.store.put(diskKeyMarkerStoreKey, true);
-  return { diskKey, usedFormerKexKey: diskKeyFromCurrentKexKey === undefined };
+  throw new DeliveryError(
+    'KEY_MISMATCH',
+    `${deliveryTablesName}.sqlite was encrypted for another kex.key; copy that key file into backups/`,
+  );
 };
 
 /** Reads the `*.key` files next to the backups, which are keys of other validators or previous keys of this one. */
@@ -338,38 +320,10 @@ const createDiskKey = async ({ backups, random, store }: KeyWorld, tables: Table
   });
 };
 
-/**
- * Recovers the disk key of these tables with the given key-exchange key. Returns undefined if the disk key was not
- * shared with it.
- */
-const unsealDiskKey = (tables: Tables, { publicKey, agree }: KeyAgreement): Uint8Array | undefined => {
-  const sealedKey = readMeta(tables, sealedDiskKeyEntry(publicKey));
-  if (sealedKey !== undefined) return openSealed(sealedKey, { publicKey, agree }, { info: diskKeyContext });
-  const ephemeralPublicKey = isDiskKeyShared(tables) ? undefined : readMeta(tables, 'disk_key');
-  return ephemeralPublicKey && hkdfSha256(agree(ephemeralPublicKey), ephemeralPublicKey, diskKeyContext, 32);
-};
-
-/** Whether the disk key is stored sealed for any validator. Until then, only its creator can derive it. */
-const isDiskKeyShared = (tables: Tables): boolean =>
-  tables.rows(`SELECT 1 FROM meta WHERE name LIKE '${sealedDiskKeyPrefix}%' LIMIT 1`).length > 0;
-
 const ownKeyExchange = ({ facts, identity }: KeyWorld): KeyAgreement => ({
   publicKey: facts.get(membersFact)?.byName(identity.name)?.kexKey ?? emptyBytes,
   agree: (key) => identity.agree(key),
 });
-
-const readMeta = (tables: Tables, name: string): Uint8Array | undefined => {
-  const value = tables.rows('SELECT value FROM meta WHERE name = ?', name)[0]?.[0];
-  return value instanceof Uint8Array ? value : undefined;
-};
-
-const diskKeyContext = utf8('isochron/delivery.disk/v1');
-
-const sealedDiskKeyPrefix = 'disk_key.';
-/** The meta entry for the previous disk key, which is encrypted with the current one. */
-const previousDiskKeyEntry = 'former_disk_key';
-
-const sealedDiskKeyEntry = (kexKey: Uint8Array): string => `${sealedDiskKeyPrefix}${toHex(kexKey)}`;
 
 /** Store key of the flag that is set once this node has created or received a disk key. */
 const diskKeyMarkerStoreKey = 'delivery.kept';
