@@ -10,7 +10,7 @@ import { askVerb } from '../bus/askVerb.ts';
 import type { Bus } from '../bus/bus.ts';
 import { isServerNamed, serverName } from '../bus/nats/serverConfig.ts';
 import { withoutCredentials } from '../bus/nats/servers.ts';
-import { IsochronError } from '../protocol/errors.ts';
+import { IsochronError, ignoreIsochronError } from '../protocol/errors.ts';
 import { toServerUrls } from '../protocol/membership/multiaddr.ts';
 import type { System } from '../runtime/system/system.ts';
 import type { Log, Random } from '../runtime/world/world.ts';
@@ -80,6 +80,7 @@ const missingRouteFailuresMax = 5;
  */
 const unreachableReportTimeoutMs = 3_000;
 const probeTimeoutMs = 5_000;
+const pingTimeoutMs = 1_000;
 /** A failed probe is ignored if this node's event loop was blocked for this long, since it may have missed the ping. */
 const eventLoopLagMs = 1_000;
 const lagCheckIntervalMs = 500;
@@ -91,10 +92,9 @@ interface ProbeContext extends ConnectionContext {
   /** The members to probe: the other validators, because each has a server. */
   readonly peerNames: () => readonly string[];
   readonly servers: () => readonly string[];
-  /**
-   * Returns the URL of a validator's server if that server is running. Set for a node whose own server may have lost
-   * its routes.
-   */
+  /** Whether the node runs its own server, which it must keep connected to all other servers. */
+  readonly hasServer?: boolean;
+  /** Returns the URL of a validator's server if that server is running. Set if servers can miss a membership change. */
   readonly findRunningServer?: ((validator: string) => Promise<string | undefined>) | undefined;
 }
 
@@ -103,16 +103,18 @@ interface ProbeContext extends ConnectionContext {
  * likely causes. First, nats-server 2.9 sometimes loses its clients' subscriptions. Second, some servers may have missed
  * a change of the secret between the servers, and have routes only to each other. A validator that is absent although
  * its server is running is a sign of that. This node then moves to that server, where the two sides exchange the
- * membership that contains the secret.
+ * membership that contains the secret. A device does so too, if it may be on the server of a revoked validator.
  */
 export const monitorReachability = async (context: ProbeContext, signal: AbortSignal): Promise<void> => {
-  const { bus, clock, findRunningServer, log, peerNames, random, reconnect, servers } = context;
+  const { bus, clock, log, peerNames, random, reconnect, servers } = context;
   let peerIndex = Math.floor(random.fraction() * peerNames().length);
   let failures = 0;
   let reconnects = 0;
   let nextReconnectMs = 0;
   /** The validator that caused the last reconnect. Only its reply shows that reconnecting has helped. */
   let lastFailedPeer: string | undefined;
+  /** The validators that have replied, or whose server this node has tried, since its last outage. */
+  const contactedPeers = new Set<string>();
   while (!signal.aborted) {
     const names = peerNames();
     const intervalMs = Math.max(probeIntervalMs, names.length * probeIntervalPerMemberMs);
@@ -121,11 +123,14 @@ export const monitorReachability = async (context: ProbeContext, signal: AbortSi
     const status = bus.status();
     if (name === undefined || status.type !== 'connected' || signal.aborted) {
       failures = 0;
+      contactedPeers.clear();
       continue;
     }
     const { outcome, wasBlocked } = await probeAndWatchLag(context, name);
     const mayReconnect = clock.elapsed() >= nextReconnectMs;
-    const peerServer = outcome === 'noResponders' && mayReconnect ? await findRunningServer?.(name) : undefined;
+    if (outcome === 'reachable') contactedPeers.add(name);
+    const peerServer =
+      outcome === 'noResponders' && mayReconnect ? await findServerToTry(context, name, contactedPeers) : undefined;
     const isRouteMissing = peerServer !== undefined;
     const isProbeFailed = (outcome === 'unreachable' || outcome === 'timeout' || isRouteMissing) && !wasBlocked;
     failures = isProbeFailed ? failures + 1 : 0;
@@ -139,8 +144,31 @@ export const monitorReachability = async (context: ProbeContext, signal: AbortSi
     nextReconnectMs = clock.elapsed() + backoffMs(reconnects++, reconnectBackoff);
     failures = 0;
     lastFailedPeer = name;
+    contactedPeers.add(name);
     reconnect(moveCurrentToEnd([...new Set([...(isRouteMissing ? [peerServer] : []), ...servers()])], status.server));
   }
+};
+
+/**
+ * Returns the server of an absent validator, if moving there may bring a missed membership. A node without a server
+ * moves only until it has contacted a majority of the validators. Otherwise, it could leave the working side of a
+ * network partition, or alternate between two sides.
+ */
+const findServerToTry = async (
+  { bus, findRunningServer, hasServer, peerNames }: ProbeContext,
+  absentPeer: string,
+  contactedPeers: Set<string>,
+): Promise<string | undefined> => {
+  if (findRunningServer === undefined || hasServer) return findRunningServer?.(absentPeer);
+  const names = peerNames();
+  const hasMajority = (): boolean => names.filter((name) => contactedPeers.has(name)).length * 2 > names.length;
+  if (contactedPeers.has(absentPeer) || hasMajority()) return undefined;
+  const ping = async (name: string): Promise<void> => {
+    await askVerb(bus, name, 'presence.ping', {}, { timeoutMs: pingTimeoutMs });
+    contactedPeers.add(name);
+  };
+  await Promise.all(names.map((name) => ping(name).catch(ignoreIsochronError)));
+  return hasMajority() ? undefined : findRunningServer(absentPeer);
 };
 
 const isServerUrl = (server: string, url: string): boolean => url.endsWith(`/${server}`);
@@ -192,8 +220,6 @@ const probeAndWatchLag = async (context: Pick<ProbeContext, 'bus' | 'clock'>, na
 
 // ── Network partitions ──
 
-const pingTimeoutMs = 1_000;
-
 /**
  * Moves the bus to the server on which JetStream has found a quorum, unless another validator is reachable. A validator
  * that stayed on its cut-off server could hold the lease for delivering secret shares while no other can reach it.
@@ -233,6 +259,8 @@ interface NodeConnection {
   readonly onQuorumRegained: (listener: (server: string) => void) => void;
   /** Whether the node runs its own server. */
   readonly hasServer: boolean;
+  /** Whether `isochron up` runs the node. It gives every membership to all servers itself. */
+  readonly hasParent: boolean;
 }
 
 const serverInfoTimeoutMs = 2_000;
@@ -254,19 +282,24 @@ export const maintainConnection = (connection: NodeConnection, signal: AbortSign
   if (allowsDiscovery) void rediscoverServers({ ...context, servers, discoverServers }, signal);
   const probeServer = async (url: string): Promise<boolean> =>
     (await probeServerInfo(url, clock, serverInfoTimeoutMs)) !== undefined;
-
   // A validator that has moved or was added since this node started is listed only in the membership.
   const memberServers = (): readonly string[] =>
     (system.facts.get(membersFact)?.validators ?? []).flatMap(({ addresses }) => addresses.flatMap(toServerUrls));
   const knownServers = (): readonly string[] => [...new Set([...servers, ...(allowsDiscovery ? memberServers() : [])])];
   const findRunningServer = async (validator: string): Promise<string | undefined> => {
-    const urls = knownServers();
+    const listedUrls = system.facts.get(membersFact)?.byName(validator)?.addresses.flatMap(toServerUrls) ?? [];
+    // Probing only the listed address spares the other servers a TLS handshake with every device.
+    const urls = allowsDiscovery && listedUrls.length > 0 ? listedUrls : knownServers();
     const infos = await Promise.all(urls.map((url) => probeServerInfo(url, clock, serverInfoTimeoutMs)));
     const expectedName = serverName(config.cluster, validator);
     return urls.find((_, index) => isServerNamed(expectedName, infos[index]?.server_name ?? ''));
   };
   const probeContext = { ...context, peerNames, servers: () => servers };
-  void monitorReachability({ ...probeContext, random, ...(hasServer && { findRunningServer }) }, signal);
+  const canMissChanges = !connection.hasParent && config.nats.servers !== undefined;
+  void monitorReachability(
+    { ...probeContext, hasServer, random, ...(canMissChanges && { findRunningServer }) },
+    signal,
+  );
   const serviceWatch = {
     ...context,
     beaconTimeoutMs: world.config.parameters.beaconTimeoutMs,

@@ -74,6 +74,7 @@ test.each([
         peerNames: () => validators,
         servers: () => servers,
         bus: { status: () => connected, ask: () => Promise.reject(gone) },
+        hasServer: true,
         findRunningServer: async () => (isServerUp ? servers[1] : undefined),
         reconnect: (given) => tried.push(given),
       },
@@ -102,6 +103,7 @@ const monitorHalf = (running: readonly string[]) => {
       peerNames: () => peers,
       servers: () => ['validator-1', ...peers].map(urlOf),
       bus: { status: () => connected, ask: ask as Bus['ask'] },
+      hasServer: true,
       findRunningServer: async (name) => (running.includes(name) ? urlOf(name) : undefined),
       reconnect: ([first]) => firstChoices.push(first),
     },
@@ -124,6 +126,43 @@ test('replies from other peers do not reset the backoff for a validator that sta
   const { clock, firstChoices } = monitorHalf(['validator-2', 'validator-3']);
   await clock.advance(3_600_000);
   expect(firstChoices).toHaveLength(6);
+});
+
+test.each([
+  ['leaves a minority', [[1], [2, 3]], 1],
+  ['stays with a majority', [[2, 3], [1]], 0],
+  ['tries the other side of a pair only once', [[1], [2]], 1],
+])('a device that starts on one side of a partition %s', async (_, sides, moveCount) => {
+  const clock = createVirtualClock();
+  const numberOf = (text: string) => Number(text.at(-1));
+  let [side] = sides;
+  let moves = 0;
+  const ask = async (to: string) => {
+    if (!side?.includes(numberOf(to))) throw new IsochronError('NO_RESPONDERS', 503, 'no responders');
+    return { lateMs: 0, heard: true };
+  };
+  void monitorReachability(
+    {
+      clock,
+      log: silentLog,
+      random: { fraction: () => 0 },
+      peerNames: () =>
+        sides
+          .flat()
+          .toSorted()
+          .map((number) => `validator-${number}`),
+      servers: () => [],
+      bus: { status: () => connected, ask: ask as Bus['ask'] },
+      findRunningServer: async (name) => `nats://127.0.0.1:500${numberOf(name)}`,
+      reconnect: ([url = '']) => {
+        moves++;
+        side = sides.find((numbers) => numbers.includes(numberOf(url)));
+      },
+    },
+    new AbortController().signal,
+  );
+  await clock.advance(3_600_000);
+  expect(moves).toBe(moveCount);
 });
 
 test.each([

@@ -1,4 +1,4 @@
-/** Servers that disagree about the route secret refuse each other's routes, and must still find their way back. */
+/** Servers that disagree about the route secret refuse each other's routes. Their nodes must still reunite. */
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -6,9 +6,9 @@ import { createCli, type RunningCommand } from '../support/cli.ts';
 import { until } from '../support/until.ts';
 
 /** Creates a cluster whose nodes run from copies of their directories, as they do on separate machines. */
-const createSite = async (validatorCount: number) => {
+const createSite = async (validatorCount: number, deviceCount = 0) => {
   const cli = createCli();
-  await cli.run('init', 'site', '--validators', `${validatorCount}`, '--devices', '0');
+  await cli.run('init', 'site', '--validators', `${validatorCount}`, '--devices', `${deviceCount}`);
   cpSync(join(cli.root, 'site/nodes'), join(cli.root, 'machines'), { recursive: true });
   const nodes = new Map<number, RunningCommand>();
   const hasStarted = (number: number) =>
@@ -60,16 +60,26 @@ test('a conflicting change undoes the first new route secret, and status names t
   await change('other', 'membership', 'renew');
   await change('other', 'membership', 'renew');
   await start(1);
-  // Validator-1 moves to another server, because its own one still has the undone secret.
-  const nats = await until('the address of the other side', async () => {
-    const { stdout } = await cli.run('status', '--dir', 'other');
-    return /other side has validator-1.*--nats (\S+)/.exec(stdout)?.[1];
+  // The server of validator-1 still has the undone secret, so the nodes gather on either side of the missing routes.
+  const serverOption = await until('the advice', async () => {
+    const { stdout: firstView } = await cli.run('status', '--dir', 'other');
+    const option = /--nats \S+/.exec(firstView)?.[0].split(' ') ?? [];
+    const { stdout } = await cli.run('status', '--dir', 'other', ...option);
+    if (!stdout.includes('mat redeal') || !stdout.includes('3 of 3 nodes')) throw new Error(firstView + stdout);
+    return option;
   });
-  await until('the advice', async () => {
-    const { stdout } = await cli.run('status', '--dir', 'other', '--nats', nats);
-    if (!stdout.includes('mat redeal')) throw new Error(stdout);
-    return true;
-  });
-  await change('other', 'mat', 'redeal', '--nats', nats);
+  await change('other', 'mat', 'redeal', ...serverOption);
   await expect(isHealthy('other')).resolves.toBe(true);
+});
+
+test('a device that missed the revocation of its validator leaves that validator', async () => {
+  const { change, cli, isHealthy, start } = await createSite(3, 1);
+  await change('site', 'membership', 'revoke', 'validator-1');
+  for (const name of ['validator-2', 'validator-3'])
+    cpSync(join(cli.root, 'site/nodes', name), join(cli.root, 'machines', name), { recursive: true });
+  await start(1, 2, 3);
+  const device = cli.start(['node', 'machines/device-1']);
+  await until('the revocation', () => device.lines().find(({ action }) => action === 'membership_changed'));
+  await change('site', 'ledger', 'recover');
+  await expect(isHealthy('site')).resolves.toBe(true);
 });

@@ -120,6 +120,7 @@ const openNodeRuntime = async (files: NodeFiles, context: Context, args: Argumen
   return {
     ...nodeRuntime,
     ...initialServers,
+    hasParent,
     health: healthAddress(files.config.health, args.healthPort),
     server,
   };
@@ -173,6 +174,7 @@ const createActors = async (
   maintainConnection(
     {
       config,
+      hasParent: nodeRuntime.hasParent,
       hasServer: server !== undefined,
       mayFind: nodeRuntime.mayFind,
       onQuorumRegained,
