@@ -94,7 +94,7 @@ interface ProbeContext extends ConnectionContext {
   readonly servers: () => readonly string[];
   /** Whether the node runs its own server, which it must keep connected to all other servers. */
   readonly hasServer?: boolean;
-  /** Returns the URL of a validator's server if that server is running. Set if servers can miss a membership change. */
+  /** Returns a validator's server URL if that server is running. It is set if servers can miss a membership change. */
   readonly findRunningServer?: ((validator: string) => Promise<string | undefined>) | undefined;
 }
 

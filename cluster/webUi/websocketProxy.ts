@@ -19,7 +19,7 @@ export interface WebsocketAddress {
   readonly tls?: { readonly ca: string | undefined };
 }
 
-/** Lists the cluster's first server, and then the server of each validator whose files are on this machine. */
+/** Lists the cluster's first server, and then the current validators' servers whose files are on this machine. */
 export const listWebsocketAddresses = ({
   dir,
   config,

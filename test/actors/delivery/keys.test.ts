@@ -1,4 +1,4 @@
-/** Stored shares stay readable wherever a rotation of the disk key is interrupted, and whoever performs it. */
+/** Stored shares stay readable if disk key rotations are interrupted or overlap. */
 import { expect, onTestFinished, test } from 'vitest';
 import { ServerKeys } from '../../../actors/delivery/keys.ts';
 import { restoreDeliveries } from '../../../actors/delivery/storage/backups.ts';
