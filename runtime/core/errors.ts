@@ -5,6 +5,7 @@
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { redactedErrorText } from '../observability/log/redact.ts';
 import { describeExit, type ExitReason } from './child/exitReason.ts';
+import { errorStack, withLazyStack } from './errorStack.ts';
 
 /** The tree has no child with the given id. */
 export class UnitNotFoundError extends IsochronError {
@@ -140,9 +141,10 @@ export const crashFields = (error: unknown) => ({
   },
 });
 
-/** Converts any thrown value to an exit reason, for display in trees and tables. */
-export const toExitReason = (error: unknown): ExitReason & { readonly type: 'error' } => ({
-  type: 'error',
-  code: errorCode(error),
-  message: redactedErrorText(error),
-});
+type ErrorExitReason = Extract<ExitReason, { type: 'error' }>;
+
+/** Converts any thrown value to an exit reason. A copy of the result, such as a spread, lacks its `stack`. */
+export const toExitReason = (error: unknown, at?: ErrorExitReason['at']): ErrorExitReason => {
+  const reason = { type: 'error', code: errorCode(error), message: redactedErrorText(error) } as const;
+  return withLazyStack(at === undefined ? reason : { ...reason, at }, () => errorStack(error));
+};

@@ -9,7 +9,7 @@ import { errorText } from '../../protocol/errors.ts';
 import { every } from '../../timing/waiting.ts';
 import { guestMarkerArgument, registeredDefinitions, withLoadingFlag } from '../base/builtModule.ts';
 import type { ChildHooks } from '../core/child/child.ts';
-import type { ExitReason } from '../core/child/exitReason.ts';
+import { type ExitReason, stackOf } from '../core/child/exitReason.ts';
 import type { AnyDefinition } from '../core/definition/define.ts';
 import { StartDeclinedError, toExitReason, UnitStateError } from '../core/errors.ts';
 import { Instance } from '../core/instance/instance.ts';
@@ -161,7 +161,7 @@ class Guest {
       started: () => port.send({ type: 'started' }),
       exited: (reason) => this.#onInstanceExited(reason),
       ignored: () => this.#exit(() => port.send({ type: 'ignored' })),
-      undelivered: (event, reason, cause) => this.#sendUndelivered(event, reason, cause),
+      undelivered: (event, reason, cause, stack) => this.#sendUndelivered(event, reason, cause, stack),
       applied: () => {
         if (this.#isHandlingEvent) port.send({ type: 'applied' });
       },
@@ -176,9 +176,9 @@ class Guest {
    * Reports a dead letter to the host. The result of a failed task may not be cloneable, in which case it is converted
    * to plain data.
    */
-  #sendUndelivered(event: AnyEventObject, reason: string, cause: string | undefined): void {
+  #sendUndelivered(event: AnyEventObject, reason: string, cause?: string, stack?: string): void {
     const cloneableEvent = cause === undefined || isStorable(event) ? event : (toPlainData(event) as AnyEventObject);
-    this.#port.send({ type: 'undelivered', event: cloneableEvent, reason, cause });
+    this.#port.send({ type: 'undelivered', event: cloneableEvent, reason, cause, stack });
   }
 
   /**
@@ -290,7 +290,7 @@ class Guest {
     this.#exit(() => {
       if (isDone) this.#outbox?.flush();
       if (this.#isHandlingEvent && isDone) this.#port.send({ type: 'handled' });
-      this.#port.send({ type: 'exited', reason, began: this.#isHandlingEvent && !isDone });
+      this.#port.send({ type: 'exited', reason, stack: stackOf(reason), began: this.#isHandlingEvent && !isDone });
     });
   }
 

@@ -25,6 +25,7 @@ import { clockOriginOf } from '../clock/clock.ts';
 import type { ChildHandle, ChildHooks, ChildView, Isolation, ProgramContext } from '../core/child/child.ts';
 import { type ExitReason, isAbnormal } from '../core/child/exitReason.ts';
 import { type AnyDefinition, factsPublishedBy } from '../core/definition/define.ts';
+import { withLazyStack } from '../core/errorStack.ts';
 import { UnitStateError } from '../core/errors.ts';
 import { type DispatchResult, toCrashResult, toDispatchResult } from '../core/instance/dispatch.ts';
 import { Instance } from '../core/instance/instance.ts';
@@ -408,7 +409,7 @@ export class IsolatedChild implements ChildHandle {
         break;
       case 'exited':
         this.#inFlightEvents.recordExit(message.began);
-        this.#onExitReported(message.reason);
+        this.#onExitReported(withLazyStack(message.reason, () => message.stack));
         break;
       // The actor's code has called `process.exit()`. `began` says whether it was handling an event.
       case 'leaves':
@@ -423,7 +424,7 @@ export class IsolatedChild implements ChildHandle {
         this.#deferredEvents = message.events;
         break;
       case 'undelivered':
-        hooks.undelivered?.(message.event, message.reason, message.cause);
+        hooks.undelivered?.(message.event, message.reason, message.cause, message.stack);
         break;
       case 'state':
         this.#onStateChanged(message.state);

@@ -117,6 +117,8 @@ export type MessageToHost =
   | {
       readonly type: 'exited';
       readonly reason: ExitReason;
+      /** The reason's `stack`, which structured clone omits because it is not enumerable. */
+      readonly stack?: string | undefined;
       /** Whether the guest had started to handle the oldest unacknowledged event. */
       readonly began: boolean;
     }
@@ -131,6 +133,7 @@ export type MessageToHost =
   | {
       readonly type: 'undelivered';
       readonly cause?: string | undefined;
+      readonly stack?: string | undefined;
       readonly event: AnyEventObject;
       readonly reason: string;
     }

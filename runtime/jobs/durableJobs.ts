@@ -12,6 +12,7 @@ import { DeadlineError, deadline } from '../../timing/waiting.ts';
 import { anyDefinition, defineActor } from '../core/definition/define.ts';
 import { type RunOptions, submitEvent } from '../core/definition/job.ts';
 import { action, task } from '../core/definition/placeholder.ts';
+import { errorStack } from '../core/errorStack.ts';
 import type { View } from '../core/machine/view.ts';
 import { assign, setup } from '../core/machine/xstate.ts';
 import type { ActorRef } from '../core/messaging/actorRef.ts';
@@ -127,6 +128,7 @@ export const defineDurableJobs = (
               event: submitEvent(input, clock.now()),
               reason: 'failed',
               error: errorText(error),
+              stack: errorStack(error),
             } as const;
             pool.actors()?.addDeadLetter?.(tokenOf(name, key), deadLetter);
           };

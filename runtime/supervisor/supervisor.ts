@@ -6,7 +6,7 @@
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { Fifo } from '../base/fifo.ts';
 import type { ChildHandle, ChildHooks, ChildView } from '../core/child/child.ts';
-import { describeExit, type ExitReason, isAbnormal } from '../core/child/exitReason.ts';
+import { type ExitReason, exitFields, isAbnormal } from '../core/child/exitReason.ts';
 import { crashFields, toExitReason, UnitNotFoundError } from '../core/errors.ts';
 import { type AttributionTarget, runAttributedTo } from '../core/instance/attribution.ts';
 import type { MachineView } from '../core/machine/view.ts';
@@ -101,7 +101,7 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
     }
     const crashLocation = { state: this.state.phase, event: '' };
     this.#log.error('actor_crashed', Object.assign(crashFields(error), crashLocation));
-    this.#beginExit({ ...toExitReason(error), at: crashLocation });
+    this.#beginExit(toExitReason(error, crashLocation));
   }
 
   /** Creates a supervisor below this one. */
@@ -343,7 +343,7 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
     const unit = this.#metricLabel(name);
     metrics.count('unit_exits_total', { unit, reason: reason.type });
     if (decision === 'restart') countRestart(metrics, unit);
-    const fields = { unit: this.directory.idOf(name), reason: describeExit(reason), next: decision };
+    const fields = exitFields(this.directory.idOf(name), reason, decision);
     if (isAbnormal(reason) || decision === 'give up') log.warn('unit_exited', fields);
     else log.info('unit_exited', fields);
   }

@@ -73,7 +73,9 @@ export const restartTypes: Cases = {
     run.do('a', 'crash');
     await run.running('a', 2);
     const [line] = run.lines('unit_exited');
-    assert.deepEqual(line?.fields, { unit: 'node-1/a', reason: boom, next: 'restart' });
+    const { stack, ...fields } = line?.fields ?? {};
+    assert.deepEqual(fields, { unit: 'node-1/a', reason: boom, next: 'restart' });
+    assert.match(String(stack), /^Error: boom\n {4}at /);
     assert.equal(line?.level, 'warn');
     assert.equal(run.lines('actor_crashed').length, 1);
   },

@@ -102,10 +102,10 @@ export interface ChildHooks extends LegacyChildHooks {
   /** Reports that the child declined to start (OTP `ignore`) and holds no resources. */
   ignored?(): void;
   /**
-   * Reports a delivered event that was not handled. `reason` is a `DeadLetterReason` or a string of your own. `cause` is the
-   * error text if the event represents a failed task.
+   * Reports a delivered event that was not handled. `reason` is a `DeadLetterReason` or a string of your own. If the
+   * event represents a failed task or timer, `cause` is the error's text and `stack` is its stack, as in an exit reason.
    */
-  undelivered?(event: AnyEventObject, reason: string, cause?: string): void;
+  undelivered?(event: AnyEventObject, reason: string, cause?: string, stack?: string): void;
   /** Reports that another thread or process has handled one more event. */
   handled?(): void;
   /** @internal Reports that the effect of an event from the mailbox is stored, or else that its dead letter is. */

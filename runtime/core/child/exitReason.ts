@@ -13,6 +13,11 @@ export type ExitReason =
       readonly type: 'error';
       readonly code: string;
       readonly message: string;
+      /**
+       * The error's name and message, the application's stack frames and the error's causes, with secrets redacted.
+       * Like the `stack` of an `Error`, it is not enumerable, and so does not appear in JSON.
+       */
+      readonly stack?: string | undefined;
       /** For an actor: the state that it was in and the event that it was handling. */
       readonly at?: { readonly state: string; readonly event: string } | undefined;
     }
@@ -25,6 +30,12 @@ export type ExitReason =
   | { readonly type: 'outOfMemory' };
 
 export const isAbnormal = (reason: ExitReason): boolean => reason.type !== 'normal' && reason.type !== 'shutdown';
+
+/** Returns the stack of the error behind an exit, even if supervisors have escalated it. */
+export const stackOf = (reason: ExitReason | undefined): string | undefined => {
+  if (reason?.type === 'shutdown') return stackOf(reason.gaveUp?.reason);
+  return reason?.type === 'error' ? reason.stack : undefined;
+};
 
 /** Describes what blocked the event loop. `event` is empty for code that ran outside a dispatch. */
 const describeBlocker = ({ actor, state, event }: NonNullable<Extract<ExitReason, { type: 'hung' }>['at']>): string =>
@@ -50,3 +61,13 @@ export const describeExit = (reason: ExitReason): string => {
       return reason.type;
   }
 };
+
+/** Returns the fields of the log event `unit_exited`. The getter formats the stack only if the line is written. */
+export const exitFields = (unit: string, reason: ExitReason, next: string) => ({
+  unit,
+  reason: describeExit(reason),
+  next,
+  get stack() {
+    return reason.type === 'error' ? reason.stack : undefined;
+  },
+});

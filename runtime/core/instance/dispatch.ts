@@ -3,7 +3,7 @@
  * uses `deliver` instead, which reports dead letters to its supervisor.
  */
 import type { AnyEventObject } from 'xstate';
-import type { ExitReason } from '../child/exitReason.ts';
+import { type ExitReason, stackOf } from '../child/exitReason.ts';
 import type { MachineView } from '../machine/view.ts';
 import type { EventOutcome } from '../messaging/deadLetterQueue.ts';
 
@@ -11,6 +11,8 @@ export interface DispatchResult {
   readonly outcome: EventOutcome;
   /** The error message, if the event has crashed the actor. */
   readonly error?: string | undefined;
+  /** That error's stack. It is formatted when it is read, so read it only for a dead letter. */
+  readonly stack?: string | undefined;
 }
 
 const handled: DispatchResult = { outcome: true };
@@ -22,6 +24,9 @@ export const toDispatchResult = (outcome: EventOutcome): DispatchResult => (outc
 export const toCrashResult = (reason: ExitReason | undefined): DispatchResult => ({
   outcome: 'crashed',
   error: reason?.type === 'error' ? reason.message : undefined,
+  get stack() {
+    return stackOf(reason);
+  },
 });
 
 /**

@@ -18,6 +18,7 @@ import { redactedErrorText } from '../../observability/log/redact.ts';
 import type { ChildHandle, ChildHooks, ChildView } from '../child/child.ts';
 import { type ExitReason, isAbnormal } from '../child/exitReason.ts';
 import type { AnyDefinition } from '../definition/define.ts';
+import { errorStack } from '../errorStack.ts';
 import { crashFields, PreviewError, toExitReason } from '../errors.ts';
 import type { Effects, EngineHost } from '../machine/engine.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
@@ -374,8 +375,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   }
 
   /** Reports a dead letter to the supervisor. Without a supervisor, dead letters are only counted. */
-  #reportDeadLetter(event: AnyEventObject, reason: DeadLetterReason, cause?: string): false {
-    if (this.#hooks.undelivered !== undefined) this.#hooks.undelivered(exposeCaller(event), reason, cause);
+  #reportDeadLetter(event: AnyEventObject, reason: DeadLetterReason, cause?: string, stack?: string): false {
+    if (this.#hooks.undelivered !== undefined) this.#hooks.undelivered(exposeCaller(event), reason, cause, stack);
     else this.#environment.world.metrics.count('dead_letters_total', { actor: this.definition.name, reason });
     return false;
   }
@@ -517,7 +518,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     // them.
     if (this.#isSingleton) this.#environment.transaction?.discardDispatch();
     if (this.#isOpen && this.#removeCrashCause(error) && this.#phase === 'resuming') this.#phase = 'resumeFailed';
-    else this.#finish('crashed', { ...toExitReason(error), at: crashLocation });
+    else this.#finish('crashed', toExitReason(error, crashLocation));
   }
 
   /**
@@ -527,7 +528,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     try {
       const verdict = this.#stateSaver?.onCrashed(this.#parts.engine, error, this.currentEvent);
       if (verdict?.deadLetter !== undefined)
-        this.#reportDeadLetter(verdict.deadLetter, 'crashed', redactedErrorText(error));
+        this.#reportDeadLetter(verdict.deadLetter, 'crashed', redactedErrorText(error), errorStack(error));
       return verdict !== undefined;
     } catch (failure) {
       this.releaseFailed(failure);
@@ -741,7 +742,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /** Decides what becomes of the deferred events at the exit. One that crashed the actor becomes a dead letter. */
   #closeDeferred(deferred: DeferredEvents, reason: ExitReason): void {
     if (reason.type === 'error' && deferred.replaying !== undefined)
-      this.#reportDeadLetter(deferred.replaying, 'crashed', reason.message);
+      this.#reportDeadLetter(deferred.replaying, 'crashed', reason.message, reason.stack);
     // Stored events are kept if the actor will run again: after a stop or a crash, or if it is a singleton that
     // restarts after its final state. All other events go back to the mailbox.
     const restartsWhenDone = this.#isSingleton && !this.#environment.storesResult;

@@ -26,6 +26,8 @@ export interface StoredDeadLetter {
   readonly reason: DeadLetterReason;
   /** The message of the error that the actor or the job threw. */
   readonly error?: string | undefined;
+  /** That error's name, application stack frames and causes, with secrets redacted. Do not show it to end users. */
+  readonly stack?: string | undefined;
   /** Whether the event came from the actor's own task or timer. Such an event skips schema validation when resent. */
   readonly isInternal?: boolean | undefined;
   /** @internal Identifies the event, which may have been stored twice around a crash or a restore. */
@@ -55,7 +57,7 @@ export interface DeadLettersQuery {
   readonly limit?: number | undefined;
 }
 
-export interface FailedEvent extends Pick<StoredDeadLetter, 'event' | 'reason' | 'error' | 'isInternal'> {
+export interface FailedEvent extends Pick<StoredDeadLetter, 'event' | 'reason' | 'error' | 'stack' | 'isInternal'> {
   /** Deduplicates the dead letter if its event is retried. */
   readonly id: string;
 }

@@ -425,7 +425,8 @@ export class Activation<R extends Runner> {
       return andThen(attempt, (dispatch) => {
         const wasIgnored = dispatch.outcome === false;
         const deadLetterResult = wasIgnored ? deadLetterResultIfIgnored(host.definition, batch, index) : undefined;
-        const { outcome, error, result }: RunnerResult = deadLetterResult ?? dispatch;
+        const finalResult: RunnerResult = deadLetterResult ?? dispatch;
+        const { outcome, error, result } = finalResult;
         // If the activation was aborted during the dispatch, the event is not to blame for the killed machine. Fail the
         // batch, so that the sender retries it with the next activation.
         if (this.hasEnded) throw this.#actorMovedError;
@@ -435,7 +436,14 @@ export class Activation<R extends Runner> {
         if (typeof outcome !== 'string') return;
         host.reportUndelivered(event, outcome);
         if (isStoredReason(outcome) || (batch.origins !== undefined && !dropsLateEvents(host.definition.machine)))
-          deadLetters.push({ event, id, reason: outcome, error, isInternal: isResentInternalEvent(id) });
+          deadLetters.push({
+            event,
+            id,
+            reason: outcome,
+            error,
+            stack: finalResult.stack,
+            isInternal: isResentInternalEvent(id),
+          });
       });
     });
     return andThen(allDispatched, () => {

@@ -65,6 +65,7 @@ const deadLetterSchema = z.object({
   event: z.looseObject({ type: z.string() }),
   reason: z.string(),
   error: z.string().optional(),
+  stack: z.string().optional(),
   isInternal: z.boolean().optional(),
   eventId: z.string().optional(),
 });
@@ -116,9 +117,8 @@ export class DeadLetterStore implements StoredDeadLetters {
   encode(key: string, letters: readonly FailedEvent[]): readonly NewDeadLetter[] {
     const { clock, jetStream } = this.#world;
     const limit = Math.min(recordBytesMax, (jetStream?.maxPayload ?? Number.POSITIVE_INFINITY) - envelopeBytesMax);
-    return letters.map(({ id, event, reason, error, isInternal = false }) => ({
-      id,
-      data: encodeCbor({
+    return letters.map(({ id, event, reason, error, stack, isInternal = false }) => {
+      const letter = {
         atMs: clock.now(),
         key,
         event: encodeEvent(event, limit),
@@ -127,8 +127,11 @@ export class DeadLetterStore implements StoredDeadLetters {
         // The id of a timer or a task may recur, and so does not identify one event.
         ...(!isInternal && { eventId: id }),
         ...(error !== undefined && { error: error.slice(0, errorLengthMax) }),
-      }),
-    }));
+      };
+      const data = encodeCbor(stack === undefined ? letter : { ...letter, stack });
+      // The stack gives way to an event that needs all the space, because only a complete event can be resent.
+      return { id, data: stack !== undefined && data.length > limit ? encodeCbor(letter) : data };
+    });
   }
 
   /** @throws if the dead letters are not stored */

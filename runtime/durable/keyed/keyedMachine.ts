@@ -14,7 +14,7 @@ import { errorText } from '../../../protocol/errors.ts';
 import { ownValue } from '../../../protocol/ownValue.ts';
 import type { Partition } from '../../../storage/actorStorage.ts';
 import type { ChildHooks } from '../../core/child/child.ts';
-import { describeExit, type ExitReason, isAbnormal } from '../../core/child/exitReason.ts';
+import { describeExit, type ExitReason, exitFields, isAbnormal } from '../../core/child/exitReason.ts';
 import { crashFields, MachineStartError, toExitReason } from '../../core/errors.ts';
 import { type DispatchResult, toCrashResult } from '../../core/instance/dispatch.ts';
 import { Instance } from '../../core/instance/instance.ts';
@@ -196,7 +196,8 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
     const isRunning = this.#instance !== undefined || this.record.finalState !== undefined;
     const hasView = isRunning && (outcome === true || this.record.exists);
     const view = hasView ? this.encodedView(this.record.version > previousVersion) : undefined;
-    return { outcome, error: dispatchResult.error, result: { reply: reply.data, view } };
+    const stack = outcome === 'crashed' ? dispatchResult.stack : undefined;
+    return { outcome, error: dispatchResult.error, stack, result: { reply: reply.data, view } };
   }
 
   /** Computes the error for a request to an actor that has finished, from its final state. */
@@ -354,8 +355,8 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
    * Stores the dead letter of a task or a timer that has failed. An event that an activity sent to its own machine is
    * dropped if the machine rejects it.
    */
-  undelivered(event: AnyEventObject, reason: DeadLetterReason, cause?: string): void {
-    if (reason === 'crashed') this.#addDeadLetter(event, cause);
+  undelivered(event: AnyEventObject, reason: DeadLetterReason, cause?: string, stack?: string): void {
+    if (reason === 'crashed') this.#addDeadLetter(event, cause, stack);
   }
 
   exited(reason: ExitReason): void {
@@ -381,7 +382,7 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
       scheduleStart(0);
       return;
     }
-    log.warn('unit_exited', { unit: id, reason: describeExit(reason), next: 'restart' });
+    log.warn('unit_exited', exitFields(id, reason, 'restart'));
     countRestart(metrics, host.name);
     const type = reason.type === 'error' ? reason.at?.event : undefined;
     this.record.history?.recordFailure(this.#currentDispatch?.event ?? { type: type ?? '' }, describeExit(reason));
@@ -389,9 +390,9 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
     scheduleStart(backoffDelayMs(host.settings.backoff, ++this.#consecutiveFailures, random.fraction()));
   }
 
-  #addDeadLetter(event: AnyEventObject, error: string | undefined): void {
+  #addDeadLetter(event: AnyEventObject, error: string | undefined, stack?: string): void {
     const { host, activation } = this.#options;
-    activation.addDeadLetter(this.record, { event, id: randomId(host.world.random), reason: 'crashed', error });
+    activation.addDeadLetter(this.record, { event, id: randomId(host.world.random), reason: 'crashed', error, stack });
   }
 
   // ── KeyedTransaction ──────────────────────────────────────────────────────

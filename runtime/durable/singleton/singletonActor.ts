@@ -332,9 +332,9 @@ export class SingletonActor implements Runner, SingletonTransaction, ChildHooks 
   }
 
   /** Stores a dead letter that the machine has caused by itself, for example with a task or a timer that failed. */
-  undelivered(event: AnyEventObject, reason: DeadLetterReason, cause?: string): void {
+  undelivered(event: AnyEventObject, reason: DeadLetterReason, cause?: string, stack?: string): void {
     const id = randomId(this.#options.context.world.random);
-    this.#activation.addDeadLetter(this.record, { event, id, reason, error: cause });
+    this.#activation.addDeadLetter(this.record, { event, id, reason, error: cause, stack });
   }
 
   /** Receives the events that the machine had deferred when it exited. */

@@ -5,6 +5,7 @@ const reportedAsExit = '`unit_exited` reports the same failure';
 
 export const actorEvents = {
   unit_exited: atLevels('info', 'warn')('<unit> failed: <reason> (next: <next>)', {
+    fields: ['stack'],
     help: "A normal exit is logged as `info`. `next` is the supervisor's response.",
   }),
   actor_crashed: error('<unit|actor> crashed: <error>', {
