@@ -3,7 +3,7 @@
 name: nats
 
 x-server: &server
-  image: nats:2.14
+  image: nats:2.15
   restart: always
   configs: [nats.conf]
   networks:

@@ -145,8 +145,7 @@ export const natsConfig = (config: ServerConfig): string => {
     `max_payload: ${config.maxPayload ?? maxPayloadDefault}`,
     ...optionalLines(tls, tlsLines),
     ...optionalLines(storeDirectory, (directory) => jetStreamLines(directory + generationSuffix, config)),
-    // A server without JetStream still needs the system account, which is used to check its routes.
-    ...(storeDirectory === undefined && routes !== undefined ? accountsBlock(systemAccounts(config)) : []),
+    ...accountsBlock(config.accounts ?? clusterAccounts(config)),
     ...(config.isVoterOnly ? ['server_tags: ["!jetstream"]'] : []),
     ...pingLines,
     ...optionalLines(routes, (settings) => [...reconnectLogLines, ...routeLines(config, host, settings)]),
@@ -279,19 +278,23 @@ export const startupOnlySettings = {
   sync: /^ *sync_interval: .*\n.*\$sync_interval.*\n/m,
 } as const;
 
-const jetStreamLines = (directory: string, config: ServerConfig): readonly string[] => [
-  ...configBlock('jetstream', [
+const jetStreamLines = (directory: string, config: ServerConfig): readonly string[] =>
+  configBlock('jetstream', [
     ...(config.isJetStreamDisabled ? ['enabled: false'] : []),
     `store_dir: ${quote(directory)}`,
     ...(config.accounts === undefined ? syncLines : []),
     `max_memory_store: ${config.storeMemoryMb ?? storeMemoryDefaultMb}MB`,
     `max_file_store: ${config.storeFileMb ?? storeFileDefaultMb}MB`,
-  ]),
-  ...accountsBlock(config.accounts ?? clusterAccounts(config)),
-];
+  ]);
 
-const accountsBlock = (accounts: readonly ServerAccount[]): readonly string[] =>
-  configBlock('accounts', accounts.flatMap(accountLines));
+/**
+ * Servers before 2.9.23 and 2.10.2 admit clients without credentials if `$SYS` is the only account (CVE-2023-47090), so
+ * an unused account is added in that case.
+ */
+const accountsBlock = (accounts: readonly ServerAccount[]): readonly string[] => {
+  const unusedAccounts = accounts.every(({ name }) => name === '$SYS') ? [{ name: 'UNUSED', users: [] }] : [];
+  return configBlock('accounts', [...accounts, ...unusedAccounts].flatMap(accountLines));
+};
 
 /**
  * Returns the default accounts. JetStream gets a separate account without imports or exports. If it shared the nodes'

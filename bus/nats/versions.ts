@@ -13,6 +13,8 @@ export const serverSetups = {
   pair: 'Two servers',
   replicated: 'Several servers',
   sizeLimit: 'An account storage limit or `max_bytes`',
+  systemAccountOnly: 'Your own configuration, if `$SYS` is its only account',
+  permissions: 'Users with publish permissions',
   fsync: '`sync_interval: always`',
   publicWebsocket: 'A WebSocket port that other machines can reach',
 } as const;
@@ -48,6 +50,13 @@ export const serverProblems = {
     setup: 'replicated',
     risk: 'each keyed definition needs 32 streams, because the shared commit log is unavailable',
   },
+  anonymousUser: {
+    fixedIn: '2.10.2',
+    backportedTo: '2.9.23',
+    setup: 'systemAccountOnly',
+    risk: 'the server admits clients without credentials (CVE-2023-47090)',
+    note: 'The generated configurations declare a second account, which prevents that.',
+  },
   // These servers check an account's limit only after a message has replaced its predecessor, and then remove the new
   // message. They also underestimate a message's size when they check `max_bytes`, and then evict the oldest message.
   lossyStorageLimit: {
@@ -58,8 +67,8 @@ export const serverProblems = {
   unsyncedRaftLog: {
     fixedIn: '2.10.23',
     setup: 'fsync',
-    risk: 'a power failure can lose acknowledged writes',
-    note: 'A single server honours the setting from 2.10.0.',
+    risk: 'the latest acknowledged writes are not synced to disk',
+    note: 'A single server syncs them from 2.10.0.',
   },
   // These servers cannot read several subjects from one replica as a snapshot that is isolated from writes.
   staleRead: {
@@ -76,12 +85,25 @@ export const serverProblems = {
     risk: 'a client without credentials can crash the server through its WebSocket port (CVE-2026-27889)',
     note: 'You can [do without that port](deploy.md#do-without-the-websocket-port).',
   },
+  traceToAnySubject: {
+    fixedIn: '2.12.6',
+    setup: 'permissions',
+    risk: 'a client can make the server send trace messages to any subject (CVE-2026-33249)',
+    note: 'Versions before 2.11.0 are not affected.',
+  },
   // The server's commit 837536b98 fixed this.
   websocketMqttCrash: {
     fixedIn: '2.14.3',
     backportedTo: '2.12.12',
     setup: 'publicWebsocket',
     risk: 'a WebSocket request for the path /mqtt can crash the server',
+  },
+  // These servers rewrite a half-superseded message file and rename it without a sync. Commit 1f459ae1d fixed this.
+  unsyncedCompaction: {
+    fixedIn: '2.15.0',
+    setup: 'fsync',
+    risk: 'a power failure can erase acknowledged state',
+    note: 'The server does not sync a message file that it has compacted. XFS is affected, while ext4 with its default options is not.',
   },
 } as const satisfies Readonly<Record<string, ServerProblem>>;
 
@@ -113,6 +135,12 @@ export const versionWithout = (problems: readonly ServerProblem[]): string =>
   problems.reduce((version, { fixedIn }) => (isAtLeast(version, fixedIn) ? version : fixedIn), serverVersionMin);
 
 export const recommendedServerVersion = versionWithout(Object.values(serverProblems));
+
+/** Returns the warning for a cluster on several machines, or undefined if the version is fit for production. */
+export const productionWarning = (version: string): string | undefined =>
+  isAtLeast(version, recommendedServerVersion)
+    ? undefined
+    : `nats-server ${version} is too old for production: ${serverProblems.unsyncedCompaction.risk}; install ${recommendedServerVersion} or later (docs/install.md#nats-server-versions)`;
 
 /**
  * The oldest nats-server whose deletions survive a crash. Older versions may serve a deleted message again, unless it

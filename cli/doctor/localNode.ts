@@ -15,9 +15,10 @@ import type { Context } from '../context.ts';
 import { fetchNodeReport, nodeCommandFormatter, pollUntilSettled } from '../healthReport.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 import { nodeDirectoryChecks } from './directory.ts';
+import { loginsCheck } from './logins.ts';
 import { machineChecks } from './machine.ts';
 import { componentChecks } from './nodes.ts';
-import type { WebsocketListener } from './serverVersion.ts';
+import { isNetworkUrl, type WebsocketListener } from './serverVersion.ts';
 import { nodeStorageChecks } from './storage.ts';
 
 export const localNodeChecks = async (context: Context, dir: string): Promise<readonly CheckResult[]> => {
@@ -29,7 +30,11 @@ export const localNodeChecks = async (context: Context, dir: string): Promise<re
   }
   const serverCount = existsSync(serverFilePath(dir)) ? (config.nats.servers?.length ?? 1) : 0;
   const commonChecks = [
-    ...(await machineChecks(context, { serverCount, websockets: listOwnWebsockets(dir) })),
+    ...(await machineChecks(context, {
+      serverCount,
+      isNetworked: isNetworkUrl(config.nats.url),
+      websockets: listOwnWebsockets(dir),
+    })),
     ok('isochron.json', `${config.name} of cluster ${config.cluster}, preset ${config.preset}`),
   ];
   if (isAwaitingMembership(dir)) {
@@ -60,7 +65,12 @@ const listOwnWebsockets = (dir: string): readonly WebsocketListener[] => {
 const runningNodeChecks = async (context: Context, dir: string, config: NodeConfigJson) => {
   try {
     const report = await pollUntilSettled(context, () => fetchNodeReport(dir, config));
-    return [...componentChecks(report, nodeCommandFormatter(dir)), ...(await nodeStorageChecks(dir, config))];
+    const ownServer = readServerFile(dir);
+    return [
+      ...componentChecks(report, nodeCommandFormatter(dir)),
+      ...(await nodeStorageChecks(dir, config)),
+      ...(ownServer === undefined ? [] : [await loginsCheck([ownServer], context.clock)]),
+    ];
   } catch (error) {
     if (!(error instanceof IsochronError)) throw error;
     return [fail('cluster', error.message)];

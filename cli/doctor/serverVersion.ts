@@ -5,12 +5,14 @@ import { isLoopback } from '../../bus/nats/servers.ts';
 import {
   isAtLeast,
   listServerProblems,
+  productionWarning,
   type ServerProblem,
   serverVersionMin,
   suggestedServerVersion,
   versionWithout,
 } from '../../bus/nats/versions.ts';
 import { messageOf } from '../../cluster/errors.ts';
+import { hostAndPort } from '../../cluster/files/servers/addresses.ts';
 import { findNatsServer } from '../../cluster/install/findNatsServer.ts';
 import type { Env } from '../../cluster/userDirectories.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
@@ -30,6 +32,8 @@ export interface ServerUse {
   readonly serverCount: number;
   /** Set for an application, whose server Isochron never starts. */
   readonly isApplication?: true;
+  /** Whether other machines use the servers, which makes the cluster a production setup. */
+  readonly isNetworked?: boolean;
   readonly websockets?: readonly WebsocketListener[];
 }
 
@@ -43,14 +47,14 @@ export const inspectLocalServer = async (env: Env) => {
 /** Checks this machine's nats-server. The first result is about the binary itself. */
 export const localServerChecks = async (
   env: Env,
-  { serverCount, isApplication, websockets = [] }: ServerUse,
+  { serverCount, isApplication, isNetworked, websockets = [] }: ServerUse,
 ): Promise<readonly CheckResult[]> => {
   if (isApplication) return [ok('nats-server', 'not needed here: Isochron starts no server for an application')];
   if (serverCount === 0) return [ok('nats-server', "not needed here: the cluster's servers run on other machines")];
   try {
     const { binary, version } = await inspectLocalServer(env);
     if (version === undefined) return [warn('nats-server', `${binary} does not report its version`)];
-    return [serverVersionCheck(binary, version, serverCount), ...websocketChecks(version, websockets)];
+    return [serverVersionCheck(binary, version, serverCount, isNetworked), ...websocketChecks(version, websockets)];
   } catch (error) {
     return [fail('nats-server', messageOf(error))];
   }
@@ -62,10 +66,19 @@ const installAdvice = (versionMin: string): string =>
 const describeProblems = (problems: readonly ServerProblem[]): string =>
   `${problems.map(({ risk }) => risk).join(', and ')}; ${installAdvice(versionWithout(problems))}`;
 
-export const serverVersionCheck = (binary: string, version: string, serverCount = 1): CheckResult => {
+export const isNetworkUrl = (url: string): boolean => !isLoopback(hostAndPort(url).host);
+
+export const serverVersionCheck = (
+  binary: string,
+  version: string,
+  serverCount = 1,
+  isNetworked = false,
+): CheckResult => {
   const server = `${binary} v${version}`;
   if (!isAtLeast(version, serverVersionMin))
     return fail('nats-server', `${server}; ${installAdvice(serverVersionMin)}`);
+  const warning = isNetworked ? productionWarning(version) : undefined;
+  if (warning !== undefined) return warn('nats-server', `${server}: ${warning}`);
   const problems = listServerProblems(version, 'replicated');
   if (problems.length === 0) return ok('nats-server', `${server} (supports any number of servers)`);
   if (serverCount >= replicatedServersMin)

@@ -1,25 +1,27 @@
 /** Runs the `doctor` checks that need a running cluster, and tests its servers' authentication and permissions. */
 
+import { existsSync, readdirSync } from 'node:fs';
 import type { Bus } from '../../bus/bus.ts';
-import { BusDeniedError } from '../../bus/errors.ts';
-import { connectNats } from '../../bus/nats/transport.ts';
+import { splitServerUrls } from '../../bus/nats/servers.ts';
 import { isThisMachine } from '../../bus/networkInterfaces.ts';
 import type { ClusterObserver, OperatorConnection } from '../../cluster/connect.ts';
-import { readClusterFiles, readClusterMembership, tlsOption } from '../../cluster/files/clusterFiles.ts';
+import { clusterPaths, readClusterFiles, readClusterMembership } from '../../cluster/files/clusterFiles.ts';
+import { normalizeServerUrl } from '../../cluster/files/configSchema.ts';
 import { hostAndPort } from '../../cluster/files/servers/addresses.ts';
+import { readCurrentServers } from '../../cluster/files/servers/currentServers.ts';
+import { readServerFile } from '../../cluster/files/servers/serverFile.ts';
 import { commandFor } from '../../cluster/findCluster.ts';
 import { inspectServers } from '../../cluster/status/servers.ts';
 import { findDeniedMethods } from '../../cluster/status/singleServer.ts';
 import { listWebsocketAddresses } from '../../cluster/webUi/websocketProxy.ts';
-import { errorText } from '../../protocol/errors.ts';
-import { verbs } from '../../protocol/verbs.ts';
 import { deadline } from '../../timing/waiting.ts';
 import type { Context } from '../context.ts';
 import { formatCount } from '../render/text.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
+import { defaultListeners, loginsCheck, type ServerListeners } from './logins.ts';
 import { clusterHealthChecks } from './nodes.ts';
 import { secretsCheck } from './secrets.ts';
-import { inspectLocalServer, serverVersionCheck, websocketChecks } from './serverVersion.ts';
+import { inspectLocalServer, isNetworkUrl, serverVersionCheck, websocketChecks } from './serverVersion.ts';
 import { clusterStorageChecks } from './storage.ts';
 
 /** How long to wait for the server to reject a forbidden message. This normally takes one round trip. */
@@ -41,7 +43,7 @@ export const runningClusterChecks = async (
     ...(await secretsCheck(connection)),
     await permissionsCheck(context, connection.bus),
     ...(await requestPermissionsCheck(context, connection)),
-    await anonymousAccessCheck(context, connection),
+    await loginsCheck(listListeners(context, connection), context.clock),
   ];
 };
 
@@ -68,7 +70,10 @@ const serversCheck = async (context: Context, { dir, record }: OperatorConnectio
     if (version === null || url === null) return [];
     if (version === localBinary?.version && isThisMachine(hostAndPort(url).host)) return [];
     const ownWebsockets = websockets.filter(({ host }) => host === hostAndPort(url).host);
-    return [serverVersionCheck(`${name} runs`, version, servers.length), ...websocketChecks(version, ownWebsockets)];
+    return [
+      serverVersionCheck(`${name} runs`, version, servers.length, isNetworkUrl(url)),
+      ...websocketChecks(version, ownWebsockets),
+    ];
   });
   return [
     ...(problems.length === 0
@@ -114,18 +119,14 @@ const requestPermissionsCheck = async (
   return [fail('requests', `${reason}; fix it with: ${commandFor(context, dir, ['upgrade'])}`)];
 };
 
-/** Connects without a key, which the server must reject. */
-const anonymousAccessCheck = async (
-  { clock, random }: Context,
-  { cluster, dir, login }: OperatorConnection,
-): Promise<CheckResult> => {
-  const tlsFiles = dir === '' ? undefined : readClusterFiles(dir).config.nats.tls;
-  const anonymousIdentity = { node: 'viewer', role: 'viewer', ...tlsOption(dir, tlsFiles) } as const;
-  try {
-    await (await connectNats({ servers: login.server, cluster, ...anonymousIdentity, clock, random, verbs })).drain();
-    return warn('logins', 'the server accepts connections without a key; run it with the generated nats.conf');
-  } catch (error) {
-    if (error instanceof BusDeniedError) return ok('logins', 'the server rejects connections without a key');
-    return warn('logins', `could not test whether the server requires a key: ${errorText(error)}`);
-  }
+/** Lists the ports of every server, or only the port that the user specified with `--nats`. */
+const listListeners = ({ globals }: Context, { dir, login }: OperatorConnection): readonly ServerListeners[] => {
+  if (dir === '' || globals.nats !== undefined)
+    return splitServerUrls(login.server).map((url) => ({ url: normalizeServerUrl(url) ?? url }));
+  const files = readClusterFiles(dir);
+  const { servers: urls } = readCurrentServers(files);
+  if (urls === undefined) return [files.config.nats];
+  const { node, nodes } = clusterPaths(dir);
+  const serverFiles = existsSync(nodes) ? readdirSync(nodes).flatMap((name) => readServerFile(node(name)) ?? []) : [];
+  return urls.map((url) => serverFiles.find((file) => file.url === url) ?? defaultListeners(url));
 };

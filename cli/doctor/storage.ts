@@ -1,6 +1,6 @@
 /** Checks how safely JetStream stores the data of a cluster, or of applications on the user's own NATS servers. */
 import { withoutCredentials } from '../../bus/nats/servers.ts';
-import { serverProblems } from '../../bus/nats/versions.ts';
+import { recommendedServerVersion } from '../../bus/nats/versions.ts';
 import type { OperatorConnection } from '../../cluster/connect.ts';
 import { messageOf, UsageError } from '../../cluster/errors.ts';
 import type { NodeConfigJson } from '../../cluster/files/configSchema.ts';
@@ -63,7 +63,7 @@ export const standaloneServerChecks = async (
     if (error instanceof UsageError) throw error;
     return [fail('NATS', `${loginFailureText(error)}. For an Isochron cluster, pass its directory with --dir`)];
   }
-  const remedy = `set sync_interval: always on nats-server ${serverProblems.unsyncedRaftLog.fixedIn} or later`;
+  const remedy = `set sync_interval: always on nats-server ${recommendedServerVersion} or later`;
   const fsyncDetail = report.fsync === false ? `${fsyncText(report)}; ${remedy}` : fsyncText(report);
   return [
     serverVersionCheck(`${withoutCredentials(url)} runs`, report.version, report.isClustered ? 3 : 1),

@@ -1,6 +1,6 @@
 /** The health check of a node's application: is its module loaded, are its actors running, and can they store state? */
 import { applicationSupervisorName } from '../../actors/application/supervisor.ts';
-import { serverProblems, supportsFsync } from '../../bus/nats/versions.ts';
+import { recommendedServerVersion, supportsFsync } from '../../bus/nats/versions.ts';
 import type { HealthCheck } from '../../protocol/health.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { unreadableStatusPattern } from '../../runtime/durable/record.ts';
@@ -103,7 +103,7 @@ export class ApplicationMonitor implements Monitor {
     if (server === undefined || supportsFsync(server.version, server.isClustered)) return {};
     if (!children.some(({ hasKeys, isSingleton }) => hasKeys || isSingleton)) return {};
     return {
-      warning: `nats-server ${server.version} cannot sync a write before it acknowledges it, so a power cut can lose stored actors; install nats-server ${serverProblems.unsyncedRaftLog.fixedIn} or later`,
+      warning: `nats-server ${server.version} cannot sync a write before it acknowledges it, so a power cut can lose stored actors; install nats-server ${recommendedServerVersion} or later`,
     };
   }
 }

@@ -7,13 +7,19 @@ import { DeliveriesMonitor } from './deliveries.ts';
 import { LedgerMonitor } from './ledger.ts';
 import { type Monitor, type MonitoredNode, runMonitors } from './monitor.ts';
 import { RoutesMonitor, singleServerCheck } from './routes.ts';
+import { serverVersionMonitors } from './serverVersion.ts';
 
 /** The validator's own nats-server, or undefined if it does not run one. */
 type Server = Pick<OwnServer, 'missing' | 'url'> | undefined;
 
 export const monitorValidator = (node: MonitoredNode, files: NodeFiles, server: Server) =>
   runMonitors(
-    [new LedgerMonitor(node), new DeliveriesMonitor(node), ...createRoutesMonitors(node, files, server)],
+    [
+      new LedgerMonitor(node),
+      new DeliveriesMonitor(node),
+      ...createRoutesMonitors(node, files, server),
+      ...serverVersionMonitors(server?.url ?? files.config.nats.url, node.world.clock),
+    ],
     node.world.clock,
   );
 

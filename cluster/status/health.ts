@@ -45,6 +45,7 @@ const componentByCheckName = new Map<string, ComponentName>([
   ['epoch', 'time'],
   ['server', 'routes'],
   ['nats-server', 'routes'],
+  ['server version', 'routes'],
   ['routes', 'routes'],
   ['signing', 'tokens'],
   ['revocations', 'tokens'],
@@ -136,6 +137,14 @@ const groupFindings = (reports: readonly ReportedCheck[]): readonly Finding[] =>
       fix: firstReport.fix ?? defaultFix(firstReport.name, firstReport.reporter),
     };
   });
+};
+
+/** Builds one warning per text, with the names of all nodes that report it. */
+const groupWarnings = (reports: readonly ReportedCheck[]): Pick<ComponentHealth, 'warnings'> => {
+  const findings = groupFindings(
+    reports.flatMap(({ warning, ...report }) => (warning ? { ...report, reason: warning } : [])),
+  );
+  return findings.length === 0 ? {} : { warnings: findings.map(({ cause }) => cause) };
 };
 
 type ComponentResult = Omit<ComponentHealth, 'name'>;
@@ -253,7 +262,10 @@ const routesHealth = (view: ClusterView): ComponentResult => {
       };
     });
   const routeReports = reports.filter(({ name }) => name === 'routes');
-  return toComponentResult([...serverFindings, ...groupFindings(reports)], statusWithoutFindings(routeReports, []));
+  return {
+    ...toComponentResult([...serverFindings, ...groupFindings(reports)], statusWithoutFindings(routeReports, [])),
+    ...groupWarnings(reports),
+  };
 };
 
 /** Whether admission tokens can be issued. Failures are only warnings while at least one validator can sign. */
@@ -324,12 +336,9 @@ const radiosHealth = (view: ClusterView): ComponentResult => {
 
 const applicationHealth = (view: ClusterView): ComponentResult => {
   const reports = collectReports(view, 'application');
-  const warnings = groupFindings(
-    reports.flatMap(({ warning, ...report }) => (warning ? { ...report, reason: warning } : [])),
-  );
   return {
     ...toComponentResult(groupFindings(reports), statusWithoutFindings(reports, [])),
-    ...(warnings.length > 0 && { warnings: warnings.map(({ cause }) => cause) }),
+    ...groupWarnings(reports),
   };
 };
 

@@ -20,7 +20,7 @@ const section = (): string =>
     '',
     '<!-- `npm run docs` generates this section from bus/nats/versions.ts. -->',
     '',
-    `Use nats-server ${recommendedServerVersion} or later in production, preferably a release that NATS still maintains, such as ${suggestedServerVersion}. Isochron runs on ${serverVersionMin} or later, which is enough for development and the tutorials. Older servers have the problems below, and \`isochron doctor\` warns about the risks to your cluster.`,
+    `Use nats-server ${recommendedServerVersion} or later in production, preferably a release that NATS still maintains, such as ${suggestedServerVersion}. Isochron runs on ${serverVersionMin} or later, which is enough for development and the tutorials. Older servers have the problems below, and \`isochron doctor\` warns about the risks to your cluster. If a cluster on several machines uses an older server, \`init\` and \`status\` warn too.`,
     '',
     '| Fixed in | Affected setup | Problem |',
     '|---|---|---|',

@@ -27,7 +27,7 @@ import { directoryChecks, locallyRunningNodes } from '../../doctor/directory.ts'
 import { localNodeChecks } from '../../doctor/localNode.ts';
 import { machineChecks } from '../../doctor/machine.ts';
 import { runningClusterChecks } from '../../doctor/servers.ts';
-import type { ServerUse } from '../../doctor/serverVersion.ts';
+import { isNetworkUrl, type ServerUse } from '../../doctor/serverVersion.ts';
 import { standaloneServerChecks } from '../../doctor/storage.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import type { Colour } from '../../output.ts';
@@ -98,7 +98,11 @@ const findServerUse = (context: Context): ServerUse => {
     const { servers, url } = files.config.nats;
     const isRemote = [url, ...(servers ?? [])].every((serverUrl) => !isThisMachine(hostAndPort(serverUrl).host));
     if (isRemote && locallyRunningNodes(files).length === 0) return { serverCount: 0 };
-    return { serverCount: servers?.length ?? 1, websockets: listWebsocketAddresses(files) };
+    return {
+      serverCount: servers?.length ?? 1,
+      isNetworked: isNetworkUrl(url),
+      websockets: listWebsocketAddresses(files),
+    };
   } catch {
     return { serverCount: 1 };
   }

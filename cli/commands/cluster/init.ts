@@ -18,7 +18,7 @@ import { fieldParameters, type Parameters, type Preset, parseParameters } from '
 import { isName } from '../../../protocol/roles.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
-import { localServerChecks } from '../../doctor/serverVersion.ts';
+import { isNetworkUrl, localServerChecks } from '../../doctor/serverVersion.ts';
 import { formatCount, plain } from '../../render/text.ts';
 import { parameterChanges } from './parameterChanges.ts';
 
@@ -60,7 +60,7 @@ export const run = async (context: Context, args: Arguments<'init'>): Promise<un
     output.message(
       `the cluster is named ${newCluster.cluster}, after ${plain(folder)}; use --name to choose another name`,
     );
-  if (isLocal) await warnAboutLocalServer(context, nats);
+  await warnAboutLocalServer(context, nats, isLocal);
   output.confirmation(newCluster, () =>
     [
       describeCluster(newCluster, nats),
@@ -70,12 +70,19 @@ export const run = async (context: Context, args: Arguments<'init'>): Promise<un
   );
 };
 
-/** Warns if this machine's nats-server is too old for the new cluster. A missing server is left to `up`. */
-const warnAboutLocalServer = async ({ env, output }: Context, nats: NewCluster['nats']): Promise<void> => {
+/**
+ * Warns if this machine's nats-server is too old for the new cluster. Other machines often have the same package, so
+ * the version matters even if the servers will run there. A missing server is left to `up`.
+ */
+const warnAboutLocalServer = async (
+  { env, output }: Context,
+  nats: NewCluster['nats'],
+  isLocal: boolean,
+): Promise<void> => {
   const { servers = [nats] } = nats;
   const websockets = servers.map(({ url, websocketPort }) => ({ host: hostAndPort(url).host, port: websocketPort }));
-  for (const { detail, status } of await localServerChecks(env, { serverCount: servers.length, websockets }))
-    if (status === 'warn') output.warn(detail);
+  const use = { serverCount: servers.length, isNetworked: isNetworkUrl(nats.url), ...(isLocal && { websockets }) };
+  for (const { detail, status } of await localServerChecks(env, use)) if (status === 'warn') output.warn(detail);
 };
 
 /**

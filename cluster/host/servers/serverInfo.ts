@@ -12,6 +12,7 @@ const serverInfoSchema = z.object({
   /** The name of the NATS cluster that the server belongs to. */
   cluster: z.string().default(''),
   version: z.string().default(''),
+  auth_required: z.boolean().default(false),
   tls_required: z.boolean().default(false),
   /** The challenge that a client with an nkey signs. */
   nonce: z.string().optional(),

@@ -2,7 +2,12 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { isAtLeast, recommendedServerVersion, suggestedServerVersion } from '../../../bus/nats/versions.ts';
+import {
+  isAtLeast,
+  listServerProblems,
+  recommendedServerVersion,
+  suggestedServerVersion,
+} from '../../../bus/nats/versions.ts';
 import { localServerChecks, serverVersionCheck, websocketChecks } from '../../../cli/doctor/serverVersion.ts';
 import { withServerVersions } from '../../../scripts/reference/serverVersions.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -42,6 +47,19 @@ it("this machine's server is judged by its version and by its use", async () => 
     { name: 'nats-server', status: 'ok' },
     { name: 'websocket', status: 'warn' },
   ]);
+});
+
+it.each([
+  ['2.9.10', 'warn'],
+  ['2.14.5', 'warn'],
+  ['2.15.0', 'ok'],
+])('nats-server %s in a cluster on several machines is reported as %s', (version, status) => {
+  expect(serverVersionCheck('nats-server', version, 2, true).status).toBe(status);
+});
+
+it('every server before 2.15 is listed as unsafe in a power failure', () => {
+  expect(listServerProblems('2.14.5', 'fsync')).toHaveLength(1);
+  expect(listServerProblems('2.15.0', 'fsync')).toEqual([]);
 });
 
 it('the suggested download has every fix', () => {
