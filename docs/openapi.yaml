@@ -473,7 +473,7 @@ paths:
                   nonce:
                     type: string
                     pattern: ^[0-9a-f]{32}$
-                    description: 16 bytes, lower-case hex
+                    description: "The random input of the derivation. Keep it secret: with the link secret, it yields K and Ks."
                   counter:
                     type: integer
                     minimum: 0
@@ -618,7 +618,7 @@ paths:
                   nonce:
                     type: string
                     pattern: ^[0-9a-f]{32}$
-                    description: 16 bytes, lower-case hex
+                    description: "The random input of the derivation. Keep it secret: with the link secret, it yields K and Ks."
                   counter:
                     type: integer
                     minimum: 0

@@ -9,6 +9,7 @@
 import { z } from 'zod';
 import { base64, emptySchema, epochSchema, hex } from '../declaration.ts';
 import { localHealthReportSchema } from '../health.ts';
+import { mapKeySecrets } from '../identity/keySecrets.ts';
 import { keyMaterialReplySchema, requireKeySelector } from '../identity/verbs.ts';
 import { verbs } from '../verbs.ts';
 
@@ -41,8 +42,7 @@ const issueTokenRequestSchema = z
   .describe('A reply that contains keys can be passed back unchanged.');
 
 const keysReplySchema = keyMaterialReplySchema.omit({ sealed: true, planDigest: true }).extend({
-  featureKey: hex(32).describe('K'),
-  sessionKey: hex(32).describe('Ks'),
+  ...mapKeySecrets(({ bytes, description }) => hex(bytes).describe(description)),
   channel: keyMaterialReplySchema.shape.channel
     .optional()
     .describe('Source of the channel bits. The `test` source is not secret. Absent in replies from older versions.'),

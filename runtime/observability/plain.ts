@@ -6,7 +6,7 @@
 
 import { toHex } from '../../protocol/bytes.ts';
 import { describeFunction } from '../../protocol/supervisor/withoutSchemas.ts';
-import { isSecretName, withoutSecrets } from './log/redact.ts';
+import { isSecretField, withoutSecrets } from './log/redact.ts';
 
 /** Maximum depth of a displayed value. The limit also terminates cycles. */
 const depthMax = 12;
@@ -77,8 +77,8 @@ class BoundedCopier {
   isCut = false;
   readonly #depthMax: number;
   readonly #options: CopyOptions;
-  /** The kind of value being copied, which determines whether it is redacted. */
-  #fieldKind: 'definition' | 'data' | 'secret';
+  /** The name of the data field being copied, which determines whether it is redacted. Definitions have none. */
+  #fieldName: string | undefined;
   /** If set, no field takes more than half of the remaining budget, so that later fields are visible too. */
   readonly #limitsFieldSize: boolean;
   /** The containers that enclose the current value. */
@@ -88,7 +88,7 @@ class BoundedCopier {
     this.remainingBytes = bytesMax;
     this.#options = options;
     this.#depthMax = options.depthMax ?? depthMax;
-    this.#fieldKind = options.isDefinition ? 'definition' : 'data';
+    this.#fieldName = options.isDefinition ? undefined : '';
     this.#limitsFieldSize = splitsBudget;
   }
 
@@ -105,8 +105,9 @@ class BoundedCopier {
   }
 
   #copyValue(value: unknown, reservedBytes: number): unknown {
-    const isSecret = this.#fieldKind === 'secret' && (typeof value === 'string' || value instanceof Uint8Array);
-    if (isSecret) return this.#copyText(redactedText, reservedBytes);
+    const isTextOrBytes = typeof value === 'string' || value instanceof Uint8Array;
+    if (isTextOrBytes && isSecretField(this.#fieldName ?? '', value))
+      return this.#copyText(redactedText, reservedBytes);
     if (typeof value === 'string') return this.#copyText(value, reservedBytes);
     this.remainingBytes -= smallValueBytes;
     if (typeof value === 'function') {
@@ -203,11 +204,10 @@ class BoundedCopier {
   }
 
   #copyField(source: Readonly<Record<string, unknown>>, key: string, reservedBytes: number): unknown {
-    const outerFieldKind = this.#fieldKind;
-    if (outerFieldKind !== 'definition' || definitionDataFields.includes(key))
-      this.#fieldKind = isSecretName(key) ? 'secret' : 'data';
+    const outerFieldName = this.#fieldName;
+    if (outerFieldName !== undefined || definitionDataFields.includes(key)) this.#fieldName = key;
     const copy = this.#copyPart(source, key, reservedBytes);
-    this.#fieldKind = outerFieldKind;
+    this.#fieldName = outerFieldName;
     return copy;
   }
 

@@ -12,7 +12,7 @@ const libraryFolders = ['bus', 'client/remote', 'runtime', 'storage', 'timing'];
 const libraryProtocol = [
   ...['bytes', 'crypto', 'cryptoTypes', 'errors', 'exactNumbers', 'nkeys', 'ownValue', 'text'],
   ...['declaration', 'health', 'libraryMethods', 'libraryOptions', 'optionNames', 'roles'],
-  ...['identity/identity', 'identity/inverseSecret', 'keyed', 'programs', 'supervisor'],
+  ...['identity/identity', 'identity/inverseSecret', 'identity/keySecrets', 'keyed', 'programs', 'supervisor'],
 ];
 
 /** The parts of the cluster that the library's released API exposes. Do not extend this list. */

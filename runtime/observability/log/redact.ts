@@ -4,12 +4,24 @@
  */
 
 import { errorText } from '../../../protocol/errors.ts';
+import { type KeySecretField, keySecretFields } from '../../../protocol/identity/keySecrets.ts';
+
+const keySecrets = Object.entries<KeySecretField>(keySecretFields).map(([name, field]) => ({
+  ...field,
+  // The pattern also matches the name in snake case, and at the end of a longer name.
+  namePattern: name.replace(/^.|[A-Z]/g, (letter, index) => {
+    const eitherCase = `[${letter.toLowerCase()}${letter.toUpperCase()}]`;
+    return index === 0 ? eitherCase : `_?${eitherCase}`;
+  }),
+}));
+const uniqueKeyNamesPattern = keySecrets.flatMap((field) => (field.isCommonName ? [] : [field.namePattern])).join('|');
+const commonKeySecrets = keySecrets.filter(({ isCommonName }) => isCommonName);
 
 /**
  * Matches the suffix of secret field names, such as `admin_secret`, `secret_key` and `apiToken`, but not `publicKey` or
  * `natsKey`.
  */
-const secretSuffixPattern = '(?:[sS]ecret|[pP]assword|[pP]assphrase|[tT]oken|(?:[pP]rivate|[sS]ecret)_?[kK]ey)';
+const secretSuffixPattern = `(?:[sS]ecret|[pP]assword|[pP]assphrase|[tT]oken|(?:[pP]rivate|[sS]ecret)_?[kK]ey|${uniqueKeyNamesPattern})`;
 const quotedTextPattern = '(?:[^"\\\\\\n]|\\\\.)*';
 
 /** Matches secrets. Captured groups are kept in the output, to show what was removed. */
@@ -33,12 +45,46 @@ const secretsPattern = new RegExp(
   'g',
 );
 
-export const withoutSecrets = (text: string): string => text.replace(secretsPattern, '$1$2$3$4$5$6[redacted]');
+/** Matches this many bytes in hex, in base64, or in the forms in which JSON and Node print a byte array. */
+const bytesPattern = (bytes: number): string =>
+  [
+    `[0-9a-fA-F]{${2 * bytes}}(?![0-9a-zA-Z])`,
+    `[\\w+/-]{${Math.ceil((4 * bytes) / 3)}}=+`,
+    `\\{(?:\\s*\\\\*"\\d+\\\\*": ?\\d+,?){${bytes}}\\s*\\}`,
+    `\\{\\\\*"type\\\\*":\\\\*"Buffer\\\\*",\\\\*"data\\\\*":\\[[\\d,]*\\]\\}`,
+    `Uint8Array\\(${bytes}\\) \\[(?:[\\d,\\s]|\\\\+n)*\\]`,
+    `<Buffer(?: [0-9a-f]{2}){${bytes}}>`,
+  ].join('|');
+
+/** Matches a secret field of a device's keys by its name and size. Only the group with the name is captured. */
+const keySecretPatterns = keySecrets.map(
+  ({ bytes, namePattern }) => new RegExp(`(${namePattern}\\\\*["']?[:=] ?\\\\*["']?)(?:${bytesPattern(bytes)})`, 'g'),
+);
+const keySecretNamePattern = new RegExp(keySecrets.map(({ namePattern }) => namePattern).join('|'));
+
+const withoutKeySecrets = (text: string): string =>
+  keySecretNamePattern.test(text)
+    ? keySecretPatterns.reduce((rest, pattern) => rest.replace(pattern, '$1[redacted]'), text)
+    : text;
+
+export const withoutSecrets = (text: string): string =>
+  withoutKeySecrets(text).replace(secretsPattern, '$1$2$3$4$5$6[redacted]');
 
 const secretNamePattern = new RegExp(`(?:seed|passwd|authorization|api[_-]?key|${secretSuffixPattern})$`, 'i');
 
-/** Returns whether a field with this name holds a secret. */
-export const isSecretName = (field: string): boolean => secretNamePattern.test(field);
+const commonNameRules = commonKeySecrets.map(({ bytes, namePattern }) => ({
+  bytes,
+  name: new RegExp(`${namePattern}$`),
+  text: new RegExp(`^(?:${bytesPattern(bytes)})$`),
+}));
+
+/** Returns whether the text or bytes in a field with this name are a secret. */
+export const isSecretField = (field: string, value: string | Uint8Array): boolean =>
+  secretNamePattern.test(field) ||
+  commonNameRules.some(
+    ({ bytes, name, text }) =>
+      name.test(field) && (typeof value === 'string' ? text.test(value) : value.length === bytes),
+  );
 
 /** Returns an error's text with secrets redacted, for display to users and other processes. */
 export const redactedErrorText = (error: unknown): string => withoutSecrets(errorText(error));
