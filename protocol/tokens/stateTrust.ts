@@ -5,7 +5,7 @@
  *
  * The verifier holds the membership itself, so it applies the same rule as a validator: once it knows of a revocation,
  * it accepts no reply from the revoked validator, or from one that has missed the revocation. Validators up to version
- * 0.6 do not sign. Their replies are accepted, but cannot bring back a group key that a revocation has replaced.
+ * 0.6 do not sign. Their replies are accepted, but only with the group key that the membership names.
  */
 import { fromBase64, fromHex, fromUtf8, toHex, utf8 } from '../bytes.ts';
 import { ed25519Verify, equalBytes } from '../crypto.ts';
@@ -62,8 +62,6 @@ export class StateTrust {
   readonly #fetchedVersions = new Map<string, string>();
   /** The validators that have signed a reply. An unsigned reply in their name is forged. */
   readonly #signers = new Set<string>();
-  /** Whether the previous group key is known to have been replaced without a revocation. */
-  #wasKeyChangeRoutine = false;
   /** Counts the revocations of group keys that this verifier has learned of. Earlier replies must not be used. */
   keyRevocations = 0;
 
@@ -88,7 +86,7 @@ export class StateTrust {
       throw untrustedReplyError(reply, 'it has an outdated token key');
     if (signature === undefined) {
       if (this.#signers.has(name)) throw untrustedReplyError(reply, 'it is not signed');
-      return this.#wasKeyChangeRoutine ? reply : { ...reply, groupKeys: groupKeys.slice(0, 1) };
+      return { ...reply, groupKeys: groupKeys.slice(0, 1) };
     }
     if (!ed25519Verify(validator.peerKey, signedStateBytes(this.#options.cluster, reply), fromHex(signature)))
       throw untrustedReplyError(reply, 'its signature is invalid');
@@ -117,13 +115,11 @@ export class StateTrust {
     if (this.#snapshot !== undefined && compareSnapshots(snapshot, this.#snapshot) <= 0) return;
     const members = new Members(snapshot);
     const previous = this.#members;
-    if (previous === undefined) this.#wasKeyChangeRoutine = members.revocationVersion === 0;
-    else {
+    if (previous !== undefined) {
       const hasNewKey = !equalBytes(snapshot.groupKey, previous.groupKey ?? new Uint8Array());
       const isRevocation =
         exposesValidatorSecrets(trustedKeysOf(previous), members) ||
         (hasNewKey && members.revocationVersion !== previous.revocationVersion);
-      if (hasNewKey || isRevocation) this.#wasKeyChangeRoutine = !isRevocation;
       if (isRevocation) this.keyRevocations++;
     }
     this.#snapshot = snapshot;

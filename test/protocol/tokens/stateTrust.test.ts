@@ -132,12 +132,12 @@ describe('a membership', () => {
 });
 
 test.each<[string, Membership[], number, boolean]>([
-  ['no change', [initial], 0, true],
-  ['an unknown history with a revocation', [deviceRevoked], 0, false],
-  ['a routine change of the key', [initial, keyReplaced], 0, true],
-  ['the revocation of a device', [initial, deviceRevoked], 0, true],
-  ['the revocation of the key', [initial, keyRevoked], 1, false],
-  ['a new key and any revocation', [initial, membershipOf(1, { ...withoutDevice, groupKey: newGroupKey })], 1, false],
+  ['no change', [initial], 0],
+  ['an unknown history with a revocation', [deviceRevoked], 0],
+  ['a routine change of the key', [initial, keyReplaced], 0],
+  ['the revocation of a device', [initial, deviceRevoked], 0],
+  ['the revocation of the key', [initial, keyRevoked], 1],
+  ['a new key and any revocation', [initial, membershipOf(1, { ...withoutDevice, groupKey: newGroupKey })], 1],
   [
     'new keys for a validator',
     [
@@ -145,25 +145,17 @@ test.each<[string, Membership[], number, boolean]>([
       membershipOf(1, { members: [validator, { ...first, ...second, peerId: first.peerId, peerKey: first.peerKey }] }),
     ],
     1,
-    false,
   ],
-  ['a revocation and another change', [deviceRevoked, membershipOf(2, withoutDevice)], 0, false],
+  ['a revocation and another change', [deviceRevoked, membershipOf(2, withoutDevice)], 0],
   [
     'a revocation and a routine change of the key',
     [deviceRevoked, membershipOf(2, { ...withoutDevice, groupKey: thirdGroupKey })],
     0,
-    true,
   ],
-])(
-  'after %s, an unsigned reply supplies a previous key only if it is safe',
-  async (_, history, revocations, isSafe) => {
-    const { trust, receive } = setUp({ systemKey });
-    for (const membership of history) await receive(membership, replyOf(membership));
-    const last = history.at(-1)!;
-    const { groupKeys } = await receive(last, releasedReplyOf(last));
-    expect([trust.keyRevocations, groupKeys]).toEqual([
-      revocations,
-      [...last.reply.groupKeys, ...(isSafe ? ['previous'] : [])],
-    ]);
-  },
-);
+])('after %s, an unsigned reply supplies no key besides that of the membership', async (_, history, revocations) => {
+  const { trust, receive } = setUp({ systemKey });
+  for (const membership of history) await receive(membership, replyOf(membership));
+  const last = history.at(-1)!;
+  const { groupKeys } = await receive(last, releasedReplyOf(last));
+  expect([trust.keyRevocations, groupKeys]).toEqual([revocations, last.reply.groupKeys]);
+});
