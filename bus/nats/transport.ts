@@ -46,11 +46,11 @@ export class NatsBus extends BusCore {
   }
 
   /**
-   * Disconnects from the current server and switches to these servers.
+   * Disconnects from the current server and switches to these servers, and to a new nkey seed if one is given.
    * @throws TlsRequiredError, BusOptionError, in which case nothing changes
    */
-  reconnect(servers: readonly string[]): void {
-    this.#transport.reconnect(servers);
+  reconnect(servers: readonly string[], seed?: string): void {
+    this.#transport.reconnect(servers, seed);
   }
 }
 
@@ -84,7 +84,7 @@ interface DesiredSubscription {
 
 class NatsTransport implements Transport {
   readonly #clock: Clock;
-  readonly #options: NatsOptions;
+  #options: NatsOptions;
   #connect: () => Promise<NatsConnection>;
   readonly #subscriptions = new Set<DesiredSubscription>();
   /** The handlers of the current connection, by subscription id. */
@@ -158,8 +158,9 @@ class NatsTransport implements Transport {
     });
   }
 
-  reconnect(servers: readonly string[]): void {
+  reconnect(servers: readonly string[], seed?: string): void {
     if (this.#state.type === 'closed') return;
+    if (seed !== undefined) this.#options = { ...this.#options, seed };
     this.#connect = this.#createConnector(servers);
     const previousConnection = this.#connection;
     this.#connection = undefined;

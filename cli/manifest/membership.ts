@@ -87,8 +87,8 @@ const membershipSubcommands = [
   },
   {
     name: 'new-logins',
-    summary: 'rotate the operator and viewer credentials',
-    description: `Generates new operator and viewer keys. The servers then reject the old keys. ${confirmationNote}`,
+    summary: 'rotate the operator, viewer and host credentials',
+    description: `Generates new operator and viewer keys, and a new keys/host.nk for isochron up. The servers then reject the old keys. ${confirmationNote}`,
     json: changeJsonHelp,
     options: signingOptions,
     examples: { 'isochron membership new-logins': 'lock out an operator who has left' },
@@ -96,7 +96,7 @@ const membershipSubcommands = [
   {
     name: 'hand-over',
     summary: 'rotate the administrator, operator, viewer and token keys',
-    description: `Generates new administrator, operator, viewer and token signing keys, and invalidates all previous ones. It requires keys/system.nk or --deputy. ${confirmationNote}`,
+    description: `Generates new administrator, operator, viewer, host and token signing keys, and invalidates all previous ones. It requires keys/system.nk or --deputy. ${confirmationNote}`,
     json: changeJsonHelp,
     args: [{ name: 'file', summary: 'restore the members listed in this earlier membership file' }],
     options: [deputyOption],

@@ -21,6 +21,7 @@ import { nodePaths } from './nodeFiles.ts';
 import { readText } from './read.ts';
 import {
   hostStoreKey,
+  isCurrentHostKey,
   listServers,
   parseServerFile,
   prepareServerFile,
@@ -154,11 +155,13 @@ export const prepareMembershipFiles = (
 /**
  * Prepares `nats.conf` for a single-server cluster that runs without `up`. Other servers update themselves.
  * @param apply how the server will get the file. For a reload, settings that need a restart are not added.
+ * @param newHostSeed the seed that is about to replace `keys/host.nk`
  */
 export const prepareSingleServerFiles = (
   files: ClusterFiles,
   snapshot: Snapshot,
   apply: 'reload' | 'restart' = 'reload',
+  newHostSeed?: string,
 ): readonly PendingFile[] => {
   const { key, natsConf } = clusterPaths(files.dir);
   const userKeys = snapshot.logins === undefined ? [key('operator'), key('viewer')] : [];
@@ -166,8 +169,10 @@ export const prepareSingleServerFiles = (
   if (files.config.nats.servers !== undefined || !hasRequiredFiles) return [];
   const host = readNkey(key('host'));
   const { operator, viewer } = readLoginPublicKeys(files.dir);
-  const publicKeys = { operator, viewer, host: host.publicKey, store: hostStoreKey(host.seed).publicKey };
-  const text = natsConfig(singleServerConfig(files, serverUsers(snapshot, publicKeys), host.seed));
+  // A replaced key must also lose the logins that are derived from it.
+  const hostSeed = newHostSeed ?? (isCurrentHostKey(snapshot, host.seed) ? host.seed : undefined);
+  const publicKeys = { operator, viewer, host: host.publicKey, store: hostSeed && hostStoreKey(hostSeed).publicKey };
+  const text = natsConfig(singleServerConfig(files, serverUsers(snapshot, publicKeys), hostSeed));
   const currentText = readText(natsConf);
   const omittedSettings =
     apply === 'reload' ? Object.values(startupOnlySettings).filter((pattern) => !pattern.test(currentText)) : [];

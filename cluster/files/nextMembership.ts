@@ -59,10 +59,12 @@ export interface SignedMembership extends VerifiedMembership {
   readonly drafts: readonly PendingFile[];
   /** The new secret that authenticates the nats-servers to each other, in hex, if the membership changes it. */
   readonly routeSecret?: string | undefined;
+  /** The new seed of `keys/host.nk`, if the membership replaces that key. */
+  readonly hostSeed?: string | undefined;
 }
 
-/** New NATS keys for the operator and the viewer. */
-export type LoginKeys = Readonly<Record<keyof Logins, Nkey>>;
+/** New NATS keys for the operator and the viewer, and optionally for `isochron up`. */
+export type LoginKeys = { readonly [Role in keyof Logins]: Nkey };
 
 interface SigningRequest {
   readonly files: ClusterFiles;
@@ -115,6 +117,7 @@ export const signNextMembership = (request: SigningRequest, change: Partial<Snap
     snapshot,
     drafts: [...credentialFiles, ...prepareAdminBundle(paths.adminBundle, bundleChanges), ...(tokenKey?.drafts ?? [])],
     routeSecret: tokenKey?.routeSecret,
+    hostSeed: userKeys?.host?.seed,
   };
 };
 
@@ -144,18 +147,26 @@ const credentialFields = (
 ): Partial<SnapshotFields> => {
   if (userKeys === undefined) return {};
   const { logins, revoked = [] } = currentMembership.snapshot;
-  const replacedKeys = [...Object.values(logins ?? {}), ...Object.values(readLoginPublicKeys(files.dir))];
+  const { host: currentHostKey, ...currentUserKeys } = logins ?? {};
+  const hostFile = clusterPaths(files.dir).key('host');
+  const hostKeys = [currentHostKey ?? [], existsSync(hostFile) ? readNkey(hostFile).publicKey : []].flat();
+  const replacedKeys = [
+    ...Object.values<string>(currentUserKeys),
+    ...Object.values(readLoginPublicKeys(files.dir)),
+    ...(userKeys.host === undefined ? [] : hostKeys),
+  ];
+  const host = userKeys.host?.publicKey ?? currentHostKey;
   return {
-    logins: { operator: userKeys.operator.publicKey, viewer: userKeys.viewer.publicKey },
+    logins: { operator: userKeys.operator.publicKey, viewer: userKeys.viewer.publicKey, ...(host && { host }) },
     revoked: [...new Set([...(change.revoked ?? revoked), ...replacedKeys])],
   };
 };
 
-/** Prepares the operator and viewer key files. Their public keys go into the membership. */
+/** Prepares the new key files. Their public keys go into the membership. */
 const prepareCredentialFiles = (dir: string, userKeys: LoginKeys | undefined): readonly PendingFile[] => {
   if (userKeys === undefined) return [];
   const { formerOperator, key } = clusterPaths(dir);
-  const { operator, viewer } = userKeys;
+  const { host, operator, viewer } = userKeys;
   return [
     // Back up the previous operator key, unless a backup exists. After several rotations in a stopped cluster, the
     // servers still accept only the oldest key.
@@ -164,6 +175,7 @@ const prepareCredentialFiles = (dir: string, userKeys: LoginKeys | undefined): r
       : [secretFile(formerOperator, readText(key('operator')))]),
     secretFile(key('operator'), `${operator.seed}\n`),
     secretFile(key('viewer'), `${viewer.seed}\n`),
+    ...(host === undefined ? [] : [secretFile(key('host'), `${host.seed}\n`)]),
   ];
 };
 

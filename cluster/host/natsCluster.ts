@@ -3,7 +3,7 @@
  * root supervisor in the `isochron up` process.
  */
 import type { Bus } from '../../bus/bus.ts';
-import { connectNats } from '../../bus/nats/transport.ts';
+import { connectNats, type NatsBus } from '../../bus/nats/transport.ts';
 import { tracedBus } from '../../bus/traced.ts';
 import { verbs } from '../../protocol/verbs.ts';
 import { describeExit, type ExitReason } from '../../runtime/core/child/exitReason.ts';
@@ -20,6 +20,7 @@ import type { LoadedCluster } from '../files/readCluster.ts';
 import { readLogLevel } from '../logs/logLevel.ts';
 import { serviceProxiedEnvVar } from '../service/serve.ts';
 import { isNatsServer } from '../status/view.ts';
+import { createHostSeedSelector, followHostSeed, type HostSeedSelector } from './hostKey.ts';
 import { createHostSystem, defineHostChild } from './hostSystem.ts';
 import { LogFiles } from './logFiles.ts';
 import { followMembership, startJoinedNodes, stopRemovedNodes } from './membershipChanges.ts';
@@ -59,21 +60,25 @@ type NatsCluster = RunningCluster & { readonly nats: string };
  * had started
  */
 export const startNatsCluster = async (options: NatsClusterOptions): Promise<NatsCluster> => {
-  const { loadedCluster, clock, env } = options;
+  const { clock, env } = options;
+  const selectHostSeed = createHostSeedSelector(options.loadedCluster, options.random);
+  const loadedCluster = { ...options.loadedCluster, hostSeed: selectHostSeed(options.loadedCluster.snapshot) };
   const level = readLogLevel(env);
   const logs = new LogFiles(clusterPaths(loadedCluster.dir).logs, clock);
   let servers: readonly StartedServer[] = [];
   try {
     servers = await startServers(planServers(loadedCluster), logs, clock);
     const tracing = await openTracing(version);
-    const bus = tracedBus(await connectHost(options, servers), tracing);
+    const connection = await connectHost({ ...options, loadedCluster }, servers);
+    const switchHostSeed = followHostSeed(connection, servers, loadedCluster.hostSeed);
+    const bus = tracedBus(connection, tracing);
     const log = createLog({
       node: 'host',
       clock,
       level,
       destination: { write: (line) => logs.get('host').write(line) },
     });
-    return runCluster({ ...options, servers, bus, log, logs, tracing });
+    return runCluster({ ...options, loadedCluster, selectHostSeed, switchHostSeed, servers, bus, log, logs, tracing });
   } catch (error) {
     await Promise.all(servers.map(({ firstIncarnation }) => firstIncarnation.stop()));
     await logs.close();
@@ -84,7 +89,7 @@ export const startNatsCluster = async (options: NatsClusterOptions): Promise<Nat
 const connectHost = (
   { loadedCluster, clock, random, metrics }: NatsClusterOptions,
   servers: readonly ServerPlan[],
-): Promise<Bus> =>
+): Promise<NatsBus> =>
   connectNats({
     servers: servers.map(({ url }) => url),
     seed: loadedCluster.hostSeed,
@@ -100,6 +105,8 @@ const connectHost = (
   });
 
 interface ClusterContext extends NatsClusterOptions {
+  readonly selectHostSeed: HostSeedSelector;
+  readonly switchHostSeed: (seed: string) => void;
   readonly servers: readonly StartedServer[];
   readonly bus: Bus;
   readonly log: Log;

@@ -8,7 +8,7 @@ import { envelopeSchema } from '../../protocol/membership/envelope.ts';
 import { compareSnapshots } from '../../protocol/membership/successor.ts';
 import { type Snapshot, validatorNamesOf } from '../../protocol/membership/types.ts';
 import type { Verb } from '../../protocol/verbs.ts';
-import { delay } from '../../timing/waiting.ts';
+import { delay, pollUntil } from '../../timing/waiting.ts';
 import { callerName, type OperatorConnection } from '../connect.ts';
 import { type ClusterFiles, clusterPaths, readClusterFiles, readClusterMembership } from '../files/clusterFiles.ts';
 import { prepareMembershipFiles, prepareSingleServerFiles, readRouteSecret } from '../files/membershipFiles.ts';
@@ -124,11 +124,11 @@ export const ensurePermission = async (
 export const replaceMembership = async (
   caller: Caller,
   { connection, files, currentMembership, stored }: Membership,
-  { drafts: pendingFiles, envelope, routeSecret, snapshot }: SignedMembership,
+  { drafts: pendingFiles, envelope, hostSeed, routeSecret, snapshot }: SignedMembership,
 ): Promise<ReplaceResult> => {
   await ensurePermission(caller, { connection, files, currentMembership }, 'membership.push');
   if (connection !== undefined) await assertValidatorsUnchanged(connection.bus, currentMembership.snapshot, snapshot);
-  const serverConfigFiles = prepareSingleServerFiles(files, snapshot);
+  const serverConfigFiles = prepareSingleServerFiles(files, snapshot, 'reload', hostSeed);
   const hasNewSecret =
     routeSecret !== undefined && routeSecret !== readRouteSecret(files.dir, currentMembership.snapshot);
   const allPendingFiles = [
@@ -166,7 +166,7 @@ export const replaceMembership = async (
     await delay(caller.clock, routeRecoveryMs(serverCount));
   }
   return {
-    ...resultOf(isOperatorKeyReplaced ? await retryWithNewKey(caller, push, nodes) : nodes),
+    ...resultOf(isOperatorKeyReplaced ? await retryWithNewKey(caller, push, nodes, hasHost) : nodes),
     hasHost,
     needsManualServerReload,
   };
@@ -196,9 +196,16 @@ const confirmPush = async (
 
 /**
  * Retries the push with the new operator key, because the servers may have closed the old key's connection before all
- * nodes replied.
+ * nodes replied. It first waits for `host`, which also reconnects with a new key, because the next command may need it.
  */
-const retryWithNewKey = async (caller: Caller, push: MembershipPush, nodes: readonly PushResult[]) => {
+const retryWithNewKey = async (
+  caller: Caller,
+  push: MembershipPush,
+  nodes: readonly PushResult[],
+  hasHost: boolean,
+) => {
   const { bus } = await reconnectWithNewKey(caller);
+  const isHostConnected = async (): Promise<boolean> => (await pushToNode(bus, 'host', push)).error === null;
+  if (hasHost) await pollUntil(caller.clock, isHostConnected, { intervalMs: 100, timeoutMs: 5_000 });
   return Promise.all(nodes.map((result) => (result.error === null ? result : pushToNode(bus, result.node, push))));
 };

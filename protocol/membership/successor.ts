@@ -141,6 +141,7 @@ export interface MembershipDiff {
   readonly hasNewGroupKey: boolean;
   /** Whether the operator and viewer credentials have changed. */
   readonly hasNewLogins: boolean;
+  readonly hasNewHostKey: boolean;
 }
 
 const comparableFields = (member: Member): Readonly<Record<string, string>> => ({
@@ -175,6 +176,7 @@ export const diffMemberships = (before: SnapshotFields, after: SnapshotFields): 
     revoked: (after.revoked ?? []).filter((key) => !revokedBefore.has(key)),
     hasNewGroupKey: toHex(before.groupKey) !== toHex(after.groupKey),
     hasNewLogins: after.logins !== undefined && after.logins.operator !== before.logins?.operator,
+    hasNewHostKey: after.logins?.host !== undefined && after.logins.host !== before.logins?.host,
   };
 };
 

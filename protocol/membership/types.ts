@@ -104,9 +104,10 @@ export type MemberJson = z.infer<typeof memberSchema>;
 /**
  * Membership fields that older nodes may ignore. A node lists those it supports in its reply to `membership.push`.
  * `revocation` means that the node also ends the keys and tokens of revoked members, which nodes up to 0.6 do not.
+ * `host_login` is the field `host` of `logins`.
  */
-export type ExtensionField = 'logins' | 'token_shares' | 'routes' | 'revocation';
-export const extensionFields: ExtensionField[] = ['logins', 'token_shares', 'routes', 'revocation'];
+export type ExtensionField = 'logins' | 'token_shares' | 'routes' | 'revocation' | 'host_login';
+export const extensionFields: ExtensionField[] = ['logins', 'token_shares', 'routes', 'revocation', 'host_login'];
 
 /** The snapshot payload. Unknown fields are ignored for forward compatibility. */
 export const snapshotSchema = z.object({
@@ -122,7 +123,7 @@ export const snapshotSchema = z.object({
   members: z.array(memberSchema).min(1),
   revoked: z.array(nkeySchema).max(revokedKeysMax).nullish(),
   rank_max: rankSchema.nullish(),
-  logins: z.object({ operator: nkeySchema, viewer: nkeySchema }).nullish(),
+  logins: z.object({ operator: nkeySchema, viewer: nkeySchema, host: nkeySchema.exactOptional() }).nullish(),
   token_shares: z
     .object({ template: base64Schema, sealed: sealedByValidatorSchema, routes: sealedByValidatorSchema.nullish() })
     .nullish(),
@@ -211,6 +212,8 @@ export interface Settings {
 export interface Logins {
   readonly operator: string;
   readonly viewer: string;
+  /** The key of `isochron up`. It is absent while the original key from `init` is in use. */
+  readonly host?: string;
 }
 
 /** The shares of the token key, each sealed for its validator (protocol/tokens/groupKey.ts). */

@@ -276,7 +276,7 @@ const validateOperatorKeys = (logins: Logins, members: readonly Member[], revoke
     if (takenKeys.has(key))
       throw new MembershipError('MEMBERSHIP_SHARED_KEY', `logins.${name}`, 'is a member key or has been revoked');
   }
-  return { operator: logins.operator, viewer: logins.viewer };
+  return logins;
 };
 
 const parseTokenShares = ({ routes, sealed, template }: NonNullable<SnapshotJson['token_shares']>): TokenShares => ({

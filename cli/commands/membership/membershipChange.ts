@@ -299,20 +299,26 @@ const effectiveExpiryNs = ({ adminProof, expiresAtNs }: Snapshot): bigint =>
   expiresAtNs === undefined || expiresAtNs > adminProof.validToNs ? adminProof.validToNs : expiresAtNs;
 
 /**
- * Generates operator and viewer keys.
+ * Generates operator and viewer keys, and a host key unless a running node would ignore it.
  * @throws UsageError while nodes are running whose version would ignore `changedField`
  */
 const generateLoginKeys = async (
-  { random }: Context,
+  { output, random }: Context,
   membership: Membership,
   changedField: ExtensionField,
 ): Promise<LoginKeys> => {
   await rejectIfOutdated(membership, changedField);
   const randomBytes = (length: number): Uint8Array => random.bytes(length);
-  return { operator: generateNkey(randomBytes), viewer: generateNkey(randomBytes) };
+  const userKeys = { operator: generateNkey(randomBytes), viewer: generateNkey(randomBytes) };
+  const outdatedNodes = await findOutdatedNodes(membership, 'host_login');
+  if (outdatedNodes.length === 0) return { ...userKeys, host: generateNkey(randomBytes) };
+  output.warn(
+    `keys/host.nk stays valid, because an earlier version runs on ${outdatedNodes.join(', ')}; to replace that key too, upgrade them and repeat this command`,
+  );
+  return userKeys;
 };
 
-/** Rotates the operator and viewer keys. The servers then reject the old ones. */
+/** Rotates the operator, viewer and host keys. The servers then reject the old ones. */
 const rotateCredentials = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const admin = loadAdministrator(context, args, membership);
@@ -325,8 +331,8 @@ const rotateCredentials = async (context: Context, args: Arguments<'membership'>
 };
 
 /**
- * Rotates every key that a former administrator may know: administrator, operator, viewer and token keys. A new proof
- * from the system key invalidates all earlier administrators. Given an earlier membership file, it also undoes changes
+ * Rotates every key that a former administrator may know: administrator, operator, viewer, host and token keys. A new
+ * proof from the system key invalidates all earlier administrators. Given an earlier membership file, it also undoes changes
  * that were made with a stolen key.
  */
 const handOverCluster = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {

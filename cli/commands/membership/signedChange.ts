@@ -56,6 +56,7 @@ const incompatibilityTextByField: Readonly<Record<ExtensionField, string>> = {
   token_shares: 'would not find its new share of the token key',
   routes: 'would not find the new nats-server route secret',
   revocation: 'would keep accepting the keys and tokens of a revoked member until they expire',
+  host_login: 'would keep accepting the old keys/host.nk',
 };
 
 const clockOffText = (localMs: number, referenceMs: number, reference: string): string =>
@@ -124,6 +125,7 @@ const formatDifference = ({
   added,
   changed,
   hasNewGroupKey,
+  hasNewHostKey,
   hasNewLogins,
   removed,
   revoked,
@@ -134,6 +136,7 @@ const formatDifference = ({
   ...(revoked.length === 0 ? [] : [`  ! ${formatCount(revoked.length, 'key')} permanently revoked`]),
   ...(hasNewGroupKey ? ['  ~ the key that signs admission tokens'] : []),
   ...(hasNewLogins ? ['  ~ the operator and viewer keys'] : []),
+  ...(hasNewHostKey ? ['  ~ the key of isochron up (keys/host.nk)'] : []),
 ];
 
 const adminLines = (before: Snapshot, after: Snapshot): readonly string[] => {

@@ -96,7 +96,6 @@ export const deriveSystemAccountKey = (seed: string): Nkey =>
 
 /** The public keys of NATS users that are not members. */
 interface NonMemberKeys extends Readonly<Record<keyof Logins, string | undefined>> {
-  readonly host: string;
   /** The public key with which `isochron up` authenticates to JetStream, or undefined for a server run without `up`. */
   readonly store?: string | undefined;
 }
@@ -107,22 +106,37 @@ export type AccessControlFields = Pick<Snapshot, 'logins' | 'revoked'> & {
 };
 
 /**
- * Returns the server's users: all members, `host`, the operator and the viewer. Once the operator and viewer keys have
+ * Returns the server's users: all members, `host`, the operator and the viewer. Once the keys of the last three have
  * been rotated, they come from the membership.
  */
 export const serverUsers = (
   { logins, members, revoked = [] }: AccessControlFields,
-  { host, store, ...fileKeys }: NonMemberKeys,
+  { store, ...fileKeys }: NonMemberKeys,
 ): readonly ServerUser[] => [
   ...members.map(memberUser),
-  { name: 'host', role: 'host', natsKey: host, ...(store === undefined ? {} : { storeKey: store }) },
-  ...(['operator', 'viewer'] as const).flatMap((role) => {
-    const natsKey = (logins ?? fileKeys)[role];
+  ...(['host', 'operator', 'viewer'] as const).flatMap((role) => {
+    const natsKey = logins?.[role] ?? fileKeys[role];
     // Releases 0.1 and 0.2 drop `logins` when they sign a membership. The keys then come from the files and may be
     // outdated, so revoked keys are filtered out.
-    return natsKey === undefined || revoked.includes(natsKey) ? [] : [{ name: role, role, natsKey }];
+    if (natsKey === undefined || revoked.includes(natsKey)) return [];
+    return [{ name: role, role, natsKey, ...(role === 'host' && store !== undefined && { storeKey: store }) }];
   }),
 ];
+
+/** Checks that a membership has neither replaced nor revoked the key of `host` with this seed. */
+export const isCurrentHostKey = ({ logins, revoked = [] }: Omit<AccessControlFields, 'members'>, seed: string) => {
+  const { publicKey } = nkeyOf(decodeNkeySeed(seed));
+  return (logins?.host ?? publicKey) === publicKey && !revoked.includes(publicKey);
+};
+
+/** Makes the owner of a seed the server's `host`, with access to JetStream and to the system account. */
+export const withHostKey = (config: ServerConfig, seed: string): ServerConfig => {
+  const natsKey = nkeyOf(decodeNkeySeed(seed)).publicKey;
+  const host: ServerUser = { name: 'host', role: 'host', natsKey, storeKey: hostStoreKey(seed).publicKey };
+  const hasHost = config.users.some(({ role }) => role === 'host');
+  const users = hasHost ? config.users.map((user) => (user.role === 'host' ? host : user)) : [...config.users, host];
+  return { ...config, users, systemKey: deriveSystemAccountKey(seed).publicKey };
+};
 
 /** Updates a server configuration with the users of another membership and a new route secret. */
 export const withMembership = (
@@ -131,7 +145,7 @@ export const withMembership = (
   secret?: string,
 ): ServerConfig => {
   const keysByName = Object.fromEntries(config.users.map(({ name, natsKey }) => [name, natsKey]));
-  const { host = '', operator, viewer } = keysByName;
+  const { host, operator, viewer } = keysByName;
   const storeKey = config.users.find(({ name }) => name === 'host')?.storeKey;
   const { routes } = config;
   return {
@@ -270,14 +284,14 @@ export const resolveServerTls = (dir: string, files: ClusterConfigJson['nats']['
 export const singleServerConfig = (
   { config, dir, parameters }: ClusterFiles,
   users: readonly ServerUser[],
-  hostSeed: string,
+  hostSeed: string | undefined,
 ): ServerConfig => {
   const { url, websocketPort } = config.nats;
   const tls = resolveServerTls(dir, config.nats.tls);
   return {
     cluster: config.cluster,
     users,
-    systemKey: deriveSystemAccountKey(hostSeed).publicKey,
+    ...(hostSeed !== undefined && { systemKey: deriveSystemAccountKey(hostSeed).publicKey }),
     ...jetStreamSettings(dir, parameters),
     ...resolveListenAddress(url),
     ...(websocketPort === undefined ? {} : { websocketPort }),

@@ -14,8 +14,15 @@ import { resolveTlsFiles } from '../../files/clusterFiles.ts';
 import { membershipRouteSecret } from '../../files/membershipFiles.ts';
 import type { NodeFiles } from '../../files/nodeFiles.ts';
 import type { LoadedCluster } from '../../files/readCluster.ts';
-import { hostStoreKey, readServerFile, singleServerConfig, withMembership } from '../../files/servers/serverFile.ts';
+import {
+  hostStoreKey,
+  readServerFile,
+  singleServerConfig,
+  withHostKey,
+  withMembership,
+} from '../../files/servers/serverFile.ts';
 import { natsServerName } from '../../status/view.ts';
+import type { HostSeedSelector } from '../hostKey.ts';
 import type { LogFiles } from '../logFiles.ts';
 import { hasJetStream, limitNewJetStreamPeers, withCurrentServerName } from './jetStreamPlan.ts';
 import { JetStreamServers } from './jetStreamServers.ts';
@@ -45,7 +52,7 @@ export const planServers = (loadedCluster: LoadedCluster): readonly ServerPlan[]
         id: natsServerName,
         directory: loadedCluster.dir,
         url: loadedCluster.config.nats.url,
-        config: singleServerConfig(loadedCluster, loadedCluster.users, loadedCluster.hostSeed),
+        config: withHostKey(singleServerConfig(loadedCluster, loadedCluster.users, undefined), loadedCluster.hostSeed),
       },
     ];
   return limitNewJetStreamPeers(
@@ -54,10 +61,14 @@ export const planServers = (loadedCluster: LoadedCluster): readonly ServerPlan[]
 };
 
 /** Returns the plan for a validator's own server, or undefined if the node has none. */
-const planValidatorServer = ({ hostSeed }: LoadedCluster, node: NodeFiles, id: string): ServerPlan | undefined => {
+const planValidatorServer = (
+  { hostSeed }: Pick<LoadedCluster, 'hostSeed'>,
+  node: NodeFiles,
+  id: string,
+): ServerPlan | undefined => {
   const file = node.config.nats.servers && readServerFile(node.dir);
   if (file === undefined) return undefined;
-  const config = validatorServerConfig(node, file, node.snapshot, hostSeed, hostStoreKey(hostSeed).publicKey);
+  const config = withHostKey(validatorServerConfig(node, file, node.snapshot, hostSeed), hostSeed);
   return { id, validator: node.config.name, directory: node.dir, url: file.url, config };
 };
 
@@ -71,7 +82,7 @@ export interface StartedServer extends ServerPlan {
   /**
    * Allows only the members and operators of this membership to connect. The restriction also applies after a restart.
    */
-  readonly applyMembership: (membership: Snapshot, routeSecret?: string) => void;
+  readonly applyMembership: (membership: Snapshot, hostSeed: string, routeSecret?: string) => void;
 }
 
 /**
@@ -99,8 +110,9 @@ export const startServers = async (
         return runningServer;
       };
       const firstIncarnation = await restart();
-      const applyMembership = (membership: Snapshot, routeSecret?: string): void => {
-        config = withCurrentServerName(withMembership(config, membership, routeSecret), membership);
+      const applyMembership = (membership: Snapshot, hostSeed: string, routeSecret?: string): void => {
+        config = withHostKey(withMembership(config, membership, routeSecret), hostSeed);
+        config = withCurrentServerName(config, membership);
         runningServer?.reload(config);
       };
       // With TLS, clients must use the name in the server's certificate instead of its listen address.
@@ -133,6 +145,9 @@ interface ServerManagerOptions {
   readonly logs: LogFiles;
   readonly clock: Clock;
   readonly log: Log;
+  readonly selectHostSeed: HostSeedSelector;
+  /** Makes the process's own connection log in with this seed. */
+  readonly switchHostSeed: (seed: string) => void;
   readonly defineChild: (server: StartedServer) => ChildDefinition;
 }
 
@@ -140,7 +155,16 @@ interface ServerManagerOptions {
  * Starts a server when its validator joins, and stops it once the validator has left and JetStream no longer needs it.
  */
 export const manageServers = (
-  { loadedCluster, servers: initialServers, logs, clock, log, defineChild }: ServerManagerOptions,
+  {
+    loadedCluster,
+    servers: initialServers,
+    logs,
+    clock,
+    log,
+    selectHostSeed,
+    switchHostSeed,
+    defineChild,
+  }: ServerManagerOptions,
   system: System,
 ) => {
   const servers = new Set(initialServers);
@@ -158,26 +182,41 @@ export const manageServers = (
       });
     });
   };
-  const jetStream = JetStreamServers.start({
-    ownServers: () => [...servers],
-    snapshot: loadedCluster.snapshot,
-    clock,
-    log,
-    tls: resolveTlsFiles(loadedCluster.dir, loadedCluster.config.nats.tls),
-    hostSeed: loadedCluster.hostSeed,
-    storeSeed: hostStoreKey(loadedCluster.hostSeed).seed,
-    onRemoved: (validator) => void removeServer(validator),
-    onRenamed: (validator) =>
-      findServer(validator)?.applyMembership(membership, membershipRouteSecret(loadedCluster.dir, membership)),
-  });
-  let membership = loadedCluster.snapshot;
-  const routesMonitor = monitorRoutes(loadedCluster, servers, () => membership, system, clock);
+  let { hostSeed, snapshot: membership } = loadedCluster;
+  const startJetStream = () =>
+    JetStreamServers.start({
+      ownServers: () => [...servers],
+      snapshot: membership,
+      clock,
+      log,
+      tls: resolveTlsFiles(loadedCluster.dir, loadedCluster.config.nats.tls),
+      hostSeed,
+      storeSeed: hostStoreKey(hostSeed).seed,
+      onRemoved: (validator) => void removeServer(validator),
+      onRenamed: (validator) =>
+        findServer(validator)?.applyMembership(
+          membership,
+          hostSeed,
+          membershipRouteSecret(loadedCluster.dir, membership),
+        ),
+    });
+  const startMonitor = () => monitorRoutes({ ...loadedCluster, hostSeed }, servers, () => membership, system, clock);
+  let jetStream = startJetStream();
+  let routesMonitor = startMonitor();
+  const stop = () => Promise.all([routesMonitor.close(), jetStream?.stop()]);
   const updateMembership = (snapshot: Snapshot): void => {
     membership = snapshot;
+    if (selectHostSeed(snapshot) !== hostSeed) {
+      hostSeed = selectHostSeed(snapshot);
+      switchHostSeed(hostSeed);
+      // Both log in with keys that are derived from the host key.
+      void stop();
+      [jetStream, routesMonitor] = [startJetStream(), startMonitor()];
+    }
     const members = new Set(snapshot.members.map(({ name }) => name));
     const routeSecret = membershipRouteSecret(loadedCluster.dir, snapshot);
     for (const { applyMembership, config } of servers) {
-      applyMembership(snapshot, routeSecret);
+      applyMembership(snapshot, hostSeed, routeSecret);
       if (!hasJetStream(config) && !members.has(config.routes?.server ?? ''))
         void removeServer(config.routes?.server ?? '');
     }
@@ -186,7 +225,7 @@ export const manageServers = (
   /** Starts or restarts the server of a validator that has joined, if that validator has one. */
   const startServer = async (node: NodeFiles): Promise<void> => {
     const runningServer = findServer(node.config.name);
-    const plan = planValidatorServer(loadedCluster, node, runningServer?.id ?? unusedServerId(system));
+    const plan = planValidatorServer({ hostSeed }, node, runningServer?.id ?? unusedServerId(system));
     if (runningServer !== undefined) {
       const isMoved = plan !== undefined && formatListenAddresses(plan) !== formatListenAddresses(runningServer);
       if (!isMoved) return system.supervisor('host').command('command.restart', runningServer.id);
@@ -197,10 +236,6 @@ export const manageServers = (
       servers.add(server);
       system.supervisor('host').add(defineChild(server));
     }
-  };
-  const stop = async (): Promise<void> => {
-    await routesMonitor.close();
-    await jetStream?.stop();
   };
   const checks = () => [...routesMonitor.checks(), ...(jetStream?.checks() ?? [])];
   return { updateMembership, startServer, stop, checks };

@@ -29,14 +29,12 @@ import { probeServerInfo } from './serverInfo.ts';
 /**
  * Returns the configuration of a validator's server.
  * @param ownerSeed the seed of the process that runs the server and may query its system account
- * @param storeKey the public key with which `host` authenticates to JetStream, if there is a `host`
  */
 export const validatorServerConfig = (
   { config: { cluster, name, nats }, dir, parameters }: NodeFiles,
   file: ServerJson,
   membership: Snapshot,
   ownerSeed: string,
-  storeKey?: string,
 ): ServerConfig => {
   const config = clusteredServerConfig(file, {
     cluster,
@@ -45,7 +43,6 @@ export const validatorServerConfig = (
     tls: resolveServerTls(dir, nats.tls),
     dir,
     parameters,
-    storeKey,
   });
   return withCurrentServerName({ ...config, systemKey: deriveSystemAccountKey(ownerSeed).publicKey }, membership);
 };

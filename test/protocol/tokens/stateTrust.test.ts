@@ -131,7 +131,7 @@ describe('a membership', () => {
   });
 });
 
-test.each<[string, Membership[], number, boolean]>([
+test.each<[string, Membership[], number]>([
   ['no change', [initial], 0],
   ['an unknown history with a revocation', [deviceRevoked], 0],
   ['a routine change of the key', [initial, keyReplaced], 0],

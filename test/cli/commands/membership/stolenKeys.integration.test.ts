@@ -12,13 +12,14 @@ import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
 import { BusDeniedError } from '../../../../bus/errors.ts';
 import { chainsToTrustedCa } from '../../../../bus/nats/certificateChain.ts';
+import { createConnector } from '../../../../bus/nats/credentials.ts';
 import { connectNats } from '../../../../bus/nats/transport.ts';
 import { askService } from '../../../../client/index.ts';
 import { readClusterFiles, readClusterMembership, readNkey } from '../../../../cluster/files/clusterFiles.ts';
 import { recoverSystemKey } from '../../../../cluster/files/deputies.ts';
 import { nodePaths } from '../../../../cluster/files/nodeFiles.ts';
 import { openAuthority } from '../../../../cluster/files/servers/certificates.ts';
-import { readServerFile } from '../../../../cluster/files/servers/serverFile.ts';
+import { deriveSystemAccountKey, hostStoreKey, readServerFile } from '../../../../cluster/files/servers/serverFile.ts';
 import { readServerInfo } from '../../../../cluster/host/servers/serverInfo.ts';
 import { createClock } from '../../../../index.ts';
 import { fromHex, toBase64, toHex } from '../../../../protocol/bytes.ts';
@@ -116,6 +117,26 @@ const usesDeviceKeys = async (deviceMac: string): Promise<readonly Power[]> => {
     () => isGranted(askService(validator(), 'get_key_material', { pseudonym: keys.pseudonym })),
     () => isGranted(askService(validator(), 'issue_mat_token', keys)),
     isAccepted(token),
+  ];
+};
+
+/** Creates a cluster directory with certificates, because a cluster on one machine uses no TLS. */
+const createSite = async (seed: number) => {
+  const server = (index: number) => ({ url: `tls://v${index}.example.com:4222`, websocketPort: 5222, routePort: 6222 });
+  rmSync(path('site'), { recursive: true, force: true });
+  await writeCluster(path('site'), { nats: { ...server(1), servers: [server(1), server(2)] }, seed });
+};
+const trustedCa = () => readFileSync(nodePaths(path('site/nodes/device-1')).tls('caFile'), 'utf8');
+
+/** The logins of `isochron up`: to the cluster, to JetStream and to the servers' system account. */
+const hostPowers = (): readonly Power[] => {
+  const seed = text('lab/keys/host.nk');
+  const derivedLogins = [hostStoreKey(seed), deriveSystemAccountKey(seed)].map((key) =>
+    createConnector({ servers: serverUrl, seed: key.seed, node: 'host', echo: false }, () => 100),
+  );
+  return [
+    logsIn('host', 'host', 'keys/host.nk'),
+    ...derivedLogins.map((logIn) => () => isGranted(logIn().then((connection) => connection.close()))),
   ];
 };
 
@@ -286,6 +307,18 @@ const rows: readonly (readonly [key: string, remedy: string, steal: () => Promis
     }),
   ],
   [
+    '`keys/host.nk`',
+    'isochron membership new-logins',
+    async () => ({
+      powers: hostPowers(),
+      remedy: async () => {
+        await isochron('membership', 'new-logins');
+        await isochron('restart', 'device-1');
+        for (const power of hostPowers()) await until('a login', async () => (await power()) || undefined);
+      },
+    }),
+  ],
+  [
     '`keys/admin.nk` or `admin-bundle.txt`',
     'isochron membership hand-over',
     async () => {
@@ -326,27 +359,20 @@ const rows: readonly (readonly [key: string, remedy: string, steal: () => Promis
     },
   ],
   [
-    '`keys/host.nk`',
+    "A validator's `key.pem`",
     'Create a new cluster',
-    async () => ({ powers: [logsIn('host', 'host', 'keys/host.nk')], remedy: replaceCluster }),
+    async () => {
+      await createSite(1);
+      const certificate = new X509Certificate(text('site/nodes/validator-1/cert.pem'));
+      expect(new Date(certificate.validTo).getUTCFullYear()).toBe(2049);
+      return { powers: [async () => chainsToTrustedCa(certificate, [trustedCa()])], remedy: () => createSite(2) };
+    },
   ],
   [
     '`keys/ca.key`',
     'Create a new cluster',
     async () => {
-      // A cluster on one machine uses no TLS, so this row has its own directory.
-      const server = (index: number) => ({
-        url: `tls://v${index}.example.com:4222`,
-        websocketPort: 5222,
-        routePort: 6222,
-      });
-      const nats = { ...server(1), servers: [server(1), server(2)] };
-      const createSite = async (seed: number) => {
-        rmSync(path('site'), { recursive: true, force: true });
-        await writeCluster(path('site'), { nats, seed });
-      };
       await createSite(1);
-      const trustedCa = () => readFileSync(nodePaths(path('site/nodes/device-1')).tls('caFile'), 'utf8');
       const { cert } = openAuthority('site', { cert: trustedCa(), key: text('site/keys/ca.key') }).issue(
         'v1.example.com',
       );
@@ -376,4 +402,15 @@ test.each(rows)('%s: %s', async (key, remedyText, steal) => {
   await remedy();
   for (const [index, power] of powers.entries())
     await until(`the end of power ${index}`, async () => !(await power()) || undefined);
+});
+
+test('`up` stays in control if its key is replaced from another copy of the cluster directory', async () => {
+  const oldPowers = hostPowers();
+  cpSync(path('lab'), path('workstation'), {
+    recursive: true,
+    filter: (file) => !/lab\/(nodes|logs)\/|\.sock$/.test(file),
+  });
+  await isochron('membership', 'new-logins', '--dir', 'workstation');
+  for (const power of oldPowers) await until('the end of a login', async () => !(await power()) || undefined);
+  await isochron('restart', 'device-1', '--dir', 'workstation');
 });
