@@ -245,7 +245,13 @@ export interface NewDeadLetter {
   readonly data: Uint8Array;
 }
 
-/** When a limit is exceeded, the oldest dead letters are discarded. */
+export interface AddedDeadLetters {
+  /** The dead letters that were not added, because the log is full of letters that may not be evicted for them. */
+  readonly refused: readonly NewDeadLetter[];
+  readonly evictedCount: number;
+}
+
+/** At a limit, a new dead letter displaces an evictable one or is refused (deadLetterEviction.ts). */
 export const deadLetterLimits = {
   count: 10_000,
   bytes: 64_000_000,
@@ -255,7 +261,7 @@ export const deadLetterLimits = {
 
 /** Holds dead letters (events that could not be delivered or handled), numbered in the order of their arrival. */
 export interface DeadLetterLog {
-  add(token: string, letters: readonly NewDeadLetter[]): Promise<void>;
+  add(token: string, letters: readonly NewDeadLetter[]): Promise<AddedDeadLetters>;
   /** Returns the first dead letter whose number is above `after`, optionally only for one actor's token. */
   next(after: number, token?: string): Promise<{ readonly number: number; readonly data: Uint8Array } | undefined>;
   /** Returns false if the dead letter was already gone. */

@@ -2,6 +2,9 @@
  * Sends scheduled events to a durable actor. The definition gives a cron pattern or a date, or computes one from the
  * state. A computed time needs no list of reminders, because an event that changes the state also sets, moves or
  * cancels it. An actor that missed a time receives the event once when it runs again.
+ *
+ * An occurrence is recorded as sent in the same write as the state that it produced. If its handler fails, it becomes an
+ * ordinary timer in that write, and is retried like one (state/crashRecovery.ts).
  */
 import type { Store } from '../../storage/store.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -16,21 +19,18 @@ import {
   afterSending,
   earliestDueMs,
   findChangedEntries,
-  lastDueMs,
   nextDueMs,
   type PendingSchedule,
   readPendingSchedules,
+  type ScheduledEvent,
+  scheduledEventOf,
   scheduleKeysOf,
 } from './schedules/pending.ts';
-
-/**
- * Sends a due event. If several occurrences were missed, `atMs` is the earliest, and `lateMs` is the time since the
- * latest.
- */
-type ScheduledEventSender = (event: { readonly type: string; readonly atMs: number; readonly lateMs: number }) => void;
+import type { DurableState } from './state/durable.ts';
 
 /** The wall clock is checked at least this often, because timers stop while the computer is suspended. */
 const checkIntervalMs = 60_000;
+const pausedCheckIntervalMs = 100;
 
 /**
  * Returns the next occurrence of each scheduled event of an actor in this state, earliest first. For example,
@@ -54,6 +54,8 @@ interface ScheduleOwner {
   readonly id: string;
   /** When the current definition took over, if that was before this run of the actor started. */
   readonly deployedAtMs: number | undefined;
+  /** Whether events are held back, because another process may have taken over the actor. */
+  readonly isPaused: boolean;
   /** Returns the machine's current snapshot. */
   look(): ScheduleState & { readonly status: string };
 }
@@ -63,29 +65,32 @@ export class ScheduleRunner {
   readonly #owner: ScheduleOwner;
   readonly #clock: Clock;
   readonly #store: Store;
-  readonly #send: ScheduledEventSender;
+  readonly #durable: DurableState;
+  readonly #send: (event: ScheduledEvent) => void;
   readonly #dependsOnState: boolean;
   /** The schedules that the actor is waiting for. Undefined until they are first computed. */
   #pendingSchedules: readonly PendingSchedule[] | undefined;
   #savedSchedules: readonly PendingSchedule[] | undefined;
   /** The state from which the times were computed. */
   #lastState: ScheduleState | undefined;
+  /** The schedules for a state that has not been saved yet. */
+  #derived: { readonly state: ScheduleState; readonly schedules: readonly PendingSchedule[] } | undefined;
   readonly #nextCheck: Timeout;
   /** When the earliest of the saved schedules is due. */
   #dueMs = Number.POSITIVE_INFINITY;
-  #hasFinished = false;
 
   constructor(
     times: EventSchedules,
     owner: ScheduleOwner,
-    { clock, store }: Pick<World, 'clock' | 'store'>,
-    send: ScheduledEventSender,
+    { clock, store, durable }: Pick<World, 'clock' | 'store'> & { readonly durable: DurableState },
+    send: (event: ScheduledEvent) => void,
   ) {
     this.#schedules = times;
     this.#owner = owner;
     this.#clock = clock;
     this.#nextCheck = new Timeout(clock);
     this.#store = store;
+    this.#durable = durable;
     this.#send = send;
     this.#dependsOnState = Object.values(times).some((time) => typeof time === 'function');
   }
@@ -99,23 +104,30 @@ export class ScheduleRunner {
       .sort((a, b) => nextDueMs(a, nowMs) - nextDueMs(b, nowMs));
   }
 
-  /** Sends the event of a due schedule, unless the state has cancelled that schedule since. */
+  /** Sends the event of a due schedule, unless the state has cancelled that schedule since. Call it in a dispatch. */
   send(dueSchedule: PendingSchedule): void {
     if (this.#pendingSchedules?.includes(dueSchedule) !== true) return;
     const nowMs = this.#clock.now();
     const sent = afterSending(dueSchedule, nowMs);
     this.#pendingSchedules = this.#pendingSchedules.map((schedule) => (schedule === dueSchedule ? sent : schedule));
-    const atMs = nextDueMs(dueSchedule, nowMs);
-    this.#send({ type: sent.type, atMs, lateMs: Math.floor(nowMs - (lastDueMs(dueSchedule, nowMs) ?? atMs)) });
-    // Store the new time only after sending, so that the event is sent again if the process dies in between.
-    this.save();
+    this.#send(scheduledEventOf(dueSchedule, nowMs));
   }
 
   /**
-   * Computes and validates the times for the current state, and stores nothing.
+   * Computes the times for the current state, and stages them for the write that stores this state.
    * @throws DefinitionError if the state yields an invalid time
    */
-  derive(): void {
+  stageForCurrentState(): void {
+    this.#derive();
+    this.#stage(this.#derived?.schedules ?? this.#pendingSchedules);
+  }
+
+  /** Stages the times of the last good state, in which a schedule whose handler has just failed counts as sent. */
+  stageForLastGoodState(): void {
+    this.#stage(this.#pendingSchedules);
+  }
+
+  #derive(): void {
     if (!this.#dependsOnState && this.#lastState !== undefined) return;
     const state = this.#owner.look();
     if (state === this.#lastState || state.status !== 'active') return;
@@ -123,7 +135,7 @@ export class ScheduleRunner {
     const previousSchedules =
       this.#pendingSchedules ??
       adjustAllToClock(readPendingSchedules(this.#schedules, this.#store, this.#owner.id), nowMs);
-    this.#pendingSchedules = deriveSchedules(this.#schedules, {
+    const schedules = deriveSchedules(this.#schedules, {
       actorName: this.#owner.definition.name,
       state,
       previous: previousSchedules,
@@ -131,16 +143,23 @@ export class ScheduleRunner {
       // The first state after a start is the one that the stored schedules were derived from.
       deployedAtMs: this.#lastState === undefined ? (this.#owner.deployedAtMs ?? nowMs) : undefined,
     });
-    this.#lastState = state;
+    this.#derived = { state, schedules };
   }
 
-  /** Stores the times if they have changed, and waits for the earliest. */
-  save(): void {
-    const schedules = this.#pendingSchedules;
-    if (schedules === undefined || schedules === this.#savedSchedules || this.#hasFinished) return;
+  #stage(schedules: readonly PendingSchedule[] | undefined): void {
+    if (schedules === undefined || schedules === this.#savedSchedules) return;
     const { id, deployedAtMs = this.#clock.now() } = this.#owner;
     const entries = findChangedEntries(this.#schedules, this.#store, id, schedules, deployedAtMs);
-    if (entries !== undefined) this.#store.putAll(entries);
+    if (entries !== undefined) this.#durable.stage(entries);
+  }
+
+  /** Waits for the earliest of the times, once they are stored. */
+  onSaved(): void {
+    const schedules = this.#derived?.schedules ?? this.#pendingSchedules;
+    this.#lastState = this.#derived?.state ?? this.#lastState;
+    this.#derived = undefined;
+    if (schedules === undefined || schedules === this.#savedSchedules) return;
+    this.#pendingSchedules = schedules;
     this.#savedSchedules = schedules;
     this.#waitForNext(schedules);
   }
@@ -148,19 +167,24 @@ export class ScheduleRunner {
   #waitForNext(schedules: readonly PendingSchedule[]): void {
     const nowMs = this.#clock.now();
     this.#dueMs = earliestDueMs(schedules, nowMs);
-    this.#nextCheck.start(Math.min(checkIntervalMs, Math.max(0, this.#dueMs - nowMs)), () => {
-      // One check sends one event, so that each event's state is validated and saved separately.
-      const [dueSchedule] = this.findDue(0);
-      if (dueSchedule !== undefined) return this.send(dueSchedule);
-      this.#pendingSchedules = adjustAllToClock(schedules, this.#clock.now());
-      if (this.#pendingSchedules === schedules) this.#waitForNext(schedules);
-      else this.save();
-    });
+    this.#nextCheck.start(Math.min(checkIntervalMs, Math.max(0, this.#dueMs - nowMs)), () => this.#check(schedules));
+  }
+
+  /** Sends at most one event, so that each event's state is validated and saved separately. */
+  #check(schedules: readonly PendingSchedule[]): void {
+    if (this.#owner.isPaused) {
+      this.#nextCheck.start(pausedCheckIntervalMs, () => this.#check(schedules));
+      return;
+    }
+    const [dueSchedule] = this.findDue(0);
+    if (dueSchedule === undefined) this.#pendingSchedules = adjustAllToClock(schedules, this.#clock.now());
+    else this.send(dueSchedule);
+    // Changed times are saved at the end of this dispatch, and `onSaved` then starts the next wait.
+    if (this.#pendingSchedules === schedules) this.#waitForNext(schedules);
   }
 
   /** Deletes the stored times, because the actor has finished. */
   deleteStored(): void {
-    this.#hasFinished = true;
     for (const key of scheduleKeysOf(this.#owner.id)) this.#store.delete(key);
   }
 }

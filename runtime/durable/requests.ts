@@ -149,7 +149,8 @@ const identityTransform: EventTransform = (event) => event;
 
 /**
  * The stored dead letters of a keyed actor definition, a singleton or a pool of durable jobs. Up to 10,000 dead letters
- * or 64 MB are retained, and at most 1,000 for one actor. Beyond that, the oldest are discarded.
+ * or 64 MB are retained, and at most 1,000 for one actor. A full queue evicts only events that were ignored, or whose
+ * caller was told of the failure. Other events wait until there is space.
  */
 export class DeadLetterQueue {
   readonly #getSource: () => DeadLetterSource;
@@ -188,7 +189,7 @@ export class DeadLetterQueue {
     const actors = this.#getSource();
     const { letters, definition } = actors;
     const id = deadLetterSenderId(letter);
-    const summary = toPublicOutcome(await actors.request(tokenOf(definition.name, key), key, event, id));
+    const summary = toPublicOutcome(await actors.request(tokenOf(definition.name, key), key, event, id, letter.resent));
     if (summary.outcome === 'handled') await letters.remove(number);
     return summary;
   }

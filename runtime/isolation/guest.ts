@@ -12,6 +12,7 @@ import type { ChildHooks } from '../core/child/child.ts';
 import { type ExitReason, stackOf } from '../core/child/exitReason.ts';
 import type { AnyDefinition } from '../core/definition/define.ts';
 import { StartDeclinedError, toExitReason, UnitStateError } from '../core/errors.ts';
+import type { DispatchOptions } from '../core/instance/dispatch.ts';
 import { Instance } from '../core/instance/instance.ts';
 import { installCrashHandlers } from '../core/instance/strayErrors.ts';
 import type { SingletonTransaction } from '../core/instance/transaction.ts';
@@ -150,7 +151,14 @@ class Guest {
       acceptDispatch: () => outbox.flush(),
       discardDispatch: () => {
         for (const { call: callId } of outbox.discard()) this.#calls.settle(callId, { value: false });
+        callHost(this.#port, { port: 'outbox', method: 'discard', args: [] });
       },
+      whenCommitted: async () => {
+        const isCommitted = await this.#calls.request((call) => this.#port.send({ type: 'awaitCommit', call }));
+        if (isCommitted !== true) throw new UnitStateError(this.#spec.id, 'is no longer running in this process');
+      },
+      hasSpaceForDeadLetter: () =>
+        callHost(this.#port, { port: 'outbox', method: 'hasSpaceForDeadLetter', args: [] }) === true,
     };
   }
 
@@ -231,14 +239,14 @@ class Guest {
    * Delivers an event from the host. Each incarnation has its own connection, but the incarnation number is checked
    * anyway, because delivering to the wrong incarnation would be a serious error.
    */
-  #receiveEvent({ incarnation, event, isResent }: Extract<MessageToGuest, { readonly type: 'event' }>): void {
+  #receiveEvent({ incarnation, event, dispatch }: Extract<MessageToGuest, { readonly type: 'event' }>): void {
     if (incarnation !== this.#spec.incarnation)
       this.#guestWorld.metrics.count('late_messages_total', { actor: this.#spec.name });
     else if (this.#instance === undefined) this.#eventsBeforeStart.push(event);
-    else this.#deliver(event, isResent);
+    else this.#deliver(event, dispatch);
   }
 
-  #deliver(event: AnyEventObject, isResent = false): void {
+  #deliver(event: AnyEventObject, dispatch?: DispatchOptions): void {
     // Node.js runs no timer between queued messages, so without this call a long backlog would count as a hang.
     board.recordProgress();
     // Overdue timers fire before the event begins, so that the host keeps the event if one of them ends the actor.
@@ -246,15 +254,15 @@ class Guest {
     else this.#instance?.catchUp(event);
     if (this.#hasExited) return;
     this.#isHandlingEvent = true;
-    const acknowledgement = this.#handle(event, isResent);
+    const acknowledgement = this.#handle(event, dispatch);
     if (!this.#hasExited && this.#isHandlingEvent) this.#port.send(acknowledgement);
     this.#isHandlingEvent = false;
   }
 
   /** Returns the event's acknowledgement. Only a singleton's host waits for an outcome. */
-  #handle(event: AnyEventObject, isResent: boolean): MessageToHost {
-    if (this.#instance !== undefined && this.#spec.isTransactional)
-      return { type: 'handled', outcome: this.#instance.dispatch(event, isResent).outcome };
+  #handle(event: AnyEventObject, dispatch: DispatchOptions | undefined): MessageToHost {
+    if (this.#instance !== undefined && dispatch !== undefined)
+      return { type: 'handled', outcome: this.#instance.dispatch(event, dispatch).outcome };
     this.#instance?.deliver(event);
     return { type: 'handled' };
   }

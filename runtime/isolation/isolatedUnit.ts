@@ -27,7 +27,12 @@ import { type ExitReason, isAbnormal } from '../core/child/exitReason.ts';
 import { type AnyDefinition, factsPublishedBy } from '../core/definition/define.ts';
 import { withLazyStack } from '../core/errorStack.ts';
 import { UnitStateError } from '../core/errors.ts';
-import { type DispatchResult, toCrashResult, toDispatchResult } from '../core/instance/dispatch.ts';
+import {
+  type DispatchOptions,
+  type DispatchResult,
+  toCrashResult,
+  toDispatchResult,
+} from '../core/instance/dispatch.ts';
 import { Instance } from '../core/instance/instance.ts';
 import type { StartOptions } from '../core/instance/instanceParts.ts';
 import type { SingletonTransaction } from '../core/instance/transaction.ts';
@@ -289,10 +294,10 @@ export class IsolatedChild implements ChildHandle {
    * Like `Instance.dispatch`, for a singleton, which dispatches one event at a time. Resolves with undefined if the guest
    * exited before it began the event.
    */
-  dispatch(event: AnyEventObject, isResent: boolean): DispatchResult | Promise<DispatchResult | undefined> {
+  dispatch(event: AnyEventObject, dispatch: DispatchOptions): DispatchResult | Promise<DispatchResult | undefined> {
     if (this.#phase !== 'running') return { outcome: 'stopped' };
     try {
-      this.#sendEvent({ type: 'event', incarnation: this.#options.incarnation, event, isResent });
+      this.#sendEvent({ type: 'event', incarnation: this.#options.incarnation, event, dispatch });
     } catch {
       // The event cannot be copied to another thread or process, which the dead letter's reason reports.
       return { outcome: 'unsendable' };
@@ -443,12 +448,20 @@ export class IsolatedChild implements ChildHandle {
       case 'send':
         this.#forward(message);
         break;
+      case 'awaitCommit':
+        this.#replyWhenCommitted(message.call);
+        break;
       // The guest's watchdog has started, which concerns only the link.
       case 'watched':
         break;
       default:
         this.#hostWorld.handle(message);
     }
+  }
+
+  #replyWhenCommitted(call: number): void {
+    const reply = (isCommitted: boolean) => () => this.#send({ type: 'sent', call, taken: isCommitted });
+    this.#options.transaction?.whenCommitted().then(reply(true), reply(false));
   }
 
   /** Performs a blocking call. If it has stored a singleton's state, the events attached to it join that commit. */
@@ -458,7 +471,12 @@ export class IsolatedChild implements ChildHandle {
       for (const { call: callId, id, encodedEvent } of sends)
         this.#forward({ type: 'send', call: callId, id, event: decodeValue(encodedEvent) as AnyEventObject });
     };
-    const result = this.#hostWorld.call(syncCall, { router, outbox: { send } });
+    const outbox = {
+      send,
+      discard: () => transaction?.discardDispatch(),
+      hasSpaceForDeadLetter: () => transaction?.hasSpaceForDeadLetter(),
+    };
+    const result = this.#hostWorld.call(syncCall, { router, outbox });
     if (syncCall.dispatchSends === undefined || !('value' in result)) return result;
     this.effect = '';
     send(...syncCall.dispatchSends);

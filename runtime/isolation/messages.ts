@@ -10,6 +10,7 @@ import type { AnyEventObject } from 'xstate';
 import type { BusStatus } from '../../bus/bus.ts';
 import type { ExitReason } from '../core/child/exitReason.ts';
 import type { RecordedStep } from '../core/child/recordedStep.ts';
+import type { DispatchOptions } from '../core/instance/dispatch.ts';
 import type { PersistedState } from '../core/machine/persistedState.ts';
 import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
 import type { EventOutcome } from '../core/messaging/deadLetterQueue.ts';
@@ -76,13 +77,14 @@ export type MessageToGuest =
       readonly type: 'event';
       readonly incarnation: number;
       readonly event: AnyEventObject;
-      readonly isResent?: boolean;
+      /** Set for a singleton. */
+      readonly dispatch?: DispatchOptions;
     }
   | { readonly type: 'stop' }
   | { readonly type: 'watch'; readonly on: boolean }
   /** Requests the machine's state, or a preview of an event. */
   | { readonly type: 'inspect'; readonly call: number; readonly preview: AnyEventObject | undefined }
-  /** Reports whether an event that the guest sent to another actor was accepted or became a dead letter. */
+  /** Reports whether an event that the guest sent to another actor was accepted, or whether its commit succeeded. */
   | { readonly type: 'sent'; readonly call: number; readonly taken: boolean }
   | { readonly type: 'fact'; readonly name: string; readonly value: unknown }
   /**
@@ -166,6 +168,8 @@ export type MessageToHost =
       readonly event: AnyEventObject;
       readonly handled?: boolean;
     }
+  /** Asks a singleton's host for a `sent` reply once everything up to now is committed. */
+  | { readonly type: 'awaitCommit'; readonly call: number }
   /** The guest has spawned a subprocess, or reaped one. */
   | { readonly type: 'spawned'; readonly pid: number }
   | { readonly type: 'reaped'; readonly pid: number }

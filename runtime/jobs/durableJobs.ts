@@ -4,7 +4,6 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { randomId } from '../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { backoffMs } from '../../timing/backoff.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -18,7 +17,7 @@ import { assign, setup } from '../core/machine/xstate.ts';
 import type { ActorRef } from '../core/messaging/actorRef.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import { restartableTag } from '../durable/activation/deadLetters.ts';
-import { lateEventsMeta } from '../durable/activation/eventHandlers.ts';
+import { lateEventsMeta } from '../durable/activation/failedEvents.ts';
 import { syntheticSenderId } from '../durable/activation/outcomes.ts';
 import { keyed } from '../durable/keyed/keyed.ts';
 import { encodeWithSizeLimit, recordBytesMax, tokenOf } from '../durable/record.ts';
@@ -37,7 +36,7 @@ interface JobContext {
 type JobEvent =
   // `atMs` makes each submission a distinct event, so that crashes recorded for an earlier submission do not count
   // against it.
-  | { readonly type: 'submit'; readonly input: unknown; readonly atMs: number }
+  | { readonly type: 'submit'; readonly input: unknown; readonly atMs: number; readonly isFromOutbox?: true }
   | { readonly type: 'progress'; readonly progress: unknown }
   | AttemptEvent
   | { readonly type: 'cancel' };
@@ -49,14 +48,28 @@ type JobEvent =
 const jobMachine = setup({
   types: { context: {} as JobContext, events: {} as JobEvent },
   actors: { work: task<unknown, unknown>() },
-  actions: { isFirst: action(), begin: action<AttemptCounts>(), release: action<string | undefined>() },
+  actions: {
+    isFirst: action(),
+    noteSource: action<boolean>(),
+    begin: action<AttemptCounts>(),
+    release: action<string | undefined>(),
+  },
 }).createMachine({
   context: {},
   meta: lateEventsMeta,
   initial: 'unknown',
   states: {
     unknown: {
-      on: { submit: { target: 'working', actions: [assign({ input: ({ event }) => event.input }), 'isFirst'] } },
+      on: {
+        submit: {
+          target: 'working',
+          actions: [
+            assign({ input: ({ event }) => event.input }),
+            'isFirst',
+            { type: 'noteSource', params: ({ event }) => event.isFromOutbox === true },
+          ],
+        },
+      },
     },
     working: {
       invoke: {
@@ -81,6 +94,9 @@ const jobMachine = setup({
   },
 });
 export type DurableJobMachine = typeof jobMachine;
+
+/** The store key that marks a job from an outbox. No caller may learn of its failure, so its dead letter is never evicted. */
+const fromOutboxKey = 'isFromOutbox';
 
 /** Progress is throttled, because each report is committed so that other processes can see it. */
 const progressIntervalMs = 500;
@@ -118,14 +134,14 @@ export const defineDurableJobs = (
         durable: { version: 1 },
         // A job that was interrupted runs again from the beginning.
         restore: { idempotent: ['work'] },
-        effects: ({ clock, random, self, store }, key = '') => {
+        effects: ({ clock, self, store }, key = '') => {
           const attempts = new JobAttempts({ clock, store, key, ...pool });
           /** The failure is not committed without its dead letter, so the job can be resent even after a crash. */
           const addDeadLetter = (input: unknown, error: unknown): void => {
-            const id = randomId(random);
+            const isFromOutbox = store.get(fromOutboxKey) === true;
             const deadLetter = {
-              id,
-              event: submitEvent(input, clock.now()),
+              event: submitEvent(input, clock.now(), isFromOutbox),
+              eviction: isFromOutbox ? undefined : 'allowed',
               reason: 'failed',
               error: errorText(error),
               stack: errorStack(error),
@@ -151,7 +167,10 @@ export const defineDurableJobs = (
               throw error;
             }
           };
-          return { ...attempts.effects, work };
+          const noteSource = (isFromOutbox: boolean): void => {
+            if (isFromOutbox) store.put(fromOutboxKey, true);
+          };
+          return { ...attempts.effects, noteSource, work };
         },
       }),
     ),

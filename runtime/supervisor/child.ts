@@ -25,6 +25,7 @@ import {
   resolveMailboxOptions,
   type Scheduler,
 } from '../core/messaging/mailbox.ts';
+import type { Notice } from '../core/messaging/notices.ts';
 import type { RuntimeWorld } from '../core/runtimeWorld.ts';
 import { FlightRecorder, StepCopier, stepWithoutPayload } from '../inspect/flightRecorder.ts';
 import { createActorIncarnation } from '../isolation/isolatedUnit.ts';
@@ -105,6 +106,10 @@ export class Child implements MailboxHost, DirectoryEntry {
   storageId: string | undefined;
   /** The number of the current or last incarnation, or 0 before the first start. */
   incarnation = 0;
+  /** How often a singleton has restarted its machine by itself, which does not count towards the restart budget. */
+  machineRestarts = 0;
+  /** The reason for the last of those restarts, unless the child has exited since. */
+  lastMachineCrash: ExitReason | undefined;
   /** The number of messages to this child that became dead letters. */
   deadLetters = 0;
   /** The user who requested the kill, if the last incarnation was killed manually. */
@@ -440,6 +445,25 @@ export class Incarnation implements ChildHooks, AttributionTarget {
     if (this.#isCurrent) child.recorder.add(child.dynamicOptions === undefined ? step : summary);
   }
 
+  /** Called when a singleton's machine has crashed, and the singleton restarts it without exiting. */
+  crashed(reason: ExitReason): void {
+    const { child } = this;
+    if (!this.#isCurrent) return;
+    child.machineRestarts++;
+    child.lastMachineCrash = reason;
+    child.recorder.addExit(child.clock.now(), reason, undefined);
+    this.#publishSoon({ type: 'ended', id: child.id, incarnation: this.number, reason, restarts: true });
+  }
+
+  restarted(): void {
+    this.#publishSoon({ type: 'started', id: this.id, incarnation: this.number });
+  }
+
+  /** Listeners must not run inside the singleton's dispatch, or before the notice of the event's dead letter. */
+  #publishSoon(notice: Notice): void {
+    this.child.clock.soon(() => this.#isCurrent && this.child.directory.notices.publish(notice));
+  }
+
   /** Called if the child declines to start, like `ignore` in OTP. */
   ignored(): void {
     const { child, number } = this;
@@ -458,6 +482,7 @@ export class Incarnation implements ChildHooks, AttributionTarget {
     if (exitReason.type === 'normal') child.recordFinalState(this.unit);
     this.#detachFromChild();
     child.lastExit = exitReason;
+    child.lastMachineCrash = undefined;
     child.killedBy = exitReason.type === 'killed' ? this.killedBy : undefined;
     child.recorder.addExit(child.clock.now(), exitReason, child.killedBy);
     const input = { type: 'child.exited', id: child.name, incarnation: number, reason: exitReason } as const;

@@ -99,7 +99,9 @@ const hasChildren = (handle: ChildHandle | undefined): handle is ParentHandle =>
 
 /** Describes a child as a tree node. `nowMs` is monotonic time. */
 export const toTreeNode = (state: ChildState, child: Child, nowMs: number): TreeNode => {
-  const { lastExit, restarts, incarnation, upSinceMs } = state;
+  const { incarnation, upSinceMs } = state;
+  const restarts = state.restarts + child.machineRestarts;
+  const lastExit = child.lastMachineCrash ?? state.lastExit;
   const { definition, mailbox } = child;
   const handle = child.current?.unit;
   const view = handle?.view();

@@ -7,7 +7,7 @@
  */
 
 import type { Clock } from '../../timing/clock.ts';
-import { type DeadLetterLog, deadLetterLimits, type NewDeadLetter } from '../actorStorage.ts';
+import { type AddedDeadLetters, type DeadLetterLog, deadLetterLimits, type NewDeadLetter } from '../actorStorage.ts';
 import {
   type Broker,
   isBrokerFailure,
@@ -16,15 +16,16 @@ import {
   type StreamConfig,
   undefinedIfMissing,
 } from '../broker.ts';
+import { EvictionCandidates, evictionOf } from '../deadLetterEviction.ts';
 import type { MessageLocation } from './layout.ts';
 import { currentState, readUntilCurrent } from './provenRead.ts';
-import { readMessages } from './readAll.ts';
+import { readAll, readMessages } from './readAll.ts';
 
 /** A server reserves a stream's whole size limit. If it has less space, the limit is divided by this factor. */
 const shrinkFactor = 4;
 const bytesMin = 1_000_000;
-/** Eviction begins at this fraction of the stream's limits, which leaves space for concurrent writers. */
-const evictionThreshold = 0.99;
+/** The stream counts as full at this fraction of its limits, which leaves space for writers in other processes. */
+const fullFraction = 0.99;
 /** A removed dead letter is also overwritten on the server's disk. */
 const overwriteOnDisk = true;
 
@@ -36,7 +37,7 @@ export const createDeadLetterStream = async (
 ): Promise<void> => {
   const { count: maxMessages, countPerActor: maxPerSubject } = deadLetterLimits;
   try {
-    await broker.createStream({ maxBytes, maxMessages, maxPerSubject, ...config });
+    await broker.createStream({ maxBytes, maxMessages, maxPerSubject, rejectsOverflow: true, ...config });
   } catch (error) {
     if (!isBrokerFailure(error, 'full') || maxBytes < bytesMin) throw error;
     await createDeadLetterStream(broker, config, maxBytes / shrinkFactor);
@@ -54,6 +55,11 @@ export class SharedDeadLetterLog implements DeadLetterLog {
   readonly #stream: Stream;
   /** The stream is created with the first dead letter, because most definitions never have one. */
   #streamCreation: Promise<void> | undefined;
+  readonly #candidates = new EvictionCandidates();
+  #candidatesUpdate: Promise<unknown> | undefined;
+  /** The appends that this process has begun and ended. Their difference may be missing from the stream's state. */
+  readonly #begunAppends = { count: 0, bytes: 0 };
+  readonly #endedAppends = { count: 0, bytes: 0 };
 
   /**
    * @param restoreGeneration a number that changes with every restore of a backup. It is part of each message id, so
@@ -69,19 +75,14 @@ export class SharedDeadLetterLog implements DeadLetterLog {
     this.#stream = broker.stream(config.name);
   }
 
-  async add(token: string, letters: readonly NewDeadLetter[]): Promise<void> {
+  async add(token: string, letters: readonly NewDeadLetter[]): Promise<AddedDeadLetters> {
     this.#streamCreation ??= createDeadLetterStream(this.#broker, this.#config);
+    const result = { refused: [] as NewDeadLetter[], evictedCount: 0 };
     try {
       await this.#streamCreation;
-      // The token is part of the id because event ids are unique only for one actor.
-      const subject = this.#prefix + token;
-      for (const { id, data } of letters) {
-        await this.#evictOldest(subject, data.length);
-        await this.#stream.append(
-          { subject, data },
-          { id: `${this.#hasOtherDefinitions ? subject : token} ${id}${this.#idSuffix}` },
-        );
-      }
+      for (const letter of letters)
+        if (!(await this.#addIfSpace(token, letter, () => result.evictedCount++))) result.refused.push(letter);
+      return result;
     } catch (error) {
       // An operator may have deleted the stream, so let the next call create it again.
       this.#streamCreation = undefined;
@@ -90,20 +91,65 @@ export class SharedDeadLetterLog implements DeadLetterLog {
   }
 
   /**
-   * Removes the oldest dead letters until a new one fits. The server's own eviction is avoided, because messages that
-   * it evicts can reappear after a crash (`space/tombstones.ts`).
+   * Evicts dead letters until a new one fits, and appends it. Returns false if too few of them may be evicted. The server
+   * must never reach its own limits, because it would evict the oldest message, whatever that is.
    */
-  async #evictOldest(subject: string, addedBytes: number): Promise<void> {
+  async #addIfSpace(token: string, letter: NewDeadLetter, onEvicted: () => void): Promise<boolean> {
     const { maxMessages = deadLetterLimits.count } = this.#config;
+    const subject = this.#prefix + token;
     for (;;) {
-      const { subjects, messages, bytes, maxBytes = Number.POSITIVE_INFINITY } = await this.#stream.state(subject);
+      const ended = { ...this.#endedAppends };
+      const state = await this.#stream.state(subject);
+      const { subjects, lastSeq, maxBytes = Number.POSITIVE_INFINITY } = state;
+      const count = state.messages + this.#begunAppends.count - ended.count;
+      const bytes = state.bytes + this.#begunAppends.bytes - ended.bytes + letter.data.length;
       const isActorFull = (subjects[subject] ?? 0) >= deadLetterLimits.countPerActor;
-      const isStreamFull =
-        messages >= maxMessages * evictionThreshold || bytes + addedBytes > maxBytes * evictionThreshold;
-      if (!isActorFull && !isStreamFull) return;
-      const oldest = await this.#stream.next(0, isActorFull ? subject : '>');
-      if (oldest === undefined) return;
-      await this.#stream.remove(oldest.seq, overwriteOnDisk);
+      const isStreamFull = count > 0 && (count >= maxMessages * fullFraction || bytes > maxBytes * fullFraction);
+      if (!isActorFull && !isStreamFull) return this.#append(token, letter).then(() => true);
+      await this.#updateCandidates(lastSeq);
+      const number = this.#candidates.take(letter.data, isActorFull ? subject : undefined);
+      if (number === undefined) return false;
+      if (await this.#evict(number)) onEvicted();
+    }
+  }
+
+  async #append(token: string, { id, data }: NewDeadLetter): Promise<void> {
+    const subject = this.#prefix + token;
+    const countIn = (appends: { count: number; bytes: number }): void => {
+      appends.count++;
+      appends.bytes += data.length;
+    };
+    // The token is part of the id because event ids are unique only for one actor.
+    const messageId = `${this.#hasOtherDefinitions ? subject : token} ${id}${this.#idSuffix}`;
+    countIn(this.#begunAppends);
+    await this.#stream.append({ subject, data }, { id: messageId }).finally(() => countIn(this.#endedAppends));
+  }
+
+  /** Reads the dead letters that the index has not seen. Concurrent callers share one read. */
+  async #updateCandidates(lastSeq: number): Promise<void> {
+    const candidates = this.#candidates;
+    const read = async (): Promise<void> => {
+      // Another caller may have read beyond `lastSeq` meanwhile, so only the stream itself can show a replacement.
+      candidates.resetIfOutdated(lastSeq < candidates.lastNumber ? (await this.#stream.state()).lastSeq : lastSeq);
+      const options = { clock: this.#clock, from: candidates.lastNumber + 1, lastSeq };
+      await readAll(this.#stream, options, ({ seq, subject, data }) => candidates.add(seq, subject, data));
+    };
+    this.#candidatesUpdate ??= read().finally(() => {
+      this.#candidatesUpdate = undefined;
+    });
+    await this.#candidatesUpdate;
+  }
+
+  /** The dead letter is read again first, because a stream that was recreated has reused the numbers in the index. */
+  async #evict(number: number): Promise<boolean> {
+    try {
+      const letter = await this.#stream.get(number);
+      const isEvictable = letter !== undefined && evictionOf(letter.data) !== undefined;
+      return isEvictable && (await this.#stream.remove(number, overwriteOnDisk));
+    } catch (error) {
+      // The index no longer has this dead letter, although the stream may.
+      this.#candidates.resetIfOutdated(0);
+      throw error;
     }
   }
 

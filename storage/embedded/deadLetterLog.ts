@@ -1,9 +1,9 @@
 /**
  * Stores the dead letters (events that could not be delivered or handled) of one named kind of actor in a local store.
- * Each is an entry `letter.<name>.<number>.<token>`, where the token is the actor's encoded key. The oldest are deleted
- * when a limit is exceeded.
+ * Each is an entry `letter.<name>.<number>.<token>`, where the token is the actor's encoded key.
  */
-import { type DeadLetterLog, deadLetterLimits, type NewDeadLetter } from '../actorStorage.ts';
+import { type AddedDeadLetters, type DeadLetterLog, deadLetterLimits, type NewDeadLetter } from '../actorStorage.ts';
+import { EvictionCandidates } from '../deadLetterEviction.ts';
 import type { Store, StoreValue } from '../store.ts';
 import { deleteAll } from './storeAccess.ts';
 
@@ -27,6 +27,8 @@ type LogTotals = {
 
 const totalsPrefix = 'letters.';
 
+const sumBytes = (letters: readonly NewDeadLetter[]): number => letters.reduce((sum, { data }) => sum + data.length, 0);
+
 /** Forgets which dead letters have been stored. After a restore, the same events may rightly fail again. */
 export const clearDeadLetterIds = (store: Store): void => {
   for (const key of store.keys(totalsPrefix)) {
@@ -41,6 +43,7 @@ export class LocalDeadLetterLog implements DeadLetterLog {
   readonly #totalsKey: string;
   /** The sorted keys of all dead letters, cached on first use. */
   #keys: readonly string[] | undefined;
+  readonly #candidates = new EvictionCandidates();
 
   constructor(store: Store, name: string) {
     this.#store = store;
@@ -48,22 +51,68 @@ export class LocalDeadLetterLog implements DeadLetterLog {
     this.#totalsKey = totalsPrefix + name;
   }
 
-  async add(token: string, letters: readonly NewDeadLetter[]): Promise<void> {
-    let { last, bytes } = this.#totals;
-    const ids = new Set(this.#totals.ids);
-    const entries: Record<string, StoreValue> = {};
-    for (const { id, data } of letters) {
-      if (ids.has(`${token} ${id}`)) continue;
-      ids.add(`${token} ${id}`);
-      entries[`${this.#prefix}${(++last).toString(radix).padStart(numberDigits, '0')}.${token}`] = data;
-      bytes += data.length;
-    }
+  async add(token: string, letters: readonly NewDeadLetter[]): Promise<AddedDeadLetters> {
+    const storedIds = new Set(this.#totals.ids);
+    const newLetters = [...new Map(letters.map((letter) => [letter.id, letter])).values()].filter(
+      ({ id }) => !storedIds.has(`${token} ${id}`),
+    );
+    const refused: NewDeadLetter[] = [];
+    const expectedCount = this.#listKeys().length + newLetters.length;
+    if (this.#findExceededLimit(token, newLetters) === undefined) this.#append(token, newLetters);
+    else
+      for (const letter of newLetters) {
+        if (this.#makeSpace(token, letter)) this.#append(token, [letter]);
+        else refused.push(letter);
+      }
+    return { refused, evictedCount: expectedCount - refused.length - this.#listKeys().length };
+  }
+
+  #append(token: string, letters: readonly NewDeadLetter[]): void {
+    if (letters.length === 0) return;
+    const totals = this.#totals;
+    const keyOf = (number: number): string =>
+      `${this.#prefix}${number.toString(radix).padStart(numberDigits, '0')}.${token}`;
+    const entries: Record<string, StoreValue> = Object.fromEntries(
+      letters.map(({ data }, index) => [keyOf(totals.last + index + 1), data]),
+    );
+    const newTotals = {
+      last: totals.last + letters.length,
+      bytes: totals.bytes + sumBytes(letters),
+      ids: [...(totals.ids ?? []), ...letters.map(({ id }) => `${token} ${id}`)].slice(-idsMax),
+    };
     const earlierKeys = this.#listKeys();
-    this.#store.putAll({ ...entries, [this.#totalsKey]: { last, bytes, ids: [...ids].slice(-idsMax) } });
+    this.#store.putAll({ ...entries, [this.#totalsKey]: newTotals });
     this.#keys = [...earlierKeys, ...Object.keys(entries)];
-    this.#delete(this.#listKeys(token).slice(0, -deadLetterLimits.countPerActor));
-    this.#delete(this.#listKeys().slice(0, -deadLetterLimits.count));
-    while (this.#totals.bytes > deadLetterLimits.bytes && this.#keys.length > 0) this.#delete(this.#keys.slice(0, 1));
+  }
+
+  #findExceededLimit(token: string, added: readonly NewDeadLetter[]): 'actor' | 'log' | undefined {
+    const { count, countPerActor, bytes } = deadLetterLimits;
+    const storedCount = this.#listKeys().length;
+    if (this.#listKeys(token).length + added.length > countPerActor) return 'actor';
+    const hasTooManyBytes = storedCount > 0 && this.#totals.bytes + sumBytes(added) > bytes;
+    return storedCount + added.length > count || hasTooManyBytes ? 'log' : undefined;
+  }
+
+  /** Evicts dead letters until a new one fits. Returns false if too few of them may be evicted. */
+  #makeSpace(token: string, letter: NewDeadLetter): boolean {
+    for (;;) {
+      const limit = this.#findExceededLimit(token, [letter]);
+      if (limit === undefined) return true;
+      this.#updateCandidates();
+      const number = this.#candidates.take(letter.data, limit === 'actor' ? token : undefined);
+      if (number === undefined) return false;
+      this.#delete(this.#keysOf(number));
+    }
+  }
+
+  #updateCandidates(): void {
+    const keys = this.#listKeys();
+    this.#candidates.resetIfOutdated(this.#totals.last);
+    const lastSeenIndex = keys.findLastIndex((key) => this.#parseNumber(key) <= this.#candidates.lastNumber);
+    for (const key of keys.slice(lastSeenIndex + 1)) {
+      const data = this.#store.get(key) as Uint8Array | undefined;
+      if (data !== undefined) this.#candidates.add(this.#parseNumber(key), this.#parseToken(key), data);
+    }
   }
 
   async next(after: number, token?: string) {
@@ -77,7 +126,7 @@ export class LocalDeadLetterLog implements DeadLetterLog {
   }
 
   async remove(number: number): Promise<boolean> {
-    const keys = this.#listKeys().filter((key) => this.#parseNumber(key) === number);
+    const keys = this.#keysOf(number);
     this.#delete(keys);
     return keys.length > 0;
   }
@@ -101,7 +150,15 @@ export class LocalDeadLetterLog implements DeadLetterLog {
   #listKeys(token?: string): readonly string[] {
     this.#keys ??= this.#store.keys(this.#prefix);
     if (token === undefined) return this.#keys;
-    return this.#keys.filter((key) => key.slice(this.#prefix.length + numberDigits + 1) === token);
+    return this.#keys.filter((key) => this.#parseToken(key) === token);
+  }
+
+  #keysOf(number: number): readonly string[] {
+    return this.#listKeys().filter((key) => this.#parseNumber(key) === number);
+  }
+
+  #parseToken(key: string): string {
+    return key.slice(this.#prefix.length + numberDigits + 1);
   }
 
   #parseNumber(key: string): number {

@@ -99,6 +99,10 @@ export interface ChildHooks extends LegacyChildHooks {
   started(): void;
   /** Reports that the child has exited. The supervisor decides from the reason whether to restart it. */
   exited(reason: ExitReason): void;
+  /** @internal Reports that a singleton's machine has crashed, and that the child restarts it without exiting. */
+  crashed?(reason: ExitReason): void;
+  /** @internal Reports that the machine is running again after `crashed`. */
+  restarted?(): void;
   /** Reports that the child declined to start (OTP `ignore`) and holds no resources. */
   ignored?(): void;
   /**

@@ -86,8 +86,8 @@ export interface ActorWorldMembers {
   readonly pool: PoolFinder;
   /**
    * Returns an idempotency key for an external service, such as a payment provider. The key stays the same when the
-   * effect is retried after a crash. It is available to keyed actors only, and an effect must request it before its
-   * first `await`.
+   * effect is retried after a crash. It is available to keyed actors and singletons, and an effect must request it
+   * before its first `await`.
    */
   readonly idempotencyKey: () => Promise<string>;
 }

@@ -90,5 +90,9 @@ export interface Pool<Input, Output> {
   status(): PoolStatus;
 }
 
-/** Returns the event that submits a durable job. The time makes each submission a distinct event. */
-export const submitEvent = (input: unknown, atMs: number) => ({ type: 'submit', input, atMs }) as const;
+/**
+ * Returns the event that submits a durable job. The time makes each submission a distinct event.
+ * @param isFromOutbox whether the job has no caller that is certain to learn of its failure
+ */
+export const submitEvent = (input: unknown, atMs: number, isFromOutbox = false) =>
+  ({ type: 'submit', input, atMs, ...(isFromOutbox && { isFromOutbox }) }) as const;

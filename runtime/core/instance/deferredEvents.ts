@@ -67,6 +67,11 @@ export class DeferredEvents {
     return this.#entries.length;
   }
 
+  /** Whether an event exists only in memory, and would be lost if the actor were passivated. */
+  get hasUnstored(): boolean {
+    return this.#entries.some(({ stored }) => stored === undefined);
+  }
+
   defers({ type }: AnyEventObject): boolean {
     return this.#definition.defers?.includes(type) === true;
   }

@@ -15,6 +15,13 @@ export interface DispatchResult {
   readonly stack?: string | undefined;
 }
 
+export interface DispatchOptions {
+  /** Identifies the event across retries and resends. The idempotency keys of its actions are derived from it. */
+  readonly eventId: string;
+  /** Whether the event is the resent dead letter of a task or a timer. */
+  readonly isResent: boolean;
+}
+
 const handled: DispatchResult = { outcome: true };
 
 /** The usual result is shared, so that it costs no allocation. */
@@ -38,6 +45,8 @@ export interface DeliveryListener {
   invalid(error: unknown): void;
   /** Called before the transition, with the event as parsed by `accepts`. */
   before(event: AnyEventObject, view: MachineView): void;
+  /** Called instead of `after` if the event has been stored for a later state (`defers`). */
+  deferred(): void;
   /** Called after the transition, unless the machine has crashed. */
   after(view: MachineView, isHandled: boolean): void;
   /** Receives the error that ends the dispatch. Returns true if it is a business error, which is not logged as a crash. */

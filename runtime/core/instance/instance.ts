@@ -19,7 +19,7 @@ import type { ChildHandle, ChildHooks, ChildView } from '../child/child.ts';
 import { type ExitReason, isAbnormal } from '../child/exitReason.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import { errorStack } from '../errorStack.ts';
-import { crashFields, PreviewError, toExitReason } from '../errors.ts';
+import { crashFields, PreviewError, toExitReason, UnitStateError } from '../errors.ts';
 import type { Effects, EngineHost } from '../machine/engine.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { EventPreview } from '../machine/preview.ts';
@@ -33,13 +33,20 @@ import { hasActiveSchedules } from '../schedules/pending.ts';
 import { ScheduleRunner } from '../schedules.ts';
 import type { Repair } from '../state/failedTasks.ts';
 import { finalStateOf, lostOutputEvent, storeWithFallbacks, withoutOutput } from '../state/finished.ts';
+import { IdempotencyKeys } from '../state/idempotencyKeys.ts';
 import type { StateToRestore } from '../state/restoration.ts';
 import { UnrestorableError } from '../state/restore.ts';
 import type { StateSaver } from '../state/stateSaver.ts';
 import { ActorStatus } from './actorStatus.ts';
 import { dispatchAttributedTo, runAttributedTo } from './attribution.ts';
 import { DeferredEvents } from './deferredEvents.ts';
-import { type DeliveryListener, type DispatchResult, toCrashResult, toDispatchResult } from './dispatch.ts';
+import {
+  type DeliveryListener,
+  type DispatchOptions,
+  type DispatchResult,
+  toCrashResult,
+  toDispatchResult,
+} from './dispatch.ts';
 import {
   createParts,
   createSaver,
@@ -73,11 +80,14 @@ type InstancePhase =
 /** A call of `dispatch` that is in progress. */
 interface Delivery {
   /** Is called before and after the event is handled, for example to compute a reply. */
-  readonly listener: DeliveryListener | undefined;
+  listener: DeliveryListener | undefined;
+  readonly eventId: string;
+  /** How many idempotency keys the event's actions have requested. */
+  keyCount: number;
   /** The event as the machine receives it, which `accepts` may have transformed. */
   event: AnyEventObject | undefined;
-  /** Whether the event should have been deferred, but the buffer was full. */
-  isOverflow: boolean;
+  /** Set if the current state defers the event. `overflow` means that the buffer was full. */
+  deferral: 'deferred' | 'overflow' | undefined;
   /** Whether the event has taken effect, so that it is not to blame if a deferred event crashes the actor next. */
   isApplied: boolean;
 }
@@ -91,6 +101,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   currentEvent: AnyEventObject | undefined;
   /** The effect that is running synchronously: a task's path, or `''` for an action. */
   effect: string | undefined;
+  effectActor: object | undefined;
   /** What the last crash threw. The exit reason holds only its text. */
   crashError: unknown;
   readonly #environment: InstanceEnvironment;
@@ -105,6 +116,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   #parts: InstanceParts;
   #observer: Observer | undefined;
   #scheduleRunner: ScheduleRunner | undefined;
+  #idempotencyKeys: IdempotencyKeys | undefined;
   /** Whether the restored state has overdue timers, which must fire before its tasks restart or an event is delivered. */
   #mustCatchUp = false;
   /** Nesting depth of dispatches. The state is saved after the outermost dispatch. */
@@ -134,8 +146,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.#environment = { world, log, inbox, router, storesResult, transaction, keyed };
     this.#hooks = hooks;
     this.#stateSaver = createSaver(this, this.#environment, hooks, options);
-    if (keyed === undefined)
-      this.#deferredEvents = DeferredEvents.open(definition, this.#stateSaver?.durable, this.#isSingleton);
+    this.#deferredEvents = DeferredEvents.open(definition, this.#stateSaver?.durable, transaction !== undefined);
     this.#status = new ActorStatus(definition, id, world, log, hooks);
     this.#observer = world.observerOf(id);
     try {
@@ -159,12 +170,14 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     while (this.#phase === 'resumeFailed')
       this.#restartMachine(() => this.#stateSaver?.loadInitialState(this.persist()));
     if (this.#phase === 'unrestorable') this.#restartMachine(() => void this.#stateSaver?.reject(this.#restoreError));
-    this.#replayDeferred();
+    if (!this.#storesDeadLetters) this.#replayDeferred();
     if (!this.#isOpen) return;
     const { world } = this.#parts;
     if (world !== undefined && hasSubscriptions(this.definition))
       this.guard(() => new Subscriptions(this, { ...this.#parts, world }).start());
-    if (!this.#mustCatchUp) this.#sendScheduledEvents(0);
+    // The due schedules and deferred events of a keyed actor or singleton are left to `fireOverdue`, so that their
+    // failure is not mistaken for a failed start.
+    if (!this.#mustCatchUp && !this.#storesDeadLetters) this.#sendScheduledEvents(0);
     if (this.#isOpen) this.#hooks.started();
   }
 
@@ -231,11 +244,11 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   #createScheduleRunner(): ScheduleRunner | undefined {
     const { store } = this.#environment.world;
-    const { durable } = this.definition;
+    const durable = this.#stateSaver?.durable;
     // A definition without schedules still has to record that it has removed the stored ones.
-    const every = this.definition.every ?? (durable && hasActiveSchedules(store, this.id) ? {} : undefined);
+    const every = durable && (this.definition.every ?? (hasActiveSchedules(store, this.id) ? {} : undefined));
     const send = (event: AnyEventObject): void => this.accept(markScheduled(event));
-    return every && new ScheduleRunner(every, this, { clock: this.#parts.scope, store }, send);
+    return durable && every && new ScheduleRunner(every, this, { clock: this.#parts.scope, store, durable }, send);
   }
 
   /**
@@ -249,10 +262,11 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       fire();
     }
     this.#sendScheduledEvents(0);
-    if (!this.#mustCatchUp || !this.#isOpen) return;
-    this.#mustCatchUp = false;
-    this.#parts.engine.resumeWork();
-    this.#replayDeferred();
+    if (this.#mustCatchUp && this.#isOpen) {
+      this.#mustCatchUp = false;
+      this.#parts.engine.resumeWork();
+    }
+    if (this.#deferredEvents !== undefined) this.#replayDeferred();
   }
 
   /**
@@ -281,12 +295,16 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     return typeof outcome === 'boolean' ? outcome : this.#reportDeadLetter(event, outcome);
   }
 
-  /**
-   * Like `deliver`, but returns what became of the event instead of reporting its dead letter.
-   * @param isResent whether the event is the resent dead letter of a task or a timer
-   */
-  dispatch(event: AnyEventObject, isResent: boolean, listener?: DeliveryListener): DispatchResult {
-    const delivery: Delivery = { listener, event: undefined, isOverflow: false, isApplied: false };
+  /** Like `deliver`, but returns what became of the event instead of reporting its dead letter. */
+  dispatch(event: AnyEventObject, { eventId, isResent }: DispatchOptions, listener?: DeliveryListener): DispatchResult {
+    const delivery: Delivery = {
+      listener,
+      eventId,
+      keyCount: 0,
+      event: undefined,
+      deferral: undefined,
+      isApplied: false,
+    };
     const wasOpen = this.#isOpen;
     this.#delivery = delivery;
     const outcome = isResent ? this.#redeliver(event, delivery) : this.#deliver(event, undefined, delivery);
@@ -294,7 +312,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     const exitReason = this.#exitReason;
     if (wasOpen && exitReason !== undefined && isAbnormal(exitReason) && !delivery.isApplied)
       return toCrashResult(exitReason);
-    return toDispatchResult(delivery.isOverflow ? 'overflow' : outcome);
+    return toDispatchResult(delivery.deferral === 'overflow' ? 'overflow' : outcome);
   }
 
   /** Validates and dispatches an event. Returns whether it was handled, or the reason for its dead letter. */
@@ -371,7 +389,9 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.currentEvent = event;
     listener.before(event, this.look());
     this.#parts.engine.send(event);
-    if (this.#isOpen) listener.after(this.look(), this.#lastUnhandledEvent !== event);
+    if (this.#delivery?.deferral === 'deferred') listener.deferred();
+    else if (this.#isOpen && this.#delivery?.deferral === undefined)
+      listener.after(this.look(), this.#lastUnhandledEvent !== event);
   }
 
   /** Reports a dead letter to the supervisor. Without a supervisor, dead letters are only counted. */
@@ -415,6 +435,10 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.#unpause ??= this.#parts.engine.pause();
   }
 
+  get isPaused(): boolean {
+    return this.#unpause !== undefined;
+  }
+
   resume(): void {
     const unpause = this.#unpause;
     this.#unpause = undefined;
@@ -447,20 +471,19 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Returns whether only an external event can change the state. */
   isQuiescent(): boolean {
-    return this.#isIdle(0);
+    return !this.#deferredEvents?.size && this.#isIdle(0);
   }
 
   /** Returns whether the instance is waiting only for events and for delays, which its stored state preserves. */
   canPassivate(): boolean {
     const scheduleTimerCount = this.#scheduleRunner === undefined ? 0 : 1;
-    return this.#isIdle(this.#parts.engine.delayCount + scheduleTimerCount);
+    return !this.#deferredEvents?.hasUnstored && this.#isIdle(this.#parts.engine.delayCount + scheduleTimerCount);
   }
 
   /** Returns whether the instance has no work in progress and at most `timersMax` timers. */
   #isIdle(timersMax: number): boolean {
     const { timers, effects, subscriptions } = this.held;
-    const isBusy =
-      effects + subscriptions + (this.#deferredEvents?.size ?? 0) > 0 || this.#parts.engine.hasRunningEffects;
+    const isBusy = effects + subscriptions > 0 || this.#parts.engine.hasRunningEffects;
     return !isBusy && timers <= timersMax;
   }
 
@@ -517,20 +540,32 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     // Discard the failed dispatch's outgoing events first. Otherwise the next step, which saves a state, would commit
     // them.
     if (this.#isSingleton) this.#environment.transaction?.discardDispatch();
+    this.#stateSaver?.durable?.discardStaged();
+    this.#idempotencyKeys?.onDispatchEnded(/* hasFailed */ true);
     if (this.#isOpen && this.#removeCrashCause(error) && this.#phase === 'resuming') this.#phase = 'resumeFailed';
     else this.#finish('crashed', toExitReason(error, crashLocation));
   }
 
   /**
-   * Removes the task or timer that caused a crash from the saved state. Returns false if the crash had another cause.
+   * Records in the saved state that a task, timer or schedule has caused a crash. Returns false if the crash had another
+   * cause.
    */
   #removeCrashCause(error: unknown): boolean {
+    const { engine } = this.#parts;
     try {
-      const verdict = this.#stateSaver?.onCrashed(this.#parts.engine, error, this.currentEvent);
+      if (engine.cause?.event !== undefined && isScheduled(engine.cause.event))
+        this.#scheduleRunner?.stageForLastGoodState();
+      const hasSpaceForDeadLetter = this.#environment.transaction?.hasSpaceForDeadLetter() ?? true;
+      const verdict = this.#stateSaver?.onCrashed(engine, {
+        error,
+        handling: this.currentEvent,
+        hasSpaceForDeadLetter,
+      });
       if (verdict?.deadLetter !== undefined)
         this.#reportDeadLetter(verdict.deadLetter, 'crashed', redactedErrorText(error), errorStack(error));
       return verdict !== undefined;
     } catch (failure) {
+      this.#stateSaver?.durable?.discardStaged();
       this.releaseFailed(failure);
       return false;
     }
@@ -614,9 +649,10 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /** Defers or counts an unhandled event. This is not an error, because a statechart may ignore events. */
   unhandled(event: AnyEventObject): void {
     if (this.#deferredEvents?.defers(event)) {
-      if (this.#deferredEvents.add(event)) return;
-      if (this.#delivery?.event === event) this.#delivery.isOverflow = true;
-      else this.#reportDeadLetter(event, 'overflow');
+      const isDeferred = this.#deferredEvents.add(event);
+      if (this.#delivery?.event === event) this.#delivery.deferral = isDeferred ? 'deferred' : 'overflow';
+      else if (!isDeferred) this.#reportDeadLetter(event, 'overflow');
+      if (isDeferred) return;
     }
     this.#lastUnhandledEvent = event;
     this.#environment.world.metrics.count('events_unhandled_total', { actor: this.definition.name });
@@ -695,8 +731,36 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.#environment.log.warn('release_failed', { error: errorText(error) });
   }
 
-  get isResuming(): boolean {
-    return this.#parts.engine.isResuming;
+  /**
+   * Returns the idempotency key of the running effect. An action runs again only if its event does, so its key is
+   * derived from the event's id.
+   */
+  async getIdempotencyKey(): Promise<string> {
+    const { id, effect, effectActor = this } = this;
+    const keys = this.#openIdempotencyKeys();
+    if (keys === undefined)
+      throw new UnitStateError(id, 'has no idempotency keys: only keyed actors and singletons do');
+    if (effect === undefined)
+      throw new UnitStateError(
+        id,
+        'requested an idempotency key too late: an effect must request it before its first `await`',
+      );
+    if (effect !== '')
+      return keys.get({ path: effect, identity: effectActor, isResumed: this.#parts.engine.isResuming });
+    const delivery = this.#delivery;
+    return delivery === undefined ? keys.get(undefined) : `${delivery.eventId}.${++delivery.keyCount}`;
+  }
+
+  forgetIdempotencyKey(taskPath: string): void {
+    this.#openIdempotencyKeys()?.forget(taskPath);
+  }
+
+  #openIdempotencyKeys(): IdempotencyKeys | undefined {
+    const { transaction, world } = this.#environment;
+    const durable = this.#stateSaver?.durable;
+    if (transaction === undefined || durable === undefined) return undefined;
+    this.#idempotencyKeys ??= new IdempotencyKeys(this.id, durable, world.random, () => transaction.whenCommitted());
+    return this.#idempotencyKeys;
   }
 
   /** Returns true, once for each job, if a task whose dead letter was resent should run this failed job again. */
@@ -732,7 +796,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.#deferredEvents?.replay(
       (type) => this.#phase === 'running' && !this.#mustCatchUp && this.#parts.engine.handles(type),
       (event) => {
-        if (this.#delivery !== undefined) this.#delivery.isApplied = true;
+        // The reply to the delivered event is complete, and must not describe what a deferred event does.
+        if (this.#delivery !== undefined) Object.assign(this.#delivery, { isApplied: true, listener: undefined });
         this.#hooks.applied?.();
         this.#runDispatch(event);
       },
@@ -744,7 +809,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     if (reason.type === 'error' && deferred.replaying !== undefined)
       this.#reportDeadLetter(deferred.replaying, 'crashed', reason.message, reason.stack);
     // Stored events are kept if the actor will run again: after a stop or a crash, or if it is a singleton that
-    // restarts after its final state. All other events go back to the mailbox.
+    // restarts after its final state. All other events are handed back.
     const restartsWhenDone = this.#isSingleton && !this.#environment.storesResult;
     const keepsStored = reason.type !== 'normal' || restartsWhenDone;
     const unprocessedEvents = deferred.close(keepsStored);
@@ -755,11 +820,11 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     // Do not save while paused, because a task may have finished without the machine having received its result.
     if (this.#unpause !== undefined) return;
     try {
-      // The schedules are validated before the state is saved, and saved after it, so that neither is stored if the
-      // other is invalid. If the process dies in between, the next start derives them from the state again.
-      this.#scheduleRunner?.derive();
+      this.#scheduleRunner?.stageForCurrentState();
       const cancelledEvents = saver.dispatched(this.#parts.engine);
-      this.#scheduleRunner?.save();
+      saver.durable?.flushStaged();
+      this.#scheduleRunner?.onSaved();
+      this.#idempotencyKeys?.onDispatchEnded(/* hasFailed */ false);
       this.#reportCancelledRetries(cancelledEvents);
     } catch (error) {
       this.crash(error);

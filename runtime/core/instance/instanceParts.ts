@@ -7,7 +7,6 @@ import type { Log } from '../../world/world.ts';
 import type { ChildHooks } from '../child/child.ts';
 import { type AnyDefinition, checkEffects } from '../definition/define.ts';
 import { withRetryOfFailedJob } from '../definition/job.ts';
-import { UnitStateError } from '../errors.ts';
 import { type Effects, Engine, type EngineHost, withBoundEffects } from '../machine/engine.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import { type ActorRouter, createRecipients, nullRouter, type PoolFinder } from '../messaging/recipient.ts';
@@ -57,8 +56,9 @@ export interface InstanceEnvironment extends Pick<StartOptions, 'inbox' | 'route
 type Incarnation = Subscriber &
   EngineHost &
   ScopeOwner & {
-    /** Whether a restore is in progress, in which case any task that starts now is a retry. */
-    readonly isResuming: boolean;
+    getIdempotencyKey(): Promise<string>;
+    /** See `IdempotencyKeys.forget`. */
+    forgetIdempotencyKey(taskPath: string): void;
     readonly wantsEmitted: boolean;
     /** See `Engine.claimJobRetry`. */
     claimJobRetry(job: string): boolean;
@@ -101,7 +101,7 @@ export const createParts = (
       if (definition.restore?.concurrency !== undefined)
         engine.limitTasks(
           (task) => findTaskSlots(definition, environment.world.random, task),
-          (path) => environment.keyed?.forgetIdempotencyKey(path),
+          (path) => owner.forgetIdempotencyKey(path),
         );
       if (owner.wantsEmitted) engine.setEmitForwarding(true);
       return { scope, world, effects, engine };
@@ -118,7 +118,7 @@ export const createParts = (
  */
 const createActorWorld = (
   owner: Incarnation,
-  { world, log, router = nullRouter, keyed }: InstanceEnvironment,
+  { world, log, router = nullRouter }: InstanceEnvironment,
   scope: Scope,
 ) => {
   const recipients = createRecipients({ id: owner.id, router, scope, incarnation: owner });
@@ -128,7 +128,7 @@ const createActorWorld = (
     log,
     ...recipients,
     pool: withJobRetries(recipients.pool, owner),
-    idempotencyKey: () => idempotencyKey(owner, keyed),
+    idempotencyKey: () => owner.getIdempotencyKey(),
   };
   return actorWorld as unknown as SubscriberParts['world'];
 };
@@ -144,18 +144,6 @@ const withJobRetries =
     };
     return { ...pool, run };
   };
-
-const idempotencyKey = async (owner: Incarnation, keyed: KeyedTransaction | undefined): Promise<string> => {
-  const { id, effect } = owner;
-  if (keyed === undefined) throw new UnitStateError(id, 'has no idempotency keys: only keyed actors do');
-  if (effect === undefined)
-    throw new UnitStateError(
-      id,
-      'requested an idempotency key too late: an effect must request it before its first `await`',
-    );
-  // `effect` is the running task's path, or '' for an action, which has no path.
-  return keyed.getIdempotencyKey(effect || undefined, owner.isResuming);
-};
 
 /** Creates the state saver, or returns undefined if this incarnation's state is never needed. */
 export const createSaver = (

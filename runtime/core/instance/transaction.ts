@@ -13,9 +13,12 @@ interface DispatchBoundary {
   acceptDispatch(): void;
   /** The last dispatch has failed, so the events that it sent must be dropped. The instance may or may not exit. */
   discardDispatch(): void;
+  /** Resolves once everything up to now is committed. @throws if this process no longer runs the actor */
+  whenCommitted(): Promise<unknown>;
+  /** Whether another dead letter could be stored now. */
+  hasSpaceForDeadLetter(): boolean;
 }
 
-/** A singleton's deferred events stay in the store until they have been handled. */
 export interface SingletonTransaction extends DispatchBoundary {
   readonly kind: 'singleton';
 }
@@ -27,14 +30,4 @@ export interface KeyedTransaction extends DispatchBoundary {
   emit(event: AnyEventObject): void;
   /** Stores the final state. If it throws, the actor crashes and keeps its last good state. */
   storeResult(view: MachineView): void;
-  /**
-   * Returns the idempotency key for an action, or for the task with the path `taskPath`. `isRetry` is true if the task
-   * had already started before a restart.
-   */
-  getIdempotencyKey(taskPath: string | undefined, isRetry: boolean): Promise<string>;
-  /**
-   * Discards the idempotency key of a task's previous run when a new run is queued. Otherwise, after a restart, the
-   * queued run would look like a retry and reuse that key.
-   */
-  forgetIdempotencyKey(taskPath: string): void;
 }

@@ -69,6 +69,8 @@ export interface EngineHost {
   currentEvent: AnyEventObject | undefined;
   /** The effect that is running synchronously, before its first `await`: the task's path, or `''` for an action. */
   effect: string | undefined;
+  /** The actor of the task or activity that `effect` names. */
+  effectActor: object | undefined;
   /** An XState inspector, which also sees events inside child actors. */
   readonly inspect: ((event: object) => void) | undefined;
   /** Whether an observer is attached. Observations are built only when there is an observer. */
@@ -208,7 +210,8 @@ export class Engine {
     if (restoration === undefined) return;
     this.#restoration = undefined;
     const host: RestorationHost = {
-      step: (cause, run) => this.#runStep({ cause, isResuming: true }, run),
+      // A task that an `onError` transition starts is a new invocation, even if it has the id of the interrupted one.
+      step: (cause, run) => this.#runStep({ cause, isResuming: cause.step === 'restart' }, run),
       // A delayed retry also continues the stored task, so it must get the same idempotency key.
       stepAfter: (delayMs, cause, run) => this.#runStepAfter(delayMs, { cause, isResuming: true }, run),
       abandoned: (event) => this.#host.onTaskAbandoned(event),
@@ -561,8 +564,9 @@ const startEffect = (
     else if (path === self.id) host.deliver(event, self);
     else host.guard(() => sendToParent(self, event));
   };
-  const outerEffect = host.effect;
+  const { effect: outerEffect, effectActor: outerActor } = host;
   host.effect = path;
+  host.effectActor = self;
   try {
     const result = requireEffect(host, name).call(host.effects, input, signal, send);
     if (isPromiseLike(result)) scope.awaitOnStop(result);
@@ -572,6 +576,7 @@ const startEffect = (
     throw error;
   } finally {
     host.effect = outerEffect;
+    host.effectActor = outerActor;
   }
 };
 

@@ -3,6 +3,7 @@
  * actor could not handle. A token is an actor's key, encoded for use in ids and subjects.
  */
 import type { AnyEventObject } from 'xstate';
+import type { Eviction } from '../../../storage/deadLetterEviction.ts';
 import type { DeadLetterReason } from './deadLetters.ts';
 import type { StoredEvent } from './recipient.ts';
 
@@ -32,6 +33,18 @@ export interface StoredDeadLetter {
   readonly isInternal?: boolean | undefined;
   /** @internal Identifies the event, which may have been stored twice around a crash or a restore. */
   readonly eventId?: string | undefined;
+  /** @internal What the event needs, besides its content, to be the same event when it is resent. */
+  readonly resent?: ResentEvent | undefined;
+}
+
+/** Accompanies the event of a dead letter when it is resent. */
+export interface ResentEvent {
+  /** The id of the event's first delivery, from which its idempotency keys and its request id are derived. */
+  readonly originalId?: string | undefined;
+  /** The encoded input of the request that would have created the actor. */
+  readonly input?: unknown;
+  /** Whether the event became a dead letter only because its receiver ignored it. */
+  readonly wasIgnored?: boolean | undefined;
 }
 
 /** Returns the dead letter of an outbox event whose receiver has finished. */
@@ -39,6 +52,7 @@ export const toStoppedDeadLetter = ({ event, origin }: StoredEvent): FailedEvent
   id: `${origin.from}.${origin.number}`,
   event,
   reason: 'stopped',
+  eviction: 'first',
 });
 
 export interface DeadLettersPage {
@@ -60,6 +74,12 @@ export interface DeadLettersQuery {
 export interface FailedEvent extends Pick<StoredDeadLetter, 'event' | 'reason' | 'error' | 'stack' | 'isInternal'> {
   /** Deduplicates the dead letter if its event is retried. */
   readonly id: string;
+  /** @internal Whether a full queue may discard the dead letter. By default, it may not. */
+  readonly eviction?: Eviction | undefined;
+  /** @internal The id of the event's first delivery, if that differs from `id`. */
+  readonly originalId?: string | undefined;
+  /** @internal See `ResentEvent`. */
+  readonly input?: unknown;
 }
 
 export interface StoredDeadLetters {
@@ -78,5 +98,11 @@ export interface StoredDeadLetters {
 export interface DeadLetterSource {
   readonly definition: { readonly name: string };
   readonly letters: StoredDeadLetters;
-  request(token: string, key: string, event: AnyEventObject, sender?: string): Promise<EventOutcome>;
+  request(
+    token: string,
+    key: string,
+    event: AnyEventObject,
+    sender?: string,
+    resent?: ResentEvent,
+  ): Promise<EventOutcome>;
 }

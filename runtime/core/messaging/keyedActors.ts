@@ -5,7 +5,7 @@ import type { Liveness } from '../../../storage/actorStorage.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import type { MachineView, Projection } from '../machine/view.ts';
 import type { Observer } from '../runtimeWorld.ts';
-import type { EventOutcome, FailedEvent, StoredDeadLetters } from './deadLetterQueue.ts';
+import type { EventOutcome, FailedEvent, ResentEvent, StoredDeadLetters } from './deadLetterQueue.ts';
 import type { StoredEvent } from './recipient.ts';
 
 /**
@@ -23,7 +23,13 @@ export interface KeyedActors {
    * Sends an event and resolves with its outcome.
    * @param request the request id, for deduplicating retries
    */
-  request(token: string, key: string, event: AnyEventObject, request?: string): Promise<EventOutcome>;
+  request(
+    token: string,
+    key: string,
+    event: AnyEventObject,
+    request?: string,
+    resent?: ResentEvent,
+  ): Promise<EventOutcome>;
   /** Like `request`, but also resolves with the reply and the resulting state. */
   call(token: string, key: string, event: AnyEventObject, options?: CallOptions): Promise<CallResult>;
   /**
@@ -37,7 +43,7 @@ export interface KeyedActors {
    */
   bring(token: string, key: string, stored: StoredEvent): Promise<boolean | undefined>;
   /** @internal Adds a dead letter to the next commit of an actor that is running in this process. */
-  addDeadLetter?(token: string, letter: FailedEvent): void;
+  addDeadLetter?(token: string, letter: Omit<FailedEvent, 'id'>): void;
   /** Returns an actor's current state, activating the actor if necessary. */
   lookAt(token: string, key: string): Promise<MachineView>;
   /** Deletes an actor's state. Resolves with false if it had none. */

@@ -11,7 +11,7 @@ const scheduledEvents = new WeakSet<AnyEventObject>();
 
 /**
  * Marks an event as coming from the actor's own schedule (`every`), so that it is accepted even if the schema rejects
- * it.
+ * it, and is retried if its handler fails.
  */
 export const markScheduled = (event: AnyEventObject): AnyEventObject => {
   scheduledEvents.add(event);
@@ -42,7 +42,8 @@ export const validateEvent = (
     const caller = callerOf(event);
     const parsedEvent = validateBySchema(accepts, withCaller(event, undefined));
     if (isPromiseLike(parsedEvent)) throw new TypeError('the schema in `accepts` must validate synchronously');
-    return hideCaller(withCaller(parsedEvent as AnyEventObject, caller));
+    const acceptedEvent = hideCaller(withCaller(parsedEvent as AnyEventObject, caller));
+    return isScheduled(event) ? markScheduled(acceptedEvent) : acceptedEvent;
   } catch (error) {
     if (isScheduled(event)) return event;
     log.warn('event_refused', { event: event.type, error: errorText(error) });

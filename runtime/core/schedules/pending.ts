@@ -9,7 +9,6 @@
  * schedule without a time zone is stored with the zone of its process, as `processTimeZone`.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { AnyEventObject } from 'xstate';
 import { ownValue } from '../../../protocol/ownValue.ts';
 import type { Store, StoreValue } from '../../../storage/store.ts';
 import { type EventSchedules, toZonedSchedule } from './declared.ts';
@@ -96,6 +95,14 @@ export const earliestDueMs = (schedules: readonly PendingSchedule[], nowMs: numb
 export const lastDueMs = ({ missedMs: _, ...schedule }: PendingSchedule, nowMs: number): number | undefined => {
   const firstMs = nextDueMs(schedule, nowMs);
   return firstMs <= nowMs ? Math.max(firstMs, lastOccurrenceUntil(schedule, nowMs) ?? 0) : undefined;
+};
+
+/** If several occurrences were missed, `atMs` is the earliest, and `lateMs` is the time since the latest. */
+export type ScheduledEvent = { readonly type: string; readonly atMs: number; readonly lateMs: number };
+
+export const scheduledEventOf = (dueSchedule: PendingSchedule, nowMs: number): ScheduledEvent => {
+  const atMs = nextDueMs(dueSchedule, nowMs);
+  return { type: dueSchedule.type, atMs, lateMs: Math.floor(nowMs - (lastDueMs(dueSchedule, nowMs) ?? atMs)) };
 };
 
 /** Returns a due schedule as it is once its event has been sent. */
@@ -222,28 +229,23 @@ export const nextScheduledMs = (
   return Number.isFinite(dueMs) ? dueMs : undefined;
 };
 
-/** Returns the first scheduled event that is due. */
-export const dueScheduledEvent = (
-  times: EventSchedules,
-  store: ReadableStore,
-  id: string,
-  nowMs: number,
-): AnyEventObject | undefined => {
-  const schedule = readPendingSchedules(times, store, id).find((schedule) => isDue(schedule, nowMs));
-  return schedule && { type: schedule.type };
-};
-
-/** Skips the missed occurrences of an event. */
-export const skipScheduledEvent = (
+/** Returns the scheduled event that has been due for the longest time, and a function that records it as sent. */
+export const findDueScheduledEvent = (
   times: EventSchedules,
   store: Pick<Store, 'get' | 'putAll'>,
   id: string,
-  type: string,
   nowMs: number,
-): void => {
-  const isMissed = (schedule: PendingSchedule): boolean => schedule.type === type && isDue(schedule, nowMs);
+): { readonly event: ScheduledEvent; readonly skip: () => void } | undefined => {
   const schedules = readPendingSchedules(times, store, id);
-  if (!schedules.some(isMissed)) return;
-  const skipped = schedules.map((schedule) => (isMissed(schedule) ? afterSending(schedule, nowMs) : schedule));
-  store.putAll(findChangedEntries(times, store, id, skipped, nowMs) ?? {});
+  const [dueSchedule] = schedules
+    .filter((schedule) => isDue(schedule, nowMs))
+    .sort((a, b) => nextDueMs(a, nowMs) - nextDueMs(b, nowMs));
+  if (dueSchedule === undefined) return undefined;
+  const skip = (): void => {
+    const remaining = schedules.map((schedule) =>
+      schedule === dueSchedule ? afterSending(schedule, nowMs) : schedule,
+    );
+    store.putAll(findChangedEntries(times, store, id, remaining, nowMs) ?? {});
+  };
+  return { event: scheduledEventOf(dueSchedule, nowMs), skip };
 };

@@ -1,5 +1,5 @@
 /**
- * Decides what happens to the task or the timer that caused a crash. The restarted actor resumes from the last good
+ * Decides what happens to the task, timer or schedule that caused a crash. The restarted actor resumes from the last good
  * state, in which the cause is still pending. Left as it is, it would repeat a side effect and crash the actor
  * endlessly.
  */
@@ -7,7 +7,8 @@ import type { AnyActorRef, AnyEventObject } from 'xstate';
 import { isMachine } from '../definition/machineNames.ts';
 import { placeholderKind } from '../definition/placeholder.ts';
 import { createErrorEvent, isPromiseResult, logicOf } from '../machine/xstatePrivate.ts';
-import { type CapturedChild, type CapturedState, isActive, isIdempotent } from './capturedState.ts';
+import { isScheduled } from '../messaging/validateEvent.ts';
+import { type CapturedChild, type CapturedDelay, type CapturedState, isActive, isIdempotent } from './capturedState.ts';
 import type { MachineState } from './machineState.ts';
 import { nextRetry, nextTaskRetry, type RestoreOptions } from './restore.ts';
 
@@ -26,6 +27,8 @@ export interface Crash {
   readonly handling: AnyEventObject | undefined;
   /** Whether the new state could not be stored. Repeating the dispatch would fail in the same way. */
   readonly isUnstorable: boolean;
+  /** Whether a dead letter could be stored now. Otherwise a failing timer stays in the state, and is retried. */
+  readonly hasSpaceForDeadLetter: boolean;
   readonly nowMs: number;
 }
 
@@ -56,18 +59,9 @@ export const planCrashRecovery = (
   crash: Crash,
   { idempotent = [], attempts = defaultTaskAttempts, backoff }: RestoreOptions = {},
 ): CrashRecoveryPlan | undefined => {
-  const { cause, isUnstorable, nowMs } = crash;
-  const timer = captured.delayed.find(({ send }) => send.event === cause.event && send.source === cause.source);
-  if (timer !== undefined) {
-    const { event } = timer.send;
-    const retry = nextRetry(state.retries.get(event), nowMs);
-    state.retries.set(event, retry);
-    if (!isUnstorable && retry.failures < timerAttemptsMax) return { captured };
-    return {
-      captured: { ...captured, delayed: captured.delayed.filter((delay) => delay !== timer) },
-      deadLetter: event,
-    };
-  }
+  const { cause, nowMs } = crash;
+  const timer = findFailedTimer(state, captured, cause);
+  if (timer !== undefined) return planTimerRetry(state, captured, timer, crash);
   const child = captured.children.find(
     (candidate) => isRunningTask(candidate) && (candidate.actor === cause.source || candidate.actor === cause.target),
   );
@@ -86,6 +80,31 @@ export const planCrashRecovery = (
   state.retries.set(actor, retry);
   // A subscription is retried indefinitely, so only the first of its consecutive failures becomes a dead letter.
   return recovery === 'retry' || retry.failures > 1 ? { captured } : { captured, deadLetter };
+};
+
+/** Returns the timer that caused a dispatch. The occurrence of a schedule is converted to a timer that is due. */
+const findFailedTimer = (
+  state: MachineState,
+  { delayed }: CapturedState,
+  { event, source }: DispatchCause,
+): CapturedDelay | undefined =>
+  event !== undefined && isScheduled(event)
+    ? state.createDueTimer(`every.${event.type}.${event.atMs}`, event)
+    : delayed.find(({ send }) => send.event === event && send.source === source);
+
+const planTimerRetry = (
+  state: MachineState,
+  captured: CapturedState,
+  timer: CapturedDelay,
+  { isUnstorable, hasSpaceForDeadLetter, nowMs }: Crash,
+): CrashRecoveryPlan => {
+  const { event } = timer.send;
+  const { delayed } = captured;
+  const retry = nextRetry(state.retries.get(event), nowMs);
+  state.retries.set(event, retry);
+  if (hasSpaceForDeadLetter && (isUnstorable || retry.failures >= timerAttemptsMax))
+    return { captured: { ...captured, delayed: delayed.filter((delay) => delay !== timer) }, deadLetter: event };
+  return { captured: delayed.includes(timer) ? captured : { ...captured, delayed: [...delayed, timer] } };
 };
 
 /** Returns the event to store for a task that has crashed its actor, so that an operator can resend it. */

@@ -18,6 +18,7 @@ import type { Store, StoreValue } from '../../../storage/store.ts';
 import { DefinitionError } from '../../options/definitionError.ts';
 import type { World } from '../../world/world.ts';
 import type { AnyDefinition } from '../definition/define.ts';
+import { errorCode } from '../errors.ts';
 import { type Finding, findBlockingFinding } from '../evolution/findings.ts';
 import { matchForRestore, type StateEntry, type StateMatch } from '../evolution/matchStored.ts';
 import { currentIdempotencyKeys, type TaskKeys, taskKeysSuffix } from '../evolution/taskKeys.ts';
@@ -41,6 +42,7 @@ export class StateUnreadableError extends IsochronError {
 }
 
 const keyPrefix = 'actor.';
+export const deferredEventsSuffix = '.deferred';
 /** The bytes that an entry needs besides its state. */
 const envelopeBytesMax = 192;
 
@@ -99,8 +101,8 @@ export class DurableState {
   /** Lets `isochron check` find the definition of an actor that runs under another child name. */
   readonly #nameField: { readonly definition: string } | undefined;
   #isStoreFailing = false;
-  /** The idempotency keys under the current ids of their tasks, to write together with the next state. */
-  #stagedIdempotencyKeys: TaskKeys | undefined;
+  /** The entries to write together with the state of the current dispatch, such as schedules and idempotency keys. */
+  #stagedEntries: Readonly<Record<string, StoreValue>> | undefined;
   /** The deferred events to write together with the next state. */
   #stagedDeferredEvents: readonly StoreValue[] | undefined;
 
@@ -124,7 +126,8 @@ export class DurableState {
     if (blocker !== undefined) return this.#replaceIncompatibleState(blocker);
     for (const { why: reason } of findings)
       if (isFirstReport(this.#definition, reason)) log.warn('state_mismatch', { why: reason });
-    if (state !== undefined && keys !== undefined) this.#stagedIdempotencyKeys = currentIdempotencyKeys(state, keys);
+    const currentKeys = state && keys && currentIdempotencyKeys(state, keys);
+    if (currentKeys !== undefined && !isDeepStrictEqual(currentKeys, { ...keys })) this.idempotencyKeys = currentKeys;
     return this.#recoverSetAsideState(state) ?? state;
   }
 
@@ -230,16 +233,38 @@ export class DurableState {
     const retainedState = except.length === 0 ? state : { ...state, context: omitFields(state.context, except) };
     const { store } = this.#world;
     const isStored =
-      this.#stagedDeferredEvents === undefined &&
+      (this.#stagedDeferredEvents ?? this.#stagedEntries) === undefined &&
       isStaging(store) &&
       store.putPlainState({ version, state: retainedState, ...this.#nameField });
-    if (!isStored) {
-      const { value, bytesMax } = this.#copyState(retainedState);
-      this.#put(this.#key, { version, state: value, ...this.#nameField }, bytesMax + envelopeBytesMax);
-    }
-    if (this.#stagedIdempotencyKeys === undefined) return;
-    this.#put(this.#key + taskKeysSuffix, this.#stagedIdempotencyKeys);
-    this.#stagedIdempotencyKeys = undefined;
+    if (isStored) return;
+    const { value, bytesMax } = this.#copyState(retainedState);
+    this.#put(this.#key, { version, state: value, ...this.#nameField }, bytesMax + envelopeBytesMax);
+  }
+
+  /** Makes the next write of the state include these entries, so that both are stored or neither is. */
+  stage(entries: Readonly<Record<string, StoreValue>>): void {
+    this.#stagedEntries = { ...this.#stagedEntries, ...entries };
+  }
+
+  /** Writes the staged entries of a dispatch that has left the state unchanged. */
+  flushStaged(): void {
+    const [firstEntry] = this.#stagedEntries === undefined ? [] : Object.entries(this.#stagedEntries);
+    if (firstEntry !== undefined) this.#put(...firstEntry);
+  }
+
+  /** Drops the staged entries of a dispatch that has failed. */
+  discardStaged(): void {
+    this.#stagedEntries = undefined;
+  }
+
+  /** The idempotency keys of tasks, by task path. */
+  get idempotencyKeys(): TaskKeys {
+    const key = this.#key + taskKeysSuffix;
+    return (this.#stagedEntries?.[key] ?? this.#world.store.get(key) ?? {}) as TaskKeys;
+  }
+
+  set idempotencyKeys(keys: TaskKeys) {
+    this.stage({ [this.#key + taskKeysSuffix]: keys });
   }
 
   /**
@@ -254,7 +279,7 @@ export class DurableState {
   }
 
   get #deferredKey(): string {
-    return `${this.#key}.deferred`;
+    return this.#key + deferredEventsSuffix;
   }
 
   loadDeferred(): readonly StoreValue[] {
@@ -269,7 +294,7 @@ export class DurableState {
       this.flushDeferred();
       return true;
     } catch (error) {
-      if (!(error instanceof DefinitionError)) throw error;
+      if (!(error instanceof DefinitionError) && errorCode(error) !== 'RECORD_TOO_LARGE') throw error;
       this.#stagedDeferredEvents = previousEvents;
       return false;
     }
@@ -296,12 +321,20 @@ export class DurableState {
    */
   #put(key: string, entry: StoreValue, bytesMax = Number.POSITIVE_INFINITY): void {
     const { store } = this.#world;
+    const deferredEvents = this.#stagedDeferredEvents;
+    // An event is deferred in the middle of a dispatch, whose other entries must wait for its state.
+    const stagedEntries = key === this.#deferredKey ? undefined : this.#stagedEntries;
     try {
-      if (this.#stagedDeferredEvents !== undefined)
-        store.putAll({ [this.#deferredKey]: this.#stagedDeferredEvents, [key]: entry });
+      if ((deferredEvents ?? stagedEntries) !== undefined)
+        store.putAll({
+          ...stagedEntries,
+          ...(deferredEvents && { [this.#deferredKey]: deferredEvents }),
+          [key]: entry,
+        });
       else if (isStaging(store)) store.stage(key, entry, bytesMax);
       else store.put(key, entry);
       this.#stagedDeferredEvents = undefined;
+      if (stagedEntries !== undefined) this.#stagedEntries = undefined;
     } catch (error) {
       if (error instanceof StoreError && error.code === 'STORE_INVALID')
         throw this.#unstorableError(String(error.details.problem ?? error.message));

@@ -125,6 +125,12 @@ export class MachineState {
     };
   }
 
+  /** Returns a timer that is already due, for an event that the root machine has to receive again. */
+  createDueTimer(id: string, event: AnyEventObject): CapturedDelay {
+    const send = { id, event, source: this.#root, target: this.#root, delay: 0, startedAt: this.#clock.now() };
+    return this.#captureDelay(send);
+  }
+
   /**
    * Records that a child must not run again by itself. With `report`, its parent is notified after the restart,
    * and with `drop` it is not.

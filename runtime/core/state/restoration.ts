@@ -202,7 +202,7 @@ export class Restoration {
       state.restoredTimers.set(copy, { delayMs, rewoundFromMs: findRewoundDeadline(timer, nowMs) });
       if (retry !== undefined) state.retries.set(copy, retry);
       sendLater(source, target, copy, waitMs, id);
-      this.#warnIfPolicyIsMissing(event);
+      if (delayMs > 0) this.#warnIfPolicyIsMissing(event);
     }
   }
 

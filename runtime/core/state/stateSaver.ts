@@ -11,7 +11,7 @@ import type { Engine } from '../machine/engine.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { ActorPath } from './actorRefs.ts';
 import { type CapturedDelay, type CapturedState, differOnlyIn } from './capturedState.ts';
-import { type CrashRecoveryPlan, planCrashRecovery } from './crashRecovery.ts';
+import { type Crash, type CrashRecoveryPlan, planCrashRecovery } from './crashRecovery.ts';
 import { DurableState, type DurableWorld } from './durable.ts';
 import type { StateToRestore } from './restoration.ts';
 import { type IdempotentTasks, policiesOf, usesRemainingPolicy } from './restore.ts';
@@ -113,13 +113,16 @@ export class StateSaver {
   /**
    * Amends the last good state after a crash, so that the restarted actor does not simply repeat what caused it. It
    * returns undefined if there is nothing to amend.
-   * @param handling the event that the machine was handling
    */
-  onCrashed(engine: Engine, error: unknown, handling: AnyEventObject | undefined): CrashRecoveryPlan | undefined {
+  onCrashed(
+    engine: Engine,
+    details: Pick<Crash, 'error' | 'handling' | 'hasSpaceForDeadLetter'>,
+  ): CrashRecoveryPlan | undefined {
     const { cause } = engine;
+    const { error } = details;
     if (cause === undefined || this.#lastGoodState === undefined) return undefined;
     const isUnstorable = error !== undefined && error === this.#unstorableError;
-    const crash = { error, handling, cause, isUnstorable, nowMs: this.#world.clock.now() };
+    const crash = { ...details, cause, isUnstorable, nowMs: this.#world.clock.now() };
     const verdict = planCrashRecovery(engine.state, this.#lastGoodState, crash, this.#definition.restore);
     if (verdict === undefined) return undefined;
     this.#lastGoodState = verdict.captured;

@@ -13,12 +13,14 @@
  * are called *evidence*. An event's *outcome* is true (handled), false (ignored) or the reason for its dead letter.
  */
 import type { AnyEventObject } from 'xstate';
+import { randomId } from '../../../protocol/bytes.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { CommitWaiter, Ownership } from '../../../storage/actorStorage.ts';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { crashFields, UnitStateError } from '../../core/errors.ts';
-import type { DispatchResult } from '../../core/instance/dispatch.ts';
+import type { DispatchOptions, DispatchResult } from '../../core/instance/dispatch.ts';
+import { exposeCaller } from '../../core/messaging/caller.ts';
 import type { EventOutcome, FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
@@ -28,10 +30,10 @@ import { hasBroker } from '../openStorage.ts';
 import { type RecordSnapshot, RecordTooLargeError } from '../record.ts';
 import type { ActorRecord, PendingRecord, RecordOptions } from './actorRecord.ts';
 import { type Awaitable, andThen, forEachSequentially } from './awaitable.ts';
-import { type Batch, eventIdOf } from './batch.ts';
-import { type DeadLetterStore, isStoredReason } from './deadLetters.ts';
+import { type Batch, eventIdOf, originalRequestOf } from './batch.ts';
+import { type DeadLetterStore, internalTypePattern } from './deadLetters.ts';
 import { DelayedCommit, isRefusedWrite } from './delayedCommit.ts';
-import { deadLetterResultIfIgnored, dropsLateEvents } from './eventHandlers.ts';
+import { type Failure, failureOf, isStoredReason } from './failedEvents.ts';
 import { commitWaiterOf, type Operation, runOperation, settleOperation } from './operation.ts';
 import { isRequestSender, isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
 import { type PoisonMessageIsolator, recordedCrashesMax } from './quarantine.ts';
@@ -53,10 +55,10 @@ export interface Runner {
   /** Starts the machine if necessary, so that a failure of the start is not blamed on the first event. */
   prepare(batch: Batch): Awaitable<void>;
   /**
-   * Dispatches one event to the machine.
+   * Dispatches one event to the machine. `id` identifies this delivery, even if it is a resent dead letter.
    * @throws if the machine did not start handling the event, in which case the sender must retry it
    */
-  dispatch(event: AnyEventObject, eventId: string, wantsResult?: boolean): Awaitable<RunnerResult>;
+  dispatch(event: AnyEventObject, id: string, options: DispatchOptions, wantsResult: boolean): Awaitable<RunnerResult>;
   pause?(): void;
   resume?(): void;
   stop(): void;
@@ -176,7 +178,13 @@ export class Activation<R extends Runner> {
       onChange,
       senderSweep,
       outbox: { clock, random, tracing, router, maySend, fence, waits, hasBroker: hasBroker(host.world) },
-      letters: { clock, waits, onChange, store: (letters) => deadLetters.store(token, letters) },
+      letters: {
+        clock,
+        waits,
+        onChange,
+        store: (letters) => deadLetters.store(token, letters),
+        onDropped: () => deadLetters.reportEvicted(),
+      },
     };
   }
 
@@ -185,9 +193,14 @@ export class Activation<R extends Runner> {
     return new Promise<T>((resolve, reject) => this.#enqueue({ run, resolve, reject } as Operation<R>));
   }
 
-  /** Resolves once everything up to now is committed. Unlike `execute`, it waits for a store that is full. */
+  /** Like `execute`, for the actor's own work, which cannot be retried and so waits for a store that is full. */
+  executeForActor(run: (runner: R) => Awaitable<unknown>): Promise<unknown> {
+    return new Promise((resolve, reject) => this.#enqueue({ run, resolve, reject, source: 'actor' }));
+  }
+
+  /** Resolves once everything up to now is committed. */
   whenCommitted(): Promise<unknown> {
-    return new Promise((resolve, reject) => this.#enqueue({ run: () => undefined, resolve, reject, source: 'actor' }));
+    return this.executeForActor(() => undefined);
   }
 
   /** Queues an operation. While a commit is delayed, only the actor's own are accepted, because it cannot retry. */
@@ -207,34 +220,68 @@ export class Activation<R extends Runner> {
   /** Dispatches the events that have not been handled before, and resolves once their effect is committed. */
   handle<T>(batch: Batch, { reply, waiter }: HandleOptions<R, T>): Promise<T> {
     return new Promise<T>((resolve, reject) => {
-      const run = (runner: R) => andThen(this.#handleBatch(runner, batch), (outcomes) => reply(outcomes, runner));
+      const failures: Failure[] = [];
+      const run = (runner: R) =>
+        andThen(this.#handleBatch(runner, batch, failures), (outcomes) => reply(outcomes, runner));
       const fail = (error: unknown): void => {
         if (!(error instanceof RecordTooLargeError) || batch.isDivisible === true) reject(error);
         else
-          resolve(this.#deadLetterOversizedBatch(batch, error).then((outcomes) => reply(outcomes, undefined, error)));
+          resolve(
+            this.#failOversizedBatch(batch, failures, error).then((outcomes) => reply(outcomes, undefined, error)),
+          );
       };
       const source = batch.origins === undefined ? 'caller' : 'outbox';
       this.#enqueue({ run, resolve, reject: fail, waiter, source } as Operation<R>);
     });
   }
 
-  /** Turns the events into dead letters. A retry would make the record too large again, and repeat their effects. */
-  async #deadLetterOversizedBatch(batch: Batch, error: RecordTooLargeError): Promise<readonly EventOutcome[]> {
+  /**
+   * Turns events into dead letters that do not fit into the record, or whose effect does not. The letters go straight
+   * to the queue. Their ids are committed first, so that a retry cannot succeed beside a stored letter.
+   * @param dispatchFailures the dead letters of the events that have failed by themselves
+   */
+  async #failOversizedBatch(
+    batch: Batch,
+    dispatchFailures: readonly Failure[],
+    error: RecordTooLargeError,
+  ): Promise<readonly EventOutcome[]> {
     const { host, id, token } = this.#options;
-    host.world.log.error('actor_crashed', { unit: id, ...crashFields(error) });
-    host.world.log.warn('actor_not_stored', { unit: id, reason: error.message });
-    const reason = 'crashed' as const;
-    const deadLetters = batch.events.map((event, index) => ({
-      event,
-      id: eventIdOf(batch, index),
-      reason,
-      error: error.message,
-    }));
-    for (const { event } of deadLetters) host.reportUndelivered(event, reason);
-    const key = this.runner?.record.key ?? token;
-    if (batch.origins !== undefined) await host.deadLetters.addOrThrow(token, key, deadLetters);
-    else if (!isResentDeadLetter(batch.sender)) await host.deadLetters.add(token, key, deadLetters);
-    return deadLetters.map(() => reason);
+    const tooLarge = { outcome: 'crashed', error: error.message } as const;
+    const letters = batch.events.flatMap(
+      (_, index) =>
+        dispatchFailures.find((letter) => letter.id === eventIdOf(batch, index)) ??
+        failureOf(host.definition, batch, index, tooLarge) ??
+        [],
+    );
+    const outcomes = letters.map(({ reason }) => reason);
+    if (dispatchFailures.length === 0) {
+      host.world.log.error('actor_crashed', { unit: id, ...crashFields(error) });
+      host.world.log.warn('actor_not_stored', { unit: id, reason: error.message });
+      for (const { event, reason } of letters) host.reportUndelivered(event, reason);
+    }
+    if (isResentDeadLetter(batch.sender)) return outcomes;
+    let key = token;
+    await this.#executeIfSpace(({ record }) => {
+      key = record.key;
+      for (const letter of letters) record.heldFailures.commit(letter);
+    });
+    if (letters.some(({ eviction }) => eviction === undefined)) await host.deadLetters.addOrThrow(token, key, letters);
+    else await host.deadLetters.add(token, key, letters);
+    await this.#executeIfSpace(({ record }) => {
+      for (const letter of letters) record.heldFailures.release(letter.id);
+      record.keepEvidenceOf(batch);
+      if (record.findOutcomes(batch) === undefined) this.#recordOutcomes(record, batch, outcomes, undefined);
+    });
+    return outcomes;
+  }
+
+  /** Like `execute`, but does nothing if the record has no space left at all, because the actor would stall for ever. */
+  async #executeIfSpace(run: (runner: R) => void): Promise<void> {
+    const runWithRequests = (runner: R) => andThen(runner.record.requests.load(), () => run(runner));
+    await new Promise((resolve, reject) => {
+      const fail = (error: unknown) => (error instanceof RecordTooLargeError ? resolve(undefined) : reject(error));
+      this.#enqueue({ run: runWithRequests, resolve, reject: fail, source: 'caller' });
+    });
   }
 
   /** Loads the record if necessary, and then runs and commits one round after another until nothing is left to do. */
@@ -257,18 +304,20 @@ export class Activation<R extends Runner> {
         try {
           const running = this.#runRound(runner, round);
           if (running instanceof Promise) await running;
-          // The activation may be paused, or get another dead letter, while it waits.
+          // The activation may be paused again while it waits.
           for (let wait = this.#whenCommittable(runner); wait instanceof Promise; wait = this.#whenCommittable(runner))
             await wait;
           const pendingWrite = this.#beginCommit(runner, round);
           if (pendingWrite instanceof Promise) await pendingWrite;
           if (pendingWrite !== false) runner.record.onCommitted();
+          const { firstAttempt } = runner.record.letters;
+          if (firstAttempt !== undefined) await firstAttempt;
           for (const operation of round) settleOperation(operation);
         } catch (error) {
           // Yield once, so that the failure is handled after the sender's call has returned, even with a synchronous
           // store.
           await undefined;
-          this.#retrySeparately(round, error);
+          this.#reloadIfTooLarge(round, error);
         }
         this.#round = [];
         this.#releaseSuspectLockIfHeld();
@@ -292,9 +341,9 @@ export class Activation<R extends Runner> {
     else runner.record.flush();
   }
 
-  /** Waits while the activation is paused, and until its dead letters are stored or are part of the record. */
+  /** Waits while the activation is paused, and until the dead letters that do not fit into the record are stored. */
   #whenCommittable({ record }: R): Awaitable<void> {
-    return this.#whenActive() ?? record.letters.firstAttempt;
+    return this.#whenActive() ?? record.letters.whenCommittable;
   }
 
   /** Runs the operations that share a commit, in order. Their callers get the results only after that commit. */
@@ -305,14 +354,18 @@ export class Activation<R extends Runner> {
   }
 
   /**
-   * Reloads the record, and gives each operation a commit of its own to find out which one makes the record too large.
-   * @throws `error` if it has another cause, if the round has only one operation, or if the activation has ended
+   * Returns to the stored record after a round has made it too large. If the round had several operations, each gets a
+   * commit of its own to find out which one is to blame.
+   * @throws `error` if it has another cause, if no batch can be to blame, or if the activation has ended
    */
-  #retrySeparately(round: readonly Operation<R>[], error: unknown): void {
-    if (!(error instanceof RecordTooLargeError) || round.length <= 1 || this.hasEnded) throw error;
+  #reloadIfTooLarge(round: readonly Operation<R>[], error: unknown): void {
+    const [operation, secondOperation] = round;
+    if (!(error instanceof RecordTooLargeError) || operation === undefined || this.hasEnded) throw error;
+    if (secondOperation === undefined && operation.source !== 'caller' && operation.source !== 'outbox') throw error;
     if (this.runner !== undefined) this.#discard(this.runner);
     this.runner = undefined;
-    this.#operations.unshift(...round.map((operation) => ({ ...operation, needsOwnCommit: true })));
+    if (secondOperation === undefined) operation.reject(error);
+    else this.#operations.unshift(...round.map((operation) => ({ ...operation, needsOwnCommit: true })));
   }
 
   /** Starts writing the record. Returns false if it has no changes to write. */
@@ -321,7 +374,9 @@ export class Activation<R extends Runner> {
     if (!record.isChanged) return false;
     const pending = record.beginCommit(runner.dueMs !== undefined);
     if (pending === undefined) return false;
-    const details = { dueMs: pending.record && this.dueMsOf(runner), waiter: commitWaiterOf(round) };
+    // A reply that overtakes the commit would also overtake the dead letters' move to the queue.
+    const waiter = record.letters.isEmpty ? commitWaiterOf(round) : undefined;
+    const details = { dueMs: pending.record && this.dueMsOf(runner), waiter };
     const written = this.#write(record, pending, details);
     // A deletion is not repeated here, because its caller may first have to free space.
     if (!(written instanceof Promise) || pending.erases || pending.record === undefined) return written;
@@ -356,13 +411,16 @@ export class Activation<R extends Runner> {
     }
   }
 
-  /** Returns the stored outcomes if the batch is a retry, and otherwise dispatches its events. */
-  #handleBatch(runner: R, batch: Batch): Awaitable<readonly EventOutcome[]> {
+  /**
+   * Returns the stored outcomes if the batch is a retry, and otherwise dispatches its events.
+   * @param failures receives the events' dead letters
+   */
+  #handleBatch(runner: R, batch: Batch, failures: Failure[]): Awaitable<readonly EventOutcome[]> {
     const { record } = runner;
     const { sender, sequence } = batch;
     const pendingLoad = isRequestSender(sender) ? record.requests.load() : undefined;
     if (pendingLoad !== undefined)
-      return pendingLoad.then(() => this.#whenActive()).then(() => this.#handleBatch(runner, batch));
+      return pendingLoad.then(() => this.#whenActive()).then(() => this.#handleBatch(runner, batch, failures));
     if (sequence !== undefined && !record.batches.isInOrder(sequence))
       throw new UnitStateError(this.#options.id, 'has not received the previous request yet');
     const storedOutcomes = record.findOutcomes(batch);
@@ -376,25 +434,25 @@ export class Activation<R extends Runner> {
         );
       return storedOutcomes;
     }
-    if (batch.origins !== undefined && record.letters.isFull)
-      throw new UnitStateError(this.#options.id, 'cannot store its dead letters');
+    if (isResentDeadLetter(sender)) record.letters.retrySoon();
     const { tracing } = this.#options.host.world;
     const { traces } = batch;
     // The loop inherits the trace context of whichever sender started it. Switch to this batch's context, so that
     // anything the machine invokes at its start belongs to the right trace.
     const preparation =
       tracing && traces ? tracing.within(traces[0], () => runner.prepare(batch)) : runner.prepare(batch);
-    return andThen(preparation, () => this.#dispatchAll(runner, batch));
+    return andThen(preparation, () => this.#dispatchAll(runner, batch, failures));
   }
 
   /** Dispatches one event of a batch, inside a trace span if the batch is traced. */
   #dispatchTraced(runner: R, event: AnyEventObject, id: string, batch: Batch, index: number): Awaitable<RunnerResult> {
     const { name, world } = this.#options.host;
     const { tracing } = world;
-    const { traces, wantsResults } = batch;
-    if (tracing === undefined || traces === undefined) return runner.dispatch(event, id, wantsResults);
+    const { traces, resent } = batch;
+    const options = { eventId: resent?.originalId ?? id, isResent: isResentInternalEvent(id) };
+    if (tracing === undefined || traces === undefined) return runner.dispatch(event, id, options, needsResults(batch));
     const run = () =>
-      andThen(runner.dispatch(event, id, wantsResults), (result) => {
+      andThen(runner.dispatch(event, id, options, needsResults(batch)), (result) => {
         if (typeof result.outcome === 'string' && result.outcome !== 'stopped') tracing.fail?.(result.outcome);
         return result;
       });
@@ -402,67 +460,96 @@ export class Activation<R extends Runner> {
   }
 
   /** Dispatches the batch's events, except duplicates from an outbox, and records their outcomes and dead letters. */
-  #dispatchAll(runner: R, batch: Batch): Awaitable<readonly EventOutcome[]> {
-    const { host, ownership } = this.#options;
+  #dispatchAll(runner: R, batch: Batch, failures: Failure[]): Awaitable<readonly EventOutcome[]> {
+    const { ownership } = this.#options;
     const { record } = runner;
-    // Only a batch from an outbox has `origins`, which identify its events. `settled` lists earlier events that will
-    // never be resent, and `fences` holds the senders' fencing tokens.
-    const { sender, sequence, events, origins = [], settled = [], fences = {} } = batch;
+    // Only a batch from an outbox has `origins`, which identify its events. `fences` holds the senders' fencing tokens.
+    const { events, origins = [], fences = {} } = batch;
     const deduplication = origins.length === 0 ? undefined : record.origins;
     deduplication?.checkFences(fences);
     const isNew = deduplication?.checkWhichAreNew(origins) ?? [];
     const mayBePoisonMessage = batch.isRepeated === true || (ownership.followsCrash && !this.#hasCompletedBatch);
     const checkpoint = mayBePoisonMessage ? this.checkpoint(runner) : undefined;
     const outcomes = events.map((): EventOutcome => true);
-    const deadLetters: FailedEvent[] = [];
-    const results = batch.wantsResults === true ? events.map((): EventResult => ({})) : undefined;
+    const results = needsResults(batch) ? events.map((): EventResult => ({})) : undefined;
+    /** The index of the event that has to stay with its sender, together with all later ones. */
+    let heldIndex: number | undefined;
     const allDispatched = forEachSequentially(events, (event, index) => {
-      if (isNew[index] === false) return;
+      if (isNew[index] === false || heldIndex !== undefined) return;
       const id = eventIdOf(batch, index);
       const run = () => this.#dispatchTraced(runner, event, id, batch, index);
-      const attempt =
-        checkpoint === undefined ? run() : this.#dispatchSuspectedPoison(runner, event, id, checkpoint, run);
+      const attempt: Awaitable<RunnerResult> =
+        record.heldFailures.find(id) ??
+        (checkpoint === undefined ? run() : this.#dispatchSuspectedPoison(runner, event, id, checkpoint, run));
       return andThen(attempt, (dispatch) => {
-        const wasIgnored = dispatch.outcome === false;
-        const deadLetterResult = wasIgnored ? deadLetterResultIfIgnored(host.definition, batch, index) : undefined;
-        const finalResult: RunnerResult = deadLetterResult ?? dispatch;
-        const { outcome, error, result } = finalResult;
         // If the activation was aborted during the dispatch, the event is not to blame for the killed machine. Fail the
         // batch, so that the sender retries it with the next activation.
         if (this.hasEnded) throw this.#actorMovedError;
-        outcomes[index] = outcome;
-        if (results !== undefined && result !== undefined) results[index] = result;
-        // A boolean outcome means handled or ignored, and a string is the reason for a dead letter.
-        if (typeof outcome !== 'string') return;
-        host.reportUndelivered(event, outcome);
-        if (isStoredReason(outcome) || (batch.origins !== undefined && !dropsLateEvents(host.definition.machine)))
-          deadLetters.push({
-            event,
-            id,
-            reason: outcome,
-            error,
-            stack: finalResult.stack,
-            isInternal: isResentInternalEvent(id),
-          });
+        if (results !== undefined && dispatch.result !== undefined) results[index] = dispatch.result;
+        const outcome = dispatch.outcome === true || this.#recordFailure(record, batch, index, dispatch, failures);
+        if (outcome === undefined) heldIndex = index;
+        else outcomes[index] = outcome;
       });
     });
     return andThen(allDispatched, () => {
       this.#hasCompletedBatch = true;
-      deduplication?.recordHandled(
-        origins,
-        settled.concat(host.senderSweep.takeSettled(this.#options.id, deduplication)),
-        fences,
-      );
-      if (sequence !== undefined) record.batches.addRequest(sequence, outcomes[0] ?? false, results?.[0]?.reply);
-      if (deadLetters.length > 0) record.keepEvidenceOf(batch);
-      // Do not record a resent dead letter that failed again, or the next resend would be dropped as a duplicate.
-      if (isResentDeadLetter(sender) && outcomes[0] !== true) return outcomes;
-      record.recordBatch(batch, outcomes, results);
-      if (deadLetters.length === 0) return outcomes;
-      if (batch.origins !== undefined || !record.letters.isFull) this.#addDeadLetters(record, deadLetters);
-      else host.deadLetters.reportDropped(deadLetters.length, 'too many dead letters of this actor are waiting');
-      return outcomes;
+      if (heldIndex === undefined) return this.#recordOutcomes(record, batch, outcomes, results);
+      if (isNew.slice(0, heldIndex).includes(true)) {
+        deduplication?.recordHandled(origins.slice(0, heldIndex), [], fences);
+        record.exists ||= outcomes.slice(0, heldIndex).includes(true);
+        record.keepEvidenceOf(batch);
+      }
+      throw new UnitStateError(this.#options.id, 'cannot store its dead letters');
     });
+  }
+
+  /**
+   * Reports an event that was not handled, and adds its dead letter to the next commit. Returns the event's outcome, or
+   * undefined if it has to stay with its sender, because there is no space for a letter that may not be evicted.
+   */
+  #recordFailure(
+    record: ActorRecord,
+    batch: Batch,
+    index: number,
+    result: DispatchResult,
+    failures: Failure[],
+  ): EventOutcome | undefined {
+    const { host } = this.#options;
+    const failure = failureOf(host.definition, batch, index, result);
+    if (failure !== undefined && failure.eviction === undefined && record.letters.isFull) {
+      record.heldFailures.hold(failure);
+      return undefined;
+    }
+    const outcome = failure?.reason ?? result.outcome;
+    // A boolean outcome means handled or ignored, and a string is the reason for a dead letter.
+    if (typeof outcome === 'string' && failure?.isExpected !== true)
+      host.reportUndelivered(batch.events[index] as AnyEventObject, outcome);
+    if (failure === undefined) return outcome;
+    failures.push(failure);
+    record.heldFailures.release(failure.id);
+    record.keepEvidenceOf(batch);
+    // A dead letter that is resent directly stays in the queue until it is handled.
+    if (!isResentDeadLetter(batch.sender))
+      for (const letter of host.deadLetters.encode(record.key, [failure])) record.letters.add(letter);
+    return outcome;
+  }
+
+  /** Adds what became of a batch to the deduplication tables, and returns its outcomes. */
+  #recordOutcomes(
+    record: ActorRecord,
+    batch: Batch,
+    outcomes: readonly EventOutcome[],
+    results: readonly EventResult[] | undefined,
+  ): readonly EventOutcome[] {
+    const { host, id } = this.#options;
+    // `settled` lists earlier outbox events that will never be resent.
+    const { sender, sequence, origins = [], settled = [], fences } = batch;
+    if (origins.length > 0)
+      record.origins.recordHandled(origins, settled.concat(host.senderSweep.takeSettled(id, record.origins)), fences);
+    if (sequence !== undefined) record.batches.addRequest(sequence, outcomes[0] ?? false, results?.[0]?.reply);
+    // Do not record a resent dead letter that failed again, or the next resend would be dropped as a duplicate.
+    if (!isResentDeadLetter(sender) || outcomes[0] === true) record.recordBatch(batch, outcomes, results);
+    return outcomes;
   }
 
   /**
@@ -570,15 +657,29 @@ export class Activation<R extends Runner> {
     }
   }
 
-  /** Stores a dead letter for something that the actor did by itself, such as a task or a timer that failed. */
-  addDeadLetter(record: ActorRecord, letter: FailedEvent): void {
-    this.#options.host.reportUndelivered(letter.event, letter.reason);
-    if (isStoredReason(letter.reason))
-      this.#addDeadLetters(record, [{ ...letter, isInternal: letter.reason !== 'invalid' }]);
+  /** Reports work of the actor itself that has failed, such as a task or a timer, and stores its dead letter. */
+  addOwnDeadLetter(record: ActorRecord, failure: Omit<FailedEvent, 'id'>): void {
+    const { event, reason } = failure;
+    this.#options.host.reportUndelivered(event, reason);
+    if (isStoredReason(reason)) this.addDeadLetter(record, { ...failure, isInternal: reason !== 'invalid' });
   }
 
-  #addDeadLetters(record: ActorRecord, letters: readonly FailedEvent[]): void {
-    record.letters.add(this.#options.host.deadLetters.encode(record.key, letters));
+  /** Stores the dead letters of the events that were still deferred when the actor finished. */
+  addUnhandledEvents(record: ActorRecord, events: readonly AnyEventObject[]): void {
+    for (const event of events) {
+      this.#options.host.reportUndelivered(event, 'stopped');
+      this.addDeadLetter(record, { event: exposeCaller(event), reason: 'stopped', eviction: 'first' });
+    }
+  }
+
+  /** Adds a dead letter to the next commit, for an event that has no sender who would deliver it again. */
+  addDeadLetter(record: ActorRecord, failure: Omit<FailedEvent, 'id'>): void {
+    const { deadLetters, world } = this.#options.host;
+    const { type } = failure.event;
+    for (const letter of deadLetters.encode(record.key, [{ ...failure, id: randomId(world.random) }])) {
+      if (!record.hasSpaceForLetter(letter.data.length)) record.letters.addAhead(letter);
+      else record.letters.add(letter, internalTypePattern.test(type) ? type : undefined);
+    }
   }
 
   /** Starts nothing new while ownership is in doubt. Running tasks continue, and their results wait. */
@@ -647,6 +748,10 @@ export class Activation<R extends Runner> {
     return new UnitStateError(this.#options.id, 'is no longer running in this process');
   }
 }
+
+/** A resent request needs its reply too, because its caller may retry it. */
+const needsResults = (batch: Batch): boolean =>
+  batch.wantsResults === true || (batch.resent !== undefined && originalRequestOf(batch) !== undefined);
 
 /** A consistent copy of the record, with which crash marks can be committed in the middle of a batch. */
 export interface Checkpoint {

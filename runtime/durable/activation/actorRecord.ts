@@ -14,11 +14,14 @@ import { shortLivedSlabs } from '../../../storage/slabs.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
+import { deferredEventsSuffix } from '../../core/state/durable.ts';
 import type { KeyedRecord, RecordSnapshot } from '../record.ts';
 import { ActorStore, recordKeyOf } from './actorStore.ts';
-import type { Batch } from './batch.ts';
+import { type Batch, originalRequestOf } from './batch.ts';
 import { DeduplicationTable } from './deduplication.ts';
 import { EmittedEventLog, emittedEventsKeySuffix } from './emittedEvents.ts';
+import { isStoredReason } from './failedEvents.ts';
+import { committedFailuresSuffix, HeldFailures } from './heldFailures.ts';
 import { type ActorHistory, historySuffix } from './history.ts';
 import { Outbox, type OutboxOptions } from './outbox.ts';
 import { isRequestSender } from './outcomes.ts';
@@ -43,7 +46,7 @@ export interface RecordOptions {
   /** By default, every sender counts as remote. */
   readonly senderStatusOf?: (sender: string) => SenderStatus;
   /** The size limit that each event is checked against. It is needed if several events can share a commit. */
-  readonly bytesMax?: number;
+  readonly bytesMax?: number | undefined;
   /** Separate storage for a request table that outgrows the record. Singletons receive too few requests to need it. */
   readonly pages?: PageStorage;
   readonly entryBytesMax?: number | undefined;
@@ -72,12 +75,20 @@ export const deduplicationKeySuffix = '.heard';
 /** Whether the entry with this key suffix counts towards `#tableBytes`. */
 const countsAsTable = (suffix: string): boolean =>
   suffix !== outboxSuffix && suffix !== historySuffix && suffix !== unstoredLettersSuffix;
+/** Whether an entry of the store describes attempts at events, and so is kept even if the actor does not exist. */
+const isAttemptEntry = (key: string): boolean =>
+  key.endsWith(crashMarksSuffix) || key.endsWith(committedFailuresSuffix);
+/** How often a remnant that remembers failed requests checks whether their dead letters still exist. */
+const failedRequestsCheckMs = 3_600_000;
+/** The dead letters in a record share one entry, and an entry may not be larger than 1 MB. */
+const lettersBytesMax = 900_000;
 const remoteStatus = (): SenderStatus => 'remote';
 
 export class ActorRecord {
   readonly key: string;
   readonly store: ActorStore;
   readonly crashMarks: CrashMarks;
+  readonly heldFailures: HeldFailures;
   readonly outbox: Outbox;
   /** The dead letters that have not reached the dead-letter queue yet. */
   readonly letters: UnstoredLetters;
@@ -152,7 +163,10 @@ export class ActorRecord {
     const space = bytesMax === undefined ? undefined : { key: this.key, bytesMax, otherBytes };
     this.store = new ActorStore(id, entries, () => this.#markChanged(), entryBytesMax, space);
     this.crashMarks = new CrashMarks(this.store, this.stateKey, options.ownership);
-    const hasActorData = [...entries.keys()].some((key) => !key.endsWith(crashMarksSuffix));
+    const keys = [...entries.keys()];
+    const hasCommittedFailures = keys.some((key) => key.endsWith(committedFailuresSuffix));
+    this.heldFailures = new HeldFailures(this.store, this.stateKey, hasCommittedFailures);
+    const hasActorData = !keys.every(isAttemptEntry);
     this.exists = isPermanent || this.#finalState !== undefined || hasActorData;
   }
 
@@ -189,6 +203,24 @@ export class ActorRecord {
     return !this.outbox.isEmpty || !this.letters.isEmpty;
   }
 
+  get hasDeferredEvents(): boolean {
+    const key = this.stateKey + deferredEventsSuffix;
+    return this.store.has(key) && ((this.store.get(key) ?? []) as readonly unknown[]).length > 0;
+  }
+
+  /**
+   * Whether the actor does not exist, and has failed on a request with an id. The request's outcome must then outlive
+   * this activation, or a retry and the resent dead letter could both take effect.
+   */
+  get hasOnlyFailedRequests(): boolean {
+    return !this.exists && this.requests.table?.hasFailures === true;
+  }
+
+  hasSpaceForLetter(bytes: number): boolean {
+    const lettersBytes = this.letters.bytes + bytes;
+    return lettersBytes <= lettersBytesMax && this.store.hasSpace(lettersBytes);
+  }
+
   /** Whether a record is stored although the actor does not exist. */
   get isRemnant(): boolean {
     return !this.exists && this.#isStored;
@@ -199,7 +231,9 @@ export class ActorRecord {
     if (!this.#hasEvidence) return 0;
     const { batches } = this;
     const origins = this.#deduplicationTable;
-    return batches.neededForMs || (origins ? this.#options.senderSweep.neededForMs(origins, batches.minimumAgeMs) : 0);
+    const originsNeededForMs = () =>
+      origins ? this.#options.senderSweep.neededForMs(origins, batches.minimumAgeMs) : 0;
+    return batches.neededForMs || originsNeededForMs() || (this.hasOnlyFailedRequests ? failedRequestsCheckMs : 0);
   }
 
   /** Makes the next commit delete a remnant that is no longer needed. */
@@ -209,9 +243,12 @@ export class ActorRecord {
   }
 
   /** If the batch is a retry, returns whether each event was handled or ignored, or why it became a dead letter. */
-  findOutcomes({ sender, number, sequence }: Batch): readonly EventOutcome[] | undefined {
+  findOutcomes(batch: Batch): readonly EventOutcome[] | undefined {
+    const { sender, number, sequence } = batch;
     const outcomes = this.batches.findOutcomes(sender, number);
     if (outcomes !== undefined || !isRequestSender(sender)) return outcomes;
+    const originalRequest = batch.resent && originalRequestOf(batch);
+    if (originalRequest !== undefined && this.requests.table?.outcomeOf(originalRequest) === true) return [true];
     const outcome = this.requests.table?.outcomeOf(sender) ?? (sequence && this.batches.findRequest(sequence)?.outcome);
     return outcome === undefined ? undefined : [outcome];
   }
@@ -251,7 +288,7 @@ export class ActorRecord {
 
   /** Remembers the outcomes of a batch, so that a retry gets them without being dispatched again. */
   recordBatch(batch: Batch, outcomes: readonly EventOutcome[], results?: readonly EventResult[]): void {
-    const { sender, number, fingerprint } = batch;
+    const { sender, number } = batch;
     if (batch.sequence === undefined) this.batches.add(sender, number, outcomes, results);
     else this.batches.cacheRequestResults(sender, results);
     if (this.#options.isPermanent || outcomes.includes(true)) {
@@ -260,9 +297,16 @@ export class ActorRecord {
     }
     if (!isRequestSender(sender)) return;
     this.requests.table ??= new RequestTable();
-    this.requests.table.add(sender, outcomes[0] ?? false, { fingerprint, reply: results?.[0]?.reply });
+    const { table } = this.requests;
+    const [outcome = false] = outcomes;
+    // A resent request is recorded under its own id, so that a retry by its caller gets this outcome and reply.
+    const originalRequest = batch.resent && originalRequestOf(batch);
+    const { fingerprint } = originalRequest === undefined ? batch : table.detailsOf(originalRequest);
+    table.add(originalRequest ?? sender, outcome, { fingerprint, reply: results?.[0]?.reply });
+    const hasFailed = typeof outcome === 'string' && isStoredReason(outcome);
+    this.#hasEvidence ||= hasFailed;
     // Commit even a refused request, so that its retry gets the same outcome.
-    if (this.exists) this.#isChanged = true;
+    if (this.exists || hasFailed) this.#isChanged = true;
   }
 
   /** Commits the deduplication tables although the state is unchanged, unless the batch cannot be retried. */
@@ -279,7 +323,7 @@ export class ActorRecord {
    */
   createSuccessor(erases: boolean): ActorRecord {
     this.history?.deleteSegments();
-    this.requests.clear();
+    if (erases || !this.hasOnlyFailedRequests) this.requests.clear();
     this.batches.onActorDeleted(erases);
     if (erases) this.letters.clear();
     const successor = new ActorRecord({ ...this.#options, key: this.key }, undefined, this);
@@ -300,7 +344,7 @@ export class ActorRecord {
   beginCommit(hasDueTime: boolean): PendingRecord<RecordSnapshot> | undefined {
     const { outbox, history } = this;
     this.#isChanged = false;
-    this.letters.isChanged = false;
+    this.letters.beginCommit();
     outbox.beginCommit();
     if (history !== undefined) history.isChanged = false;
     // An actor with outgoing events must be stored too, or it would start from scratch and send them again.
@@ -308,7 +352,12 @@ export class ActorRecord {
     const wasStored = this.#isStored;
     const erases = this.#erasesOldVersions;
     // The crash marks count even if the actor does not exist yet, because its very first event may be a poison message.
-    this.#isStored = this.exists || this.hasUndelivered || this.crashMarks.hasSuspects || this.evidenceNeededForMs > 0;
+    this.#isStored =
+      this.exists ||
+      this.hasUndelivered ||
+      this.crashMarks.hasSuspects ||
+      !this.heldFailures.isEmpty ||
+      this.evidenceNeededForMs > 0;
     // A remnant contains the key, so its own deletion must be erased too.
     this.#erasesOldVersions &&= this.isRemnant;
     if (this.exists) this.requests.updatePages();
@@ -318,9 +367,10 @@ export class ActorRecord {
     return { record: this.exists ? this.snapshot() : this.#snapshotOfRemnant(), erases, pages };
   }
 
-  /** Completes a commit, and releases the outbox events that it made durable. */
+  /** Completes a commit, and releases the outbox events and dead letters that it made durable. */
   onCommitted(): void {
     this.outbox.onCommitted();
+    this.letters.onCommitted();
     void this.history?.onCommitted();
   }
 
@@ -352,7 +402,8 @@ export class ActorRecord {
 
   #snapshotOfRemnant(): RecordSnapshot {
     const entries = new Map<string, Uint8Array>();
-    this.#addDeliveryEntries(entries);
+    const addEntry = this.#addDeliveryEntries(entries);
+    if (this.hasOnlyFailedRequests) this.requests.serialize(addEntry);
     const remnant = { erases: this.#erasesOldVersions };
     return this.withCrashMarks({
       key: this.key,
@@ -386,7 +437,7 @@ export class ActorRecord {
    */
   withCrashMarks(snapshot: RecordSnapshot): RecordSnapshot {
     this.#isStored = true;
-    const marks = [...this.store.encodeEntries()].filter(([key]) => key.endsWith(crashMarksSuffix));
+    const marks = [...this.store.encodeEntries()].filter(([key]) => isAttemptEntry(key));
     return { ...snapshot, entries: new Map([...snapshot.entries, ...marks]) };
   }
 

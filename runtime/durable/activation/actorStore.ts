@@ -174,6 +174,11 @@ export class ActorStore implements StagingStore {
     if (excessBytes > 0) throw new RecordTooLargeError(key, bytesMax + excessBytes, bytesMax);
   }
 
+  /** Whether the record can certainly grow by this many bytes. */
+  hasSpace(bytes: number): boolean {
+    return this.#excessBytes(bytes, undefined) <= 0;
+  }
+
   /** Returns by how much the record would exceed its size limit. The result is 0 or less if the bytes fit. */
   #excessBytes(addedBytes: number, replacedName: string | undefined): number {
     if (this.#space === undefined) return 0;

@@ -1,5 +1,6 @@
 /** A batch is a numbered list of events from one sender to one actor. It is delivered and retried as a whole. */
 import type { AnyEventObject } from 'xstate';
+import type { ResentEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { EventOrigin } from '../../core/messaging/recipient.ts';
 import type { Fences } from './deduplication.ts';
 import { stripUnknownScopeMarker } from './requestScopes.ts';
@@ -39,11 +40,12 @@ export interface Batch {
    * batch.
    */
   readonly origins?: readonly EventOrigin[] | undefined;
-  /**
-   * For outbox events, a signature of the states that handle each event in the sender's version of the machine
-   * (`handlersSignatureOf`). Releases up to 0.5 omit and ignore it.
-   */
+  /** For outbox events, `mismatchedSignature` for each. Only releases 0.6 and 0.7 read it. */
   readonly handlers?: readonly string[] | undefined;
+  /** Set for an event in a singleton's inbox that did not come from an outbox. */
+  readonly isPlainSend?: boolean | undefined;
+  /** Set for a resent dead letter. Releases up to 0.7 omit and ignore it. */
+  readonly resent?: ResentEvent | undefined;
   /** Earlier outbox events that will never be resent, so the receiver can drop their deduplication entries. */
   readonly settled?: readonly EventOrigin[] | undefined;
   /** The fencing tokens of the actors that sent the events. */
@@ -65,9 +67,19 @@ export interface Batch {
   readonly traces?: readonly string[] | undefined;
 }
 
+/**
+ * Releases 0.6 and 0.7 store an ignored outbox event only if its sender's signature of the machine differs from theirs.
+ * No machine has this signature, so they store every such event.
+ */
+export const mismatchedSignature = 'any';
+
 /** Returns an id that stays the same when the event is retried. */
 export const eventIdOf = ({ sender, number, first, origins }: Batch, index: number): string => {
   const origin = origins?.[index];
   if (origin !== undefined) return `${origin.from}.${origin.number}`;
   return first === undefined ? `${sender}.${number}.${index}` : `${stripUnknownScopeMarker(sender)}-${first + index}`;
 };
+
+/** If a batch is the resent dead letter of a request with an id, returns that request's sender id. */
+export const originalRequestOf = ({ resent }: Batch): string | undefined =>
+  /^(#.+)-1$/.exec(resent?.originalId ?? '')?.[1];

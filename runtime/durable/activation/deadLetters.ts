@@ -3,11 +3,7 @@
  * They are stored in full until they are resent or removed, under the actor's *token* (its escaped key).
  * `storage/README.md` describes the format.
  *
- * A caller's event is stored only if it reached its actor. Otherwise the caller knows that it was not delivered and may
- * retry, so resending a dead letter would apply it twice. An event from an outbox or an inbox has no such caller, and is
- * stored whatever the reason.
- *
- * Trade-off: at the limit the oldest dead letters are discarded, because a failed event must not block later ones.
+ * failedEvents.ts decides which events get a dead letter, and which letters a full queue may evict.
  */
 
 import type { AnyEventObject } from 'xstate';
@@ -16,6 +12,7 @@ import { decodeCborKeepingBigints, encodeCbor } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { DeadLetterLog, NewDeadLetter } from '../../../storage/actorStorage.ts';
 import { isBrokerFailure } from '../../../storage/broker.ts';
+import { evictionOf } from '../../../storage/deadLetterEviction.ts';
 import { retry } from '../../../storage/retry.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import type {
@@ -25,28 +22,18 @@ import type {
   StoredDeadLetter,
   StoredDeadLetters,
 } from '../../core/messaging/deadLetterQueue.ts';
-import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import { decodeValue, encodeValue, isStorable } from '../../core/state/values.ts';
+import { type BurstLog, createBurstLog } from '../../observability/log/logBurst.ts';
 import { toBoundedPlainData } from '../../observability/plain.ts';
 import type { World } from '../../world/world.ts';
 import { recordBytesMax } from '../record.ts';
+import { FailureCount } from './failureCount.ts';
 
 /** Tags a final state from which a resent dead letter restarts the actor, as it does for a failed job. */
 export const restartableTag = 'mayBeginAnew';
 
-const reasonsOfReceivedEvents: ReadonlySet<DeadLetterReason> = new Set([
-  'crashed',
-  'hung',
-  'deadly',
-  'invalid',
-  'failed',
-  'overflow',
-]);
-/** Whether an event that has a caller gets a stored dead letter. */
-export const isStoredReason = (reason: DeadLetterReason): boolean => reasonsOfReceivedEvents.has(reason);
-
 /** Matches the event types that a machine generates itself, for its timers and tasks. */
-const internalTypePattern = /^(?:xstate|invoke)\./;
+export const internalTypePattern = /^(?:xstate|invoke)\./;
 const defaultLimit = 100;
 /** The size limit for one page of listed dead letters, which must fit into one NATS message. */
 const pageBytesMax = 900_000;
@@ -58,6 +45,10 @@ const envelopeBytesMax = 8_192;
  * The timeout for storing a dead letter, during which the actor is blocked. A stalled server usually recovers sooner.
  */
 const storeTimeoutMs = 8_000;
+/** Up to this many dead letters are counted at the start, before the first metrics scrape. */
+const eagerCountMax = 100;
+const evictionLogWindowMs = 60_000;
+const queueFullMessage = 'the dead-letter queue is full of events that nobody can send again; resend or remove them';
 
 const deadLetterSchema = z.object({
   atMs: z.number(),
@@ -68,6 +59,9 @@ const deadLetterSchema = z.object({
   stack: z.string().optional(),
   isInternal: z.boolean().optional(),
   eventId: z.string().optional(),
+  originalId: z.string().optional(),
+  input: z.unknown().optional(),
+  eviction: z.string().optional(),
 });
 
 /** Whether to retry a failed write. A full store would stay full for longer than an actor should wait. */
@@ -78,27 +72,37 @@ export class DeadLetterStore implements StoredDeadLetters {
   readonly #world: Pick<World, 'clock' | 'jetStream' | 'log' | 'metrics'>;
   readonly #actorName: string;
   readonly #stopUpdatingGauge: () => void;
+  readonly #evictionLog: BurstLog;
 
   constructor(storage: DeadLetterLog, world: Pick<World, 'clock' | 'jetStream' | 'log' | 'metrics'>, actor: string) {
     this.#storage = storage;
     this.#world = world;
     this.#actorName = actor;
+    this.#evictionLog = createBurstLog(world.log, world.clock, evictionLogWindowMs);
     // Recount at each metrics scrape, because other processes also add and remove dead letters. The count is
     // asynchronous, so its result appears in the following scrape.
-    this.#stopUpdatingGauge = world.metrics.beforeRead(() => void this.#updateGauge());
-    void this.#updateGauge();
+    const failures = new FailureCount(storage);
+    this.#stopUpdatingGauge = world.metrics.beforeRead(() => void this.#updateGauge(failures.count()));
+    // A process whose metrics nobody reads must not read a long queue.
+    void this.#updateGauge(
+      storage.count().then((total) => (total > eagerCountMax ? undefined : total && failures.count())),
+    );
   }
 
-  async #updateGauge(): Promise<void> {
+  async #updateGauge(counting: Promise<number | undefined>): Promise<void> {
     // While the storage is unreachable, the gauge keeps its last value.
-    const count = await this.#storage.count().catch(() => undefined);
+    const count = await counting.catch(() => undefined);
     if (count !== undefined) this.#world.metrics.gauge('dead_letters_kept', count, { actor: this.#actorName });
   }
 
   /** Stores the dead letters of events whose caller learns the outcome. A lasting failure is only logged. */
   async add(token: string, key: string, letters: readonly FailedEvent[]): Promise<void> {
     await this.store(token, this.encode(key, letters)).catch((error: unknown) =>
-      this.reportDropped(letters.length, errorText(error)),
+      this.#world.log.warn('letters_not_kept', {
+        actor: this.#actorName,
+        count: letters.length,
+        error: errorText(error),
+      }),
     );
   }
 
@@ -110,34 +114,49 @@ export class DeadLetterStore implements StoredDeadLetters {
     });
   }
 
-  reportDropped(count: number, error: string): void {
-    this.#world.log.warn('letters_not_kept', { actor: this.#actorName, count, error });
+  /** Reports that a full queue has discarded an evictable letter, or had no space for one. */
+  reportEvicted(): void {
+    this.#world.metrics.count('dead_letters_evicted_total', { actor: this.#actorName });
+    this.#evictionLog.warn('dead_letters_evicted', { actor: this.#actorName, reason: 'full' });
   }
 
   encode(key: string, letters: readonly FailedEvent[]): readonly NewDeadLetter[] {
     const { clock, jetStream } = this.#world;
     const limit = Math.min(recordBytesMax, (jetStream?.maxPayload ?? Number.POSITIVE_INFINITY) - envelopeBytesMax);
-    return letters.map(({ id, event, reason, error, stack, isInternal = false }) => {
+    return letters.map(({ id, event, reason, error, stack, isInternal = false, eviction, originalId, input }) => {
       const letter = {
         atMs: clock.now(),
         key,
-        event: encodeEvent(event, limit),
         reason,
         isInternal,
-        // The id of a timer or a task may recur, and so does not identify one event.
-        ...(!isInternal && { eventId: id }),
+        eventId: id,
+        ...(eviction !== undefined && { eviction }),
+        ...(originalId !== undefined && { originalId }),
+        event: encodeEvent(event, limit),
         ...(error !== undefined && { error: error.slice(0, errorLengthMax) }),
       };
-      const data = encodeCbor(stack === undefined ? letter : { ...letter, stack });
-      // The stack gives way to an event that needs all the space, because only a complete event can be resent.
-      return { id, data: stack !== undefined && data.length > limit ? encodeCbor(letter) : data };
+      const withInput = input === undefined ? letter : { ...letter, input };
+      // The stack and then the input give way to an event that needs all the space.
+      for (const candidate of [stack === undefined ? withInput : { ...withInput, stack }, withInput]) {
+        const data = encodeCbor(candidate);
+        if (data.length <= limit) return { id, data };
+      }
+      return { id, data: encodeCbor(letter) };
     });
   }
 
-  /** @throws if the dead letters are not stored */
+  /** Stores dead letters. Evictable ones are dropped if the queue is full. @throws if any other is not stored */
   async store(token: string, letters: readonly NewDeadLetter[]): Promise<void> {
+    if (letters.length === 0) return;
     const options = { clock: this.#world.clock, withinMs: storeTimeoutMs, isTransient };
-    if (letters.length > 0) await retry(() => this.#storage.add(token, letters), options);
+    const { refused, evictedCount } = await retry(() => this.#storage.add(token, letters), options);
+    const droppedCount = refused.filter(({ data }) => evictionOf(data) !== undefined).length;
+    for (let count = evictedCount + droppedCount; count > 0; count--) this.reportEvicted();
+    if (droppedCount < refused.length) throw new Error(queueFullMessage);
+  }
+
+  count(token: string): Promise<number> {
+    return this.#storage.count(token);
   }
 
   /** Lists the dead letters after the number `after`, oldest first: those of one actor, or of all without `token`. */
@@ -173,6 +192,7 @@ export class DeadLetterStore implements StoredDeadLetters {
 
   close(): void {
     this.#stopUpdatingGauge();
+    this.#evictionLog.end();
   }
 }
 
@@ -193,16 +213,14 @@ const decodeDeadLetter = ({
   readonly number: number;
   readonly data: Uint8Array;
 }): StoredDeadLetter => {
-  const {
-    event,
-    isInternal: storedIsInternal,
-    eventId,
-    ...letter
-  } = deadLetterSchema.parse(decodeCborKeepingBigints(data)) as Omit<StoredDeadLetter, 'number'>;
+  const stored = deadLetterSchema.parse(decodeCborKeepingBigints(data));
+  const { event, isInternal: storedIsInternal, eventId, originalId = eventId, input, eviction, ...rest } = stored;
+  const letter = rest as Omit<StoredDeadLetter, 'number' | 'event'>;
   // Releases up to 0.5 did not store `isInternal`, so infer it from the event type. An invalid event always came from
   // outside, whatever its type.
   const isInternal = storedIsInternal ?? (letter.reason !== 'invalid' && internalTypePattern.test(event.type));
   const decoded = { number, ...letter, ...(isInternal && { isInternal }), event: decodeValue(event) as AnyEventObject };
-  // `eventId` is internal, so it is not enumerable.
-  return Object.defineProperty(decoded, 'eventId', { value: eventId });
+  const resent = { originalId, input, wasIgnored: eviction === 'first' };
+  // These two fields are internal, so they are not enumerable.
+  return Object.defineProperties(decoded, { eventId: { value: eventId }, resent: { value: resent } });
 };

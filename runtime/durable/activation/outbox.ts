@@ -143,7 +143,11 @@ export class Outbox {
         // the actor.
         const start = async () => (this.#isClosed ? new Promise<never>(() => {}) : jobPool.run(input, options));
         if (!to) return start();
-        const data = valueToBytes(submitEvent(input, this.#options.clock.now()), 'job', eventBytesMax);
+        const data = valueToBytes(
+          submitEvent(input, this.#options.clock.now(), /* isFromOutbox */ true),
+          'job',
+          eventBytesMax,
+        );
         return this.#add(to, data, { isOutsideDispatch: false }).then(start);
       };
       return { ...jobPool, run };

@@ -1,19 +1,24 @@
 /**
- * The dead letters of one actor on their way to the dead-letter queue. A commit waits for the first attempt to store
- * them. If that fails, they are committed in the record, together with the removal of their events from an outbox, an
- * inbox or the machine, and are retried from there. A failed event is therefore never lost, its handler does not run
- * again, and the actor continues with other events.
+ * The dead letters of one actor on their way to the dead-letter queue. A letter is first committed in the record,
+ * together with its event's outcome or with the removal of its task or timer, and is moved to the queue afterwards. A
+ * failed event is therefore never lost, and no letter exists for an event that a retry may still apply.
+ *
+ * While the queue is full or unreachable, the letters stay in the record, and the actor continues with other events.
+ * Once this backlog is full too, a failed event that nobody could send again is *held*: its sender keeps it and
+ * retries, and the actor remembers the failure instead of running the handler again.
  */
 import { errorText } from '../../../protocol/errors.ts';
 import type { NewDeadLetter } from '../../../storage/actorStorage.ts';
+import { evictionOf } from '../../../storage/deadLetterEviction.ts';
 import type { StoreValue } from '../../../storage/store.ts';
+import { backoffMs } from '../../../timing/backoff.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
 import { Timeout } from '../../../timing/timeout.ts';
 import type { Wait, WaitMonitor } from './waitMonitor.ts';
 
 export const unstoredLettersSuffix = '.letters';
-const retryMs = 2_000;
+const retryBackoff = { minMs: 1_000, maxMs: 10_000, factor: 1.2 };
 /** Beyond this size, the dead letters would crowd out the actor's state. */
 const backlogBytesMax = 100_000;
 
@@ -21,57 +26,115 @@ export interface UnstoredLettersOptions {
   readonly clock: Clock;
   /** Reports dead letters that cannot be stored for a long time. */
   readonly waits: WaitMonitor;
-  /** Writes to the dead-letter queue. */
+  /** Writes to the dead-letter queue. @throws if a letter has to be written again later */
   readonly store: (letters: readonly NewDeadLetter[]) => Promise<void>;
+  /** Reports an evictable letter for which the backlog has no space. */
+  readonly onDropped: (letter: NewDeadLetter) => void;
   /** Called when the list has changed and must be committed. */
   readonly onChange: () => void;
 }
 
 type StoredLetter = readonly [id: string, data: Uint8Array];
 
+interface Letter extends NewDeadLetter {
+  /** `ahead` means that the letter does not fit into the record, and must reach the queue before the next commit. */
+  phase: 'new' | 'committing' | 'committed' | 'ahead';
+  readonly isEvictable: boolean;
+  /** Names the task or timer that has failed. Only its latest failure can be repaired by a resend. */
+  readonly source?: string | undefined;
+}
+
+const toLetter = ({ id, data }: NewDeadLetter, phase: Letter['phase'], source?: string): Letter => ({
+  id,
+  data,
+  phase,
+  source,
+  isEvictable: evictionOf(data) !== undefined,
+});
+
+const sumBytes = (letters: readonly Letter[]): number => letters.reduce((sum, { data }) => sum + data.length, 0);
+const isMovable = ({ phase }: Letter): boolean => phase === 'committed' || phase === 'ahead';
+const isInRecord = ({ phase }: Letter): boolean => phase !== 'ahead';
+
 export class UnstoredLetters {
   /** Whether the list has changed since the last commit began. */
   isChanged = false;
   readonly #options: UnstoredLettersOptions;
-  #letters: readonly NewDeadLetter[];
-  /** Whether the letters belong in the record, because storing them has failed. */
-  #isInRecord: boolean;
+  #letters: readonly Letter[];
+  /** Whether letters are left over from a failed attempt or from an earlier activation. */
+  #isDelayed: boolean;
+  #failureCount = 0;
   #isStoring = false;
   #isClosed = false;
-  #firstAttempt: Deferred<void> | undefined;
+  #attemptEnded: Deferred<void> | undefined;
   #nextAttempt: Timeout | undefined;
   #wait: Wait | undefined;
 
   /** @param stored a value that `serialize` returned */
   constructor(options: UnstoredLettersOptions, stored: StoreValue | undefined) {
     this.#options = options;
-    this.#letters = ((stored ?? []) as readonly StoredLetter[]).map(([id, data]) => ({ id, data }));
-    this.#isInRecord = !this.isEmpty;
+    this.#letters = ((stored ?? []) as readonly StoredLetter[]).map(([id, data]) =>
+      toLetter({ id, data }, 'committed'),
+    );
+    this.#isDelayed = !this.isEmpty;
   }
 
   get isEmpty(): boolean {
     return this.#letters.length === 0;
   }
 
-  /** Whether no more failed events should be accepted. */
-  get isFull(): boolean {
-    return this.#isInRecord && this.#letters.reduce((sum, { data }) => sum + data.length, 0) > backlogBytesMax;
+  /** The size of the letters in the record. */
+  get bytes(): number {
+    return sumBytes(this.#letters.filter(isInRecord));
   }
 
-  /** Resolves when the new letters are stored, or belong in the record. Undefined if that is already so. */
+  /** Whether failed work must wait instead of becoming a dead letter. Evictable letters never cause that. */
+  get isFull(): boolean {
+    return this.#isDelayed && sumBytes(this.#letters.filter(({ isEvictable }) => !isEvictable)) > backlogBytesMax;
+  }
+
+  /**
+   * Resolves when the attempt that moves newly committed letters has ended, so that a caller who learns of a failure can
+   * list its dead letter. Undefined if there is no such attempt.
+   */
   get firstAttempt(): Promise<void> | undefined {
-    return this.#firstAttempt?.promise;
+    return this.#isStoring && !this.#isDelayed ? this.#whenAttemptEnds() : undefined;
+  }
+
+  /** Returns a promise to await before asking again, while a letter that does not fit into the record is unstored. */
+  get whenCommittable(): Promise<void> | undefined {
+    return this.#letters.every(isInRecord) ? undefined : this.#whenAttemptEnds();
+  }
+
+  #whenAttemptEnds(): Promise<void> | undefined {
+    if (!this.#isClosed) this.#attemptEnded ??= deferred();
+    return this.#attemptEnded?.promise;
   }
 
   serialize(): readonly StoredLetter[] | undefined {
-    return this.isEmpty ? undefined : this.#letters.map(({ id, data }) => [id, data]);
+    const letters = this.#letters.filter(isInRecord);
+    return letters.length === 0 ? undefined : letters.map(({ id, data }) => [id, data]);
   }
 
-  add(letters: readonly NewDeadLetter[]): void {
-    if (letters.length === 0 || this.#isClosed) return;
-    this.#letters = [...this.#letters, ...letters];
-    if (this.#isInRecord) this.#markChanged();
-    else this.#firstAttempt ??= deferred();
+  /** Adds a letter to the next commit. @param source the task or timer that has failed, if it was one */
+  add(newLetter: NewDeadLetter, source?: string): void {
+    if (this.#isClosed) return;
+    const letter = toLetter(newLetter, 'new', source);
+    if (letter.isEvictable && this.#isDelayed && this.bytes > backlogBytesMax) {
+      this.#options.onDropped(newLetter);
+      return;
+    }
+    const replacesEarlier = source !== undefined && this.isFull;
+    this.#letters = [...this.#letters.filter((earlier) => !replacesEarlier || earlier.source !== source), letter];
+    this.#markChanged();
+  }
+
+  /**
+   * Stores the letter of a task or timer before the commit, because it does not fit into the record. If that commit is
+   * lost and the work then succeeds, the machine refuses the resent letter, because it is no longer waiting for it.
+   */
+  addAhead(letter: NewDeadLetter): void {
+    this.#letters = [...this.#letters, toLetter(letter, 'ahead')];
     this.flush();
   }
 
@@ -80,40 +143,65 @@ export class UnstoredLetters {
     this.#letters = [];
   }
 
-  /** Starts storing the letters, unless an attempt is running or scheduled. */
+  beginCommit(): void {
+    this.isChanged = false;
+    for (const letter of this.#letters) if (letter.phase === 'new') letter.phase = 'committing';
+  }
+
+  onCommitted(): void {
+    if (this.isEmpty) return;
+    for (const letter of this.#letters) if (letter.phase === 'committing') letter.phase = 'committed';
+    this.flush();
+  }
+
+  /** Starts moving the committed letters, unless an attempt is running or scheduled. */
   flush(): void {
-    if (!this.#isStoring && !this.isEmpty && this.#nextAttempt?.isPending !== true) void this.#storeAll();
+    if (this.#letters.some(isMovable) && this.#nextAttempt?.isPending !== true) void this.#storeAll();
+  }
+
+  /** Cuts the delay before the next attempt short, because an operator is making space in the queue. */
+  retrySoon(): void {
+    if (this.#failureCount <= 1) return;
+    this.#failureCount = 0;
+    if (!this.#isStoring) this.#scheduleAttempt();
   }
 
   async #storeAll(): Promise<void> {
+    if (this.#isStoring) return;
     this.#isStoring = true;
     try {
-      while (!this.isEmpty && !this.#isClosed) {
-        // Retry one letter at a time, because a queue recognises a repeated letter only for a short time.
-        const letters = this.#isInRecord ? this.#letters.slice(0, 1) : this.#letters;
-        await this.#options.store(letters);
-        this.#letters = this.#letters.filter((letter) => !letters.includes(letter));
-        if (this.#isInRecord) this.#markChanged();
-      }
+      while (this.#letters.some(isMovable) && !this.#isClosed) await this.#storeNext();
+      this.#isDelayed = false;
+      this.#endWait();
     } catch (error) {
       this.#retryLater(error);
     }
     this.#isStoring = false;
-    this.#firstAttempt?.resolve();
-    this.#firstAttempt = undefined;
-    if (!this.isEmpty) return;
-    this.#isInRecord = false;
-    this.#endWait();
+    this.#attemptEnded?.resolve();
+    this.#attemptEnded = undefined;
+  }
+
+  async #storeNext(): Promise<void> {
+    const movable = this.#letters.filter(isMovable);
+    // Retry one letter at a time, because a queue recognises a repeated letter only for a short time.
+    const letters = this.#isDelayed ? movable.slice(0, 1) : movable;
+    await this.#options.store(letters);
+    this.#letters = this.#letters.filter((letter) => !letters.includes(letter));
+    this.#failureCount = 0;
+    this.#markChanged();
   }
 
   #retryLater(error: unknown): void {
-    const { clock, waits } = this.#options;
     if (this.#isClosed) return;
-    if (!this.#isInRecord) this.#markChanged();
-    this.#isInRecord = true;
-    this.#wait ??= waits.begin(`dead letters cannot be stored: ${errorText(error)}`);
-    this.#nextAttempt ??= new Timeout(clock);
-    this.#nextAttempt.start(retryMs, () => void this.#storeAll());
+    this.#isDelayed = true;
+    if (this.#letters.some(({ data }) => evictionOf(data) !== 'first'))
+      this.#wait ??= this.#options.waits.begin(`dead letters cannot be stored: ${errorText(error)}`);
+    this.#scheduleAttempt();
+  }
+
+  #scheduleAttempt(): void {
+    this.#nextAttempt ??= new Timeout(this.#options.clock);
+    this.#nextAttempt.start(backoffMs(this.#failureCount++, retryBackoff), () => void this.#storeAll());
   }
 
   #markChanged(): void {
@@ -130,6 +218,8 @@ export class UnstoredLetters {
   close(): void {
     this.#isClosed = true;
     this.#nextAttempt?.cancel();
+    this.#attemptEnded?.resolve();
+    this.#attemptEnded = undefined;
     this.#endWait();
   }
 }

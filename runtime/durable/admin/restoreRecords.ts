@@ -154,6 +154,10 @@ class Restore {
       this.#settings.onWarning?.(
         `dead letters that only the backup has were not restored (${skippedLetterCount}), because their stream is in use and they may have been resent; --replace restores them`,
       );
+    if (writer.excessLetterCount > 0)
+      this.#settings.onWarning?.(
+        `the target's dead-letter queue is full, so some dead letters were not restored (${writer.excessLetterCount}); keep the backup, which still has them`,
+      );
     return count;
   }
 

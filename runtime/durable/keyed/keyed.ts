@@ -20,7 +20,7 @@ import { type KeyedOptions, toKeyedSettings } from './options.ts';
 /** The name is part of the keys in the store, whose length is limited. */
 const nameLengthMax = 64;
 /** These fields of a definition need an actor that is always running, but keyed actors are passivated. */
-const unsupportedFields = ['receives', 'answers', 'hears', 'serves', 'states', 'defers'] as const;
+const unsupportedFields = ['receives', 'answers', 'hears', 'serves', 'states'] as const;
 
 /**
  * Returns a supervised child that runs the actors of one definition by key. `system.actor(definition, key)` addresses one.

@@ -21,7 +21,6 @@ import { Activation, type CommitDetails } from '../activation/activation.ts';
 import { ActorRecord, type PendingRecord } from '../activation/actorRecord.ts';
 import { andThen } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
-import { handlersSignatureOf } from '../activation/eventHandlers.ts';
 import type { ActorHistory } from '../activation/history.ts';
 import { isRequestSender } from '../activation/outcomes.ts';
 import type { SenderStatus } from '../activation/recentBatches.ts';
@@ -154,12 +153,6 @@ export class KeyedActor implements DrainableActor {
       machine: KeyedMachine | undefined,
       error?: Error,
     ): BatchResult => {
-      // If an outbox event was ignored, let its sender check whether another version of the machine would handle it.
-      if (wireBatch.origins !== undefined && outcomes.includes(false))
-        return {
-          outcomes,
-          handlers: events.map(({ type }) => handlersSignatureOf(this.#host.definition.machine, type)),
-        };
       if (wantsResults !== true) return { outcomes };
       if (machine === undefined) return { outcomes, results: outcomes.map(() => ({ reply: encodeError(error) })) };
       if (fingerprint !== undefined && machine.record.isRequestIdReused(sender, fingerprint))
@@ -227,7 +220,7 @@ export class KeyedActor implements DrainableActor {
     this.#markUsed();
     const wakeUp = this.activation.execute((machine) => {
       const untilMs = machine.record.finalState && machine.dueMs;
-      if (machine.record.isRemnant && !machine.needsStart) this.#expireRemnant(machine.record);
+      if (machine.record.isRemnant && !machine.needsStart) return this.#expireRemnant(machine.record);
       // Routine expiry skips the secure erasure, which writes megabytes.
       if (untilMs !== undefined && untilMs <= this.partition.clock.now()) machine.delete({ erases: false });
       else if (untilMs !== undefined) this.#scheduleStart(Math.max(0, untilMs - this.partition.clock.now()));
@@ -253,8 +246,9 @@ export class KeyedActor implements DrainableActor {
   }
 
   /** Deletes a remnant that is no longer needed. If only its evidence is still needed, it checks again later. */
-  #expireRemnant(record: ActorRecord): void {
+  async #expireRemnant(record: ActorRecord): Promise<void> {
     if (record.hasUndelivered || record.crashMarks.hasSuspects) return;
+    if (record.hasOnlyFailedRequests && (await this.#host.deadLetters.count(this.token)) === 0) record.requests.clear();
     const neededForMs = record.evidenceNeededForMs;
     if (neededForMs === 0) record.deleteRemnant();
     else this.#scheduleStart(neededForMs);

@@ -9,14 +9,13 @@
 
 import type { AnyEventObject } from 'xstate';
 import { encodeCbor } from '../../../bus/codec.ts';
-import { compareBytes, randomId } from '../../../protocol/bytes.ts';
+import { compareBytes } from '../../../protocol/bytes.ts';
 import { errorText } from '../../../protocol/errors.ts';
-import { ownValue } from '../../../protocol/ownValue.ts';
 import type { Partition } from '../../../storage/actorStorage.ts';
 import type { ChildHooks } from '../../core/child/child.ts';
-import { describeExit, type ExitReason, exitFields, isAbnormal } from '../../core/child/exitReason.ts';
+import { describeExit, type ExitReason, isAbnormal } from '../../core/child/exitReason.ts';
 import { crashFields, MachineStartError, toExitReason } from '../../core/errors.ts';
-import { type DispatchResult, toCrashResult } from '../../core/instance/dispatch.ts';
+import { type DispatchOptions, type DispatchResult, toCrashResult } from '../../core/instance/dispatch.ts';
 import { Instance } from '../../core/instance/instance.ts';
 import type { KeyedTransaction } from '../../core/instance/transaction.ts';
 import type { MachineView, VisibleState } from '../../core/machine/view.ts';
@@ -33,14 +32,14 @@ import {
 } from '../../core/state/finished.ts';
 import { decodeValue, encodeValue, stateStartDepth } from '../../core/state/values.ts';
 import { withoutSecrets } from '../../observability/log/redact.ts';
-import { countRestart } from '../../observability/metrics/metricsActor.ts';
-import { backoffDelayMs } from '../../options/backoff.ts';
 import type { Activation, ActivationHost, Runner, RunnerResult } from '../activation/activation.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
 import type { Awaitable } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import { restartableTag } from '../activation/deadLetters.ts';
-import { isResentDeadLetter, isResentInternalEvent } from '../activation/outcomes.ts';
+import { isStoredReason } from '../activation/failedEvents.ts';
+import { isResentDeadLetter } from '../activation/outcomes.ts';
+import { catchUpRestartsMax, Restarts } from '../activation/restarts.ts';
 import { RecordTooLargeError, recordLimitOf, UnreadableRecordError } from '../record.ts';
 import type { HangWatchdog } from './hangWatch.ts';
 import type { KeyedSettings } from './options.ts';
@@ -78,12 +77,7 @@ interface CurrentDispatch {
   readonly event: AnyEventObject;
   /** Collects the reply, if the event is a request. */
   readonly reply: PendingReply | undefined;
-  /** How many idempotency keys the event's actions have requested. */
-  keyCount: number;
 }
-
-/** A timer that keeps crashing the machine backs off after two attempts, so this limit is only a backstop. */
-const timerRestartsMax = 16;
 
 export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
   readonly kind = 'keyed';
@@ -96,18 +90,19 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
   #recovery: Recovery<KeyedMachine> | undefined;
   /** Whether the previous owner hung while it started this new actor. */
   #hungAtStart = false;
-  #consecutiveFailures = 0;
+  readonly #restarts = new Restarts();
+  /** Whether the machine has deferred events that it may be able to handle as soon as it starts. */
+  #mayReplay: boolean;
   /** Why the last instance exited, which explains a failed start. */
   #lastExit: ExitReason | undefined;
   #currentDispatch: CurrentDispatch | undefined;
   /** The encoded input of the request that is creating, or has created, the actor. */
   #input: unknown;
-  /** The task whose idempotency key is being committed. */
-  #taskAwaitingKeyCommit: string | undefined;
 
   constructor(options: KeyedMachineOptions, record: ActorRecord) {
     this.#options = options;
     this.record = record;
+    this.#mayReplay = record.hasDeferredEvents;
     this.stored = new StoredMachine(record, options.host.definition, options.id, options.partition.clock);
   }
 
@@ -116,7 +111,7 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
   }
 
   get dueMs(): number | undefined {
-    return this.stored.dueMs;
+    return this.#mayReplay && this.record.unreadableReason === undefined ? 0 : this.stored.dueMs;
   }
 
   /** Whether the machine can be stopped without interrupting a task or a crash recovery. */
@@ -135,19 +130,18 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
   get needsStart(): boolean {
     const { exists, finalState } = this.record;
     if (this.#instance !== undefined || this.#recovery?.isWaitingForTrial === true) return false;
-    return (exists || this.#consecutiveFailures > 0) && finalState === undefined && this.dueMs !== undefined;
+    return (exists || this.#restarts.failureCount > 0) && finalState === undefined && this.dueMs !== undefined;
   }
 
   /** Looks for a timer or task that may have crashed the previous owner. Call it once after loading. */
   planRecovery(): void {
-    const { host, activation, partition, id, token, scheduleStart } = this.#options;
+    const { host, activation, partition, token, scheduleStart } = this.#options;
     this.#recovery = planRecovery({
       activation,
       runner: this as KeyedMachine,
       stored: this.stored,
       ownership: partition,
       poisonIsolator: host.poisonIsolator,
-      id,
       token,
       startMachine: () => this.#startAndCatchUp(),
       onTrialStarted: () => scheduleStart(0),
@@ -186,11 +180,11 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
   }
 
   /** Dispatches one event. With `wantsResult`, it also returns the encoded reply and the resulting state. */
-  dispatch(event: AnyEventObject, id: string, wantsResult = false): RunnerResult {
-    if (!wantsResult) return this.#dispatch(event, id, undefined);
+  dispatch(event: AnyEventObject, id: string, options: DispatchOptions, wantsResult: boolean): RunnerResult {
+    if (!wantsResult) return this.#dispatch(event, id, options, undefined);
     const reply = new PendingReply(this.#options.host.definition, event);
     const previousVersion = this.record.version;
-    const dispatchResult = this.#dispatch(event, id, reply);
+    const dispatchResult = this.#dispatch(event, id, options, reply);
     if (dispatchResult.outcome === 'stopped') this.#rejectForFinishedActor(reply);
     const outcome = reply.isRefused && dispatchResult.outcome !== 'stopped' ? false : dispatchResult.outcome;
     const isRunning = this.#instance !== undefined || this.record.finalState !== undefined;
@@ -213,16 +207,21 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
     }
   }
 
-  #dispatch(event: AnyEventObject, id: string, reply: PendingReply | undefined): DispatchResult {
+  #dispatch(
+    event: AnyEventObject,
+    id: string,
+    options: DispatchOptions,
+    reply: PendingReply | undefined,
+  ): DispatchResult {
     if (this.#hungAtStart) return this.#options.activation.reportQuarantined(this.record, event, 'hung');
     this.#lastExit = undefined;
     const instance = this.#startAndCatchUp();
-    this.#currentDispatch = { id, event, reply, keyCount: 0 };
-    const result = instance?.dispatch(event, isResentInternalEvent(id), reply) ?? this.#resultWithoutMachine();
+    this.#currentDispatch = { id, event, reply };
+    const result = instance?.dispatch(event, options, reply) ?? this.#resultWithoutMachine();
     this.#currentDispatch = undefined;
     // After a crash, `exited` has already counted the failure and added a history step with the error.
     if (result.outcome === 'crashed') return result;
-    if (instance !== undefined) this.#consecutiveFailures = 0;
+    if (instance !== undefined) this.#restarts.reset();
     if (typeof result.outcome === 'string') this.record.history?.recordFailure(event, result.outcome);
     return result;
   }
@@ -261,7 +260,8 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
     this.kill();
     this.record = this.record.createSuccessor(erases);
     this.stored = new StoredMachine(this.record, host.definition, id, partition.clock);
-    this.#consecutiveFailures = 0;
+    this.#restarts.reset();
+    this.#mayReplay = false;
     this.#input = undefined;
   }
 
@@ -273,7 +273,8 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
     for (let restarts = 0; this.record.finalState === undefined; restarts++) {
       const instance = this.#start();
       // A timer that crashes the machine must not be blamed on the waiting event, so the machine starts again.
-      if (restarts < timerRestartsMax) instance?.fireOverdue();
+      if (instance !== undefined) this.#mayReplay = false;
+      if (restarts < catchUpRestartsMax) instance?.fireOverdue();
       if (instance === this.#instance) return instance;
     }
     return undefined;
@@ -355,8 +356,14 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
    * Stores the dead letter of a task or a timer that has failed. An event that an activity sent to its own machine is
    * dropped if the machine rejects it.
    */
-  undelivered(event: AnyEventObject, reason: DeadLetterReason, cause?: string, stack?: string): void {
-    if (reason === 'crashed') this.#addDeadLetter(event, cause, stack);
+  undelivered(event: AnyEventObject, reason: DeadLetterReason, error?: string, stack?: string): void {
+    if (reason !== 'invalid' && isStoredReason(reason))
+      this.#options.activation.addOwnDeadLetter(this.record, { event, reason, error, stack });
+  }
+
+  /** Receives the deferred events that the machine's exit has not left in the store. */
+  returned(events: readonly AnyEventObject[]): void {
+    this.#options.activation.addUnhandledEvents(this.record, events);
   }
 
   exited(reason: ExitReason): void {
@@ -366,7 +373,6 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
   /** Accepts or discards the instance's last dispatch. After a crash, it schedules a restart. */
   #onExited(reason: ExitReason, error: unknown): void {
     const { host, id, activation, partition, scheduleStart } = this.#options;
-    const { log, metrics, random } = host.world;
     this.#instance = undefined;
     this.#lastExit = reason;
     if (reason.type === 'normal') this.acceptDispatch();
@@ -376,23 +382,18 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
       return;
     }
     if (reason.type === 'killed' || !isAbnormal(reason)) return;
+    this.#mayReplay = this.record.hasDeferredEvents;
     if (this.#currentDispatch?.reply?.isRefused === true) {
       // A business error only rolls the event back, so the timers and tasks resume without a backoff.
       this.record.history?.recordFailure(this.#currentDispatch.event, describeExit(reason));
       scheduleStart(0);
       return;
     }
-    log.warn('unit_exited', exitFields(id, reason, 'restart'));
-    countRestart(metrics, host.name);
+    const delayMs = this.#restarts.onCrashed(host, id, reason, host.settings.backoff);
     const type = reason.type === 'error' ? reason.at?.event : undefined;
     this.record.history?.recordFailure(this.#currentDispatch?.event ?? { type: type ?? '' }, describeExit(reason));
     if (this.record.history !== undefined) partition.clock.soon(() => activation.flush());
-    scheduleStart(backoffDelayMs(host.settings.backoff, ++this.#consecutiveFailures, random.fraction()));
-  }
-
-  #addDeadLetter(event: AnyEventObject, error: string | undefined, stack?: string): void {
-    const { host, activation } = this.#options;
-    activation.addDeadLetter(this.record, { event, id: randomId(host.world.random), reason: 'crashed', error, stack });
+    scheduleStart(delayMs);
   }
 
   // ── KeyedTransaction ──────────────────────────────────────────────────────
@@ -430,36 +431,14 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
     });
     if (error === undefined) return;
     host.world.log.error('output_not_stored', { unit: id, why: errorText(error) });
-    this.#addDeadLetter(lostOutputEvent(error), errorText(error));
+    this.undelivered(lostOutputEvent(error), 'crashed', errorText(error));
   }
 
-  /**
-   * Returns the idempotency key of an effect. An action runs again only if its event is retried, so its key is derived
-   * from the event's id. A task restarts from the stored state, so its key is random and is committed before its use.
-   * @param task the task's path, or undefined for an action
-   * @param isResumed whether the task had already started before a restart, and so keeps its key
-   */
-  async getIdempotencyKey(task: string | undefined, isResumed: boolean): Promise<string> {
-    const dispatch = this.#currentDispatch;
-    if (task === undefined && dispatch !== undefined) return `${dispatch.id}.${++dispatch.keyCount}`;
-    const { host, activation } = this.#options;
-    const { stored } = this;
-    const storedKey =
-      task !== undefined && (isResumed || task === this.#taskAwaitingKeyCommit)
-        ? ownValue(stored.idempotencyKeys, task)
-        : undefined;
-    const key = storedKey ?? randomId(host.world.random);
-    if (task !== undefined && storedKey === undefined)
-      stored.idempotencyKeys = { ...stored.idempotencyKeys, [task]: key };
-    this.#taskAwaitingKeyCommit = task;
-    // Yield first, so that the commit does not begin in the middle of a dispatch, such as one that a timer started.
-    await Promise.resolve();
-    await activation.whenCommitted();
-    this.#taskAwaitingKeyCommit = undefined;
-    return key;
+  whenCommitted(): Promise<unknown> {
+    return this.#options.activation.whenCommitted();
   }
 
-  forgetIdempotencyKey(task: string): void {
-    this.stored.forgetIdempotencyKey(task);
+  hasSpaceForDeadLetter(): boolean {
+    return !this.record.letters.isFull;
   }
 }

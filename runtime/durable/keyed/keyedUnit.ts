@@ -19,7 +19,7 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
 import { isInWatchedDispatch } from '../../core/instance/watchedDispatch.ts';
 import type { MachineView, Projection } from '../../core/machine/view.ts';
-import type { EventOutcome, FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
+import type { EventOutcome, FailedEvent, ResentEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import type { CallOptions, CallResult, KeyedActors } from '../../core/messaging/keyedActors.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
@@ -280,9 +280,17 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   }
 
   /** Like `send`, but resolves with the outcome. `request` is a sender id under which repeats are deduplicated. */
-  request(token: string, key: string, event: AnyEventObject, request?: string): Promise<EventOutcome> {
+  request(
+    token: string,
+    key: string,
+    event: AnyEventObject,
+    request?: string,
+    resent?: ResentEvent,
+  ): Promise<EventOutcome> {
     const encoded = this.#encode(event);
-    return encoded === undefined ? Promise.resolve('unsendable') : this.#enqueue(token, key, encoded, { request });
+    return encoded === undefined
+      ? Promise.resolve('unsendable')
+      : this.#enqueue(token, key, encoded, { request, resent });
   }
 
   /** Like `request`, but also resolves with the reply and the resulting state. */
@@ -331,7 +339,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   }
 
   /** Adds a dead letter to the next commit of an actor that is running in this process. */
-  addDeadLetter(token: string, letter: FailedEvent): void {
+  addDeadLetter(token: string, letter: Omit<FailedEvent, 'id'>): void {
     this.#resources.actors.addDeadLetter(token, letter);
   }
 

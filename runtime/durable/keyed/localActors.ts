@@ -77,10 +77,10 @@ export class LocalActors implements PlacementListener {
   }
 
   /** Adds a dead letter to the next commit of an actor that is running here. */
-  addDeadLetter(token: string, letter: FailedEvent): void {
+  addDeadLetter(token: string, letter: Omit<FailedEvent, 'id'>): void {
     const actors = [...this.#partitions.values()].map(({ active }) => active.get(token));
-    const record = actors.find((actor) => actor !== undefined)?.activation.runner?.record;
-    record?.letters.add(this.#host.deadLetters.encode(record.key, [letter]));
+    const { activation } = actors.find((actor) => actor !== undefined) ?? {};
+    if (activation?.runner !== undefined) activation.addDeadLetter(activation.runner.record, letter);
   }
 
   /**

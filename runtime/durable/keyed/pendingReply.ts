@@ -44,6 +44,11 @@ export class PendingReply implements DeliveryListener {
       this.isRefused = !(view as AnyMachineSnapshot).can(event);
   }
 
+  /** A deferred event is accepted, but its reply cannot be computed before it is handled. */
+  deferred(): void {
+    this.isRefused = false;
+  }
+
   /** Called after the dispatch. Computes the reply, or the error if the event was refused. */
   after(view: MachineView, isHandled: boolean): void {
     const { value, context, output } = view;

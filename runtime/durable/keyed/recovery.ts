@@ -1,19 +1,21 @@
 /**
- * Restarts a keyed actor after a crash. One of its overdue timers or interrupted tasks may have caused the crash, so
+ * Restarts a keyed actor or singleton after its process has died. One of its overdue timers or interrupted tasks may have caused the crash, so
  * they are treated like possible poison messages (activation/quarantine.ts).
  *
  * Such a timer or task is a *suspect*. Suspects that were running during an earlier crash get a *trial*: they restart
  * in groups, so that the next crash narrows down the culprit. A *crash mark* is a note in the actor's record that a
  * process has started a suspect. It is removed if the process survives.
  */
+import { isDeepStrictEqual } from 'node:util';
 import type { AnyEventObject } from 'xstate';
 import type { Ownership } from '../../../storage/actorStorage.ts';
 import { deferred } from '../../../timing/promises.ts';
-import { pollUntil } from '../../../timing/waiting.ts';
+import { pollUntil, settlesWithin } from '../../../timing/waiting.ts';
 import { taskEventPrefix } from '../../core/state/storedTree.ts';
 import type { Activation, Runner } from '../activation/activation.ts';
+import type { Awaitable } from '../activation/awaitable.ts';
 import { type PoisonMessageIsolator, recordedCrashesMax } from '../activation/quarantine.ts';
-import type { StoredMachine } from './storedMachine.ts';
+import type { DueWork, StoredMachine } from './storedMachine.ts';
 
 /** A task that is suspected of crashing the process counts as harmless once it has run for this long. */
 const trialDurationMs = 3_000;
@@ -31,12 +33,11 @@ export interface RecoveryOptions<R extends Runner> {
   readonly ownership: Ownership;
   /** Schedules the trials of all actors in this process. */
   readonly poisonIsolator: PoisonMessageIsolator;
-  readonly id: string;
   /** The actor's escaped key. */
   readonly token: string;
-  readonly startMachine: () => void;
+  readonly startMachine: () => Awaitable<unknown>;
   /** Called when it is this actor's turn to rerun the timer or task that may have caused the crash. */
-  readonly onTrialStarted: () => void;
+  readonly onTrialStarted?: () => void;
 }
 
 /**
@@ -44,25 +45,21 @@ export interface RecoveryOptions<R extends Runner> {
  * them into dead letters. Returns a `Recovery` for the next due one, if any.
  */
 export const planRecovery = <R extends Runner>(options: RecoveryOptions<R>): Recovery<R> | undefined => {
-  const { activation, runner, stored, ownership, id, token } = options;
+  const { activation, runner, stored, ownership, token } = options;
   const { crashMarks } = runner.record;
   // A hang without an event id was caused by the machine's start, a timer or a task.
   let isHung = ownership.hungDispatch?.token === token && ownership.hungDispatch.eventId === '';
-  for (let event = stored.dueEvent; event !== undefined; event = stored.dueEvent) {
-    const { crashes, wasAlone } = crashMarks.crashHistoryOf(event);
+  for (let work = stored.dueWork; work !== undefined; work = stored.dueWork) {
+    const { event } = work;
+    const { crashes, wasAlone } = crashMarks.crashHistoryOf(withoutLateness(event));
     if (!isHung && crashes < (wasAlone ? recordedCrashesMax : groupTrialCrashesMax))
-      return new Recovery(options, event, crashes);
+      return new Recovery(options, work, crashes);
     const reason = isHung ? 'hung' : 'deadly';
     const error = event.type.startsWith(taskEventPrefix) ? 'every process that ran this task has died' : undefined;
     activation.reportQuarantined(runner.record, event, reason);
-    activation.addDeadLetter(runner.record, {
-      event,
-      id: `${id}.${event.type}.${Math.round(stored.dueMs ?? 0)}`,
-      reason,
-      error,
-    });
-    stored.skipDueEvent(event);
-    crashMarks.remove(event);
+    activation.addOwnDeadLetter(runner.record, { event, reason, error });
+    work.skip();
+    crashMarks.remove(withoutLateness(event));
     // Clear the hang report, or a later activation of this actor would quarantine an unrelated timer or task.
     if (isHung) ownership.hungDispatch = undefined;
     isHung = false;
@@ -70,26 +67,33 @@ export const planRecovery = <R extends Runner>(options: RecoveryOptions<R>): Rec
   return undefined;
 };
 
+/** A scheduled event is later in each attempt, but must be recognised as the same event. */
+const withoutLateness = ({ lateMs: _, ...event }: AnyEventObject): AnyEventObject => event;
+
 export class Recovery<R extends Runner> {
   /** Whether the trial run is still queued. Until it begins, only an incoming request may start the machine. */
   isWaitingForTrial: boolean;
   readonly #options: RecoveryOptions<R>;
   readonly #event: AnyEventObject;
+  readonly #delayMs: number;
   readonly #crashCount: number;
   /** Resolves when the trial run begins, with true if no other actor is in the same trial group. */
   readonly #trialStarted = deferred<boolean>();
   readonly #trialFinished = deferred<void>();
+  readonly #cancelled = deferred<void>();
+  #isCancelled = false;
 
-  constructor(options: RecoveryOptions<R>, event: AnyEventObject, crashes: number) {
+  constructor(options: RecoveryOptions<R>, { event, delayMs }: DueWork, crashes: number) {
     this.#options = options;
-    this.#event = event;
+    this.#event = withoutLateness(event);
+    this.#delayMs = delayMs;
     this.#crashCount = crashes;
     this.isWaitingForTrial = crashes > 0;
     if (!this.isWaitingForTrial) return;
     options.poisonIsolator.scheduleTrial((isAlone) => {
       this.isWaitingForTrial = false;
       this.#trialStarted.resolve(isAlone);
-      options.onTrialStarted();
+      options.onTrialStarted?.();
       return this.#trialFinished.promise;
     });
   }
@@ -106,28 +110,46 @@ export class Recovery<R extends Runner> {
     runner.record.crashMarks.add(this.#event, isAlone);
     try {
       await activation.commitCrashMarks(runner.record, checkpoint);
-      startMachine();
+      await startMachine();
     } finally {
       void this.#awaitTrialEnd();
     }
   }
 
+  /** Like `run`, but never skips the trial queue. */
+  async runInTurn(): Promise<void> {
+    if (this.isWaitingForTrial) await this.#trialStarted.promise;
+    if (!this.#isCancelled) await this.run();
+  }
+
   /** Removes the crash mark once the suspect has finished or has run long enough, and then ends the trial. */
   async #awaitTrialEnd(): Promise<void> {
-    const { activation, runner, stored, ownership } = this.#options;
+    const { activation, runner, ownership } = this.#options;
     const { crashMarks } = runner.record;
-    const hasTaskEnded = (): boolean => activation.hasEnded || stored.taskEvent?.type !== this.#event.type;
-    if (!hasTaskEnded())
-      await pollUntil(ownership.clock, hasTaskEnded, { intervalMs: pollMs, timeoutMs: trialDurationMs });
-    crashMarks.remove(this.#event);
+    if (this.#delayMs > 0) {
+      // Other suspects must not wait for a timer that starts its full delay again.
+      this.#trialFinished.resolve();
+      await settlesWithin(ownership.clock, this.#delayMs + pollMs, this.#cancelled.promise);
+    }
+    const hasEnded = (): boolean => activation.hasEnded || this.#isCancelled || !this.#isSuspectPending;
+    if (!hasEnded()) await pollUntil(ownership.clock, hasEnded, { intervalMs: pollMs, timeoutMs: trialDurationMs });
+    if (!this.#isCancelled) crashMarks.remove(this.#event);
     // Wait until the crash mark's removal is committed. Ignore a rejection, because the next trial group must start
     // even if this activation has ended.
     await activation.whenCommitted().catch(() => undefined);
     this.cancel();
   }
 
-  /** Ends the trial, so that neither `run` nor the next trial group waits for it. */
+  get #isSuspectPending(): boolean {
+    const { stored } = this.#options;
+    const event = this.#event.type.startsWith(taskEventPrefix) ? stored.taskEvent : stored.dueWork?.event;
+    return event !== undefined && isDeepStrictEqual(withoutLateness(event), this.#event);
+  }
+
+  /** Ends the trial and leaves the crash mark in place, so that neither `run` nor the next trial group waits for it. */
   cancel(): void {
+    this.#isCancelled = true;
+    this.#cancelled.resolve();
     this.#trialStarted.resolve(false);
     this.#trialFinished.resolve();
   }

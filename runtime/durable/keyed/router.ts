@@ -17,7 +17,7 @@ import { retryDelayMs } from '../../../storage/retry.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
 import { Fifo } from '../../base/fifo.ts';
-import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
+import type { EventOutcome, ResentEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import type { EventOrigin, StoredEvent } from '../../core/messaging/recipient.ts';
 import type { Batch } from '../activation/batch.ts';
@@ -50,8 +50,12 @@ interface QueuedEvent {
   readonly request?: string | undefined;
   /** Present if the sender wants the reply and the resulting state, and not only the outcome. */
   readonly call?: Call | undefined;
+  /** Present if the event is a resent dead letter. */
+  readonly resent?: ResentEvent | undefined;
   readonly traceparent?: string | undefined;
 }
+
+type SendOptions = Pick<QueuedEvent, 'stored' | 'request' | 'call' | 'resent' | 'traceparent'>;
 
 interface Call extends Pick<Batch, 'fingerprint' | 'input'> {
   /** Identifies the caller, whose request ids are kept apart from those of other callers. */
@@ -152,7 +156,7 @@ export class KeyedRouter {
     token: string,
     key: string,
     event: AnyEventObject,
-    { stored, request, call, traceparent }: Pick<QueuedEvent, 'stored' | 'request' | 'call' | 'traceparent'> = {},
+    { stored, request, call, resent, traceparent }: SendOptions = {},
   ): Promise<EventOutcome> {
     const existingQueue = this.#queues.get(token);
     const bytes = estimatedBytesOf(event);
@@ -173,6 +177,7 @@ export class KeyedRouter {
         stored,
         request,
         call,
+        resent,
         traceparent,
       });
       if (existingQueue !== undefined) return;
@@ -331,7 +336,7 @@ export class KeyedRouter {
    * them.
    */
   #createBatch(token: string, key: string, queued: readonly QueuedEvent[], first: number): MutableBatch {
-    const { request, call, stored } = queued[0] as QueuedEvent;
+    const { request, call, stored, resent } = queued[0] as QueuedEvent;
     const batch: MutableBatch = {
       do: 'handle',
       token,
@@ -346,6 +351,8 @@ export class KeyedRouter {
     if (call !== undefined) batch.scope = call.scope;
     if (call?.fingerprint !== undefined) batch.fingerprint = call.fingerprint;
     if (call?.input !== undefined) batch.input = call.input;
+    if (resent?.input !== undefined) batch.input = resent.input;
+    if (resent?.originalId !== undefined) batch.resent = { originalId: resent.originalId };
     if (queued.some(isTraced)) batch.traces = queued.map(({ traceparent = '' }) => traceparent);
     if (stored === undefined) return batch;
     batch.origins = queued.flatMap((queuedEvent) =>

@@ -32,11 +32,6 @@ export interface BatchResult {
   readonly results?: readonly EventResult[] | undefined;
   /** Whether the request id was already used for a different event. If so, the outcome is that of the earlier event. */
   readonly isReused?: boolean | undefined;
-  /**
-   * Signatures of the owner's handlers for each event, from which the sender detects a different machine version. Set
-   * only if an outbox event was ignored. Releases up to 0.5 omit it.
-   */
-  readonly handlers?: readonly string[] | undefined;
 }
 
 interface Address {
@@ -66,7 +61,7 @@ const requestSchema = z.discriminatedUnion('do', [
     first: z.number().optional(),
     origins: originsSchema,
     settled: originsSchema,
-    handlers: z.array(z.string()).optional(),
+    resent: z.object({ originalId: z.string().optional() }).optional(),
     fences: z.record(z.string(), z.number()).optional(),
     wantsResults: z.boolean().optional(),
     fingerprint: z.number().optional(),
@@ -93,7 +88,6 @@ type WireResponse =
       readonly why?: EncodedOutcomes['why'];
       readonly results?: BatchResult['results'];
       readonly isReused?: BatchResult['isReused'];
-      readonly handlers?: BatchResult['handlers'];
       /**
        * The id of a write that is still in flight. The caller must wait for its acknowledgement before using the
        * result.
@@ -132,14 +126,13 @@ export const forwardRequest = async (
   if ('startFailure' in response) throw new MachineStartError(id, response.startFailure);
   if ('bytes' in response) throw new RecordTooLargeError(request.key, response.bytes);
   if ('overtaken' in response) throw new StaleFenceError(response.overtaken);
-  const { result, why, results, isReused, handlers, storedAs: pendingWriteId } = response;
+  const { result, why, results, isReused, storedAs: pendingWriteId } = response;
   if (pendingWriteId !== undefined) await placement.committed(pendingWriteId);
   if (request.do !== 'handle') return result;
   return {
     outcomes: decodeOutcomes({ answer: result as readonly boolean[], why }),
     results,
     isReused,
-    handlers,
   } satisfies BatchResult;
 };
 
@@ -181,14 +174,14 @@ export const serveForwarded = async (
 };
 
 /** Builds the response to a batch. Views are nested CBOR, so that a caller need not decode those that it ignores. */
-const toBatchResponse = ({ outcomes, results, isReused, handlers }: BatchResult): WireResponse => {
+const toBatchResponse = ({ outcomes, results, isReused }: BatchResult): WireResponse => {
   const { answer: result, why } = encodeOutcomes(outcomes);
-  if ((why ?? results ?? isReused ?? handlers) === undefined) return { result };
+  if ((why ?? results ?? isReused) === undefined) return { result };
   const encodedResults = results?.map(({ reply, view }) => ({
     reply,
     view: view === undefined ? view : encodePlain(view),
   }));
-  return { result, why, results: encodedResults, isReused, ...(handlers && { handlers }) };
+  return { result, why, results: encodedResults, isReused };
 };
 
 /**

@@ -11,11 +11,12 @@ import type { Clock } from '../../../timing/clock.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { findBlockingFinding } from '../../core/evolution/findings.ts';
 import { matchForRestore, type StateEntry } from '../../core/evolution/matchStored.ts';
-import { taskKeysSuffix } from '../../core/evolution/taskKeys.ts';
-import type { PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
+import { type TaskKeys, taskKeysSuffix } from '../../core/evolution/taskKeys.ts';
+import type { DelayedEvent, PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
 import type { EventSchedules } from '../../core/schedules/declared.ts';
-import { dueScheduledEvent, nextScheduledMs, skipScheduledEvent } from '../../core/schedules/pending.ts';
+import { findDueScheduledEvent, nextScheduledMs } from '../../core/schedules/pending.ts';
 import type { StagingStore } from '../../core/state/durable.ts';
+import { policiesOf, restoredDelayMs } from '../../core/state/restore.ts';
 import {
   collectTimers,
   mapTimers,
@@ -32,6 +33,16 @@ import { retentionOf } from './retention.ts';
 const inputSuffix = '.input';
 /** Clocks that differ by less than this count as equal. */
 const skewMinMs = 1_000;
+
+/** Work that would run if the machine started now. */
+export interface DueWork {
+  /** The event of a schedule or timer, or the pseudo-event for the machine's tasks. */
+  readonly event: AnyEventObject;
+  /** How long after the start the work runs. A singleton's timer may begin its full delay again. */
+  readonly delayMs: number;
+  /** Removes the work from the stored state. For tasks, the machine receives an `InterruptedError` instead. */
+  readonly skip: () => void;
+}
 
 export class StoredMachine {
   /** The store for the machine and its effects. */
@@ -61,7 +72,7 @@ export class StoredMachine {
       put: (key, value) => this.#put(key, value, undefined),
       stage: (key, value, bytesMax) => this.#put(key, value, bytesMax),
       putPlainState: (entry) => this.#putPlainState(entry),
-      putAll: (entries) => store.putAll(entries),
+      putAll: (entries) => this.#putAll(entries),
       delete: (key) => store.delete(key),
       keys: (prefix) => store.keys(prefix),
       close: () => store.close(),
@@ -101,7 +112,7 @@ export class StoredMachine {
   get mismatchReason(): string | undefined {
     const entry = this.#stateEntry;
     if (entry.state === undefined || this.#record.finalState !== undefined) return undefined;
-    return findBlockingFinding(matchForRestore(this.#definition, entry, this.idempotencyKeys).findings)?.why;
+    return findBlockingFinding(matchForRestore(this.#definition, entry, this.#idempotencyKeys).findings)?.why;
   }
 
   /** Writes an entry, and tracks the due time if it is the state. With `bytesMax`, its encoding may be deferred. */
@@ -112,6 +123,14 @@ export class StoredMachine {
     if (bytesMax === undefined) this.#record.store.put(key, value);
     else this.#record.store.stage(key, value, bytesMax);
     if (isState) this.#onStateSaved(dueMs, undefined);
+  }
+
+  #putAll(entries: Readonly<Record<string, StoreValue>>): void {
+    const { state } = (entries[this.#record.stateKey] ?? {}) as Partial<StateEntry>;
+    const dueMs = state && earliestDueMs(state);
+    if (dueMs !== undefined) this.#adjustForClockJump();
+    this.#record.store.putAll(entries);
+    if (state !== undefined) this.#onStateSaved(dueMs, undefined);
   }
 
   #putPlainState(entry: StateEntry): boolean {
@@ -174,19 +193,33 @@ export class StoredMachine {
     return this.#tasks.some((task) => !this.#isIdempotent(task));
   }
 
-  /**
-   * The event that would run first if the machine started now: a due schedule, a due timer, or the pseudo-event for its
-   * tasks.
-   */
-  get dueEvent(): AnyEventObject | undefined {
+  /** The work that would run first if the machine started now: a due schedule, a due timer, or its tasks. */
+  get dueWork(): DueWork | undefined {
     if (this.#record.finalState !== undefined || this.#record.unreadableReason !== undefined) return undefined;
     this.#adjustForClockJump();
     const { every } = this.#definition;
     const nowMs = this.#clock.now();
-    const scheduledEvent = every && dueScheduledEvent(every as EventSchedules, this.store, this.#id, nowMs);
+    const scheduled = every && findDueScheduledEvent(every as EventSchedules, this.store, this.#id, nowMs);
+    return scheduled === undefined ? (this.#findDueTimer(nowMs) ?? this.#findTasks()) : { ...scheduled, delayMs: 0 };
+  }
+
+  #findDueTimer(nowMs: number): DueWork | undefined {
     const { state } = this.#stateEntry;
-    const timer = state && collectTimers(state).find(({ dueMs }) => dueMs <= nowMs);
-    return scheduledEvent ?? (decodeValue(timer?.event) as AnyEventObject | undefined) ?? this.taskEvent;
+    const [timer] = (state ? collectTimers(state) : []).toSorted((a, b) => a.dueMs - b.dueMs);
+    if (timer === undefined || timer.dueMs > nowMs) return undefined;
+    const isThisTimer = ({ id, dueMs }: DelayedEvent): boolean => id === timer.id && dueMs === timer.dueMs;
+    return {
+      event: decodeValue(timer.event) as AnyEventObject,
+      delayMs: Math.max(0, restoredDelayMs(timer, policiesOf(this.#definition.restore), nowMs)),
+      skip: () => this.#changeState((current) => withoutTimers(current, isThisTimer)),
+    };
+  }
+
+  #findTasks(): DueWork | undefined {
+    const event = this.taskEvent;
+    const skip = (): void =>
+      this.#changeState((state) => withTasksMarkedFailed(state, this.#isRestartable, event?.type ?? ''));
+    return event && { event, delayMs: 0, skip };
   }
 
   /**
@@ -199,31 +232,14 @@ export class StoredMachine {
     return names.length === 0 ? undefined : { type: `${taskEventPrefix}${names.join('+')}` };
   }
 
-  /** Removes a due event from the stored state. For tasks, the machine receives an `InterruptedError` instead. */
-  skipDueEvent({ type }: AnyEventObject): void {
-    const nowMs = this.#clock.now();
-    skipScheduledEvent((this.#definition.every ?? {}) as EventSchedules, this.store, this.#id, type, nowMs);
-    const { state: encoded, version = 0 } = this.#stateEntry;
-    if (encoded === undefined) return;
-    const state = decodeState(encoded);
-    const newState = type.startsWith(taskEventPrefix)
-      ? withTasksMarkedFailed(state, this.#isRestartable, type)
-      : withoutTimers(state, (timer) => timer.dueMs <= nowMs && timer.event.type === type);
-    this.store.put(this.#record.stateKey, { version, state: encodeState(newState) });
+  #changeState(change: (state: PersistedState) => PersistedState): void {
+    const { state, version = 0, ...rest } = this.#stateEntry;
+    if (state === undefined) return;
+    this.store.put(this.#record.stateKey, { ...rest, version, state: encodeState(change(decodeState(state))) });
   }
 
-  /** The idempotency keys of tasks, by task path. */
-  get idempotencyKeys(): Readonly<Record<string, string>> {
-    return (this.store.get(this.#record.stateKey + taskKeysSuffix) ?? {}) as Readonly<Record<string, string>>;
-  }
-
-  set idempotencyKeys(keys: Readonly<Record<string, string>>) {
-    this.store.put(this.#record.stateKey + taskKeysSuffix, keys);
-  }
-
-  forgetIdempotencyKey(task: string): void {
-    const { [task]: key, ...remainingKeys } = this.idempotencyKeys;
-    if (key !== undefined) this.idempotencyKeys = remainingKeys;
+  get #idempotencyKeys(): TaskKeys {
+    return (this.store.get(this.#record.stateKey + taskKeysSuffix) ?? {}) as TaskKeys;
   }
 
   /** The encoded input of the request that created the actor. */

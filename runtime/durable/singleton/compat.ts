@@ -6,6 +6,7 @@
 
 import type { SingletonRecord } from '../../../storage/distributed/singleton/singletonRecord.ts';
 import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
+import type { ResentEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { EventOrigin } from '../../core/messaging/recipient.ts';
 import { deduplicationKeySuffix } from '../activation/actorRecord.ts';
 import type { KeyedRecord } from '../record.ts';
@@ -37,12 +38,17 @@ export const parseOrigins = (id: string): readonly EventOrigin[] => {
 /** Stands for a missing signature if more parts follow. */
 const noSignature = '-';
 
-/** Parses the optional third part of an inbox event's id, which is the signature of the states that handle it. */
-export const parseHandlers = (id: string): readonly string[] =>
-  id
-    .split('.')
-    .slice(2, 3)
-    .filter((signature) => signature !== noSignature);
+/** Whether an inbox event has a signature, as outbox events do since release 0.6. */
+export const hasSignature = (id: string): boolean => (id.split('.')[2] ?? noSignature) !== noSignature;
+
+/** Formats the header of a resent dead letter: `ignored` or `failed`, and then the event's original id if it is known. */
+export const formatResent = ({ wasIgnored, originalId = '' }: ResentEvent): string =>
+  `${wasIgnored === true ? 'ignored' : 'failed'} ${originalId}`.trim();
+
+export const parseResent = (header: string): ResentEvent => {
+  const [kind, originalId] = header.split(' ');
+  return { wasIgnored: kind === 'ignored', originalId };
+};
 
 /** Adds the restore generation (`storage/distributed/restoreMarkers.ts`) to an id as its fourth part. */
 export const withRestoreGeneration = (id: string, generation: number): string => {

@@ -19,7 +19,12 @@ import type { Store } from '../../../storage/store.ts';
 import type { ChildHandle, ChildView } from '../../core/child/child.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import type { MachineView } from '../../core/machine/view.ts';
-import { type DeadLetterSource, type EventOutcome, toStoppedDeadLetter } from '../../core/messaging/deadLetterQueue.ts';
+import {
+  type DeadLetterSource,
+  type EventOutcome,
+  type ResentEvent,
+  toStoppedDeadLetter,
+} from '../../core/messaging/deadLetterQueue.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import type { Observer } from '../../core/runtimeWorld.ts';
 import type { PendingRecord } from '../activation/actorRecord.ts';
@@ -84,13 +89,15 @@ export class LocalSingleton implements ChildHandle {
     this.deadLetters = {
       letters: deadLetters,
       definition,
-      request: (_token, _key, event, sender) => this.#resendDeadLetter(event, sender),
+      request: (_token, _key, event, sender = this.#sender, resent) => this.#resendDeadLetter(event, sender, resent),
     };
     this.#actor = new SingletonActor({
       ...settings,
       ownership,
       deadLetters,
-      stored: { key: name, entries: this.#store.read(), senders: {} },
+      // A local store does not record how its last process ended.
+      mayFollowDeath: true,
+      read: () => ({ key: name, entries: this.#store.read(), senders: {} }),
       write: (pending) => this.#write(pending),
       createWorldOverrides: (recordStore) => ({ store: createRoutedStore(id, recordStore, store) }),
       onStarted: () => hooks.started(),
@@ -136,9 +143,9 @@ export class LocalSingleton implements ChildHandle {
     });
   }
 
-  /** Waits for the events that have been taken from the mailbox. An exit ends the wait too. */
+  /** Waits for the events that have been taken from the mailbox, and for a restart. An exit ends the wait too. */
   #waitForUncommitted(): Awaitable<unknown> {
-    if (this.#uncommittedEvents.length === 0) return undefined;
+    if (this.#uncommittedEvents.length === 0 && !this.#actor.isRestarting) return undefined;
     // An empty batch queues behind them. It is rejected only if the actor has ended, which `start` reports.
     return this.#actor.handle(this.#createBatch()).catch(() => undefined);
   }
@@ -215,9 +222,9 @@ export class LocalSingleton implements ChildHandle {
     );
   }
 
-  #resendDeadLetter(event: AnyEventObject, sender = this.#sender): Promise<EventOutcome> {
+  #resendDeadLetter(event: AnyEventObject, sender: string, resent: ResentEvent | undefined): Promise<EventOutcome> {
     // If the actor ends first, the outcome is `away`, which means unknown, and the dead letter stays.
-    return this.#actor.handle({ sender, number: 1, events: [event] }).catch(() => 'away');
+    return this.#actor.handle({ sender, number: 1, events: [event], resent }).catch(() => 'away');
   }
 
   #createBatch(...events: AnyEventObject[]): Batch {
@@ -251,7 +258,8 @@ export class LocalSingleton implements ChildHandle {
   }
 
   stop(): void {
-    void andThen(this.#waitForUncommitted(), () => this.#actor.requestStop());
+    const uncommitted = this.#uncommittedEvents.length === 0 ? undefined : this.#waitForUncommitted();
+    void andThen(uncommitted, () => this.#actor.requestStop());
   }
 
   kill(): void {

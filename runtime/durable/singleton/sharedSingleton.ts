@@ -16,6 +16,7 @@ import { isBrokerFailure } from '../../../storage/broker.ts';
 import type { SingletonRecord } from '../../../storage/distributed/singleton/singletonRecord.ts';
 import type {
   InboxEvent,
+  InboxHeaders,
   SingletonClaim,
   SingletonStore,
 } from '../../../storage/distributed/singleton/singletonStore.ts';
@@ -38,9 +39,9 @@ import { readFinalView } from '../../core/state/finished.ts';
 import { decodeState, decodeValue } from '../../core/state/values.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import { hungAfterMsDefault } from '../../watchdog/activityBoard.ts';
+import { mismatchedSignature } from '../activation/batch.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { EmittedEventCursor, emittedEventsKeySuffix, missedEventsReason } from '../activation/emittedEvents.ts';
-import { handlersSignatureOf } from '../activation/eventHandlers.ts';
 import { HangWatchdog } from '../keyed/hangWatch.ts';
 import { eventTimeoutMs } from '../keyed/retryBudget.ts';
 import { StorageMonitor, withBroker } from '../openStorage.ts';
@@ -49,9 +50,11 @@ import { valueToBytes } from '../valueBytes.ts';
 import {
   eventKey,
   formatOrigin,
+  formatResent,
+  hasSignature,
   inboxSender,
-  parseHandlers,
   parseOrigins,
+  parseResent,
   singletonBytesMax,
   toActorRecord,
   toSingletonRecord,
@@ -136,7 +139,8 @@ export class SharedSingleton implements ChildHandle {
       (storage) => {
         this.#storage = storage;
         this.#storageOpened.resolve(storage);
-        const request: DeadLetterSource['request'] = (_token, _key, event, id) => this.#enqueue(event, id && `${id}.1`);
+        const request: DeadLetterSource['request'] = (_token, _key, event, id, resent) =>
+          this.#enqueue(event, { id: id && `${id}.1`, resent: resent && formatResent(resent) });
         this.deadLetters = { letters: storage.letters, definition, request };
         if (this.#exitReason === undefined) hooks.started();
         else void this.#releaseAndExit(this.#exitReason);
@@ -264,7 +268,9 @@ export class SharedSingleton implements ChildHandle {
       context,
       ownership: claim,
       deadLetters: letters,
-      stored: toActorRecord(name, committedRecord),
+      mayFollowDeath: claim.followsCrash,
+      read: () => toActorRecord(name, committedRecord),
+      bytesMax: limit,
       entryBytesMax: limit,
       settledOriginsMax,
       hangWatch: this.#hangWatch,
@@ -279,7 +285,7 @@ export class SharedSingleton implements ChildHandle {
     actor.start();
     await store.consume(claim.record.handled, consumerAbort.signal, async (event) => {
       await this.#handle(actor, event);
-      // An event that made the record too large has become a dead letter, and must not be delivered again.
+      // If the record had no space even for the outcome, the event is a dead letter and must not be delivered again.
       if (committedRecord.handled < event.seq) await commit({ ...committedRecord, handled: event.seq }, 'crashed');
     });
     const reason = await actor.ended;
@@ -290,7 +296,8 @@ export class SharedSingleton implements ChildHandle {
   }
 
   /** Passes one inbox event to the actor, and resolves once its effect is committed. */
-  async #handle(actor: SingletonActor, { seq, data, id, traceparent = '', settled = [id] }: InboxEvent): Promise<void> {
+  async #handle(actor: SingletonActor, inboxEvent: InboxEvent): Promise<void> {
+    const { seq, data, id, traceparent = '', settled = [id], resent } = inboxEvent;
     const event = decodeValue(decodeEntry(eventKey, data, () => {})) as AnyEventObject | undefined;
     if (event === undefined) this.#settings.hooks.undelivered?.({ type: 'unreadable' }, 'malformed');
     await actor.handle({
@@ -298,7 +305,8 @@ export class SharedSingleton implements ChildHandle {
       number: seq,
       events: event ? [event] : [],
       origins: parseOrigins(id),
-      handlers: parseHandlers(id),
+      isPlainSend: !hasSignature(id),
+      resent: resent === undefined ? undefined : parseResent(resent),
       settled: settled.flatMap(parseOrigins),
       traces: [traceparent],
     });
@@ -358,8 +366,12 @@ export class SharedSingleton implements ChildHandle {
   /** Appends an outbox event to the inbox. Resolves with whether it was stored, or undefined if it must be retried. */
   async receive({ event, origin, traceparent }: StoredEvent): Promise<boolean | undefined> {
     const settled = this.#takeSettledOrigins();
-    const id = `${formatOrigin(origin)}.${handlersSignatureOf(this.#settings.definition.machine, event.type)}`;
-    const outcome = await this.#enqueue(event, id, traceparent ?? '', settled.map(formatOrigin));
+    const id = `${formatOrigin(origin)}.${mismatchedSignature}`;
+    const outcome = await this.#enqueue(event, {
+      id,
+      traceparent: traceparent ?? '',
+      settled: settled.map(formatOrigin),
+    });
     if (outcome === true) this.#receivedOrigins.set(origin.from, origin);
     else
       for (const unsentOrigin of settled)
@@ -368,7 +380,7 @@ export class SharedSingleton implements ChildHandle {
     if (outcome === 'away' || outcome === 'overflow' || outcome === 'unreadable') return undefined;
     if (typeof outcome === 'string')
       await this.#storage?.letters.addOrThrow(this.#name, this.#name, [
-        { id: formatOrigin(origin), event, reason: outcome },
+        { id: formatOrigin(origin), event, reason: outcome, eviction: outcome === 'stopped' ? 'first' : undefined },
       ]);
     return this.#reportOutcome(event, outcome);
   }
@@ -403,27 +415,14 @@ export class SharedSingleton implements ChildHandle {
   }
 
   /** Like `#append`, but resolves with `true` instead of the sequence number. */
-  async #enqueue(
-    event: AnyEventObject,
-    id?: string,
-    traceparent?: string,
-    settled?: readonly string[],
-  ): Promise<EventOutcome> {
-    const outcome = await this.#append(event, id, traceparent, settled);
+  async #enqueue(event: AnyEventObject, headers?: InboxHeaders): Promise<EventOutcome> {
+    const outcome = await this.#append(event, headers);
     return typeof outcome === 'number' || outcome;
   }
 
-  /**
-   * Appends an event to the inbox. Resolves with its sequence number, or with the reason why that failed.
-   * @param id the id by which a repeated event is recognised
-   * @param settled the ids of earlier events that will never be resent
-   */
-  async #append(
-    event: AnyEventObject,
-    id?: string,
-    traceparent = currentCarrier(this.#context.world.tracing),
-    settled?: readonly string[],
-  ): Promise<number | DeadLetterReason> {
+  /** Appends an event to the inbox. Resolves with its sequence number, or with the reason why that failed. */
+  async #append(event: AnyEventObject, headers: InboxHeaders = {}): Promise<number | DeadLetterReason> {
+    const { id, traceparent = currentCarrier(this.#context.world.tracing) } = headers;
     // Refuse events for an actor that has finished in another process. This child itself exits only once it gets the
     // lease.
     if (this.#committedView?.status === 'done' && this.#settings.context.completion === 'keep') return 'stopped';
@@ -433,7 +432,7 @@ export class SharedSingleton implements ChildHandle {
     const data = this.#encode(event, storage.eventBytesMax);
     if (data === undefined) return 'unsendable';
     const messageId = id && withRestoreGeneration(id, storage.restoreGeneration);
-    const append = storage.store.enqueue(data, messageId, traceparent, settled);
+    const append = storage.store.enqueue(data, { ...headers, id: messageId, traceparent });
     this.#pendingAppends.add(append);
     const outcome = await append;
     this.#pendingAppends.delete(append);

@@ -1,12 +1,13 @@
 /**
  * A singleton runs in exactly one of the processes that have it in their tree. It is one activation that is never
- * passivated. Unlike a keyed actor, it is a supervised child in its own right: its exits reach its supervisor, and it may
- * run in a thread or a process.
+ * passivated. Unlike a keyed actor, it is a supervised child in its own right: it exits when its machine finishes or
+ * cannot start, and it may run in a thread or a process.
  */
 import type { AnyStateMachine } from 'xstate';
 import type { ChildHandle, ChildHooks, ProgramContext } from '../../core/child/child.ts';
 import { type ActorDefinition, anyDefinition } from '../../core/definition/define.ts';
 import { defaultMailbox } from '../../core/messaging/mailbox.ts';
+import { withBackoffDefaults } from '../../options/backoff.ts';
 import { checkOptions } from '../../options/check.ts';
 import { DefinitionError } from '../../options/definitionError.ts';
 import { optionTable } from '../../options/table.ts';
@@ -54,7 +55,8 @@ export const singleton = <M extends AnyStateMachine>(
     const programContext = context as ProgramContext;
     const limits = { isolation, heapMb, hungAfterMs, input };
     const tasksMs = taskTimeoutMsOf(childRulesOf(child).shutdown);
-    const settings = { definition: actor, limits, incarnation, context: programContext, hooks, tasksMs };
+    const backoff = childOptions.restart === 'temporary' ? undefined : withBackoffDefaults(childOptions.backoff);
+    const settings = { definition: actor, limits, incarnation, context: programContext, hooks, tasksMs, backoff };
     return hasBroker(programContext.world) ? new SharedSingleton(settings, capacity) : new LocalSingleton(settings);
   };
   const child = program({ name, start, isSingleton: true, actor }, childOptions);

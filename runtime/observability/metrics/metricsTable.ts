@@ -118,9 +118,15 @@ export const runtimeMetrics = {
       actor: actorLabelHelp,
     },
   ),
-  dead_letters_kept: gauge('Dead letters currently stored for keyed actors and for jobs that have an id.', {
+  dead_letters_evicted_total: counter('Evictable dead letters that were discarded because their queue was full.', {
     actor: actorLabelHelp,
   }),
+  dead_letters_kept: gauge(
+    'Stored dead letters of keyed actors, singletons and durable jobs, except for ignored events.',
+    {
+      actor: actorLabelHelp,
+    },
+  ),
   events_unhandled_total: counter('Events that no active state handled. They are ignored, which is not an error.', {
     actor: actorLabelHelp,
   }),

@@ -64,15 +64,22 @@ export interface SingletonStoreOptions {
   readonly onCommitted: (record: SingletonRecord) => void;
 }
 
-export interface InboxEvent {
-  readonly seq: number;
-  readonly data: Uint8Array;
-  /** The deduplication id that was passed to `enqueue`. */
-  readonly id: string;
+/** What accompanies an event in the inbox. */
+export interface InboxHeaders {
+  /** A deduplication id, for an event that may be sent again. */
+  readonly id?: string | undefined;
   /** The W3C trace context in which the event was sent. */
   readonly traceparent?: string | undefined;
   /** The ids of earlier events that will never be resent. Only outboxes report these, and not in releases up to 0.5. */
   readonly settled?: readonly string[] | undefined;
+  /** Describes the dead letter from which the event was resent. Releases up to 0.7 omit and ignore it. */
+  readonly resent?: string | undefined;
+}
+
+export interface InboxEvent extends InboxHeaders {
+  readonly seq: number;
+  readonly data: Uint8Array;
+  readonly id: string;
 }
 
 /**
@@ -91,6 +98,7 @@ export interface SingletonClaim extends Ownership {
 }
 
 const settledHeader = 'Isochron-Settled';
+const resentHeader = 'Isochron-Resent';
 /** How long an append to the inbox is retried. Electing a new stream leader takes less time. */
 const enqueueTimeoutMs = 8_000;
 const openTimeoutMs = 20_000;
@@ -202,13 +210,12 @@ export class SingletonStore {
   /**
    * Appends an event to the inbox, after this process's earlier ones. After `unknown`, the event may or may not be
    * stored.
-   * @param id a deduplication id, for an event that may be sent again
-   * @param settled the ids of earlier events that will never be resent
    */
-  enqueue(data: Uint8Array, id?: string, traceparent?: string, settled?: readonly string[]): Promise<EnqueueOutcome> {
+  enqueue(data: Uint8Array, { id, traceparent, settled, resent }: InboxHeaders = {}): Promise<EnqueueOutcome> {
     const headers = {
       ...(traceparent && { traceparent }),
       ...(settled && { [settledHeader]: settled.join(' ') || '-' }),
+      ...(resent && { [resentHeader]: resent }),
     };
     const message = { data, headers };
     // Events with an id bypass the queue: an outbox already sends one at a time, and resent dead letters are unordered.
@@ -439,6 +446,7 @@ export class SingletonStore {
           id: message.header(messageIdHeader) ?? '',
           traceparent: message.header('traceparent'),
           settled: message.header(settledHeader)?.split(' '),
+          resent: message.header(resentHeader),
         });
         from = message.seq + 1;
       }

@@ -22,6 +22,8 @@ export interface ProcessOptions {
   readonly namespace?: string;
   readonly clockErrorMs?: number;
   readonly tracing?: Tracing | undefined;
+  /** Receives the log instead of `logged`, for a long run. */
+  readonly onLog?: (line: Line) => void;
 }
 
 /** After this time, another process has taken over from one that was killed. */
@@ -51,9 +53,14 @@ export const createDeployment = (kind: StorageKind = 'a broker') => {
    * Creates a process without waiting for its tree. On a local store, it continues from the last one that has ended.
    */
   const launch = (children: readonly ChildDefinition[], options: ProcessOptions = {}) => {
-    const { name = 'one', tree: treeName = 'app', namespace, clockErrorMs = 0, tracing } = options;
+    const { name = 'one', tree: treeName = 'app', namespace, clockErrorMs = 0, tracing, onLog } = options;
     const lines: Line[] = [];
-    const { world, hub } = createVirtualWorld({ name, clock, seed: ++seed, log: recordingLog(lines) });
+    const { world, hub } = createVirtualWorld({
+      name,
+      clock,
+      seed: ++seed,
+      log: recordingLog(onLog ? { push: onLog } : lines),
+    });
     const ownClock = world.clock as NodeClock;
     ownClock.step(clockErrorMs);
     const store = createMemoryStore(kind === 'a broker' ? {} : { image });
@@ -81,6 +88,7 @@ export const createDeployment = (kind: StorageKind = 'a broker') => {
       broker,
       store,
       hub,
+      metrics: world.metrics,
       clock: ownClock,
       kill,
       isDead: () => isDead,

@@ -23,7 +23,7 @@ export interface Line {
   readonly fields: LogFields;
 }
 
-export const recordingLog = (lines: Line[], bound: LogFields = {}): Log => {
+export const recordingLog = (lines: { push(line: Line): unknown }, bound: LogFields = {}): Log => {
   const write =
     (level: Line['level']) =>
     (line: string, fields: LogFields = {}) =>

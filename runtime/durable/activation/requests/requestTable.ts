@@ -6,6 +6,7 @@
  * hash of the request id and a *tag*. The tag identifies the caller, whose ids are kept apart from those of others.
  */
 import type { EventOutcome } from '../../../core/messaging/deadLetterQueue.ts';
+import { isStoredReason } from '../failedEvents.ts';
 import { expiredReply, idHashOf, repliesBytesMax, scopeTagOf } from '../outcomes.ts';
 import { hasIdentifiedCaller } from '../requestScopes.ts';
 import { decodeInline, encodeInline, type InlineTable } from './inlineFormat.ts';
@@ -40,6 +41,7 @@ const outcomesByCode: readonly EventOutcome[] = [
   'stopped',
   'invalid',
   'unsendable',
+  'overflow',
 ];
 
 export interface RequestDetails {
@@ -140,10 +142,23 @@ export class RequestTable {
     return { fingerprint, reply: this.#replyQueue.bytes.subarray(start, start + length) };
   }
 
-  /** Records a request, and evicts the oldest rows and replies beyond the limits. */
+  /** Whether a request has failed in a way that leaves a dead letter. */
+  get hasFailures(): boolean {
+    for (let row = 0; row < this.#rows.length; row += rowBytes) {
+      const outcome = outcomesByCode[readNumber(this.#rows, row + outcomeOffset, 1)];
+      if (typeof outcome === 'string' && isStoredReason(outcome)) return true;
+    }
+    return false;
+  }
+
+  /**
+   * Records a request, and evicts the oldest rows and replies beyond the limits. The new row hides an earlier row of the
+   * same request, because rows are searched from the end.
+   */
   add(sender: string, outcome: EventOutcome, { fingerprint = 0, reply }: RequestDetails = {}): void {
     const { hash, displacedHash, tag } = parseSender(sender);
-    copyBytes(this.#findHash(hash) === undefined ? hash : displacedHash, 0, scratchRow, 0, hashBytes);
+    const row = this.#findHash(hash);
+    copyBytes(row === undefined || this.#hasTag(row, tag) ? hash : displacedHash, 0, scratchRow, 0, hashBytes);
     scratchRow[outcomeOffset] = Math.max(0, outcomesByCode.indexOf(outcome));
     scratchRow.writeUIntBE(fingerprint, fingerprintOffset, fingerprintBytes);
     scratchRow.writeUIntBE(reply?.length ?? 0, replyLengthOffset, replyLengthBytes);

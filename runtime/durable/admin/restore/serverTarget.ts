@@ -283,7 +283,7 @@ export class ServerTarget implements RestoreTarget {
         handled: await store.lastQueued(),
       });
       for (const { id, data } of inbox) {
-        const outcome = await store.enqueue(data, id);
+        const outcome = await store.enqueue(data, { id });
         if (typeof outcome === 'string')
           throw new BrokerError(
             'unavailable',

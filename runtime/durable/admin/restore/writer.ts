@@ -64,6 +64,8 @@ const memoized =
   };
 
 export class RestoreWriter {
+  /** How many dead letters did not fit into the target. */
+  excessLetterCount = 0;
   readonly #target: RestoreTarget;
   readonly #settings: RestoreSettings;
   readonly #comparison: Comparison;
@@ -127,8 +129,10 @@ export class RestoreWriter {
     if (kind === 'record') await this.#queueRecord({ ...item, actor });
     else if (kind === 'singleton') await this.#target.writeSingleton(item, id);
     else if (kind === 'past') await (await this.#storageOf(actor)).history.add(name, data);
-    else if (kind === 'letter' && !this.#comparison.stored.get(actor).letters.get(name)?.has(hashOf(data)))
-      await (await this.#storageOf(actor)).deadLetters.add(name, [{ id, data }]);
+    else if (kind === 'letter' && !this.#comparison.stored.get(actor).letters.get(name)?.has(hashOf(data))) {
+      const { refused, evictedCount } = await (await this.#storageOf(actor)).deadLetters.add(name, [{ id, data }]);
+      this.excessLetterCount += refused.length + evictedCount;
+    }
   }
 
   /** Returns the record that the target currently has for the key of a backup's record. */

@@ -81,6 +81,10 @@ export const durableActorEvents = {
   ),
   output_not_stored: error('<unit|actor> has finished, but its result could not be stored: <why>'),
   letters_not_kept: warn('<count> dead letters of <actor> could not be stored: <error>'),
+  dead_letters_evicted: warn(
+    'the dead-letter queue of <actor> is full, and is discarding ignored events and events whose callers were told of the failure',
+    { fields: ['reason'], help: 'Resend or remove the [dead letters](keyed.md#dead-letters).' },
+  ),
   work_abandoned: error(
     "<actor> cannot restart its interrupted child '<child>', because the child's logic or input was not stored. The actor stays in its current state, and a dead letter was recorded",
   ),

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import {
-  type AnyDefinition,
   action,
   createSystem,
   createVirtualWorld,
@@ -377,8 +376,4 @@ test('a stopped system leaves no timer behind', async () => {
   await run.clock.advance(5_000);
   await stop();
   expect(run.pending()).toBe(0);
-});
-
-test('a definition with deferred events is rejected', () => {
-  expect(() => keyed({ ...bell, defers: ['ring'] } as AnyDefinition)).toThrow('defers is not supported');
 });

@@ -105,13 +105,18 @@ const fragile = defineActor({
   }),
 });
 
-/** Returns a singleton that is waiting for its restart. */
+/** Returns a singleton that is waiting for its supervisor, because it could not start again after a crash. */
 const openCrashed = async () => {
-  const { system, clock } = await open(singleton(fragile, { backoff: { minMs: 5_000 } }));
+  let startCount = 0;
+  const effects = () => {
+    if (++startCount === 2) throw new Error('a failed start');
+    return {};
+  };
+  const { system, clock } = await open(singleton({ ...fragile, effects }, { backoff: { minMs: 5_000 } }));
   const ref = system.actor(fragile);
   expect(ref.send({ type: 'add' })).toBe(true);
   expect(ref.send({ type: 'fail' })).toBe(false);
-  await clock.advance(1);
+  while (startCount < 2) await clock.advance(100);
   return { system, clock, ref };
 };
 

@@ -282,7 +282,7 @@ describe('on a broker', () => {
     expect(await deadLetters()).toMatchObject([{ event: { what: 'large' }, reason: 'crashed' }]);
     expect([begun, (await settle(ref.snapshot())).context.done]).toEqual([['good', 'large'], ['good']]);
     const { handled, entries = {} } = (await record()) ?? {};
-    expect([handled, Object.keys(entries)]).toEqual([2, ['actor.clerk', 'singleton.failed']]);
+    expect([handled, Object.keys(entries)]).toEqual([2, ['actor.clerk', 'a', 'singleton.failed']]);
   });
 
   test('an RPC caller gets its reply only once the state behind it is committed', async () => {

@@ -173,7 +173,9 @@ test('the sender of a divisible batch learns that the resulting record is too la
 
 test('a queued event does not fail with an earlier one that made the record too large', async () => {
   const writes: ((error: Error) => void)[] = [];
-  const { run, ask } = await hold(() => new Promise((_, reject) => writes.push(reject)));
+  const { run, ask } = await hold(async () => {
+    if (writes.length === 0) await new Promise((_, reject) => writes.push(reject));
+  });
   const answers: unknown[] = [];
   for (const sender of ['one', 'two']) {
     const request = { do: 'handle', token: 'a', key: 'a', sender, number: 1, events: [{ type: 'add' }] };
@@ -184,7 +186,7 @@ test('a queued event does not fail with an earlier one that made the record too 
   await run.clock.advance(10);
   expect(answers.sort()).toEqual([
     ['one', { result: [false], why: { 0: 'crashed' } }],
-    ['two', undefined],
+    ['two', { result: [true] }],
   ]);
 });
 
@@ -204,9 +206,12 @@ test('events whose shared commit was too large are retried one at a time', async
     new RecordTooLargeError('a', 2_000_000),
     undefined,
     new RecordTooLargeError('a', 2_000_000),
+    // These two writes store the failure of the third event.
+    undefined,
+    undefined,
   ]) {
     writes.at(-1)?.(error);
-    await run.clock.advance(10);
+    await run.clock.advance(100);
   }
   expect(answers).toEqual([
     ['one', { result: [true] }],

@@ -17,10 +17,9 @@ const accountOf = (refundsIn: readonly string[]) => {
 
 describe.each(['keyed', 'singleton'])('a %s receiver', { tags: 'slow' }, (kind) => {
   test.each([
-    ['does not know the event', [], ['open'], 1],
-    ['handles the event in fewer states', ['closed'], ['open', 'closed'], 1],
-    ['ignores the event by design', ['closed'], ['closed'], 0],
-  ])('that %s', async (_, before, after, refunds) => {
+    ['does not know the event', [], ['open']],
+    ['handles the event in fewer states', ['closed'], ['open', 'closed']],
+  ])('that %s', async (_, before, after) => {
     const { start, settle, clock, server } = createDeployment();
     server.shardCount = 1;
     const key = kind === 'keyed' ? 'a' : undefined;
@@ -42,13 +41,13 @@ describe.each(['keyed', 'singleton'])('a %s receiver', { tags: 'slow' }, (kind) 
     // A resend that comes too early must not lose the event either.
     await settle(letters.resendAll());
     await clock.advance(1_000);
-    expect((await settle(letters.list())).total).toBe(refunds);
+    expect((await settle(letters.list())).total).toBe(1);
 
     await old.stop();
     await start([childOf(account)], { name: 'upgraded' });
     await settle(letters.resendAll());
     await clock.advance(1_000);
-    expect((await settle(system.actor(account, key).snapshot())).context).toEqual({ refunds });
+    expect((await settle(system.actor(account, key).snapshot())).context).toEqual({ refunds: 1 });
   });
 });
 

@@ -1,0 +1,86 @@
+/**
+ * Decides whether an event that was not handled becomes a stored dead letter, and whether a full queue may evict that
+ * letter. This is the same for keyed actors, singletons and durable jobs.
+ *
+ * | The event | Dead letter | Eviction |
+ * |---|---|---|
+ * | failed, and its caller is told | if it reached the actor | allowed |
+ * | failed, and came from an outbox, an inbox or the actor itself | always | never |
+ * | came from an outbox, and the current or final state ignores it | always | first |
+ */
+import type { AnyEventObject, AnyStateMachine } from 'xstate';
+import type { AnyDefinition } from '../../core/definition/define.ts';
+import { hasEventType } from '../../core/definition/machineNames.ts';
+import type { DispatchResult } from '../../core/instance/dispatch.ts';
+import type { FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
+import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
+import { warnOnce } from '../../options/warnings.ts';
+import { type Batch, eventIdOf } from './batch.ts';
+import { isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
+
+const reasonsOfReceivedEvents: ReadonlySet<DeadLetterReason> = new Set([
+  'crashed',
+  'hung',
+  'deadly',
+  'invalid',
+  'failed',
+  'overflow',
+]);
+
+/**
+ * Whether an event that has a caller gets a stored dead letter. For any other reason, the caller knows that the event was
+ * not delivered and may send it again, so resending a dead letter would apply it twice.
+ */
+export const isStoredReason = (reason: DeadLetterReason): boolean => reasonsOfReceivedEvents.has(reason);
+
+/** In a machine's `meta`, this says that an event for a finished actor is a harmless duplicate, as it is for a job. */
+export const lateEventsMeta = { dropsLateEvents: true } as const;
+
+export const dropsLateEvents = ({ config }: AnyStateMachine): boolean => config.meta === lateEventsMeta;
+
+export interface Failure extends FailedEvent {
+  /** Whether the machine may have ignored the event on purpose, so that no failure is counted or logged. */
+  readonly isExpected?: boolean;
+}
+
+/** Returns the dead letter of an outbox event that its receiver has ignored. */
+export const ignoredEventOf = ({ machine, name }: AnyDefinition, event: AnyEventObject, id: string): Failure => {
+  const letter = { event, id, reason: 'invalid', eviction: 'first' } as const;
+  if (hasEventType(machine, event.type))
+    return { ...letter, error: 'the actor ignored this event, because its state does not handle it', isExpected: true };
+  warnOnce(
+    'ISOCHRON_OUTBOX_EVENT_IGNORED',
+    `An outbox event for '${name}'`,
+    `became a dead letter, because this version of its machine does not handle ${JSON.stringify(event.type)}. Resend it once every process handles the event. To avoid this, deploy a new handler before the code that sends its event.`,
+  );
+  return { ...letter, error: 'the machine that received this event does not know its type' };
+};
+
+/** Returns the dead letter of one event of a batch, or undefined if the event needs none. */
+export const failureOf = (
+  definition: AnyDefinition,
+  batch: Batch,
+  index: number,
+  result: DispatchResult,
+): Failure | undefined => {
+  const { outcome } = result;
+  const { origins, resent, input } = batch;
+  const event = batch.events[index];
+  if (outcome === true || event === undefined) return undefined;
+  const isReceived = outcome !== false && isStoredReason(outcome);
+  if (!isReceived && (origins === undefined || dropsLateEvents(definition.machine))) return undefined;
+  const id = eventIdOf(batch, index);
+  const letter = { event, id, originalId: resent?.originalId, isInternal: isResentInternalEvent(id) };
+  if (outcome !== false) {
+    const failure = { ...letter, reason: outcome, error: result.error, stack: result.stack };
+    if (origins === undefined) return { ...failure, input, eviction: 'allowed' };
+    return outcome === 'stopped' ? { ...failure, eviction: 'first' } : failure;
+  }
+  // A singleton's dead letter was deleted when its event reached the inbox, so it has to be stored again.
+  if (isResentDeadLetter(id))
+    return resent?.wasIgnored === true
+      ? { ...letter, ...ignoredEventOf(definition, event, id) }
+      : { ...letter, reason: 'invalid', error: 'the actor ignored this event when it was resent' };
+  const ignored = ignoredEventOf(definition, event, id);
+  return batch.isPlainSend === true && ignored.isExpected === true ? undefined : ignored;
+};
