@@ -4,6 +4,7 @@
  * `SEEDS=1-500 npm run test:long -- --mode built durableSimulation`
  */
 import { expect, onTestFinished, test } from 'vitest';
+import { simulateBugs } from '../support/durable/simulation/bugs/simulate.ts';
 import { simulate } from '../support/durable/simulation/simulate.ts';
 import { scaled } from './scale.ts';
 
@@ -11,17 +12,26 @@ const [first = 1, last = first] = (process.env.SEEDS ?? `1-${scaled(250)}`).spli
 const seedsPerTest = 250;
 const starts = Array.from({ length: 1 + (last - first) / seedsPerTest }, (_, index) => first + index * seedsPerTest);
 
-test.each(starts)('the bank stays safe under faults and recovers, from seed %i', async (start) => {
+type Workload = (seed: number, onTrace?: (line: string) => void) => Promise<readonly string[]>;
+
+const expectNoViolations = async (workload: Workload, start: number): Promise<void> => {
   // Faults create thousands of errors, and only a single seed needs their stack traces.
   const { stackTraceLimit } = Error;
   if (first !== last) Error.stackTraceLimit = 0;
   onTestFinished(() => void Object.assign(Error, { stackTraceLimit }));
   const trace: string[] = [];
   for (let seed = start; seed <= Math.min(last, start + seedsPerTest - 1); seed++) {
-    const { violations } = await simulate(seed, first === last ? (line) => trace.push(line) : undefined).catch(
-      (error: Error) => ({ violations: [error.stack] }),
-    );
+    const onTrace = first === last ? (line: string) => trace.push(line) : undefined;
+    const violations = await workload(seed, onTrace).catch((error: Error) => [error.stack]);
     expect.soft(violations, `seed ${seed}`).toEqual([]);
   }
   if (trace.length > 0) process.stdout.write(`${trace.join('\n')}\n`);
-});
+};
+
+test.each(starts)('the bank stays safe under faults and recovers, from seed %i', (start) =>
+  expectNoViolations(async (...run) => (await simulate(...run)).violations, start),
+);
+
+test.each(starts)("a bug in an actor's code neither loses nor repeats work, from seed %i", (start) =>
+  expectNoViolations(simulateBugs, start),
+);

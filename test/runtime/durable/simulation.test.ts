@@ -1,5 +1,6 @@
 /** A few seeds of the durable-actor simulation. `test/long/durableSimulation.test.ts` runs more. */
 import { expect, test } from 'vitest';
+import { simulateBugs } from '../../support/durable/simulation/bugs/simulate.ts';
 import { simulate } from '../../support/durable/simulation/simulate.ts';
 
 const seeds = Array.from({ length: 24 }, (_, index) => index + 1);
@@ -37,3 +38,6 @@ test('a seed determines the whole run', async () => {
   };
   expect(await traceOf()).toEqual(await traceOf());
 });
+
+const bugsTitle = "a bug in an actor's code neither loses nor repeats work, with seed %i";
+test.each(seeds)(bugsTitle, { tags: 'slow' }, async (seed) => expect(await simulateBugs(seed)).toEqual([]));
