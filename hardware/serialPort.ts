@@ -20,7 +20,12 @@ const defaultBaud = 921_600;
 
 const runStty = (fd: number, args: readonly string[], signal: AbortSignal): Promise<string> =>
   new Promise((resolve, reject) => {
-    const child = spawn('stty', args, { stdio: [fd, 'pipe', 'pipe'], signal });
+    // The output is parsed, so it must not be translated.
+    const child = spawn('stty', args, {
+      stdio: [fd, 'pipe', 'pipe'],
+      env: { ...process.env, LC_ALL: 'C', LANG: 'C' },
+      signal,
+    });
     let output = '';
     for (const stream of [child.stdout, child.stderr])
       stream?.on('data', (text) => {
@@ -34,16 +39,25 @@ const runStty = (fd: number, args: readonly string[], signal: AbortSignal): Prom
 const isOwnTerminal = (path: string, fd: number): boolean =>
   path === '/dev/tty' || [1, 2].some((output) => isatty(output) && fstatSync(output).rdev === fstatSync(fd).rdev);
 
+/**
+ * Whether the port still has its power-on speed. It reads the output of `stty -a`, because the `stty` of uutils has no
+ * `speed` argument. If the output shows no speed, the port counts as unconfigured.
+ */
+const hasUnconfiguredSpeed = async (fd: number, signal: AbortSignal): Promise<boolean> => {
+  const [, baud = unconfiguredBaud] = /speed (\d+) baud/.exec(await runStty(fd, ['-a'], signal)) ?? [];
+  return baud === unconfiguredBaud;
+};
+
 /** @throws SourceError */
 const configure = async (path: string, fd: number, baud: number | undefined, signal: AbortSignal): Promise<void> => {
   try {
     await runStty(fd, rawSettings, signal);
     // A speed that the user has set with another program stays in effect, unless the source names one.
-    if (baud !== undefined || (await runStty(fd, ['speed'], signal)) === unconfiguredBaud)
+    if (baud !== undefined || (await hasUnconfiguredSpeed(fd, signal)))
       await runStty(fd, [String(baud ?? defaultBaud)], signal);
   } catch (error) {
     if (signal.aborted) throw new SourceError('CAPTURE_STOPPED', `${path}: stopped before the port was configured`);
-    const message = `cannot configure the serial port ${path}: ${errorText(error)}. Check that stty is installed, and choose a speed that the port supports, as in '${path}?baud=115200'`;
+    const message = `cannot configure the serial port ${path}: ${errorText(error)}. Check that stty is installed, and that the port supports ${baud ?? defaultBaud} baud; ?baud= selects another speed`;
     throw new SourceError('SOURCE_UNREACHABLE', message, { file: path });
   }
 };
