@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { parseDatatypeName } from '../../../hardware/iq/datatypes.ts';
 import { parseFileName } from '../../../hardware/iq/fileName.ts';
 import { openCsi } from '../../../hardware/open.ts';
 import { createClock } from '../../../index.ts';
@@ -184,4 +185,15 @@ describe('a file name', () => {
   ])('is overridden by the content: %s', async (name, content, message) => {
     await expect(framesOf(written(name, Buffer.from(content, 'latin1')))).rejects.toThrow(message);
   });
+});
+
+it.each([
+  ['ci8', (byte: number) => ((byte << 24) >> 24) / 128],
+  ['cu8', (byte: number) => (byte - 127.5) / 128],
+])('every %s sample is decoded exactly, at any offset and length', (name, expected) => {
+  const everySample = Buffer.from(Uint16Array.from({ length: 2 ** 16 }, (_, i) => i).buffer);
+  for (const input of [everySample, everySample.subarray(1, 7)]) {
+    const iq = parseDatatypeName(name)!.decode(input);
+    expect([iq.length, iq.every((value, i) => value === expected(input[i]!))]).toEqual([input.length, true]);
+  }
 });
