@@ -29,6 +29,8 @@ const writeIntervalMs = 20;
 /** A reader that accepts nothing for this long is reported. The sink stays open, because closing it may kill it. */
 const stalledAfterMs = 2_000;
 const reopenDelayMs = 500;
+/** All writes of silence share this buffer, because allocating 40 MB per second costs more than writing it. */
+const silence = new Uint8Array(1 << 20);
 
 interface Schedule {
   readonly config: FeatureConfig;
@@ -96,17 +98,23 @@ class PilotWriter {
     const toSamples = (timeMs: number): number => Math.round(((timeMs - position.originMs) * rateHz) / 1_000);
     const pilotLength = pilot.length / bytesPerSample;
     const starts: number[] = [];
-    let end = toSamples(nowMs + leadMs);
+    const end = toSamples(nowMs + leadMs);
     let timeMs = nextPilotTime(turn, position.originMs + Math.floor((1_000 * position.samples) / rateHz));
     for (; toSamples(timeMs) < end; timeMs = nextPilotTime(turn, timeMs + 1))
       if (toSamples(timeMs) >= position.samples) starts.push(toSamples(timeMs));
-    // A write never ends within a pilot, because the radio may run dry before the next write.
-    end = Math.max(end, ...starts.map((start) => start + pilotLength));
-    if (end <= position.samples) return;
-    const bytes = new Uint8Array((end - position.samples) * bytesPerSample);
-    for (const start of starts) bytes.set(pilot, (start - position.samples) * bytesPerSample);
-    position.samples = end;
-    this.#sink.write(bytes);
+    // A step never ends within a pilot, because the radio may run dry before the next step.
+    for (const start of starts) {
+      if (start < position.samples) continue;
+      this.#writeSilence((start - position.samples) * bytesPerSample);
+      this.#sink.write(pilot);
+      position.samples = start + pilotLength;
+    }
+    this.#writeSilence((end - position.samples) * bytesPerSample);
+    position.samples = Math.max(position.samples, end);
+  }
+
+  #writeSilence(byteCount: number): void {
+    for (let rest = byteCount; rest > 0; rest -= silence.length) this.#sink.write(silence.subarray(0, rest));
   }
 
   /** Returns where the stream continues. It restarts at the next frame after a pause or a step of the clock. */
