@@ -6,12 +6,14 @@
 import { once } from 'node:events';
 import { constants, createReadStream, fstatSync, openSync, readSync, type Stats, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
-import { connect, type NetConnectOpts, Socket } from 'node:net';
+import { connect, type NetConnectOpts, type OnReadOpts, Socket } from 'node:net';
 import { Readable } from 'node:stream';
+import { ReadStream } from 'node:tty';
 import { errorText } from '../protocol/errors.ts';
 import { sleepUnlessAborted } from '../timing/waiting.ts';
 import { type SourceClock, SourceError } from './ports.ts';
 import { openSerialPort } from './serialPort.ts';
+import { SocketReader } from './socketReader.ts';
 import { invalidOptionError, parseServerAddress } from './sourceName.ts';
 
 const { O_NOCTTY, O_NONBLOCK, O_RDONLY, O_RDWR, O_WRONLY } = constants;
@@ -51,11 +53,11 @@ const destroyOnAbort = <Stream extends Readable>(stream: Stream, signal: AbortSi
 };
 
 /** @throws SourceError */
-const connectSocket = async (location: string, signal: AbortSignal): Promise<Socket> => {
+const connectSocket = async (location: string, signal: AbortSignal, onread?: OnReadOpts): Promise<Socket> => {
   const options: NetConnectOpts = location.startsWith(tcpScheme)
     ? { ...parseServerAddress(location), noDelay: true }
     : { path: location };
-  const socket = connect(options);
+  const socket = connect({ ...options, onread });
   try {
     await once(socket, 'connect', { signal });
     return socket;
@@ -68,6 +70,12 @@ const connectSocket = async (location: string, signal: AbortSignal): Promise<Soc
 
 // ── Input ──
 
+const readDescriptor = (fd: number, onread: OnReadOpts | undefined): Socket => {
+  // The constructor documents `onread`, but its type declaration lacks it.
+  const options = { fd, readable: true, writable: false, onread };
+  return new Socket(options);
+};
+
 /**
  * The dummy writer of each pipe that has not delivered data yet, by path. It outlives the stream until the pipe is
  * reopened, so that SIGPIPE does not kill a writer that has opened the pipe but is still starting its radio.
@@ -75,31 +83,41 @@ const connectSocket = async (location: string, signal: AbortSignal): Promise<Soc
 const dummyWriters = new Map<string, Socket>();
 
 /** Opens a named pipe. The stream waits for the first writer, and ends when the last writer closes the pipe. */
-const openPipe = (path: string, clock: SourceClock): Socket => {
+const openPipe = (path: string, { clock, onread }: DeviceOptions): Socket => {
   // Without a writer, the pipe would report its end at once, so a dummy writer holds it open until data arrives. Both
   // descriptors are wrapped in sockets, so that Node.js closes them if their thread exits.
   const dummyWriter = new Socket({ fd: openSync(path, O_RDWR | O_NONBLOCK), readable: false, writable: true });
   dummyWriters.get(path)?.destroy();
   dummyWriters.set(path, dummyWriter);
   const fd = openSync(path, O_RDONLY | O_NONBLOCK);
-  const stream = new Socket({ fd, readable: true, writable: false });
-  return stream.once('readable', () => {
+  let hasData = false;
+  const onData = (): void => {
+    if (hasData) return;
+    hasData = true;
     dummyWriter.destroy();
-    if (process.platform === 'darwin') pollForPipeEnd(stream, fd, clock);
-  });
+    if (process.platform === 'darwin') pollForPipeEnd(stream, fd, { clock, onread });
+  };
+  const callback: OnReadOpts['callback'] = (length, buffer) => {
+    onData();
+    return onread?.callback(length, buffer) ?? true;
+  };
+  const stream = readDescriptor(fd, onread && { ...onread, callback });
+  return onread === undefined ? stream.once('readable', onData) : stream;
 };
 
 const pipeEndPollMs = 250;
 
 /** On macOS, kqueue does not report that a named pipe's last writer has closed it, but a read does. */
-const pollForPipeEnd = (stream: Socket, fd: number, clock: SourceClock): void => {
+const pollForPipeEnd = (stream: Socket, fd: number, { clock, onread }: DeviceOptions): void => {
   const poll = (): void => {
     if (stream.destroyed) return;
     timer = clock.after(pipeEndPollMs, poll);
     if (stream.readableLength > 0) return;
     const byte = Buffer.alloc(1);
     try {
-      stream.push(readSync(fd, byte) === 0 ? null : byte);
+      if (readSync(fd, byte) === 0) stream.push(null);
+      else if (onread === undefined) stream.push(byte);
+      else onread.callback(byte.length, byte);
     } catch (error) {
       if (codeOf(error) !== 'EAGAIN') stream.destroy(error as Error);
     }
@@ -132,6 +150,8 @@ interface DeviceOptions {
   readonly clock: SourceClock;
   /** The speed of a serial port. */
   readonly baud?: number | undefined;
+  /** If it is set, pipes and sockets pass their data to this callback instead of the stream. */
+  readonly onread?: OnReadOpts | undefined;
 }
 
 const openCharacterDevice = async (path: string, { baud, clock }: DeviceOptions, signal: AbortSignal) => {
@@ -149,7 +169,7 @@ const openStandardInput = async (options: DeviceOptions, signal: AbortSignal): P
   const stats = fstatSync(0);
   if (stats.isCharacterDevice()) return openCharacterDevice('/dev/stdin', options, signal);
   if (stats.isFile()) return Readable.from(createReadStream('', { fd: 0, autoClose: false }).iterator(keepOpen));
-  return new Socket({ fd: 0, readable: true, writable: false });
+  return readDescriptor(0, options.onread);
 };
 
 const keepOpen = { destroyOnReturn: false };
@@ -160,7 +180,7 @@ const openInput = async (location: string, options: DeviceOptions, signal: Abort
   if (kind === 'stdin') return openStandardInput(options, signal);
   if (options.baud !== undefined) throw invalidOptionError('baud', `${location} is not a serial port`);
   if (kind === undefined) throw new SourceError('NO_SUCH_SOURCE', `${location} has disappeared`, { file: location });
-  return kind === 'pipe' ? openPipe(location, options.clock) : connectSocket(location, signal);
+  return kind === 'pipe' ? openPipe(location, options) : connectSocket(location, signal, options.onread);
 };
 
 /**
@@ -169,6 +189,23 @@ const openInput = async (location: string, options: DeviceOptions, signal: Abort
  */
 export const openDevice = async (location: string, options: DeviceOptions, signal: AbortSignal): Promise<Readable> =>
   destroyOnAbort(await openInput(location, options, signal), signal);
+
+/**
+ * Opens a byte stream like `openDevice`, for high data rates. A chunk is valid only until the next one is requested.
+ * @throws SourceError, or the operating system's error if a pipe or device cannot be read
+ */
+export const openTransientChunks = async (
+  location: string,
+  options: Omit<DeviceOptions, 'onread'>,
+  signal: AbortSignal,
+): Promise<AsyncIterable<Uint8Array>> => {
+  const reader = new SocketReader(options.clock);
+  const stream = await openDevice(location, { ...options, onread: reader.onread }, signal);
+  // The stream retains an error that occurs before it is read, so this listener only prevents a crash.
+  stream.on('error', () => {});
+  const usesReader = stream instanceof Socket && !(stream instanceof ReadStream);
+  return usesReader ? reader.read(stream, signal) : stream;
+};
 
 // ── Output ──
 

@@ -3,6 +3,7 @@ import { pathToFileURL } from 'node:url';
 import { errorText } from '../protocol/errors.ts';
 import { isSourceModule } from '../protocol/radio/sourceModule.ts';
 import type { SourceWorld } from './iq/open.ts';
+import type { SampleGate } from './iq/sampleGate.ts';
 import { openCsi } from './open.ts';
 import { type CsiSource, SourceError } from './ports.ts';
 
@@ -11,8 +12,13 @@ interface SourceModule {
 }
 
 /** @throws SourceError, which the sampler reports as a lost radio before it retries */
-export const openNodeSource = async (path: string, world: SourceWorld, signal: AbortSignal): Promise<CsiSource> => {
-  if (!isSourceModule(path)) return openCsi(path, world, signal);
+export const openNodeSource = async (
+  path: string,
+  world: SourceWorld,
+  signal: AbortSignal,
+  gate?: SampleGate,
+): Promise<CsiSource> => {
+  if (!isSourceModule(path)) return openCsi(path, world, signal, gate);
   try {
     const { openSource }: SourceModule = await import(pathToFileURL(path).href);
     const source = await openSource(world, signal);

@@ -17,6 +17,7 @@ import { openDevice, streamKindOf } from './device.ts';
 import { parseFileName } from './iq/fileName.ts';
 import { IqCsiSource } from './iq/iqCsi.ts';
 import { detectSampleFileType, openSamples, type SourceWorld } from './iq/open.ts';
+import type { SampleGate } from './iq/sampleGate.ts';
 import { type CsiSource, type SampleSource, SourceError } from './ports.ts';
 import { QueryOptions, splitSourceName } from './sourceName.ts';
 
@@ -120,12 +121,14 @@ const openNamedCapture = async (source: string, world: SourceWorld, signal: Abor
  * `rtl_tcp://host:1234?freq=2412e6`, `sim:?seed=7` or a byte stream. Files are identified by content, not by name. In
  * samples, pilots are recognised by the training pattern in `world`. Without a pattern, every preamble with a
  * correlation of at least `correlation=` yields a frame.
+ * @param gate selects the live samples that are decoded. By default, all of them are.
  * @throws SourceError if the source is missing or its format is unknown
  */
 export const openCsi = async (
   input: string | ByteStream,
   world: SourceWorld,
   signal: AbortSignal,
+  gate?: SampleGate,
 ): Promise<CsiSource> => {
   const { source, correlationMin } = extractCorrelationOption(typeof input === 'string' ? input : '');
   const samples = typeof input === 'string' ? await openSampleSource(source, world) : undefined;
@@ -135,5 +138,5 @@ export const openCsi = async (
   const options = trainingPattern === undefined ? { correlationMin } : { trainingPattern };
   const { location } = splitSourceName(source);
   const isRealTime = location.startsWith('rtl_tcp:') || streamKindOf(location) !== undefined;
-  return new IqCsiSource(samples, options, isRealTime ? world.clock : undefined);
+  return new IqCsiSource(samples, options, isRealTime ? world.clock : undefined, gate);
 };

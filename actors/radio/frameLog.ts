@@ -5,7 +5,10 @@
  * Radios deliver frames late and in bursts, so two ends that went by arrival time would average different moments. The
  * source's own clock is therefore mapped to this node's monotonic clock by the smallest recent delay, as in NTP's clock
  * filter. A frame's time is computed when its window is evaluated, because later frames improve the mapping.
+ *
+ * With live samples, the blocks maintain the mapping instead of the frames, because most blocks are never decoded.
  */
+import type { SampleSpan } from '../../hardware/iq/sampleGate.ts';
 import type { CsiFrame } from '../../hardware/ports.ts';
 
 /** The longest delay of a frame that is waited for. One block of `rtl_tcp` lasts up to 0.6 seconds. */
@@ -21,25 +24,34 @@ const reorderingMaxMs = 50;
 const slownessMax = 0.25;
 /** Maximum number of retained frames. It bounds memory use where a radio delivers thousands per second. */
 const framesMax = 16_384;
+/** The longest pilot that is waited for at the end of a block. It becomes a frame only with the next block. */
+const pilotMsMax = 10;
 
 /** Maps one run of a source's clock, from its start to a wraparound or restart. */
 class ClockMapping {
   /** The smallest difference between arrival time and source time in each second, oldest first. */
   #minima: { readonly second: number; offsetMs: number }[] = [];
+  /** The source time up to which all frames have been logged. */
   latestSourceMs = Number.NEGATIVE_INFINITY;
+  /** What must be added to a source time, or undefined if the clock has stalled or is far too slow. */
+  offsetMs: number | undefined;
+
+  advance(sourceMs: number): void {
+    this.latestSourceMs = Math.max(this.latestSourceMs, sourceMs);
+  }
 
   observe(sourceMs: number, arrivalMs: number): void {
-    this.latestSourceMs = Math.max(this.latestSourceMs, sourceMs);
     const second = Math.floor(arrivalMs / 1_000);
     const offsetMs = arrivalMs - sourceMs;
     const last = this.#minima.at(-1);
-    if (last?.second === second) last.offsetMs = Math.min(last.offsetMs, offsetMs);
+    if (last?.second === second && last.offsetMs <= offsetMs) return;
+    if (last?.second === second) last.offsetMs = offsetMs;
     else
       this.#minima = [...this.#minima.filter((entry) => entry.second >= second - mappingSeconds), { second, offsetMs }];
+    this.offsetMs = this.#findOffset();
   }
 
-  /** What must be added to a source time, or undefined if the clock has stalled or is far too slow. */
-  get offsetMs(): number | undefined {
+  #findOffset(): number | undefined {
     const [first] = this.#minima;
     const recent = this.#minima.slice(-2);
     const seconds = (recent[0]?.second ?? 0) - (first?.second ?? 0);
@@ -67,6 +79,26 @@ interface Entry {
   readonly followsGap: boolean;
 }
 
+export interface Interval {
+  readonly startMs: number;
+  readonly endMs: number;
+}
+
+/** Consecutive blocks of samples, by the source's clock and by their arrival. */
+interface SampleRun {
+  readonly source: Interval;
+  readonly arrival: Interval;
+}
+
+/** Returns when the radio received samples. Like frames, they are timed by their arrival if the source's clock is bad. */
+const mapRun = ({ arrival, source }: SampleRun, offsetMs: number | undefined): Interval =>
+  offsetMs === undefined ? arrival : { startMs: source.startMs + offsetMs, endMs: source.endMs + offsetMs };
+
+const joinRuns = (first: SampleRun, second: SampleRun): SampleRun => ({
+  source: { startMs: first.source.startMs, endMs: second.source.endMs },
+  arrival: { startMs: first.arrival.startMs, endMs: second.arrival.endMs },
+});
+
 /** All times are those of the node's monotonic clock. */
 export class FrameLog {
   #entries: Entry[] = [];
@@ -74,6 +106,39 @@ export class FrameLog {
   #lastArrivalMs = Number.NEGATIVE_INFINITY;
   /** The arrival time of the newest frame that has been discarded for lack of space. */
   #overflowMs = Number.NEGATIVE_INFINITY;
+  /** Whether the source reports its blocks of samples. */
+  #hasBlocks = false;
+  /** The samples that were not decoded, oldest first. */
+  #skippedRuns: SampleRun[] = [];
+
+  /**
+   * Logs the arrival of a block of samples, before any of its frames. Returns whether the block must be decoded.
+   * @param isNeeded whether the frames that the radio received in an interval are needed
+   */
+  addBlock(span: SampleSpan, arrivalMs: number, isNeeded: (interval: Interval) => boolean): boolean {
+    const { firstSample, rateHz, sampleCount } = span;
+    const source = { startMs: (1_000 * firstSample) / rateHz, endMs: (1_000 * (firstSample + sampleCount)) / rateHz };
+    const run = { source, arrival: { startMs: arrivalMs, endMs: arrivalMs } };
+    this.#hasBlocks = true;
+    this.#lastArrivalMs = arrivalMs;
+    this.#mapping ??= new ClockMapping();
+    this.#mapping.observe(source.endMs, arrivalMs);
+    this.#mapping.advance(source.startMs - pilotMsMax);
+    if (isNeeded(mapRun(run, this.#mapping.offsetMs))) return true;
+    this.#mapping.advance(source.endMs);
+    const lastRun = this.#skippedRuns.at(-1);
+    if (lastRun?.source.endMs === source.startMs) this.#skippedRuns.splice(-1, 1, joinRuns(lastRun, run));
+    else this.#skippedRuns.push(run);
+    return false;
+  }
+
+  /** Returns how many ms of the samples that the radio received in an interval were not decoded. */
+  skippedMs(startMs: number, endMs: number): number {
+    const offsetMs = this.#mapping?.offsetMs;
+    return this.#skippedRuns
+      .map((run) => mapRun(run, offsetMs))
+      .reduce((sum, run) => sum + Math.max(0, Math.min(run.endMs, endMs) - Math.max(run.startMs, startMs)), 0);
+  }
 
   /** @param sender undefined if the frame is not from a peer. Its timestamp still improves the mapping. */
   add(frame: CsiFrame, sender: string | undefined, arrivalMs: number, followsGap: boolean): void {
@@ -89,6 +154,7 @@ export class FrameLog {
   /** Discards the frames that arrived before a time. */
   discardBefore(timeMs: number): void {
     this.#entries = this.#entries.filter(({ arrivalMs }) => arrivalMs >= timeMs);
+    this.#skippedRuns = this.#skippedRuns.filter(({ arrival }) => arrival.endMs >= timeMs);
   }
 
   /** Returns the sender of each peer's frame that has arrived since a time, whichever window it belongs to. */
@@ -124,9 +190,11 @@ export class FrameLog {
   }
 
   #observe(sourceMs: number, arrivalMs: number): ClockMapping {
-    if (this.#mapping === undefined || sourceMs < this.#mapping.latestSourceMs - reorderingMaxMs)
-      this.#mapping = new ClockMapping();
-    this.#mapping.observe(sourceMs, arrivalMs);
+    // A count of samples never wraps around, although a long pilot may be logged after the start of a later block.
+    const isRestart = !this.#hasBlocks && sourceMs < (this.#mapping?.latestSourceMs ?? 0) - reorderingMaxMs;
+    if (this.#mapping === undefined || isRestart) this.#mapping = new ClockMapping();
+    this.#mapping.advance(sourceMs);
+    if (!this.#hasBlocks) this.#mapping.observe(sourceMs, arrivalMs);
     this.#lastArrivalMs = arrivalMs;
     return this.#mapping;
   }

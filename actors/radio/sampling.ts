@@ -7,6 +7,7 @@
 import { averageAmplitudes, ChannelHistory } from '../../hardware/csi/amplitudes.ts';
 import type { HeaderStore } from '../../hardware/csi/streamHeader.ts';
 import type { SourceWorld } from '../../hardware/iq/open.ts';
+import type { SampleGate } from '../../hardware/iq/sampleGate.ts';
 import { isSigned } from '../../hardware/iq/signature.ts';
 import { type CsiSource, SourceError } from '../../hardware/ports.ts';
 import type { Capture, Estimate, MeasurementWindow } from '../../machines/sampler.ts';
@@ -19,28 +20,33 @@ import { delay } from '../../timing/waiting.ts';
 import { clusterNow, configFact, epochTiming, membersFact } from '../facts.ts';
 import { tryStore } from '../tryStore.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { deliveryDelayMaxMs, type LoggedFrame } from './frameLog.ts';
+import { deliveryDelayMaxMs, type Interval, type LoggedFrame } from './frameLog.ts';
 import { RadioReceiver } from './receiver.ts';
+import { nextWindow } from './schedule.ts';
 import { Senders } from './senders.ts';
 import { createSimulatedRadio, type Pilots } from './simulated.ts';
 import { roundDurationMs, takesTurns } from './turns.ts';
-import {
-  collectWindow,
-  estimateChannel,
-  type FrameCollection,
-  isClipped,
-  type Measurements,
-  nextWindow,
-} from './window.ts';
+import { collectWindow, estimateChannel, type FrameCollection, isClipped, type Measurements } from './window.ts';
 
 /**
  * Opens the configured radio.
  * @throws SourceError
  */
-export type OpenRadio = (source: string, world: SourceWorld, signal: AbortSignal) => Promise<CsiSource>;
+export type OpenRadio = (
+  source: string,
+  world: SourceWorld,
+  signal: AbortSignal,
+  gate: SampleGate,
+) => Promise<CsiSource>;
 
 /** Tolerance for a timer that fires too early. */
 const timerToleranceMs = 1;
+
+/**
+ * Samples are decoded for this long before and after each window. The decision is made on arrival, and the clocks may be
+ * corrected by that much before the window is evaluated.
+ */
+const decodingMarginMs = 20;
 
 /** How often a window that has ended is checked for its last frames. */
 const closePollMs = 10;
@@ -50,6 +56,9 @@ const unsignedPilotsWarning =
 
 const timingExplanation =
   'more frames arrive at other times, so the sender has paused, or samples are late or were dropped; check the CPU load at both ends';
+
+const movedWindowExplanation =
+  "a part of the window was not decoded, because the sample clock or the cluster time has jumped; check the CPU load, and whether the radio's driver drops samples";
 
 /** Returns how often the most frequent sender occurs. */
 const countBusiestSender = (senders: readonly string[]): number => {
@@ -105,10 +114,11 @@ export class SamplingSession {
     this.#openRadio = open;
     this.#senders = new Senders(world);
     this.receiver = new RadioReceiver({
-      open: (signal) => this.#openSource(signal),
+      open: (signal, gate) => this.#openSource(signal, gate),
       needsReopen: () => this.#needsReopen(),
       clock: world.clock,
       retentionMs: () => this.#config().measurementWindowMs + 2 * deliveryDelayMaxMs,
+      isMeasured: (interval) => this.#isNearWindow(interval),
       identifySender: (frame) => this.#senders.identify(frame),
     });
   }
@@ -154,8 +164,13 @@ export class SamplingSession {
     if (lateMs > endMs - startMs && !(isTimedBySource && isComplete))
       return toCapture('overrun', `the window was read ${Math.round(lateMs)} ms too late`);
     if (hasGap) return toCapture('gap', 'samples are missing within the window');
-    if (!isComplete)
-      return toCapture('tooFewFrames', this.#describeMissingFrames(collection, frames, monotonicStartMs));
+    const isMoved = receiver.log.skippedMs(monotonicStartMs, toMonotonic(endMs)) > 0;
+    if (!isComplete) {
+      const isMistimed = isMoved || this.#isMistimed(frames, monotonicStartMs);
+      return toCapture('tooFewFrames', this.#describeMissingFrames(collection, isMistimed, monotonicStartMs));
+    }
+    // The peer has measured the whole window, so a part of it would not give the same channel.
+    if (isMoved) return toCapture('gap', movedWindowExplanation);
     return toCapture(null, null);
   }
 
@@ -252,12 +267,22 @@ export class SamplingSession {
     return nextWindow(clusterMs, this.#config(), epochTiming(this.#world));
   }
 
+  /**
+   * Whether an interval of the monotonic clock overlaps a window or its margins. The statechart's state is irrelevant,
+   * because after a fault it may measure a window that is already over.
+   */
+  #isNearWindow({ endMs, startMs }: Interval): boolean {
+    const offsetMs = this.#now() - this.#world.clock.elapsed();
+    const window = this.#nextWindowFrom(startMs + offsetMs - decodingMarginMs - this.#config().measurementWindowMs);
+    return window.startMs - decodingMarginMs <= endMs + offsetMs;
+  }
+
   /** @param startMs the start of the window on the monotonic clock */
-  #describeMissingFrames(collection: FrameCollection, frames: readonly LoggedFrame[], startMs: number): string {
+  #describeMissingFrames(collection: FrameCollection, isMistimed: boolean, startMs: number): string {
     const largestFrameCount = Math.max(0, ...collection.largestGroups().map(({ frames }) => frames.length));
     const { sampleCount } = this.#config();
     // A fault of the stream or its timing comes first, because it also decides which other frames are received.
-    const streamCause = this.receiver.problem ?? (this.#isMistimed(frames, startMs) ? timingExplanation : undefined);
+    const streamCause = this.receiver.problem ?? (isMistimed ? timingExplanation : undefined);
     if (largestFrameCount > 0) {
       const shortage = `received at most ${largestFrameCount} frames from any one node; ${sampleCount} are needed`;
       return streamCause === undefined ? shortage : `${shortage}: ${streamCause}`;
@@ -271,8 +296,10 @@ export class SamplingSession {
     const { measurementWindowMs, sampleCount } = this.#config();
     if (countBusiestSender(frames.map(({ sender }) => sender)) >= sampleCount) return false;
     const sinceMs = startMs - deliveryDelayMaxMs;
-    const framesPerMs =
-      countBusiestSender(this.receiver.log.sendersSince(sinceMs)) / (this.#world.clock.elapsed() - sinceMs);
+    const nowMs = this.#world.clock.elapsed();
+    const { log } = this.receiver;
+    const decodedMs = nowMs - sinceMs - log.skippedMs(sinceMs, nowMs);
+    const framesPerMs = countBusiestSender(log.sendersSince(sinceMs)) / decodedMs;
     // An empty window is suspicious even if the stream has been interrupted for much of that time.
     return framesPerMs * measurementWindowMs >= (frames.length === 0 ? sampleCount / 4 : sampleCount);
   }
@@ -285,10 +312,11 @@ export class SamplingSession {
    */
   #needsReopen(): boolean {
     if (this.receiver.format !== 'iq' || this.#trainingPattern === undefined) return false;
-    return !equalBytes(this.#trainingPattern, this.#config().pilotPlan.trainingPattern);
+    const { trainingPattern } = this.#config().pilotPlan;
+    return trainingPattern !== this.#trainingPattern && !equalBytes(trainingPattern, this.#trainingPattern);
   }
 
-  async #openSource(signal: AbortSignal): Promise<CsiSource> {
+  async #openSource(signal: AbortSignal, gate: SampleGate): Promise<CsiSource> {
     const { source } = this.#world.config.hardware ?? {};
     if (source === undefined) throw new SourceError('SOURCE_MISSING', 'no radio is configured; set hardware.source');
     if (!source.startsWith('sim:')) {
@@ -302,6 +330,7 @@ export class SamplingSession {
           headers: createHeaderStore(this.#world, source),
         },
         signal,
+        gate,
       );
     }
     const mac = toHex(this.#world.identity.mac);

@@ -1,51 +1,14 @@
 /**
- * Pure functions for one measurement window, the interval in which all nodes measure their radio channels: its
- * schedule, the frames received in it, and the channel estimate. A frame's `csi` is its complex gain at each subcarrier
- * (tone), and a pilot is a reference frame that a node transmits to be measured.
+ * Pure functions for one measurement window, the interval in which all nodes measure their radio channels: the
+ * frames received in it, and the channel estimate. A frame's `csi` is its complex gain at each subcarrier (tone), and a
+ * pilot is a reference frame that a node transmits to be measured.
  */
 import { type Amplitudes, amplitudesOf, frameShapeKey } from '../../hardware/csi/amplitudes.ts';
 import { isSigned } from '../../hardware/iq/signature.ts';
 import type { CsiFrame } from '../../hardware/ports.ts';
-import type { EstimateFault, MeasurementWindow } from '../../machines/sampler.ts';
-import type { FeatureConfig } from '../../protocol/messages.ts';
+import type { EstimateFault } from '../../machines/sampler.ts';
 import type { MeasuredWindow } from '../../protocol/radio/history.ts';
 import type { LoggedFrame } from './frameLog.ts';
-
-// ── Schedule ──
-
-/** Each epoch has several windows, so that it still gets a measurement if one of them fails. */
-const windowsPerEpoch = 5;
-
-interface EpochSchedule {
-  readonly genesisMs: number;
-  readonly epochDurationMs: number;
-}
-
-type MeasurementPlan = Pick<FeatureConfig, 'measurementWindowMs' | 'pilotPlan'>;
-
-/** Returns the time between window starts in ms. It is a whole number of frames, and at least one window long. */
-const windowSpacingMs = (
-  { measurementWindowMs, pilotPlan }: MeasurementPlan,
-  { epochDurationMs }: EpochSchedule,
-): number => {
-  const minSpacingMs = Math.max(measurementWindowMs, epochDurationMs / windowsPerEpoch);
-  return Math.ceil(minSpacingMs / pilotPlan.frameDurationMs) * pilotPlan.frameDurationMs;
-};
-
-/** Returns the first window that begins at or after `clusterMs` and ends within its epoch. */
-export const nextWindow = (clusterMs: number, plan: MeasurementPlan, schedule: EpochSchedule): MeasurementWindow => {
-  const { genesisMs, epochDurationMs } = schedule;
-  const spacingMs = windowSpacingMs(plan, schedule);
-  const epoch = Math.max(0, Math.floor((clusterMs - genesisMs) / epochDurationMs));
-  const epochStartMs = genesisMs + epoch * epochDurationMs;
-  const window = Math.max(0, Math.ceil((clusterMs - epochStartMs) / spacingMs));
-  const startMs = epochStartMs + window * spacingMs;
-  const endMs = startMs + plan.measurementWindowMs;
-  const fitsInEpoch = window === 0 || endMs <= epochStartMs + epochDurationMs;
-  if (fitsInEpoch) return { epoch, window, startMs, endMs };
-  const nextEpochStartMs = epochStartMs + epochDurationMs;
-  return { epoch: epoch + 1, window: 0, startMs: nextEpochStartMs, endMs: nextEpochStartMs + plan.measurementWindowMs };
-};
 
 // ── Frames ──
 

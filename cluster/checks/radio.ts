@@ -2,6 +2,7 @@
  * Checks that a node's radio delivers channel measurements, which the sampler actor collects in windows of frames.
  * Without them, keys are silently derived from public bits instead of the channel.
  */
+import { windowSpacingMs } from '../../actors/radio/schedule.ts';
 import { askVerb } from '../../bus/askVerb.ts';
 import { errorText } from '../../protocol/errors.ts';
 import type { Fix, HealthCheck } from '../../protocol/health.ts';
@@ -23,6 +24,8 @@ const radioFix: Fix = { advice: 'check the radios at both ends of the link', com
 export class RadioMonitor implements Monitor {
   readonly #node: MonitoredNode;
   readonly #noFramesFault: DebouncedFault;
+  /** Raw samples are decoded only in measurement windows, so their frames pause for as long as the windows are apart. */
+  readonly #noWindowFramesFault: DebouncedFault;
   readonly #unusableDataFault: DebouncedFault;
   /** The sink is the radio's transmitting side, and the source is its receiving side. */
   readonly #sinkFault: DebouncedFault;
@@ -36,6 +39,8 @@ export class RadioMonitor implements Monitor {
     const { clock, config } = node.world;
     this.#node = node;
     this.#noFramesFault = new DebouncedFault(clock, noFramesGraceMs);
+    const spacingMs = windowSpacingMs(config.parameters, config.parameters.epochDurationMs);
+    this.#noWindowFramesFault = new DebouncedFault(clock, Math.max(noFramesGraceMs, spacingMs));
     this.#sinkFault = new DebouncedFault(clock, noFramesGraceMs);
     this.#sourceFault = new DebouncedFault(clock, noFramesGraceMs);
     this.#unusableDataFault = new DebouncedFault(
@@ -79,13 +84,17 @@ export class RadioMonitor implements Monitor {
     const hasNoFrames =
       this.#lastFault === 'deviceLost' || (this.#lastFault === 'tooFewFrames' && frames <= this.#lastFrameCount);
     this.#lastFrameCount = frames;
+    const outage =
+      status.format === 'iq' && this.#lastFault === 'tooFewFrames' ? this.#noWindowFramesFault : this.#noFramesFault;
     // A confirmed outage persists until a window is measured, even if a few frames arrive.
-    this.#noFramesFault.observe(hasNoFrames || (this.#noFramesFault.isConfirmed && this.#lastFault === 'tooFewFrames'));
+    const isOut = hasNoFrames || (outage.isConfirmed && this.#lastFault === 'tooFewFrames');
+    this.#noFramesFault.observe(isOut);
+    this.#noWindowFramesFault.observe(isOut);
     this.#unusableDataFault.observe(reason !== null);
     this.#sinkFault.observe(typeof sinkProblem === 'string');
     this.#sourceFault.observe(typeof sourceProblem === 'string');
     if (this.#sinkFault.isConfirmed) return problem('failed', `the radio cannot transmit: ${sinkProblem}`, radioFix);
-    if (this.#noFramesFault.isConfirmed) return problem('failed', `the radio delivers nothing: ${reason}`, radioFix);
+    if (outage.isConfirmed) return problem('failed', `the radio delivers nothing: ${reason}`, radioFix);
     if (this.#sourceFault.isConfirmed)
       return problem('warning', `the radio's source is faulty: ${sourceProblem}`, radioFix);
     if (this.#unusableDataFault.isConfirmed)

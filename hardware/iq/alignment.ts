@@ -6,8 +6,13 @@ import type { Datatype } from './datatypes.ts';
 import { isCleanPilot } from './estimate.ts';
 import { PreambleDetector } from './preambleDetector.ts';
 
-/** The search begins, and is repeated, after this many seconds of samples without a clean pilot. */
+/**
+ * The search begins after this many seconds of samples without a clean pilot. It is repeated once as many seconds have
+ * been decoded, so that a silent peer raises the CPU time by the same fraction however many samples are discarded.
+ */
 const searchDelaySeconds = 2;
+/** Discarded samples may have contained pilots, so the search begins only if this many seconds were decoded in vain. */
+const decodedSecondsMin = 0.2;
 /** Each alternative alignment is tried on this many seconds of samples. */
 const trialSeconds = 0.5;
 /** An alternative alignment is adopted once it has yielded this many clean pilots. */
@@ -29,11 +34,14 @@ export class SampleSplitter {
   }
 
   split(chunk: Uint8Array): Uint8Array {
+    const isAligned = this.#remainder.length === 0 && this.#bytesToSkip === 0;
+    if (isAligned && chunk.length % this.#bytesPerSample === 0) return chunk;
     const bytes = this.#remainder.length === 0 ? chunk : Buffer.concat([this.#remainder, chunk]);
     const start = Math.min(this.#bytesToSkip, bytes.length);
     const end = bytes.length - ((bytes.length - start) % this.#bytesPerSample);
     this.#bytesToSkip -= start;
-    this.#remainder = bytes.subarray(end);
+    // The remainder is copied, because the next chunk may overwrite this one.
+    this.#remainder = new Uint8Array(bytes.subarray(end));
     return bytes.subarray(start, end);
   }
 }
@@ -56,6 +64,10 @@ export class AlignmentSearch {
   #trial: Trial | undefined;
   /** Seconds of samples since the current trial or delay began. */
   #seconds = 0;
+  /** The part of `#seconds` that the stream's reader has decoded. */
+  #decodedSeconds = 0;
+  /** Whether there has been a search since the last clean pilot. */
+  #hasSearched = false;
 
   constructor(datatype: Datatype, rateHz: number, trainingPattern: Uint8Array) {
     this.#datatype = datatype;
@@ -66,15 +78,20 @@ export class AlignmentSearch {
   /** Postpones the search, because the current alignment is right. */
   confirm(): void {
     this.#begin(0);
+    this.#hasSearched = false;
   }
 
-  /** Examines the next whole samples of the stream, before they are decoded. */
-  inspect(bytes: Uint8Array): void {
+  /**
+   * Examines the next whole samples of the stream, before they are decoded or discarded. A trial also uses discarded
+   * samples, so that the alignment is right again when samples are next needed.
+   */
+  inspect(bytes: Uint8Array, isDecoded: boolean): void {
     const { bytesPerSample } = this.#datatype;
     // Higher offsets come first, because weak little-endian samples also decode if they are read one byte too early.
-    if (this.#seconds >= (this.#trial === undefined ? searchDelaySeconds : trialSeconds))
-      this.#begin((this.#trial?.skippedBytes ?? bytesPerSample) - 1);
-    this.#seconds += bytes.length / bytesPerSample / this.#rateHz;
+    if (this.#isNextStepDue) this.#begin((this.#trial?.skippedBytes ?? bytesPerSample) - 1);
+    const seconds = bytes.length / bytesPerSample / this.#rateHz;
+    this.#seconds += seconds;
+    if (isDecoded) this.#decodedSeconds += seconds;
     const trial = this.#trial;
     if (trial === undefined) return;
     // The bytes are copied, because decoding may swap them in place.
@@ -90,11 +107,19 @@ export class AlignmentSearch {
     return trial.skippedBytes;
   }
 
+  get #isNextStepDue(): boolean {
+    if (this.#trial !== undefined) return this.#seconds >= trialSeconds;
+    if (this.#hasSearched) return this.#decodedSeconds >= searchDelaySeconds;
+    return this.#seconds >= searchDelaySeconds && this.#decodedSeconds >= decodedSecondsMin;
+  }
+
   /** Begins the trial of an alignment, or the delay if `skippedBytes` is 0. */
   #begin(skippedBytes: number): void {
     this.#seconds = 0;
+    this.#decodedSeconds = 0;
     this.#trial = undefined;
     if (skippedBytes === 0) return;
+    this.#hasSearched = true;
     const splitter = new SampleSplitter(this.#datatype.bytesPerSample);
     splitter.skip(skippedBytes);
     const detector = new PreambleDetector(this.#trainingPattern, () => {});

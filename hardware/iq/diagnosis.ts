@@ -11,6 +11,8 @@ const inspectedSamples = 128;
 const evidenceSeconds = 2;
 /** For this many seconds of samples after a clean pilot, there is too little evidence of any fault. */
 const cleanPilotSeconds = 0.5;
+/** Discarded samples count towards that time but give no evidence, so this many seconds must have been decoded too. */
+const decodedSecondsMin = 0.1;
 /**
  * Rejections prove a fault if they exceed this fraction of the other preambles. Depending on the channel, many mirrored
  * preambles pass for ordinary ones, but the reverse is very rare.
@@ -35,10 +37,17 @@ export class SignalDiagnosis {
   #olderEvidence: Evidence = {};
   #evidenceSamples = 0;
   #samplesSinceCleanPilot = Number.POSITIVE_INFINITY;
+  #decodedSinceCleanPilot = Number.POSITIVE_INFINITY;
   #rateHz = 0;
   #frames = 0;
   #clippedFrames = 0;
   readonly #bandwidth = new BandwidthCheck();
+
+  /** Ages the evidence. It is replaced only by newer evidence, so a fault stays visible while samples are discarded. */
+  addDiscarded(sampleCount: number): void {
+    this.#evidenceSamples += sampleCount;
+    this.#samplesSinceCleanPilot += sampleCount;
+  }
 
   addBlock({ iq, rateHz }: SampleBlock): void {
     if (this.#evidenceSamples > evidenceSeconds * rateHz) {
@@ -49,6 +58,7 @@ export class SignalDiagnosis {
     this.#rateHz = rateHz;
     this.#evidenceSamples += iq.length / 2;
     this.#samplesSinceCleanPilot += iq.length / 2;
+    this.#decodedSinceCleanPilot += iq.length / 2;
     this.#add('blocks');
     if (isConstant(iq)) this.#add('constant');
     else if (iq.length >= 2 * inspectedSamples) {
@@ -68,6 +78,7 @@ export class SignalDiagnosis {
       this.#olderEvidence = {};
       this.#evidence = {};
       this.#samplesSinceCleanPilot = 0;
+      this.#decodedSinceCleanPilot = 0;
     }
     this.#add('frames');
     this.#frames++;
@@ -124,7 +135,10 @@ export class SignalDiagnosis {
   }
 
   get #hasRecentCleanPilot(): boolean {
-    return this.#samplesSinceCleanPilot < cleanPilotSeconds * this.#rateHz;
+    return (
+      this.#samplesSinceCleanPilot < cleanPilotSeconds * this.#rateHz ||
+      this.#decodedSinceCleanPilot < decodedSecondsMin * this.#rateHz
+    );
   }
 
   #add(finding: keyof Evidence): void {

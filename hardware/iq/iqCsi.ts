@@ -19,6 +19,7 @@ import { PipedSource } from './pipedSource.ts';
 import { usedTones } from './preamble.ts';
 import { PreambleDetector, type RejectReason } from './preambleDetector.ts';
 import { RateCheck } from './rateCheck.ts';
+import type { GatedSource, SampleGate, SampleSpan } from './sampleGate.ts';
 
 export interface IqCsiOptions {
   /**
@@ -47,17 +48,26 @@ export const iqCsi = (source: SampleSource, options: IqCsiOptions = {}): CsiSour
 export class IqCsiSource implements CsiSource {
   readonly format = 'iq';
   readonly counts: CaptureCounts = { bytes: 0, frames: 0, others: 0, damaged: {} };
-  readonly #source: SampleSource;
+  readonly #source: GatedSource;
   readonly #detector: PreambleDetector;
   readonly #correlationMin: number;
   readonly #diagnosis = new SignalDiagnosis();
   readonly #rateCheck: RateCheck | undefined;
+  readonly #gate: SampleGate | undefined;
+  /** The latest block, whether it was decoded or discarded. */
+  #latestSpan: SampleSpan | undefined;
+  /** The latest block, if it was decoded. */
+  #decodedBlock: SampleBlock | undefined;
 
-  /** @param liveClock set for a source that should deliver its samples in real time */
-  constructor(source: SampleSource, options: IqCsiOptions, liveClock?: SourceClock) {
+  /**
+   * @param liveClock set for a source that should deliver its samples in real time
+   * @param gate selects the blocks that are decoded. The others are only counted.
+   */
+  constructor(source: GatedSource, options: IqCsiOptions, liveClock?: SourceClock, gate?: SampleGate) {
     const { trainingPattern = new Uint8Array(), correlationMin = 0 } = options;
     this.#rateCheck = liveClock && new RateCheck(liveClock);
     this.#source = source;
+    this.#gate = gate;
     this.#correlationMin = correlationMin;
     this.#detector = new PreambleDetector(trainingPattern, (reason) => this.#countRejection(reason));
   }
@@ -78,26 +88,49 @@ export class IqCsiSource implements CsiSource {
 
   async *frames(signal: AbortSignal): AsyncGenerator<CsiFrame, void> {
     await this.#source.open(signal);
-    let previousBlock: SampleBlock | undefined;
-    for await (const block of this.#source.stream(signal, true)) {
-      if (!isContiguous(block, previousBlock)) {
-        if (previousBlock !== undefined) {
-          yield* this.#toFrames(this.#detector.finish(), previousBlock);
-          this.#countDamage('gap');
-        }
-        this.#detector.restart(block.firstSample);
-      }
-      this.counts.bytes += bytesPerSample * (block.iq.length / 2);
+    this.#latestSpan = undefined;
+    this.#decodedBlock = undefined;
+    for await (const block of this.#source.stream(signal, true, this.#gate && ((span) => this.#admit(span)))) {
+      const span = { ...block, sampleCount: block.iq.length / 2 };
+      if (this.#followsGap(span)) yield* this.#finishDecoding();
+      if (this.#decodedBlock === undefined) this.#detector.restart(block.firstSample);
+      this.#countSpan(span);
       this.#diagnosis.addBlock(block);
-      this.#rateCheck?.addBlock(block);
+      this.#decodedBlock = block;
       yield* this.#toFrames(this.#detector.push(block.iq), block);
-      previousBlock = block;
     }
-    if (previousBlock !== undefined) yield* this.#toFrames(this.#detector.finish(), previousBlock);
+    yield* this.#finishDecoding();
   }
 
   async close(): Promise<void> {
     await this.#source.close();
+  }
+
+  /** Consults the gate, and counts a block that it discards. */
+  #admit(span: SampleSpan): boolean {
+    if (this.#gate?.(span) !== false) return true;
+    // The detector is not finished here, because it would count a pilot that the gate has cut as damaged.
+    this.#decodedBlock = undefined;
+    this.#countSpan(span);
+    this.#diagnosis.addDiscarded(span.sampleCount);
+    return false;
+  }
+
+  #followsGap(span: SampleSpan): boolean {
+    return this.#latestSpan !== undefined && !isContiguous(span, this.#latestSpan);
+  }
+
+  #countSpan(span: SampleSpan): void {
+    if (this.#followsGap(span)) this.#countDamage('gap');
+    this.#latestSpan = span;
+    this.counts.bytes += bytesPerSample * span.sampleCount;
+    this.#rateCheck?.addBlock(span);
+  }
+
+  /** Yields the frames at the end of the contiguous samples. */
+  *#finishDecoding(): Generator<CsiFrame, void> {
+    if (this.#decodedBlock !== undefined) yield* this.#toFrames(this.#detector.finish(), this.#decodedBlock);
+    this.#decodedBlock = undefined;
   }
 
   *#toFrames(preambles: Iterable<Preamble>, block: SampleBlock): Generator<CsiFrame, void> {
@@ -124,12 +157,11 @@ export class IqCsiSource implements CsiSource {
   }
 }
 
-const isContiguous = (block: SampleBlock, previousBlock: SampleBlock | undefined): boolean =>
-  previousBlock !== undefined &&
-  block.droppedBefore === 0 &&
-  block.firstSample === previousBlock.firstSample + previousBlock.iq.length / 2 &&
-  block.rateHz === previousBlock.rateHz &&
-  block.centerHz === previousBlock.centerHz;
+const isContiguous = (span: SampleSpan, previousSpan: SampleSpan): boolean =>
+  span.droppedBefore === 0 &&
+  span.firstSample === previousSpan.firstSample + previousSpan.sampleCount &&
+  span.rateHz === previousSpan.rateHz &&
+  span.centerHz === previousSpan.centerHz;
 
 /** Minimum pattern match for the cluster's own pilots. Other frames average 0.12 and reach 0.5 once in a million. */
 const patternMatchMin = 0.5;

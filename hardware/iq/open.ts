@@ -6,7 +6,7 @@ import { errorText } from '../../protocol/errors.ts';
 import { createChannel } from '../channel.ts';
 import { createTextConverter, isTar } from '../csi/firstBytes.ts';
 import type { HeaderStore } from '../csi/streamHeader.ts';
-import { openDevice, streamKindOf } from '../device.ts';
+import { openTransientChunks, streamKindOf } from '../device.ts';
 import { type SampleSource, type SourceClock, SourceError, type Tuning } from '../ports.ts';
 import { invalidOptionError, parseServerAddress, QueryOptions, rateHzMax, splitSourceName } from '../sourceName.ts';
 import { parseDatatypeName } from './datatypes.ts';
@@ -53,7 +53,7 @@ const openRaw = (path: string, options: QueryOptions, { clock, trainingPattern }
   }
   if (rateHz === undefined) throw invalidOptionError('rate', `add ?rate=, in samples per second, to ${name}`);
   if (isStream) {
-    const open = (signal: AbortSignal) => openDevice(path, { clock, baud }, signal);
+    const open = (signal: AbortSignal) => openTransientChunks(path, { clock, baud }, signal);
     return new PipedSource({ open, datatype, rateHz, centerHz, trainingPattern });
   }
   const segments = [{ start: 0, streamIndex: 0, headerBytes: 0, centerHz, unixUs: nameMetadata.unixUs }];

@@ -1,12 +1,12 @@
-import type { Readable } from 'node:stream';
 import { errorText } from '../../protocol/errors.ts';
-import { type SampleBlock, type SampleSource, SourceError, type Tuning } from '../ports.ts';
+import { type SampleBlock, SourceError, type Tuning } from '../ports.ts';
 import { AlignmentSearch, SampleSplitter } from './alignment.ts';
 import type { Datatype } from './datatypes.ts';
+import type { GatedSource, SampleGate, SampleSpan } from './sampleGate.ts';
 
 interface PipedOptions {
-  /** Opens the byte stream, and destroys it when the signal aborts. */
-  readonly open: (signal: AbortSignal) => Promise<Readable>;
+  /** Opens the byte stream, and destroys it when the signal aborts. Each chunk may overwrite the previous one. */
+  readonly open: (signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>;
   readonly datatype: Datatype;
   readonly rateHz: number;
   readonly centerHz: number;
@@ -18,12 +18,13 @@ interface PipedOptions {
  * Reads samples that another process writes to a byte stream, such as `hackrf_transfer -r -`. This supports live
  * 20 MHz receivers. If this process is too slow, the writer drops samples, which cannot be detected here.
  */
-export class PipedSource implements SampleSource {
+export class PipedSource implements GatedSource {
   readonly #options: PipedOptions;
   readonly #tuning: Tuning;
   readonly #closing = new AbortController();
   readonly #search: AlignmentSearch | undefined;
-  #input: Promise<Readable> | undefined;
+  #input: Promise<AsyncIterable<Uint8Array>> | undefined;
+  #reusedIq = new Float32Array();
   #position = 0;
 
   constructor(options: PipedOptions) {
@@ -48,7 +49,7 @@ export class PipedSource implements SampleSource {
     return this.#tuning;
   }
 
-  async *stream(signal: AbortSignal, mayReuseBuffer = false): AsyncGenerator<SampleBlock, void> {
+  async *stream(signal: AbortSignal, mayReuseBuffer = false, gate?: SampleGate): AsyncGenerator<SampleBlock, void> {
     const splitter = new SampleSplitter(this.#options.datatype.bytesPerSample);
     const input = await this.#openInput(signal);
     const stop = (): void => this.#closing.abort();
@@ -56,13 +57,13 @@ export class PipedSource implements SampleSource {
     if (signal.aborted) stop();
     try {
       let droppedBefore = 0;
-      let block: SampleBlock | undefined;
       for await (const chunk of input) {
         const bytes = splitter.split(chunk);
         if (bytes.length === 0) continue;
-        this.#search?.inspect(bytes);
-        block = this.#toBlock(bytes, droppedBefore, mayReuseBuffer ? block?.iq : undefined);
-        yield block;
+        const span = this.#advance(bytes, droppedBefore);
+        const isDecoded = gate?.(span) ?? true;
+        this.#search?.inspect(bytes, isDecoded);
+        if (isDecoded) yield this.#decode(bytes, span, mayReuseBuffer);
         const skippedBytes = this.#search?.takeCorrection() ?? 0;
         splitter.skip(skippedBytes);
         droppedBefore = skippedBytes === 0 ? 0 : 1;
@@ -80,23 +81,28 @@ export class PipedSource implements SampleSource {
   }
 
   /** Opens the stream once. The signal cancels only the opening, and `close` ends the stream. */
-  async #openInput(signal: AbortSignal): Promise<Readable> {
+  async #openInput(signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
     const stop = (): void => this.#closing.abort();
     signal.addEventListener('abort', stop, { once: true });
     try {
-      // The stream retains an error that occurs before it is read, so this listener only prevents a crash.
-      this.#input ??= this.#options.open(this.#closing.signal).then((input) => input.on('error', () => {}));
+      this.#input ??= this.#options.open(this.#closing.signal);
       return await this.#input;
     } finally {
       signal.removeEventListener('abort', stop);
     }
   }
 
-  #toBlock(bytes: Uint8Array, droppedBefore: number, output: Float32Array | undefined): SampleBlock {
-    const iq = this.#options.datatype.decode(bytes, output);
+  #advance(bytes: Uint8Array, droppedBefore: number): SampleSpan {
+    const sampleCount = bytes.length / this.#options.datatype.bytesPerSample;
     const firstSample = this.#position + droppedBefore;
-    this.#position = firstSample + iq.length / 2;
+    this.#position = firstSample + sampleCount;
     const { centerHz, rateHz } = this.#tuning;
-    return { iq, centerHz, rateHz, firstSample, droppedBefore };
+    return { centerHz, rateHz, firstSample, droppedBefore, sampleCount };
+  }
+
+  #decode(bytes: Uint8Array, { sampleCount, ...position }: SampleSpan, mayReuseBuffer: boolean): SampleBlock {
+    if (mayReuseBuffer && this.#reusedIq.length < 2 * sampleCount) this.#reusedIq = new Float32Array(2 * sampleCount);
+    const output = mayReuseBuffer ? this.#reusedIq.subarray(0, 2 * sampleCount) : undefined;
+    return { iq: this.#options.datatype.decode(bytes, output), ...position };
   }
 }

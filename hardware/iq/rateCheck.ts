@@ -22,7 +22,7 @@ export class RateCheck {
     this.#clock = clock;
   }
 
-  addBlock({ firstSample: sample, rateHz }: SampleBlock): void {
+  addBlock({ firstSample: sample, rateHz }: Pick<SampleBlock, 'firstSample' | 'rateHz'>): void {
     const timeMs = this.#clock.elapsed();
     this.#lastArrivalMs = timeMs;
     this.#configuredHz = rateHz;

@@ -2,9 +2,10 @@
 
 import { connect, type Socket } from 'node:net';
 import { sleepUnlessAborted } from '../../timing/waiting.ts';
-import { type SampleBlock, type SampleSource, type SourceClock, SourceError, type Tuning } from '../ports.ts';
+import { type SampleBlock, type SourceClock, SourceError, type Tuning } from '../ports.ts';
 import { type Datatype, parseDatatypeName } from './datatypes.ts';
 import { parseHeader, type RtlHeader, rtlTcpHeaderBytes, setFrequency, setGain, setRate } from './rtlTcpProtocol.ts';
+import type { GatedSource, SampleGate } from './sampleGate.ts';
 import { SampleQueue } from './sampleQueue.ts';
 
 /** Timeout for the header. A busy server accepts a second connection but sends nothing. */
@@ -42,7 +43,7 @@ interface RtlTcpConnection {
 
 const cu8Datatype = parseDatatypeName('cu8') as Datatype;
 
-export class RtlTcpSource implements SampleSource {
+export class RtlTcpSource implements GatedSource {
   readonly #options: RtlTcpOptions;
   readonly #queue = new SampleQueue();
   #connection: RtlTcpConnection | undefined;
@@ -96,13 +97,13 @@ export class RtlTcpSource implements SampleSource {
     return this.#tuning;
   }
 
-  async *stream(signal: AbortSignal): AsyncGenerator<SampleBlock, void> {
+  async *stream(signal: AbortSignal, _isTransient?: boolean, gate?: SampleGate): AsyncGenerator<SampleBlock, void> {
     await this.open(signal);
     // Discard samples that arrived before the stream was requested.
     this.#queue.drop();
     while (!signal.aborted && !this.#isClosed) {
       const block = this.#queue.shift();
-      if (block !== undefined) yield this.#toBlock(block.bytes, block.droppedBytes / cu8Datatype.bytesPerSample);
+      if (block !== undefined) yield* this.#decode(block.bytes, block.droppedBytes / cu8Datatype.bytesPerSample, gate);
       else if (this.#connection === undefined) await this.#reconnect(signal);
       else await this.#waitForSamples(signal);
     }
@@ -116,11 +117,12 @@ export class RtlTcpSource implements SampleSource {
     this.#wakeReader();
   }
 
-  #toBlock(bytes: Uint8Array, droppedBefore: number): SampleBlock {
+  *#decode(bytes: Uint8Array, droppedBefore: number, gate: SampleGate | undefined): Generator<SampleBlock, void> {
     const { centerHz, rateHz } = this.#tuning;
-    const firstSample = this.#position + droppedBefore;
-    this.#position = firstSample + bytes.length / cu8Datatype.bytesPerSample;
-    return { iq: cu8Datatype.decode(bytes), centerHz, rateHz, firstSample, droppedBefore };
+    const sampleCount = bytes.length / cu8Datatype.bytesPerSample;
+    const position = { centerHz, rateHz, firstSample: this.#position + droppedBefore, droppedBefore };
+    this.#position = position.firstSample + sampleCount;
+    if (gate?.({ ...position, sampleCount }) ?? true) yield { iq: cu8Datatype.decode(bytes), ...position };
   }
 
   /** Waits for samples, a lost connection or the signal. */

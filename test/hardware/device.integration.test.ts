@@ -7,8 +7,9 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { describe, expect, onTestFinished, test } from 'vitest';
-import { openDevice } from '../../hardware/device.ts';
+import { setImmediate } from 'node:timers/promises';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { openDevice, openTransientChunks } from '../../hardware/device.ts';
 import { openSamples } from '../../hardware/index.ts';
 import { openPilotSink } from '../../hardware/iq/pilotSink.ts';
 import { openCsi } from '../../hardware/open.ts';
@@ -55,6 +56,50 @@ describe('raw samples', () => {
   test('are read from a TCP or Unix socket', async () => {
     for (const path of [undefined, join(temporaryDirectory(), 'rx')])
       expect(await countFrames((await serve((socket) => socket.end(samples), path)) + options)).toBe(8);
+  });
+
+  test('arrive intact although the reader reuses its buffer and pauses between chunks', async () => {
+    const bytes = Buffer.from(Uint32Array.from({ length: 250_000 }, (_, i) => i).buffer);
+    const pipe = makePipe();
+    for (const location of [pipe, await serve((socket) => socket.end(bytes))]) {
+      const chunks = await openTransientChunks(location, world, never);
+      const writing = location === pipe ? writeFile(pipe, bytes) : undefined;
+      const copies: Buffer[] = [];
+      for await (const chunk of chunks) {
+        await setImmediate();
+        copies.push(Buffer.from(chunk));
+      }
+      await writing;
+      expect(Buffer.concat(copies).equals(bytes)).toBe(true);
+    }
+  });
+
+  test('do not hold up timers while a slow machine works through a backlog', async () => {
+    const pipe = makePipe();
+    let nowMs = 0;
+    const turnsMs: number[] = [];
+    const after = (delayMs: number, run: () => void) => {
+      turnsMs.push(nowMs);
+      return world.clock.after(delayMs, run);
+    };
+    const clock = { elapsed: () => nowMs, after, cancel: world.clock.cancel };
+    const chunks = await openTransientChunks(pipe, { clock }, never);
+    const writing = writeFile(pipe, Buffer.alloc(1e6));
+    for await (const _chunk of chunks) nowMs += 5;
+    await writing;
+    expect(turnsMs.slice(0, 3)).toEqual([10, 20, 30]);
+  });
+
+  test('end with an error if their connection is reset', async () => {
+    const sockets: Socket[] = [];
+    const source = openSamples(
+      (await serve((socket) => sockets.push(socket) && socket.write(samples.subarray(0, 8)))) + options,
+      world,
+    );
+    const blocks = source.stream(never)[Symbol.asyncIterator]();
+    await blocks.next();
+    sockets[0]!.resetAndDestroy();
+    await expect(blocks.next()).rejects.toMatchObject({ code: 'SOURCE_LOST' });
   });
 
   test('are read from a device that is not a terminal', async () => {
@@ -195,12 +240,25 @@ describe('a serial port', { tags: 'python' }, () => {
     const speedAfterOpening = async (speed: string) => {
       stty(speed);
       await openAndClose(path);
-      return stty('speed').trim();
+      return /speed (\d+)/.exec(stty('-a'))?.[1];
     };
     expect(await speedAfterOpening('57600')).toBe('57600');
     const openFiles = readdirSync('/proc/self/fd').length;
     expect(await speedAfterOpening('9600')).toBe('921600');
     await until('the port to be closed', () => readdirSync('/proc/self/fd').length <= openFiles || undefined);
+  });
+
+  test('is opened by an stty that has no `speed` argument, like the one from uutils', async () => {
+    const { path, stty } = await plugIn();
+    const bin = temporaryDirectory();
+    const realStty = String(execFileSync('sh', ['-c', 'command -v stty'])).trim();
+    const script = `#!/bin/sh\n[ "$1" = speed ] && { echo "invalid argument 'speed'" >&2; exit 1; }\nexec ${realStty} "$@"\n`;
+    writeFileSync(join(bin, 'stty'), script, { mode: 0o755 });
+    vi.stubEnv('PATH', `${bin}:${process.env.PATH}`);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    stty('9600');
+    await openAndClose(path);
+    expect(stty('-a')).toContain('speed 921600 baud');
   });
 
   test('is refused with an impossible speed, and a pipe takes none', async () => {
