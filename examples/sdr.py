@@ -6,13 +6,15 @@
 It creates two named pipes in each directory: `rx` is the node's hardware.source, and `tx` is its hardware.sink.
 The nodes and this program can start and stop in any order. See docs/hardware.md.
 
-This flowgraph has been run only with the channel model, not with a real radio.
+The radio must be full-duplex. This flowgraph has been run with the channel model and an imitated radio, but not with
+a real one.
 """
 
 import argparse
 import fcntl
 import os
 import queue
+import re
 import select
 import signal
 import stat
@@ -21,13 +23,19 @@ import threading
 import time
 
 import numpy as np
-import pmt
 from gnuradio import blocks, channels, gr, soapy
 
 SAMPLE_TYPES = {"ci8": np.dtype("i1"), "ci16_le": np.dtype("<i2")}
 # The largest pipe buffer that Linux allows without privileges. The default holds only 1.6 ms at 20 Msps.
 PIPE_BYTES = 1 << 20
-BURST_TAG = "burst_length"
+# A pilot occupies 53 of 64 subcarrier spacings, including the unused one at the carrier.
+OCCUPIED_FRACTION = 53 / 64
+# SoapySDR's name for a port that a switch connects to either the transmitter or the receiver.
+SWITCHED_PORT = "TX/RX"
+HALF_DUPLEX_REFUSAL = (
+    "this radio is not supported, because it is half-duplex. The HackRF's driver returns to receiving as soon as a "
+    "pilot is queued, which cancels most pilots. Use a full-duplex radio, such as a USRP B200."
+)
 
 
 def make_pipe(directory, name):
@@ -59,45 +67,32 @@ class FromNode(gr.sync_block):
         self.fd = open_pipe(make_pipe(directory, "tx"), os.O_RDWR | os.O_NONBLOCK)
         self.options = options
         self.type = SAMPLE_TYPES[options.type]
-        self.partial_sample = b""
+        # Both directions reuse their buffers, because allocating them takes longer than converting the samples.
+        self.buffer = memoryview(bytearray(options.block * 2 * self.type.itemsize))
+        self.partial_bytes = 0
         self.is_streaming = False
-        self.burst = np.zeros(0, np.complex64)
 
-    def read(self, count, wait_seconds):
+    def read(self, output, wait_seconds):
+        """Converts the available samples into the output, and returns their number."""
         if not select.select([self.fd], [], [], wait_seconds)[0]:
-            return np.zeros(0, np.complex64)
+            return 0
         sample_bytes = 2 * self.type.itemsize
-        data = self.partial_sample + os.read(self.fd, count * sample_bytes - len(self.partial_sample))
-        end = len(data) - len(data) % sample_bytes
-        self.partial_sample = data[end:]
-        values = np.frombuffer(data[:end], self.type).astype(np.float32)
-        return (values / np.float32(np.iinfo(self.type).max)).view(np.complex64)
+        end = self.partial_bytes + os.readv(self.fd, [self.buffer[self.partial_bytes : len(output) * sample_bytes]])
+        count, self.partial_bytes = divmod(end, sample_bytes)
+        values = output[:count].view(np.float32)
+        values[:] = np.frombuffer(self.buffer, self.type, 2 * count)
+        values *= np.float32(1 / np.iinfo(self.type).max)
+        self.buffer[: self.partial_bytes] = self.buffer[end - self.partial_bytes : end]
+        return count
 
     def work(self, _inputs, outputs):
         [output] = outputs
-        if self.options.half_duplex and not self.options.model:
-            return self.send_burst(output)
         # A node that is streaming gets a moment to catch up, because silence inserted here could split a pilot.
-        samples = self.read(len(output), 0.05 if self.is_streaming else 0)
-        self.is_streaming = len(samples) > 0 and not self.options.half_duplex
-        if len(samples) == 0:
+        count = self.read(output, 0.05 if self.is_streaming else 0)
+        self.is_streaming = count > 0 and not self.options.half_duplex
+        if count == 0:
             output[:] = 0
-            return len(output)
-        output[: len(samples)] = samples
-        return len(samples)
-
-    def send_burst(self, output):
-        """Produces samples only for a pilot, so that the driver returns to receiving in between."""
-        if len(self.burst) == 0:
-            pilot = self.read(self.options.block, 0.1)
-            if len(pilot) == 0:
-                return 0
-            # The HackRF driver transmits only whole blocks.
-            self.burst = np.pad(pilot, (0, self.options.block - len(pilot)))
-            self.add_item_tag(0, self.nitems_written(0), pmt.intern(BURST_TAG), pmt.from_long(len(self.burst)))
-        count = min(len(output), len(self.burst))
-        output[:count], self.burst = self.burst[:count], self.burst[count:]
-        return count
+        return count or len(output)
 
 
 class ToNode(gr.sync_block):
@@ -108,11 +103,10 @@ class ToNode(gr.sync_block):
         self.path = make_pipe(directory, "rx")
         self.options = options
         self.type = SAMPLE_TYPES[options.type]
-        self.pending = bytearray()
-        self.block = first_block
+        self.values = np.empty(2 * max(first_block, options.block), np.float32)
+        self.block = np.empty(2 * first_block, self.type)
+        self.filled = 0
         self.blocks = queue.Queue(maxsize=2 + int(options.rate / options.block))
-        self.start_time = None
-        self.count = 0
         threading.Thread(target=self.write_blocks, daemon=True).start()
 
     def write_blocks(self):
@@ -127,30 +121,19 @@ class ToNode(gr.sync_block):
             except BrokenPipeError:
                 continue  # The node has closed the pipe, so wait until it opens the pipe again.
 
-    def missed_samples(self, arrived):
-        """Returns how many samples a half-duplex radio has missed while it was transmitting."""
-        now = time.monotonic()
-        self.start_time = self.start_time or now
-        missed = int((now - self.start_time) * self.options.rate) - self.count - arrived
-        missed = missed if missed > 0.002 * self.options.rate else 0
-        self.count += missed + arrived
-        return min(missed, int(self.options.rate))
-
     def work(self, inputs, _outputs):
         [samples] = inputs
-        sample_bytes = 2 * self.type.itemsize
-        # The node times frames by counting samples, so missed ones are replaced with silence.
-        if self.options.half_duplex and not self.options.model:
-            self.pending += bytes(self.missed_samples(len(samples)) * sample_bytes)
+        count = min(len(samples), (len(self.block) - self.filled) // 2)
         limit = np.iinfo(self.type).max
-        values = np.rint(samples.view(np.float32) * np.float32(limit))
-        self.pending += np.clip(values, -limit, limit).astype(self.type).tobytes()
-        while len(self.pending) >= self.block * sample_bytes:
+        values = np.multiply(samples[:count].view(np.float32), np.float32(limit), out=self.values[: 2 * count])
+        np.clip(np.rint(values, out=values), -limit, limit, out=values)
+        self.block[self.filled : self.filled + len(values)] = values
+        self.filled += len(values)
+        if self.filled == len(self.block):
             if not self.blocks.full():
-                self.blocks.put(self.pending[: self.block * sample_bytes])
-            del self.pending[: self.block * sample_bytes]
-            self.block = self.options.block
-        return len(samples)
+                self.blocks.put(self.block)
+            self.block, self.filled = np.empty(2 * self.options.block, self.type), 0
+        return count
 
 
 class Room(gr.sync_block):
@@ -249,22 +232,90 @@ def connect_model(graph, options):
     return parts
 
 
-def connect_device(graph, options):
-    [directory] = options.directories
+def warn(message):
+    print(f"warning: {message}", file=sys.stderr)
+
+
+def check_range(option, value, ranges, unit):
+    """Refuses a setting that the radio lacks. GNU Radio or the driver would continue with another value."""
+    if ranges and not any(span.minimum() <= value <= span.maximum() for span in ranges):
+        supported = ", ".join(f"{span.minimum():g} to {span.maximum():g}" for span in ranges)
+        sys.exit(f"{option} {value:g} is out of range: this radio supports {supported} {unit}")
+
+
+def set_bandwidth(radio, direction, rate):
+    """Selects the narrowest analogue filter that is as wide as the sample rate, or else the widest one."""
+    ranges = radio.get_bandwidth_range(0)
+    if not ranges:
+        return
+    wide_enough = [max(span.minimum(), rate) for span in ranges if span.maximum() >= rate]
+    bandwidth = min(wide_enough, default=max(span.maximum() for span in ranges))
+    radio.set_bandwidth(0, bandwidth)
+    if bandwidth < OCCUPIED_FRACTION * rate:
+        warn(f"the widest {direction} filter passes {bandwidth / 1e6:g} MHz, which cuts the pilots; lower --rate")
+
+
+def configure(radio, direction, antenna, gain, options):
+    """Tunes the receiver (rx) or the transmitter (tx), and prints the settings that its driver reports."""
+    if antenna is not None:
+        ports = radio.list_antennas(0)
+        if antenna not in ports:
+            sys.exit(f"--{direction}-antenna {antenna} does not exist: the ports are {', '.join(ports) or 'fixed'}")
+        radio.set_antenna(0, antenna)
+    check_range("--frequency", options.frequency, radio.get_frequency_range(0), "Hz")
+    radio.set_frequency(0, options.frequency)
+    set_bandwidth(radio, direction, options.rate)
+    # The range can depend on the frequency and the port, so the gain is set last.
+    gains = radio.get_gain_range(0)
+    check_range(f"--{direction}-gain", gain, [gains], "dB")
+    radio.set_gain(0, gain)
+    rate = radio.get_sample_rate(0)
+    if abs(rate / options.rate - 1) > 1e-4:
+        warn(f"the driver has changed the {direction} rate to {rate:.0f}; use that rate here and on the nodes")
+    print(
+        f"{direction}: port {radio.get_antenna(0)}, bandwidth {radio.get_bandwidth(0) / 1e6:g} MHz, "
+        f"gain {radio.get_gain(0):g} dB (range {gains.minimum():g} to {gains.maximum():g})"
+    )
+
+
+def open_radio(options):
+    """Returns the receiver and the transmitter of a full-duplex radio."""
+    if re.search(r"\bdriver\s*=\s*hackrf\b", options.device):
+        sys.exit(HALF_DUPLEX_REFUSAL)
     receiver = soapy.source(options.device, "fc32", 1, "", "", [""], [""])
     transmitter = soapy.sink(options.device, "fc32", 1, "", "", [""], [""])
+    # GNU Radio does not tell whether a radio is full-duplex, but a receiver without a port of its own cannot be.
+    if receiver.list_antennas(0) == [SWITCHED_PORT]:
+        sys.exit(HALF_DUPLEX_REFUSAL)
+    if options.rx_antenna == SWITCHED_PORT:
+        sys.exit(
+            f"--rx-antenna {SWITCHED_PORT} cannot receive, because the flowgraph transmits on that port all the time. "
+            "Receive on another port, and connect both ports to one antenna with a circulator."
+        )
+    if options.half_duplex:
+        warn("--half-duplex does not switch a radio between directions; it transmits silence between the pilots")
     # Automatic gain would follow the radio's own pilots, and change in the middle of its peer's.
     if receiver.has_gain_mode(0):
         receiver.set_gain_mode(0, False)
-    for radio, gain in (receiver, options.rx_gain), (transmitter, options.tx_gain):
+    # Both rates come first, because a new rate can reset the filters of both directions.
+    for radio in receiver, transmitter:
         radio.set_sample_rate(0, options.rate)
-        radio.set_frequency(0, options.frequency)
-        radio.set_gain(0, gain)
-    if options.half_duplex:
-        transmitter.set_length_tag_name(BURST_TAG)
+    configure(receiver, "rx", options.rx_antenna, options.rx_gain, options)
+    configure(transmitter, "tx", options.tx_antenna, options.tx_gain, options)
+    return receiver, transmitter
+
+
+def connect_device(graph, options):
+    [directory] = options.directories
+    try:
+        receiver, transmitter = open_radio(options)
+    except (RuntimeError, ValueError) as error:
+        sys.exit(f"cannot use --device {options.device}: {error}")
     from_node = FromNode(directory, options)
     to_node = ToNode(directory, options, first_block=options.block)
-    # Large buffers mean fewer calls into Python.
+    # Large buffers and steps mean fewer calls into Python. A USRP would cause one for every 2,000 samples.
+    for block in from_node, to_node:
+        block.set_output_multiple(max(1, options.block // 4))
     for producer in receiver, from_node:
         producer.set_min_output_buffer(2 * options.block)
     graph.connect(receiver, to_node)
@@ -277,15 +328,17 @@ def parse_options():
     add = parser.add_argument
     add("directories", nargs="+", metavar="directory", help="where to create a node's pipes")
     radio = parser.add_mutually_exclusive_group(required=True)
-    radio.add_argument("--device", help="SoapySDR arguments, such as driver=hackrf")
+    radio.add_argument("--device", help="SoapySDR arguments, such as driver=uhd")
     radio.add_argument("--model", action="store_true", help="connect the nodes through a simulated room")
     add("--rate", type=float, required=True, help="samples per second")
     add("--type", choices=SAMPLE_TYPES, default="ci8", help="sample type of both pipes (default: %(default)s)")
     add("--frequency", type=float, default=2.45e9, help="carrier in Hz (default: %(default)g)")
     add("--rx-gain", type=float, default=20, help="receiver gain in dB (default: %(default)g)")
-    add("--tx-gain", type=float, default=0, help="transmitter gain in dB (default: %(default)g)")
-    add("--half-duplex", action="store_true", help="the radio cannot receive while it transmits")
+    add("--tx-gain", type=float, default=0, help="transmitter gain in dB (default: %(default)g, which is very weak)")
+    add("--rx-antenna", help="receiver port, such as RX2 (default: the driver's choice)")
+    add("--tx-antenna", help="transmitter port, such as TX/RX (default: the driver's choice)")
     add("--block", type=int, default=131072, help="samples per transfer (default: %(default)d)")
+    add("--half-duplex", action="store_true", help="model: a radio cannot receive while it transmits")
     add("--ppm", type=float, default=40, help="model: crystal error between adjacent radios (default: %(default)g)")
     add("--doppler", type=float, default=4, help="model: Doppler shift in Hz (default: %(default)g, or 0.5 m/s)")
     options = parser.parse_args()

@@ -70,6 +70,11 @@ const probes: Readonly<Record<string, Probe>> = {
     ['-c', "import importlib.util, sys; sys.exit(importlib.util.find_spec('gnuradio') is None)"],
     'GNU Radio is not installed; install the Debian package gnuradio, or set GNURADIO_PYTHON to a Python that has it',
   ),
+  'soapysdr-dev': needsCommand(
+    'sh',
+    ['-c', 'echo "#include <SoapySDR/Version.h>" | c++ -E -x c++ -'],
+    'an imitated radio needs a C++ compiler and the SoapySDR headers (Debian packages g++ and libsoapysdr-dev)',
+  ),
   go: needsCommand(go, ['version'], 'Go is not installed (Debian package golang-go)'),
   'go-nats': needsFile(
     join(goPath, 'src/github.com/nats-io/nats.go'),
