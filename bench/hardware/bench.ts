@@ -1,19 +1,19 @@
 /**
  * `bench -- hardware` measures how fast captures and IQ samples are read. `--part <name>` runs one part, and `--quick`
- * runs one round.
+ * runs one round. Every limit is a ratio to a baseline from the same run, so that it does not depend on the machine.
  */
 import { execFile, execFileSync, spawn } from 'node:child_process';
-import { createWriteStream, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createReadStream, createWriteStream, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { finished } from 'node:stream/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { openCapture } from '../../hardware/csi/capture.ts';
+import { openDevice } from '../../hardware/device.ts';
 import { iqCsi } from '../../hardware/iq/iqCsi.ts';
 import { openSamples } from '../../hardware/iq/open.ts';
 import { pilotFile } from '../../hardware/iq/pilotFile.ts';
-import { Noise } from '../../hardware/noise.ts';
 import { sha256 } from '../../protocol/crypto.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { type Capture, captures, repeated } from '../../test/support/hardware/captures.ts';
@@ -29,6 +29,7 @@ import {
   type RunOptions,
   selectParts,
 } from '../report.ts';
+import { addImpairments, benchmarkNode, rateHz } from './node.ts';
 
 // ── Capture parsers: CPU time to parse in-memory bytes into frames ──
 
@@ -63,16 +64,19 @@ const buildParserInput = (capture: Capture, bytesMin = bytesPerRound): ParserInp
   return { bytes, records, repetitions: Math.ceil(bytesMin / bytes.length) };
 };
 
-/** Measures the baseline, which only sums the bytes. Returns MB/s. */
-const measureBaseline = async ({ bytes, repetitions }: ParserInput): Promise<number> => {
+/** The baseline, which only sums the bytes. Returns its CPU time in seconds. */
+const sumBytes = async (chunks: AsyncIterable<Uint8Array>): Promise<number> => {
   const startCpuSeconds = cpuSeconds();
   let sum = 0;
-  for await (const chunk of repeatChunks(bytes, repetitions))
+  for await (const chunk of chunks)
     for (let offset = 0; offset < chunk.length; offset++) sum += chunk[offset] as number;
-  const seconds = cpuSeconds() - startCpuSeconds;
   if (sum === 0) throw new BenchError('there are no bytes');
-  return (bytes.length * repetitions) / megabyte / seconds;
+  return cpuSeconds() - startCpuSeconds;
 };
+
+/** Measures the baseline. Returns MB/s. */
+const measureBaseline = async ({ bytes, repetitions }: ParserInput): Promise<number> =>
+  (bytes.length * repetitions) / megabyte / (await sumBytes(repeatChunks(bytes, repetitions)));
 
 /** Measures the parser of a capture format. Returns MB/s. */
 const measureParser = async (capture: Capture, content = buildParserInput(capture)): Promise<number> => {
@@ -95,14 +99,18 @@ const measureParser = async (capture: Capture, content = buildParserInput(captur
 /** A recording of this size must be read without keeping it in memory. */
 const longRecordingBytes = 2 ** 30;
 
-const memoryMibMax = 200;
+/** Maximum peak memory, relative to that of the baseline. Keeping the input would make it more than ten. */
+const memoryRatioMax = 2.5;
 
-const mebibyte = 2 ** 20;
+const peakMemoryMib = (): number => process.resourceUsage().maxRSS / 1_024;
 
-/** Reads a long recording, and returns the peak memory usage of the process in MiB. */
-const measurePeakMemory = async (capture: Capture): Promise<number> => {
-  await measureParser(capture, buildParserInput(capture, longRecordingBytes));
-  return (process.resourceUsage().maxRSS * 1024) / mebibyte;
+/** Reads a long recording, and returns the peak memory of the process after the baseline and after the parser. */
+const measurePeakMemory = async (capture: Capture) => {
+  const input = buildParserInput(capture, longRecordingBytes);
+  await measureBaseline(input);
+  const baselineMib = peakMemoryMib();
+  await measureParser(capture, input);
+  return { baselineMib, memory: peakMemoryMib() };
 };
 
 /** Minimum parser speed as a fraction of the baseline. An absolute limit in MB/s would depend on the machine. */
@@ -111,10 +119,12 @@ const speedRatioMin = 1 / 3;
 const benchmarkParsers = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
   const [nexmon] = captures;
   if (nexmon === undefined) throw new BenchError('there are no captures');
-  const memory = await measurePeakMemory(nexmon);
+  const { baselineMib, memory } = await measurePeakMemory(nexmon);
   logProgress(`a recording of 1 GiB: ${Math.round(memory)} MiB of memory`);
   const figures: Record<string, PartResult['figures'][string]> = { 'memory, 1 GiB read': figure('MiB', [memory]) };
-  const bars: PartResult['bars'][number][] = [checkThreshold('memory, 1 GiB read', memory, 'MiB', '<=', memoryMibMax)];
+  const bars: PartResult['bars'][number][] = [
+    checkThreshold('memory, 1 GiB read / summing it', memory / baselineMib, '×', '<=', memoryRatioMax),
+  ];
   for (const capture of captures) {
     const content = buildParserInput(capture);
     // The first round is a warm-up.
@@ -141,8 +151,6 @@ const benchmarkParsers = async ({ rounds, logProgress }: RunOptions): Promise<Pa
 
 // ── IQ samples: a 1 GB file of 16-bit samples at 20 Msps, with one frame per millisecond ──
 
-const rateHz = 20e6;
-
 const gigabyte = 1e9;
 
 const bytesPerSample = 4;
@@ -152,6 +160,9 @@ const bytesPerDecodedSample = 8;
 
 /** Frames in the 0.1 s chunk that is repeated to fill the file. Generating the whole signal would be too slow. */
 const framesPerChunk = 99;
+
+/** Maximum CPU time, relative to the baseline. */
+const fileRatioMax = 4;
 
 const neverAborted = new AbortController().signal;
 
@@ -184,17 +195,16 @@ const readSamples = async (path: string) => {
   const csi = iqCsi(openSamples(`${path}?type=ci16_le&rate=${rateHz}`, { clock }));
   const startMs = clock.elapsed();
   const startCpu = cpuSeconds();
-  let rss = 0;
-  for await (const _frame of csi.frames(neverAborted)) {
-    if (csi.counts.frames % 100 === 0) rss = Math.max(rss, process.memoryUsage.rss());
-  }
+  let frames = 0;
+  for await (const _frame of csi.frames(neverAborted)) frames++;
+  const seconds = cpuSeconds() - startCpu;
   await csi.close();
   const signalSeconds = csi.counts.bytes / bytesPerDecodedSample / rateHz;
   return {
-    frames: csi.counts.frames,
-    perCore: signalSeconds / (cpuSeconds() - startCpu),
+    frames,
+    seconds,
+    perCore: signalSeconds / seconds,
     byWallClock: (1_000 * signalSeconds) / (clock.elapsed() - startMs),
-    rss: rss / megabyte,
     gigabytes: (csi.counts.bytes * bytesPerSample) / bytesPerDecodedSample / gigabyte,
   };
 };
@@ -205,23 +215,30 @@ const benchmarkIqSamples = async ({ rounds, logProgress }: RunOptions): Promise<
     const path = join(folder, 'samples.raw');
     const expectedFrames = await writeSampleFile(path);
     const results: Awaited<ReturnType<typeof readSamples>>[] = [];
+    const ratios: number[] = [];
+    let baselineMib: number | undefined;
     for (let round = 0; round < rounds; round++) {
+      const baselineSeconds = await sumBytes(createReadStream(path));
+      baselineMib ??= peakMemoryMib();
       const sample = await readSamples(path);
+      ratios.push(sample.seconds / baselineSeconds);
       if (sample.frames !== expectedFrames) throw new BenchError(`found ${sample.frames} of ${expectedFrames} frames`);
       results.push(sample);
       logProgress(`iq: ${sample.gigabytes.toFixed(2)} GB, ${sample.perCore.toFixed(1)} × real time`);
     }
     const speedsPerCore = results.map((sample) => sample.perCore);
-    const rss = results.map((sample) => sample.rss);
+    const ratioName = 'IQ, CPU time / reading and summing the file';
+    const memoryRatio = peakMemoryMib() / (baselineMib ?? Number.NaN);
     return {
       figures: {
         'IQ at 20 Msps, by CPU time': figure('× real time', speedsPerCore),
         'IQ at 20 Msps, by the clock': figureFromSamples('× real time', results, ({ byWallClock }) => byWallClock),
-        'IQ, memory': figure('MB', rss),
+        [ratioName]: figure('×', ratios),
+        'IQ, memory': figure('MiB', [peakMemoryMib()]),
       },
       bars: [
-        checkThreshold('IQ at 20 Msps on one core', median(speedsPerCore), '× real time', '>=', 5),
-        checkThreshold('IQ, RSS on a 1 GB stream', Math.max(...rss), 'MB', '<=', 200),
+        checkThreshold(ratioName, median(ratios), '×', '<=', fileRatioMax),
+        checkThreshold('IQ, memory / reading and summing the file', memoryRatio, '×', '<=', memoryRatioMax),
       ],
     };
   } finally {
@@ -229,9 +246,12 @@ const benchmarkIqSamples = async ({ rounds, logProgress }: RunOptions): Promise<
   }
 };
 
-// ── A node's stream: 8-bit samples at 20 Msps from a named pipe, with a signed pilot every millisecond ──
+// ── A stream that is decoded completely: 8-bit samples at 20 Msps from a named pipe, with a signed pilot every millisecond ──
 
 const streamSeconds = 5;
+
+/** Maximum CPU time, relative to the baseline. */
+const streamRatioMax = 8;
 
 const plan = {
   frameDurationMs: 100,
@@ -240,37 +260,41 @@ const plan = {
   trainingPattern: sha256(Uint8Array.of(1)),
 };
 
-/** Returns one frame of the plan as a cheap radio receives it, with noise and a DC offset. */
-const generateStreamFrame = (): Int8Array => {
-  const { data } = pilotFile({ plan, rateHz, datatype: 'ci8', mac: Uint8Array.of(2, 0, 0, 0, 0, 1) });
-  const noise = new Noise(1);
-  return new Int8Array(data).map((value) => Math.round(value / 2 + 6 + noise.gaussian()));
-};
-
 const benchmarkStream = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
   const folder = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
   try {
     const file = join(folder, 'frame');
     const pipe = join(folder, 'rx');
-    writeFileSync(file, generateStreamFrame());
+    const { data } = pilotFile({ plan, rateHz, datatype: 'ci8', mac: Uint8Array.of(2, 0, 0, 0, 0, 1) });
+    writeFileSync(file, addImpairments(data));
     execFileSync('mkfifo', [pipe]);
     const files = Array.from({ length: (1_000 * streamSeconds) / plan.frameDurationMs }, () => file);
+    const startWriter = () => spawn('sh', ['-c', 'exec cat "$@" > "$0"', pipe, ...files], { stdio: 'inherit' });
     const speeds: number[] = [];
+    const ratios: number[] = [];
     for (let round = 0; round < rounds; round++) {
+      startWriter();
+      const baselineSeconds = await sumBytes(await openDevice(pipe, { clock }, neverAborted));
       const samples = openSamples(`${pipe}?type=ci8&rate=${rateHz}`, { clock });
       const csi = iqCsi(samples, { trainingPattern: plan.trainingPattern });
-      spawn('sh', ['-c', 'exec cat "$@" > "$0"', pipe, ...files], { stdio: 'inherit' });
+      startWriter();
       const startCpu = cpuSeconds();
       let pilots = 0;
       for await (const { details } of csi.frames(neverAborted)) if (details.signature !== undefined) pilots++;
-      speeds.push(streamSeconds / (cpuSeconds() - startCpu));
+      const seconds = cpuSeconds() - startCpu;
+      speeds.push(streamSeconds / seconds);
+      ratios.push(seconds / baselineSeconds);
       await csi.close();
       if (pilots !== files.length * plan.pilotSlots.length) throw new BenchError(`found only ${pilots} pilots`);
       logProgress(`stream: ${speeds.at(-1)?.toFixed(1)} × real time`);
     }
+    const ratioName = 'ci8 from a pipe, CPU time / reading and summing the pipe';
     return {
-      figures: { 'ci8 from a pipe at 20 Msps, by CPU time': figure('× real time', speeds) },
-      bars: [checkThreshold('ci8 from a pipe at 20 Msps on one core', median(speeds), '× real time', '>=', 1)],
+      figures: {
+        'ci8 from a pipe at 20 Msps, by CPU time': figure('× real time', speeds),
+        [ratioName]: figure('×', ratios),
+      },
+      bars: [checkThreshold(ratioName, median(ratios), '×', '<=', streamRatioMax)],
     };
   } finally {
     rmSync(folder, { recursive: true, force: true });
@@ -283,6 +307,7 @@ const parts: Readonly<Record<string, (scale: RunOptions) => Promise<PartResult>>
   parsers: benchmarkParsers,
   iq: benchmarkIqSamples,
   stream: benchmarkStream,
+  node: benchmarkNode,
 };
 
 const roundsDefault = 5;
