@@ -5392,6 +5392,9 @@ components:
           description: The signal, the error code and message, the operation that timed out, or the code that blocked the event
             loop.
           type: string
+        stack:
+          description: The error's name and message, the application's stack frames and the error's causes.
+          type: string
       required:
         - type
     LiveEnvelope:
@@ -5442,6 +5445,9 @@ components:
               type: string
             context:
               description: The context as plain data. '…' replaces omitted parts.
+            stack:
+              description: The error's name and message, the application's stack frames and the error's causes.
+              type: string
             cut:
               description: Whether data was omitted because of size or rate limits. If so, the context follows in an `@xstate.actor`
                 message.
@@ -6076,6 +6082,11 @@ components:
         background:
           description: Omits the health checks and the event loop lag, whose measurement would keep an idle node awake.
           type: boolean
+        stackOf:
+          description: The child whose last exit should include its `stack`.
+          type: string
+          minLength: 1
+          maxLength: 400
     HealthGetRequest:
       type: object
       properties: {}
@@ -6208,6 +6219,9 @@ components:
               reason:
                 type: string
                 description: "Why the message was not handled: `crashed`, `stopped`, `overflow`, …"
+              stack:
+                description: The error's name and message, the application's stack frames and the error's causes.
+                type: string
             required:
               - atMs
               - to
@@ -6499,6 +6513,9 @@ components:
             - active
             - done
             - unreadable
+        abandoned:
+          description: Returns only actors that have, or do not have, an abandoned task, timer or schedule.
+          type: boolean
         where:
           description: Returns only actors with these values in the fields listed in `durable.index`.
           type: object
@@ -6510,7 +6527,7 @@ components:
           type: string
           maxLength: 128
         details:
-          description: Whether to include `actors`, `states` and `statuses`.
+          description: Whether to include `actors`, `states`, `statuses` and `abandoned`.
           type: boolean
       required:
         - id
@@ -6540,6 +6557,10 @@ components:
                   - active
                   - done
                   - unreadable
+              abandoned:
+                description: Set if the actor has an abandoned task, timer or schedule.
+                type: boolean
+                const: true
               fields:
                 type: object
                 propertyNames:
@@ -6567,6 +6588,9 @@ components:
             type: string
           additionalProperties:
             type: integer
+        abandoned:
+          description: Number of actors with abandoned work, ignoring filters.
+          type: integer
       required:
         - total
         - keys
@@ -6668,6 +6692,9 @@ components:
                     type: string
                   context:
                     description: The context as plain data. '…' replaces omitted parts.
+                  stack:
+                    description: The error's name and message, the application's stack frames and the error's causes.
+                    type: string
                   cut:
                     description: Whether data was omitted because of size or rate limits. If so, the context follows in an `@xstate.actor`
                       message.
@@ -6743,6 +6770,9 @@ components:
                 description: "`crashed`, `hung`, `deadly` (a poison message) or `invalid`; `failed` for a job."
               error:
                 description: The error that the actor or job threw.
+                type: string
+              stack:
+                description: The error's name and message, the application's stack frames and the error's causes.
                 type: string
               isInternal:
                 description: Whether the event came from the actor's own task or timer.

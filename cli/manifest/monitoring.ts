@@ -81,7 +81,7 @@ export const monitoringCommands = [
     summary: 'list nodes or processes (add -a to include their actors)',
     description:
       'Shows one row per node: status, restarts, election state (epoch state for a device), uptime, pid, queued messages, memory and CPU time. With --watch, the CPU column shows the current use, where 100% is one core. A node that is running but not responding has the status silent. For an application, it shows one row per process.\n\nWith --keyed, it lists stored actors with their states. In a pipe, it prints only the keys, unless you add --json.',
-    json: '{cluster, units: [{id, role, activity, status, restarts, uptimeMs, pid, mailbox, lastExit, usage, …}]}; with --keyed, {actor, keys, actors: [{key, value, status, fields, atMs}]}',
+    json: '{cluster, units: [{id, role, activity, status, restarts, uptimeMs, pid, mailbox, lastExit, usage, …}]}; with --keyed, {actor, keys, actors: [{key, value, status, abandoned?, fields, atMs}]}',
     args: [subtreeArgument],
     listAliasArgs: [],
     options: [
@@ -99,6 +99,10 @@ export const monitoringCommands = [
         value: choice('active', 'done', 'unreadable'),
       },
       {
+        name: 'abandoned',
+        summary: 'with --keyed: show only actors whose task, timer or schedule has failed and is no longer retried',
+      },
+      {
         name: 'where',
         summary: 'with --keyed: show only actors whose `durable.index` fields have these values',
         value: text('json'),
@@ -109,6 +113,7 @@ export const monitoringCommands = [
       'isochron ps': 'list the nodes of the running cluster',
       'isochron ps -a --json': 'list all processes and actors as JSON',
       'isochron ps --keyed order --state paid --nats nats://127.0.0.1:4222': 'list all paid orders',
+      'isochron ps --keyed order --abandoned': 'list the orders whose dead letters must be resent',
     },
   },
   {

@@ -22,6 +22,11 @@ const actorKeySchema = z.string().min(1).max(128).optional().describe('The key o
 const eventSchema = z.looseObject({ type: z.string().max(128) });
 const doneReplySchema = z.object({ done: z.literal(true) });
 
+const stackSchema = z
+  .string()
+  .optional()
+  .describe("The error's name and message, the application's stack frames and the error's causes.");
+
 export const exitReasonSchema = z.object({
   type: z.enum(['normal', 'shutdown', 'killed', 'error', 'timeout', 'hung', 'outOfMemory']),
   detail: z
@@ -30,6 +35,7 @@ export const exitReasonSchema = z.object({
     .describe(
       'The signal, the error code and message, the operation that timed out, or the code that blocked the event loop.',
     ),
+  stack: stackSchema,
 });
 
 const supervisionSchema = z.object({
@@ -164,6 +170,7 @@ const listedActorSchema = z.object({
   key: z.string(),
   value: z.unknown().describe('State value of the statechart.'),
   status: keyStatusSchema.optional(),
+  abandoned: z.literal(true).optional().describe('Set if the actor has an abandoned task, timer or schedule.'),
   fields: z.record(z.string(), z.unknown()).describe('The fields listed in `durable.index`.'),
   atMs: z.number().optional().describe('When the actor last handled an external event, in Unix ms.'),
 });
@@ -177,6 +184,7 @@ const deadLetterSchema = z.object({
   incarnation: z.int().describe('The incarnation that should have handled the message, or that was handling it.'),
   event: z.unknown().describe('The event as plain data, truncated if it is large.'),
   reason: z.string().describe('Why the message was not handled: `crashed`, `stopped`, `overflow`, …'),
+  stack: stackSchema,
 });
 export type DeadLetter = z.infer<typeof deadLetterSchema>;
 
@@ -194,6 +202,7 @@ const storedDeadLetterSchema = z.object({
   cut: z.literal(true).optional(),
   reason: z.string().describe('`crashed`, `hung`, `deadly` (a poison message) or `invalid`; `failed` for a job.'),
   error: z.string().optional().describe('The error that the actor or job threw.'),
+  stack: stackSchema,
   isInternal: z.boolean().optional().describe("Whether the event came from the actor's own task or timer."),
 });
 
@@ -247,6 +256,7 @@ const snapshotSchema = z.looseObject({
   tags: z.array(z.string()).optional(),
   status: z.string().optional().describe('`active`, `done`, `error` or `stopped`.'),
   context: z.unknown().optional().describe("The context as plain data. '…' replaces omitted parts."),
+  stack: stackSchema,
   cut: truncatedFlagSchema,
 });
 
@@ -338,6 +348,7 @@ export const supervisorMethods = {
         .boolean()
         .optional()
         .describe('Omits the health checks and the event loop lag, whose measurement would keep an idle node awake.'),
+      stackOf: actorIdSchema.optional().describe('The child whose last exit should include its `stack`.'),
     }),
     reply: treeNodeSchema,
     ...readOnlyMethodOptions,
@@ -429,12 +440,16 @@ export const supervisorMethods = {
         .optional()
         .describe('Returns only actors in this state or in one of its substates, such as `paying.card`.'),
       status: keyStatusSchema.optional().describe('Returns only actors with this status.'),
+      abandoned: z
+        .boolean()
+        .optional()
+        .describe('Returns only actors that have, or do not have, an abandoned task, timer or schedule.'),
       where: z
         .record(z.string(), z.unknown())
         .optional()
         .describe('Returns only actors with these values in the fields listed in `durable.index`.'),
       search: z.string().max(128).optional().describe('Returns only keys that contain this text, ignoring case.'),
-      details: z.boolean().optional().describe('Whether to include `actors`, `states` and `statuses`.'),
+      details: z.boolean().optional().describe('Whether to include `actors`, `states`, `statuses` and `abandoned`.'),
     }),
     reply: z.object({
       total: z.int().describe('Number of matching actors across all pages.'),
@@ -445,6 +460,7 @@ export const supervisorMethods = {
         .record(z.string(), z.int())
         .optional()
         .describe('Number of actors with each status, ignoring filters.'),
+      abandoned: z.int().optional().describe('Number of actors with abandoned work, ignoring filters.'),
     }),
     ...readOnlyMethodOptions,
   },

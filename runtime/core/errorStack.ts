@@ -10,19 +10,22 @@ const framesOfCauseMax = 3;
 /** Maximum number of causes. It also bounds the members of an `AggregateError`. */
 const causesMax = 5;
 const lineCharsMax = 300;
-/** The stack is stored with each dead letter, and sent with each failed child of a tree. */
-const stackCharsMax = 4_000;
+/** The stack is stored with each dead letter, and must fit into one log field. */
+const stackCharsMax = 2_000;
 
 const framePattern = /^\s+at \S/;
 const nodeFramePattern = /[( ]node:|\((?:<anonymous>|index \d+)\)$/;
 const dependencyFramePattern = /[/\\]node_modules[/\\]/;
 const xstateFramePattern = /[/\\]node_modules[/\\]xstate[/\\]/;
 
+/** Matches this file's own frame, in the source or in the built package. */
+const ownFramePattern = /(?:\(|at )([^(\n]*[/\\](?:runtime(?=[/\\]core[/\\]errorStack)|dist(?=[/\\]chunks[/\\]\d+-)))/;
+
 /**
- * The folder of the runtime's own code, which is outside `node_modules` in a checkout or a linked package. A bundler
- * that writes CommonJS leaves `import.meta.url` undefined.
+ * The folder of the runtime's own code, which is outside `node_modules` in a checkout or a linked package. It is read
+ * from a stack, so that source maps and loaders affect it as they affect other frames. It is undefined in a bundle.
  */
-const runtimeFolder = URL.canParse('..', import.meta.url) ? new URL('..', import.meta.url).pathname : undefined;
+const runtimeFolder = ownFramePattern.exec(String(new Error('locate').stack).split('\n')[1] ?? '')?.[1];
 
 const isRuntimeFrame = (frame: string): boolean => runtimeFolder !== undefined && frame.includes(runtimeFolder);
 
@@ -45,15 +48,17 @@ const toLine = (text: string): string => {
   return line.length > lineCharsMax ? `${line.slice(0, lineCharsMax)}…` : line;
 };
 
-const headingOf = (error: unknown): string => {
-  if (!isErrorLike(error)) return toLine(errorText(error));
+const rawHeadingOf = (error: unknown): string => {
+  if (!isErrorLike(error)) return errorText(error);
   const { name, message, code } = error;
   // A subclass that does not set `name` inherits 'Error', so its class name says more.
   const className = error instanceof Error && name === 'Error' ? error.constructor.name : '';
   const codeText = typeof code === 'string' && !message.includes(code) ? ` [${code}]` : '';
   const label = className || (typeof name === 'string' && name) || 'Error';
-  return toLine(`${label}${codeText}${message === '' ? '' : `: ${message}`}`);
+  return `${label}${codeText}${message === '' ? '' : `: ${message}`}`;
 };
+
+const headingOf = (error: unknown): string => toLine(rawHeadingOf(error));
 
 /** Returns the application's frames. If there are none, it returns the frames that best locate the error. */
 const selectFrames = (error: ErrorLike): readonly string[] => {
@@ -67,7 +72,7 @@ const selectFrames = (error: ErrorLike): readonly string[] => {
   const applicationFrames = foreignFrames.filter((frame) => !dependencyFramePattern.test(frame));
   if (applicationFrames.length > 0) return applicationFrames;
   // The runtime's own errors explain themselves. Any other error comes from a dependency, from a bug in the runtime, or
-  // from an application that is installed in `node_modules` or bundled with the runtime.
+  // from an application that is installed in `node_modules`.
   return foreignFrames.length > 0 || error instanceof IsochronError ? foreignFrames : frames;
 };
 
@@ -86,9 +91,8 @@ const withCauses = (error: unknown): readonly unknown[] => {
   return [...chain];
 };
 
-const formatError = (error: unknown): string => {
-  if (!isErrorLike(error)) return `A value that is not an Error was thrown, so it has no stack: ${headingOf(error)}`;
-  const sections = withCauses(error).map((link, index) =>
+const formatChain = (chain: readonly unknown[]): string => {
+  const sections = chain.map((link, index) =>
     index === 0
       ? [headingOf(link), ...frameLinesOf(link, framesMax)]
       : [`Caused by: ${headingOf(link)}`, ...frameLinesOf(link, framesOfCauseMax)],
@@ -97,6 +101,20 @@ const formatError = (error: unknown): string => {
   // Drop frames from the longest section, because every cause matters more than the outer frames.
   while (join().length > stackCharsMax) sections.reduce((a, b) => (b.length > a.length ? b : a)).pop();
   return join();
+};
+
+/** The last stack that was formatted. A crash loop throws the same error again and again. */
+let lastStack = { rawText: '', text: '' };
+
+const formatError = (error: unknown): string => {
+  // An error such as `WorkerDiedError` only reports the crash of another thread or process.
+  const exitStack = error instanceof IsochronError && (error as { reason?: { stack?: unknown } }).reason?.stack;
+  if (typeof exitStack === 'string') return exitStack;
+  if (!isErrorLike(error)) return `A value that is not an Error was thrown, so it has no stack: ${headingOf(error)}`;
+  const chain = withCauses(error);
+  const rawText = chain.map((link) => `${rawHeadingOf(link)}\n${isErrorLike(link) && link.stack}`).join('\n');
+  if (rawText !== lastStack.rawText) lastStack = { rawText, text: formatChain(chain) };
+  return lastStack.text;
 };
 
 /** Returns the redacted stack of any thrown value. It never throws. */
@@ -108,6 +126,10 @@ export const errorStack = (error: unknown): string => {
     return 'A value that cannot be read was thrown';
   }
 };
+
+/** Returns the name of the error that a stack describes. */
+export const errorNameOf = (stack: string | undefined): string =>
+  /^([\w$]+)(?: \[|:|\n|$)/.exec(stack ?? '')?.[1] ?? 'Error';
 
 /**
  * Gives `target` a `stack` that is not enumerable, like that of an `Error`, so that serialising the object does not

@@ -11,7 +11,7 @@
  */
 import type { AnyEventObject } from 'xstate';
 import type { HistoryStep } from '../../protocol/supervisor/verbs.ts';
-import { describeExit, type ExitReason, isAbnormal } from '../core/child/exitReason.ts';
+import { describeExit, type ExitReason, isAbnormal, stackOf } from '../core/child/exitReason.ts';
 import type { RecordedStep } from '../core/child/recordedStep.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import { withoutSecrets } from '../observability/log/redact.ts';
@@ -120,15 +120,17 @@ export class FlightRecorder {
   /** Records the end of an incarnation. @param killedBy who requested the kill, if it was deliberate */
   addExit(atMs: number, reason: ExitReason, killedBy?: string): void {
     const lastStep = this.#lastEntry?.step;
-    // Supervisors and external processes record no states, so their exits are not recorded either.
-    if (lastStep === undefined) return;
+    // An actor has no step if its machine has no states, or has never started. Only its failures are worth recording.
+    if (lastStep === undefined && !isAbnormal(reason)) return;
+    const { state = '', value = {} } = lastStep ?? {};
+    const stack = stackOf(reason);
     const type = (reason.type === 'error' && reason.at?.event) || 'xstate.stop';
     const describeError = (): string =>
       killedBy === undefined ? withoutSecrets(describeExit(reason)) : `killed manually by ${killedBy}`;
     const exit = isAbnormal(reason)
-      ? { status: 'error', error: describeError().slice(0, eventBytesMax) }
+      ? { status: 'error', error: describeError().slice(0, eventBytesMax), ...(stack !== undefined && { stack }) }
       : { status: reason.type === 'normal' ? 'done' : 'stopped' };
-    this.add({ atMs, type, state: lastStep.state, value: lastStep.value, exit });
+    this.add({ atMs, type, state, value, exit });
   }
 
   /** Returns the recorded steps, oldest first, in the format of `actor.history`. Their numbers can have gaps. */

@@ -5,7 +5,8 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import { Timeout } from '../../timing/timeout.ts';
-import { describeExit, type ExitReason } from '../core/child/exitReason.ts';
+import { describeExit, type ExitReason, stackOf } from '../core/child/exitReason.ts';
+import { errorNameOf } from '../core/errorStack.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
 import { eventSourceOf } from '../core/messaging/recipient.ts';
@@ -87,7 +88,16 @@ export class LivePublisher {
     const type = 'at' in reason && reason.at?.event ? reason.at.event : 'xstate.stop';
     const { value, tags } = this.#lastPublishedState;
     const message = reason.type === 'error' ? reason.message : describeExit(reason);
-    const snapshot = { value, tags: [...tags], status: 'error', error: { name: 'Error', message }, cut: true };
+    const stack = stackOf(reason);
+    const error = { name: errorNameOf(stack), message };
+    const snapshot = {
+      value,
+      tags: [...tags],
+      status: 'error',
+      error,
+      ...(stack !== undefined && { stack }),
+      cut: true,
+    };
     this.#enqueue('@xstate.snapshot', { event: { type }, snapshot });
     this.#flush();
   }

@@ -23,7 +23,7 @@ import { Timeout } from '../../timing/timeout.ts';
 import { guestMarkerArgument, invalidModuleMessage, isModuleUrl, resolveCompiledModule } from '../base/builtModule.ts';
 import { clockOriginOf } from '../clock/clock.ts';
 import type { ChildHandle, ChildHooks, ChildView, Isolation, ProgramContext } from '../core/child/child.ts';
-import { type ExitReason, isAbnormal } from '../core/child/exitReason.ts';
+import { type ExitReason, isAbnormal, stackOf } from '../core/child/exitReason.ts';
 import { type AnyDefinition, factsPublishedBy } from '../core/definition/define.ts';
 import { withLazyStack } from '../core/errorStack.ts';
 import { UnitStateError } from '../core/errors.ts';
@@ -591,7 +591,7 @@ export class IsolatedChild implements ChildHandle {
     const exitReason = this.#exitReason ?? reason;
     const crash = exitReason !== 'ignored' && isAbnormal(exitReason) ? exitReason : undefined;
     if (this.#resolveDispatch !== undefined) this.#finishDispatch(this.#takeInterruptedDispatch(crash));
-    this.#requeueUnhandledEvents(crash !== undefined);
+    this.#requeueUnhandledEvents(crash);
     if (exitReason === 'ignored') this.#options.hooks.ignored?.();
     else this.#options.hooks.exited(exitReason);
   }
@@ -607,11 +607,11 @@ export class IsolatedChild implements ChildHandle {
   }
 
   /** Hands back the events that the guest never began. Those that it may have begun become dead letters. */
-  #requeueUnhandledEvents(hasCrashed: boolean): void {
+  #requeueUnhandledEvents(crash: ExitReason | undefined): void {
     const { hooks, isolation } = this.#options;
     const { lostEvents, unstartedEvents } = this.#inFlightEvents.takeAll(isolation);
     for (const event of lostEvents.slice(this.#isApplied ? 1 : 0))
-      hooks.undelivered?.(event, hasCrashed ? 'crashed' : 'stopped');
+      hooks.undelivered?.(event, crash === undefined ? 'stopped' : 'crashed', undefined, stackOf(crash));
     const unprocessedEvents = [...this.#deferredEvents, ...unstartedEvents];
     if (hooks.returned !== undefined) hooks.returned(unprocessedEvents);
     else for (const event of unprocessedEvents) hooks.undelivered?.(event, 'stopped');

@@ -121,7 +121,7 @@ export interface SerializedFailure extends SerializedError {
     readonly name: string;
     readonly stack: string | undefined;
     readonly code?: string;
-    readonly cause?: SerializedFailure;
+    readonly cause?: SerializedFailure | undefined;
   };
 }
 
@@ -137,14 +137,15 @@ export const serializeFailure = (error: unknown, depth = 0): SerializedFailure =
     name,
     stack,
     ...(typeof code === 'string' && { code }),
-    ...(cause instanceof Error && depth < causesMax && { cause: serializeFailure(cause, depth + 1) }),
+    ...(cause !== undefined && cause !== null && depth < causesMax && { cause: serializeFailure(cause, depth + 1) }),
   };
   return { ...serializedError, more: details };
 };
 
 export const deserializeFailure = (failure: SerializedFailure): Error => {
   const error = deserializeError(failure);
-  const { cause, ...details } = failure.more ?? {};
+  // A thrown value that was not an error has no stack, and the frames of this function would only mislead.
+  const { cause, ...details } = failure.more ?? { stack: `${error.name}: ${error.message}` };
   const fields = { ...details, ...(cause && { cause: deserializeFailure(cause) }) };
   for (const [field, value] of Object.entries(fields))
     Object.defineProperty(error, field, { value, configurable: true, writable: true, enumerable: field === 'code' });

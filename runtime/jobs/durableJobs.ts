@@ -118,6 +118,7 @@ interface OwningPool {
   readonly runningJobs: RunningJobs;
   /** Returns the keyed actors of the pool's jobs, once they are available. */
   readonly actors: () => KeyedActors | undefined;
+  readonly onFailed: (id: string, failure: { readonly error: string; readonly stack: string }) => void;
 }
 
 /** Returns the supervised child that runs the actors of a pool's durable jobs. */
@@ -146,6 +147,7 @@ export const defineDurableJobs = (
               error: errorText(error),
               stack: errorStack(error),
             } as const;
+            pool.onFailed(key, deadLetter);
             pool.actors()?.addDeadLetter?.(tokenOf(name, key), deadLetter);
           };
           const work = async (input: unknown, signal: AbortSignal): Promise<unknown> => {
@@ -175,8 +177,16 @@ export const defineDurableJobs = (
       }),
     ),
     // Do not wait for jobs at shutdown: another process resumes them, and some may not even have left the queue.
-    { idleMs, keepMs, shutdown: 'kill', ...(shards !== undefined && { shards }) },
+    { idleMs, keepMs, shutdown: 'kill', project: withoutStack, ...(shards !== undefined && { shards }) },
   );
+
+/** A failed job's state holds its stack for `run`, but callers over HTTP and NATS must not see it. */
+const withoutStack = ({ context }: { readonly context: JobContext }): { readonly context: JobContext } => {
+  const { error } = context;
+  if (error?.more === undefined) return { context };
+  const more = { ...error.more, stack: undefined, cause: undefined };
+  return { context: { ...context, error: { ...error, more } } };
+};
 
 /** Timers need a finite delay, so about 30 years stand for no timeout. */
 const infiniteTimeoutMs = 1e12;

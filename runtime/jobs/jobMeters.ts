@@ -1,6 +1,6 @@
 /** The counters of a pool, for its status and its metrics. */
 
-import { describeExit, type ExitReason } from '../core/child/exitReason.ts';
+import { describeExit, type ExitReason, stackOf } from '../core/child/exitReason.ts';
 import type { RuntimeWorld } from '../core/runtimeWorld.ts';
 import type { Counter, Histogram } from '../world/world.ts';
 import type { JobCallOutcome } from './jobCall.ts';
@@ -47,7 +47,7 @@ export class JobMeters {
   /** Counts an unexpected worker exit. */
   recordWorkerExit(worker: string, reason: ExitReason): void {
     this.#world.metrics.count('job_workers_lost_total', { pool: this.#pool, reason: reason.type });
-    this.#world.log.warn('worker_replaced', { unit: worker, reason: describeExit(reason) });
+    this.#world.log.warn('worker_replaced', { unit: worker, reason: describeExit(reason), stack: stackOf(reason) });
   }
 
   close(): void {

@@ -114,7 +114,13 @@ export class JobPool implements ChildHandle, WorkerHooks {
       defineDurableJobs(
         name,
         { keepMs, shards: this.#options.shards },
-        { run, runningJobs: this.runningDurableJobs, actors },
+        {
+          run,
+          runningJobs: this.runningDurableJobs,
+          actors,
+          onFailed: (key, { error, stack }) =>
+            this.#context.world.log.warn('job_failed', { unit: this.id, key, error, stack }),
+        },
       ),
       hooks,
       this.#context,

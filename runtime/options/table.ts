@@ -314,6 +314,7 @@ export const optionTable = {
   keys: {
     state: anything,
     status: lenient(oneOf('active', 'done', 'unreadable')),
+    abandoned: flag,
     where: lenient(object),
     search: lenient(text),
     order: lenient(oneOf('oldest', 'newest')),

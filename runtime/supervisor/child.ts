@@ -10,7 +10,7 @@ import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import type { Clock, Timer } from '../../timing/clock.ts';
 import type { ChildHandle, ChildHooks } from '../core/child/child.ts';
-import { describeExit, type ExitReason, isAbnormal } from '../core/child/exitReason.ts';
+import { describeExit, type ExitReason, isAbnormal, stackOf } from '../core/child/exitReason.ts';
 import type { RecordedStep } from '../core/child/recordedStep.ts';
 import { StartDeclinedError, toExitReason } from '../core/errors.ts';
 import { type AttributionTarget, runAttributedTo } from '../core/instance/attribution.ts';
@@ -390,9 +390,9 @@ export class Child implements MailboxHost, DirectoryEntry {
     this.#singletonDestination?.settle?.(event, isCommitted);
   }
 
-  undelivered(event: AnyEventObject, reason: string, incarnation = this.incarnation): void {
+  undelivered(event: AnyEventObject, reason: string, stack?: string, incarnation = this.incarnation): void {
     this.deadLetters++;
-    this.directory.undelivered({ id: this.id, actor: this.actor, incarnation }, event, reason);
+    this.directory.undelivered({ id: this.id, actor: this.actor, incarnation }, event, reason, stack);
   }
 }
 
@@ -478,13 +478,16 @@ export class Incarnation implements ChildHooks, AttributionTarget {
     const { child, number, killReason } = this;
     if (!this.#isCurrent) return;
     const exitReason = killReason !== undefined && reason.type === 'killed' ? killReason : reason;
-    child.mailbox.onReceiverExited(isAbnormal(exitReason));
+    child.mailbox.onReceiverExited(isAbnormal(exitReason), stackOf(exitReason));
     if (exitReason.type === 'normal') child.recordFinalState(this.unit);
     this.#detachFromChild();
     child.lastExit = exitReason;
     child.lastMachineCrash = undefined;
     child.killedBy = exitReason.type === 'killed' ? this.killedBy : undefined;
-    child.recorder.addExit(child.clock.now(), exitReason, child.killedBy);
+    const { kind, definition } = child.baseDefinition;
+    // Supervisors and external processes record no states, so their exits are not recorded either.
+    if (kind === 'actor' || (kind === 'program' && definition.isSingleton))
+      child.recorder.addExit(child.clock.now(), exitReason, child.killedBy);
     const input = { type: 'child.exited', id: child.name, incarnation: number, reason: exitReason } as const;
     child.supervisor.onChildExited(child, input);
   }
@@ -524,8 +527,8 @@ export class Incarnation implements ChildHooks, AttributionTarget {
 
   // ── Messages ──────────────────────────────────────────────────────────────
 
-  undelivered(event: AnyEventObject, reason: string): void {
-    this.child.undelivered(event, reason, this.number);
+  undelivered(event: AnyEventObject, reason: string, _cause?: string, stack?: string): void {
+    this.child.undelivered(event, reason, stack, this.number);
   }
 
   /** Called when the current event has taken effect, so that a later crash does not make it a dead letter. */

@@ -3,7 +3,7 @@
  * A temporary child is removed, and the children of a supervisor that escalates are replaced.
  */
 import type { DetachedCrash } from '../../protocol/supervisor/verbs.ts';
-import { describeExit, type ExitReason } from '../core/child/exitReason.ts';
+import { describeExit, type ExitReason, stackOf } from '../core/child/exitReason.ts';
 import { childNameOf, type SupervisorDefinition } from './tree.ts';
 
 interface Crash {
@@ -24,6 +24,10 @@ export class DetachedCrashes {
 
   add(crash: Crash): void {
     this.#crashes = [...this.#crashes.filter(({ id }) => id !== crash.id), crash].slice(-crashesMax);
+  }
+
+  findStack(id: string): string | undefined {
+    return stackOf(this.#crashes.find((crash) => crash.id === id)?.reason);
   }
 
   /** Lists the latest crash of each child, oldest first. `nowMs` is monotonic time. */

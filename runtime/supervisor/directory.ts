@@ -163,9 +163,9 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
   }
 
   /** Records a dead letter and notifies its listeners. */
-  undelivered(addressee: Addressee, event: AnyEventObject, reason: string): void {
+  undelivered(addressee: Addressee, event: AnyEventObject, reason: string, stack?: string): void {
     const { id, incarnation } = addressee;
-    this.deadLetters.add(addressee, event, reason);
+    this.deadLetters.add(addressee, event, reason, stack);
     this.notices.publish({ type: 'deadLetter', id, incarnation, event, reason });
   }
 }

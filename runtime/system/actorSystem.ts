@@ -6,7 +6,7 @@
 
 import type { AnyStateMachine, ContextFrom, InputFrom } from 'xstate';
 import type { HistoryStep, TreeNode } from '../../protocol/supervisor/verbs.ts';
-import { type ExitReason, isAbnormal } from '../core/child/exitReason.ts';
+import { describeExit, type ExitReason, isAbnormal } from '../core/child/exitReason.ts';
 import type { ActorDefinition, ActorWorld, SendingBus } from '../core/definition/define.ts';
 import type { JobDefinition, Pool } from '../core/definition/job.ts';
 import type { AnyNameIfGeneric, CheckedKeys, CheckedName, StatePathOf } from '../core/definition/machineNames.ts';
@@ -62,6 +62,9 @@ export interface StopOptions {
 /** Identifies a supervisor by its definition, id or name. The node's name refers to the root supervisor. */
 type SupervisorSelector = string | SupervisorDefinition;
 
+/** The shutdown timeout of a healthy system when the failure of another system ends the process. */
+const forcedStopMs = 10_000;
+
 /** Whether the tree exited because of a failure or an escalation, rather than by request. */
 const isFailure = (reason: ExitReason): boolean =>
   isAbnormal(reason) || (reason.type === 'shutdown' && reason.gaveUp !== undefined);
@@ -107,7 +110,9 @@ export class ActorSystem {
     { tree, world: customWorld, store, nats, log, metered = true, staysUp = false }: CreateSystemOptions,
     cleanUp: () => Promise<void>,
   ) {
-    this.#lifetime = new ProcessLifetime(customWorld === undefined ? tree.name : undefined, staysUp);
+    this.#lifetime = new ProcessLifetime(customWorld === undefined ? tree.name : undefined, staysUp, () =>
+      this.stop({ withinMs: forcedStopMs }),
+    );
     this.#world = world;
     this.#storageOptions = { store, nats, world: customWorld };
     const system = new System({ world, tree, metered, onExit: () => {}, logsSlowDispatches: log !== undefined });
@@ -121,8 +126,7 @@ export class ActorSystem {
         await Promise.race([cleanUp(), cleanupSkipped]);
       } finally {
         const hasFailed = this.#isUp && !this.#stopController.signal.aborted && isFailure(reason);
-        // A system with a custom environment (`world`), such as a simulation, must not affect the process's exit code.
-        this.#finish(hasFailed && customWorld === undefined);
+        this.#finish(hasFailed ? describeExit(reason) : undefined);
       }
       return reason;
     });
@@ -151,6 +155,7 @@ export class ActorSystem {
     const { withinMs } = options;
     if (withinMs !== undefined) this.#stopWithin(withinMs);
     this.#stopController.abort();
+    this.#lifetime.markStopRequested();
     this.#stoppedBySignal ||= isHandlingSignal();
     this.#restoreSignals ??= ignoreRepeatedSignals();
     this.#system.stop();
@@ -167,17 +172,17 @@ export class ActorSystem {
     this.#exited.then(cancel, cancel);
   }
 
-  #finish(hasFailed: boolean): void {
+  #finish(failure: string | undefined): void {
     this.#stopController.abort();
     this.#restoreSignals?.();
-    this.#lifetime.markExited(hasFailed);
+    this.#lifetime.markExited(failure);
     if (this.#stoppedBySignal && this.#system.unresponsive.size > 0) forceExitSoon(this.#system.unresponsive);
   }
 
   /**
    * Resolves with the exit reason when the system has exited. The reason is `shutdown`, and includes `gaveUp` if a
-   * child failed too often. Awaiting this keeps the process alive. If the tree fails and this property was never read,
-   * the process exits with code 1.
+   * child failed too often. Awaiting this keeps the process alive. If the tree fails and this property has not been read
+   * 3 seconds later, the process exits with code 1, even if it is still listening for connections.
    */
   get exited(): Promise<ExitReason> {
     return this.#lifetime.trackExited(this.#exited);
@@ -242,7 +247,8 @@ export class ActorSystem {
   ): Promise<KeysPage> {
     checkOptions('keys', query, optionTable.keys);
     // Every key resolves to the same collection of actors, so an arbitrary key is used to find it.
-    return this.#resolveKeyed(definition, 'any').actors.reading.keys(query);
+    const { reading, letters } = this.#resolveKeyed(definition, 'any').actors;
+    return reading.keys(query, letters);
   }
 
   /**

@@ -5,6 +5,7 @@
 
 import type { Timer } from '../../timing/clock.ts';
 import { createClock } from '../clock/clock.ts';
+import { exitAfterFailure } from './failureExit.ts';
 
 /** The failed systems whose `exited` promise the application never accessed. They make the process exit with code 1. */
 const unobservedFailures = new Set<ProcessLifetime>();
@@ -79,15 +80,21 @@ const timerDelayMaxMs = 2 ** 31 - 1;
 export class ProcessLifetime {
   readonly #treeName: string | undefined;
   readonly #keepsProcessAlive: boolean;
+  readonly #stop: () => Promise<unknown>;
   #hasExited = false;
+  #isStopRequested = false;
   #isExitObserved = false;
   /** Whether `exited` is being awaited, which keeps the process alive. */
   #isAwaited = false;
   #keepAliveTimer: Timer | undefined;
   #hasWarned = false;
 
-  /** @param treeName the tree's name for the warning about an early exit, or undefined to print no warning */
-  constructor(treeName: string | undefined, staysUp: boolean) {
+  /**
+   * @param treeName the tree's name, or undefined if the system has a custom World and so does not belong to the process
+   * @param stop stops the system before the failure of another system ends the process
+   */
+  constructor(treeName: string | undefined, staysUp: boolean, stop: () => Promise<unknown>) {
+    this.#stop = stop;
     this.#treeName = treeName;
     this.#keepsProcessAlive = staysUp;
   }
@@ -125,12 +132,24 @@ export class ProcessLifetime {
     );
   }
 
-  /** Unregisters the system after its exit. `hasFailed` is true if the tree failed. */
-  markExited(hasFailed: boolean): void {
+  /** An application that stops a failed system is shutting down or replacing it, and is not interrupted. */
+  markStopRequested(): void {
+    this.#isStopRequested = true;
+  }
+
+  /** Unregisters the system after its exit. @param failure why the tree failed, if it did */
+  markExited(failure: string | undefined): void {
     this.#hasExited = true;
     if (this.#keepAliveTimer !== undefined) createClock().cancel(this.#keepAliveTimer);
     if (runningSystems.delete(this) && runningSystems.size === 0) process.off('beforeExit', onBeforeExit);
-    if (hasFailed && !this.#isExitObserved) registerLifetime(unobservedFailures, this, 'exit', onExit);
+    if (failure === undefined || this.#treeName === undefined || this.#isExitObserved) return;
+    registerLifetime(unobservedFailures, this, 'exit', onExit);
+    exitAfterFailure({
+      description: `the tree '${this.#treeName}' has failed: ${failure}`,
+      isHandled: () => this.#isStopRequested || !unobservedFailures.has(this),
+      stopOthers: () =>
+        Promise.allSettled([...runningSystems].map((other) => other.#treeName !== undefined && other.#stop())),
+    });
   }
 }
 

@@ -250,6 +250,11 @@ export class RunningTree {
 
   // ── The tree ──────────────────────────────────────────────────────────────
 
+  /** Returns the stack of a crash in the tree's `detachedCrashes`. */
+  findDetachedStack(id: string): string | undefined {
+    return this.directory.detachedCrashes.findStack(id);
+  }
+
   /** Returns the tree as plain data, including the root. */
   tree(): TreeNode {
     const { state } = this.root.view();

@@ -38,6 +38,7 @@ import type { Destination } from '../supervisor/destination.ts';
 import { RunningSupervisor } from '../supervisor/supervisor.ts';
 import { supervisorMachine } from '../supervisor/views.ts';
 import type { Log, World } from '../world/world.ts';
+import { withExitStack, withNewestStacks } from './operatorStacks.ts';
 import type { RunningTree } from './runningTree.ts';
 
 /** Maximum size of a history reply, which must fit into a 1 MiB message. */
@@ -75,31 +76,22 @@ export const serveSystemMethods = (
     return { ...tree.tree(), ...processFields, ...(lagMs !== undefined && { loopLagMs: lagMs }) };
   };
   const handlers: Handlers = {
-    'supervisor.tree': ({ payload: { background, usage } }) =>
-      usage === true ? usageMeter.addUsage(describeTree(background)) : describeTree(background),
+    'supervisor.tree': ({ payload: { background, usage, stackOf: id } }) => {
+      const root = id === undefined ? describeTree(background) : withExitStack(tree, describeTree(background), id);
+      return usage === true ? usageMeter.addUsage(root) : root;
+    },
     'supervisor.restart': ({ payload }) => handleCommand(tree, 'command.restart', payload.id),
     'supervisor.stop': ({ payload }) => handleCommand(tree, 'command.stop', payload.id),
     'supervisor.start': ({ payload }) => handleCommand(tree, 'command.start', payload.id),
     'supervisor.kill': ({ from, payload }) => handleKill(tree, payload.id, payload.by ?? from),
-    'supervisor.deadLetters': ({ payload }) => tree.deadLetters(payload),
+    'supervisor.deadLetters': ({ payload }) => listRecentDeadLetters(tree, payload),
     'supervisor.explain': ({ payload }) => tree.explain(payload.id),
     'actor.send': ({ payload }) => handleSend(tree, world, payload),
     'actor.delete': ({ payload }) => handleDelete(tree, payload),
     // Activating a keyed actor creates it and runs its effects, so a viewer gets the stored or initial state instead.
     'actor.snapshot': ({ from, payload }) =>
       handleSnapshot(tree, world, from === viewer && payload.wakes ? { ...payload, wakes: undefined } : payload),
-    'actor.keys': async ({ payload: { id, details = false, ...query } }) => {
-      const { total, actors } = await tree.actorsOf(id).reading.keys(query);
-      const keys = actors.map(({ key }) => key);
-      if (!details) return { total, keys };
-      return {
-        total,
-        keys,
-        actors: actors.map((actor) => ({ ...actor, fields: toPlainData(actor.fields) as KeyedActorSummary['fields'] })),
-        states: tree.actorsOf(id).reading.states,
-        statuses: tree.actorsOf(id).reading.statuses,
-      };
-    },
+    'actor.keys': ({ payload }) => listKeys(tree, payload),
     'actor.history': async ({ payload: { id, key, ...query } }) => {
       if (key === undefined) return { isKept: true, steps: tree.child(id).recorder.history(query) };
       const { reading: storedActors, definition } = tree.actorsOf(id);
@@ -341,6 +333,26 @@ const newestStepsThatFit = (steps: readonly HistoryStep[], bytesMax: number): Hi
     return bytes > bytesMax;
   });
   return steps.slice(lastOmittedIndex + 1);
+};
+
+const listKeys = async (tree: RunningTree, { id, details = false, ...query }: VerbRequest<'actor.keys'>) => {
+  const { reading: storedActors, letters } = tree.actorsOf(id);
+  const { total, actors } = await storedActors.keys(query, letters);
+  const keys = actors.map(({ key }) => key);
+  if (!details) return { total, keys };
+  return {
+    total,
+    keys,
+    actors: actors.map((actor) => ({ ...actor, fields: toPlainData(actor.fields) as KeyedActorSummary['fields'] })),
+    states: storedActors.states,
+    statuses: storedActors.statuses,
+    abandoned: storedActors.abandonedCount,
+  };
+};
+
+const listRecentDeadLetters = (tree: RunningTree, query: VerbRequest<'supervisor.deadLetters'>) => {
+  const { letters, ...counts } = tree.deadLetters(query);
+  return { ...counts, letters: withNewestStacks(letters) };
 };
 
 /** Maximum total size of the events in a dead-letter reply, which must fit into one message. */

@@ -15,7 +15,7 @@ import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
 import { type Context, interactiveTimeout } from '../../context.ts';
 import type { ExitCode } from '../../exitCodes.ts';
-import { eventJson } from '../../render/stackTraces.ts';
+import { distinctStackLines, eventJson } from '../../render/stackTraces.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
 import { formatCount, plain } from '../../render/text.ts';
 import { formatDuration, timeText } from '../../times.ts';
@@ -31,10 +31,13 @@ export const run = async (context: Context, args: Arguments<'dead-letters'>): Pr
   const deadLetters = await gatherDeadLetters(connection, id, args.limit);
   if (id !== undefined && deadLetters.total === 0) await assertKnownId(connection, id);
   const { silent: unresponsiveWarnings, ...document } = deadLetters;
-  output.result({ cluster: connection.cluster, ...document }, () =>
+  output.result({ cluster: connection.cluster, ...document }, (paint) =>
     deadLetters.letters.length === 0
       ? 'no dead letters'
-      : tableLines(deadLetterColumns(clock.now()), deadLetters.letters, output).join('\n'),
+      : [
+          ...tableLines(deadLetterColumns(clock.now()), deadLetters.letters, output),
+          ...distinctStackLines(deadLetters.letters, ({ to }) => to, paint),
+        ].join('\n'),
   );
   if (!output.json) for (const line of truncationNotes(deadLetters)) output.message(line);
   for (const line of unresponsiveWarnings) output.message(line);

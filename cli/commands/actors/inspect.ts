@@ -2,7 +2,7 @@
 
 import { inspect } from 'node:util';
 import { askVerb } from '../../../bus/askVerb.ts';
-import { AskTimeoutError } from '../../../bus/errors.ts';
+import { AskTimeoutError, NoRespondersError } from '../../../bus/errors.ts';
 import {
   type ActorAddress,
   type Connection,
@@ -16,7 +16,7 @@ import { commandOn, connectTarget, type OperatorConnection } from '../../../clus
 import { UnknownIdError } from '../../../cluster/errors.ts';
 import { resolveKeyedAddress } from '../../../cluster/keyedRouting.ts';
 import { applicationRootName } from '../../../cluster/status/view.ts';
-import { ignoreIsochronError } from '../../../protocol/errors.ts';
+import { errorText, IsochronError, ignoreIsochronError } from '../../../protocol/errors.ts';
 import type { HistoryStep, PendingWork, TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
@@ -24,6 +24,7 @@ import type { Arguments } from '../../arguments.ts';
 import { type Context, interactiveTimeout } from '../../context.ts';
 import { type Output, type Paint, withAllowedColours } from '../../output.ts';
 import { lastExitText, nodeActivity, statusColour } from '../../render/cluster.ts';
+import { distinctStackLines, stackLines } from '../../render/stackTraces.ts';
 import { bytesText, formatCount, plain } from '../../render/text.ts';
 import { renderTree, type TreeItem } from '../../render/tree.ts';
 import { dateTimeText, formatDuration } from '../../times.ts';
@@ -116,7 +117,8 @@ const inspectActor = async (
 ): Promise<void> => {
   const { output } = context;
   const { id } = address;
-  const tree = await requestForActor(connection, address, 'supervisor.tree', { usage: true }, interactiveTimeout);
+  const request = { usage: true, stackOf: id };
+  const tree = await requestForActor(connection, address, 'supervisor.tree', request, interactiveTimeout);
   const actor = findInTree(tree, id);
   if (actor === undefined) throw unknownIdError(tree, id);
   // A stopped actor has no snapshot or statechart, and a set of keyed actors has no single state.
@@ -128,6 +130,8 @@ const inspectActor = async (
   const hasState = isRunning && keysPage === undefined;
   const snapshot = hasState ? await fetchSnapshot(connection, address, key) : null;
   const history = keysPage === undefined ? await fetchHistory(output, connection, address, key) : [];
+  const storesDeadLetters = isRunning && (actor.hasKeys === true || actor.isSingleton === true);
+  const deadLetters = storesDeadLetters ? await fetchDeadLetters(output, connection, address, key) : undefined;
   const definition = isRunning
     ? await requestForActor(connection, address, 'actor.definition', { id }, interactiveTimeout)
     : null;
@@ -139,6 +143,7 @@ const inspectActor = async (
     snapshot,
     definition: definition?.definition ?? null,
     ...(history.length > 0 && { history }),
+    ...(deadLetters && { deadLetters }),
   };
   output.result(document, (paint) =>
     [
@@ -153,6 +158,13 @@ const inspectActor = async (
           ]),
       ...(snapshot === null ? [] : snapshotLines(snapshot, output, paint)),
       ...(snapshot !== null && actor.actor === 'keyRotation' ? keySourceLines(snapshot.context) : []),
+      ...(deadLetters === undefined
+        ? []
+        : deadLetterLines(
+            deadLetters,
+            commandOn(context, connection, ['dead-letters', id, ...(key === undefined ? ['--kept'] : ['--key', key])]),
+            paint,
+          )),
       ...(history.length === 0 ? [] : [heading('history', paint), ...historyLines(history, key !== undefined, paint)]),
       ...(definition === null
         ? []
@@ -197,6 +209,38 @@ const fetchHistory = async (
   }
 };
 
+const deadLettersMax = 20;
+
+/** Returns the oldest stored dead letters, or undefined if there are none. */
+const fetchDeadLetters = async (
+  output: Output,
+  connection: Connection,
+  address: ActorAddress,
+  key: string | undefined,
+): Promise<VerbReply<'actor.letters'> | undefined> => {
+  try {
+    const request = { id: address.id, key, limit: deadLettersMax };
+    const page = await requestForActor(connection, address, 'actor.letters', request, historyRequestOptions);
+    return page.total === 0 ? undefined : page;
+  } catch (error) {
+    // The rest is still worth showing. Applications that run 0.3 or earlier do not serve this request.
+    const isUnsupported =
+      error instanceof NoRespondersError || (error instanceof IsochronError && error.code === 'UNKNOWN_VERB');
+    if (!isUnsupported) output.warn(`the dead letters could not be read: ${errorText(error)}`);
+    return undefined;
+  }
+};
+
+const deadLetterLines = (
+  { total, letters }: VerbReply<'actor.letters'>,
+  listCommand: string,
+  paint: Paint,
+): readonly string[] => [
+  heading('dead letters', paint),
+  `${total} stored; list them with: ${plain(listCommand)}`,
+  ...distinctStackLines(letters, ({ number }) => `#${number}`, paint),
+];
+
 /**
  * Explains the `channel`, `reason` and `entropy` fields of `keyRotation`, whose normal values could be mistaken for
  * faults.
@@ -227,6 +271,7 @@ const statusLines = (child: TreeNode, paint: Paint): readonly string[] => {
     ...(state === '' ? [] : [labelledLine('state', plain(state))]),
     labelledLine('restarts', `${restarts} (incarnation ${incarnation})`),
     ...(lastExit === undefined ? [] : [labelledLine('last exit', plain(lastExit))]),
+    ...(child.lastExit?.stack === undefined ? [] : stackLines(child.lastExit.stack, ' '.repeat(labelWidth))),
     labelledLine('isolation', pid === null ? isolation : `${isolation}, pid ${pid}`),
     labelledLine('mailbox', String(mailbox)),
     ...(usage === undefined

@@ -23,7 +23,7 @@ export const listKeyedActors = async (context: Context, name: string, args: Argu
   const filter = parseFilter(args);
   // Scripts read one key per line, so a pipe never gets the table.
   const showsTable = output.interactive;
-  const details = showsTable || output.json || filter.status !== undefined;
+  const details = showsTable || output.json || filter.status !== undefined || args.abandoned;
   const connection = await connectTarget(context);
   const address = await resolveKeyedAddress(connection, name, output);
   const { id } = address;
@@ -43,6 +43,8 @@ export const listKeyedActors = async (context: Context, name: string, args: Argu
     // keys of active actors.
     if (filter.status !== undefined && page.statuses === undefined)
       throw new UsageError(`${id} runs an earlier version of Isochron, which does not support --status`);
+    if (args.abandoned && page.abandoned === undefined)
+      throw new UsageError(`${id} runs an earlier version of Isochron, which does not support --abandoned`);
     total = page.keys.length === 0 ? 0 : page.total;
     keys.push(...page.keys);
     actors.push(...(page.actors ?? page.keys.map((key) => ({ key, value: null, fields: {} }))));
@@ -52,11 +54,17 @@ export const listKeyedActors = async (context: Context, name: string, args: Argu
   );
 };
 
-const parseFilter = ({ search, state, status, where }: Arguments<'ps'>) => {
+const parseFilter = ({ abandoned, search, state, status, where }: Arguments<'ps'>) => {
   const fields = where === undefined ? undefined : parseJsonOption('--where', where);
   if (fields !== undefined && (typeof fields !== 'object' || fields === null))
     throw new UsageError(`--where: expected a JSON object, such as '{"customer":"Ann"}'`);
-  return { state, status, search, where: fields as Record<string, unknown> | undefined };
+  return {
+    state,
+    status,
+    abandoned: abandoned || undefined,
+    search,
+    where: fields as Record<string, unknown> | undefined,
+  };
 };
 
 const columns: readonly TableColumn<ListedActor>[] = [
@@ -64,8 +72,8 @@ const columns: readonly TableColumn<ListedActor>[] = [
   { title: 'STATE', text: ({ value }) => (value === null ? '' : plain(stateText(value))) || '-', minWidth: 12 },
   {
     title: 'STATUS',
-    text: ({ status }) => status ?? '-',
-    colour: ({ status }) => (status === 'unreadable' ? 'yellow' : undefined),
+    text: ({ status = '-', abandoned }) => (abandoned ? `${status}, abandoned work` : status),
+    colour: ({ status, abandoned }) => (status === 'unreadable' || abandoned ? 'yellow' : undefined),
   },
   { title: 'LAST EVENT', text: ({ atMs }) => (atMs === undefined ? '-' : dateTimeText(atMs)), dropPriority: 1 },
 ];

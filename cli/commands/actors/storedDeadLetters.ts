@@ -11,7 +11,7 @@ import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
-import { eventJson, withoutStackTrace } from '../../render/stackTraces.ts';
+import { distinctStackLines, eventJson, withoutStackTrace } from '../../render/stackTraces.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
 import { formatCount, plain } from '../../render/text.ts';
 import { timeText } from '../../times.ts';
@@ -100,8 +100,13 @@ const pageSize = 100;
 const resendTimeoutMs = 30_000;
 
 const printPage = ({ output }: Context, page: DeadLetterPage): ExitCode => {
-  output.result(page, () =>
-    page.letters.length === 0 ? 'no stored dead letters' : tableLines(columns, page.letters, output).join('\n'),
+  output.result(page, (paint) =>
+    page.letters.length === 0
+      ? 'no stored dead letters'
+      : [
+          ...tableLines(columns, page.letters, output),
+          ...distinctStackLines(page.letters, ({ number }) => `#${number}`, paint),
+        ].join('\n'),
   );
   const omittedCount = page.total - page.letters.length;
   if (!output.json && omittedCount > 0)

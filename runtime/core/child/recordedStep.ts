@@ -10,5 +10,5 @@ export interface RecordedStep {
   readonly state: string;
   readonly value: unknown;
   readonly details?: { readonly event: object; readonly context?: unknown; readonly tags: readonly string[] };
-  readonly exit?: { readonly status: string; readonly error?: string };
+  readonly exit?: { readonly status: string; readonly error?: string; readonly stack?: string };
 }

@@ -42,7 +42,7 @@ export type DeadLetterReason =
   | 'malformed'
   | 'failed';
 
-/** Maximum number of retained dead letters. This is enough to show a pattern and takes less than a megabyte. */
+/** Maximum number of retained dead letters. This is enough to show a pattern and takes a few megabytes at most. */
 const deadLettersMax = 1_000;
 /** Approximate size limit of a retained event, so that all dead letters fit into one 1 MB message. */
 const eventCharactersMax = 600;
@@ -88,9 +88,9 @@ export class DeadLetters {
     this.#metrics = metrics;
   }
 
-  add({ id, actor, incarnation }: Addressee, event: AnyEventObject, reason: string): void {
+  add({ id, actor, incarnation }: Addressee, event: AnyEventObject, reason: string, stack?: string): void {
     const letter = { atMs: this.#clock.now(), to: id, incarnation, event: summarizeEvent(event), reason };
-    this.#ringBuffer[this.#total % deadLettersMax] = letter;
+    this.#ringBuffer[this.#total % deadLettersMax] = stack === undefined ? letter : { ...letter, stack };
     this.#total++;
     this.#metrics.count('dead_letters_total', { actor, reason });
   }

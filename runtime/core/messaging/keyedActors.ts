@@ -113,8 +113,11 @@ export interface StoredActors {
   inspect(token: string): Promise<InspectedActor | undefined>;
   /** @internal The number of actors with each status, as of the last call to `keys`. */
   readonly statuses: Readonly<Record<KeyStatus, number>>;
+  /** @internal The number of actors with abandoned work, as of the last call to `keys`. */
+  readonly abandonedCount: number;
   history(token: string, query: HistoryQuery): Promise<readonly HistoryStep[] | undefined>;
-  keys(query: KeysQuery): Promise<KeysPage>;
+  /** @param letters the dead letters of these actors, without which abandoned timers and schedules are not found */
+  keys(query: KeysQuery, letters?: StoredDeadLetters): Promise<KeysPage>;
   /** The number of actors in each state, as of the last call to `keys`. */
   readonly states: Readonly<Record<string, number>>;
 }
@@ -143,6 +146,8 @@ export interface KeysQuery {
   readonly state?: string | undefined;
   /** `active`, `done`, or `unreadable` if this process cannot resume the actor. */
   readonly status?: KeyStatus | undefined;
+  /** Whether the actor must have, or must not have, an abandoned task, timer or schedule. */
+  readonly abandoned?: boolean | undefined;
   /** Values of context fields. The definition must list these fields in `durable.index`. */
   readonly where?: Readonly<Record<string, unknown>> | undefined;
   /** Text that the key must contain, ignoring case. */
@@ -162,6 +167,11 @@ export interface KeyedActorSummary {
   readonly value: unknown;
   /** `active`, `done`, or `unreadable` if this process cannot resume the actor. */
   readonly status?: KeyStatus;
+  /**
+   * Set if the runtime has stopped retrying one of the actor's tasks, timers or schedules. The actor may wait until you
+   * resend its dead letter.
+   */
+  readonly abandoned?: true;
   /** The context fields that are listed in `durable.index`. */
   readonly fields: Readonly<Record<string, unknown>>;
   /** When the actor last received an external event, in Unix milliseconds. */

@@ -74,7 +74,7 @@ export interface MailboxHost {
   /** Called before `undelivered` when a message cannot be copied to another thread or process. */
   unsendable?(event: AnyEventObject, error: unknown): void;
   /** Called for each dead letter. */
-  undelivered(event: AnyEventObject, reason: DeadLetterReason): void;
+  undelivered(event: AnyEventObject, reason: DeadLetterReason, stack?: string): void;
   /** Called after `undelivered`, for a sender that is waiting until its event is stored. */
   settle?(event: AnyEventObject, isCommitted: false): void;
 }
@@ -157,11 +157,11 @@ export class Mailbox {
   }
 
   /** Handles the exit of an incarnation. If it crashed, the message that it was handling becomes a dead letter. */
-  onReceiverExited(hasCrashed: boolean): void {
+  onReceiverExited(hasCrashed: boolean, stack?: string): void {
     this.#receiver = undefined;
     const currentEvent = this.#currentEvent;
     this.#currentEvent = undefined;
-    if (hasCrashed && currentEvent !== undefined) this.#deadLetter(currentEvent, 'crashed');
+    if (hasCrashed && currentEvent !== undefined) this.#deadLetter(currentEvent, 'crashed', stack);
   }
 
   /** Records that the message being handled has taken effect, so that a later crash does not make it a dead letter. */
@@ -252,8 +252,8 @@ export class Mailbox {
   }
 
   /** Reports a dead letter, and returns false as the result of its `send`. */
-  #deadLetter(event: AnyEventObject, reason: DeadLetterReason): false {
-    this.#host.undelivered(event, reason);
+  #deadLetter(event: AnyEventObject, reason: DeadLetterReason, stack?: string): false {
+    this.#host.undelivered(event, reason, stack);
     this.#host.settle?.(event, false);
     return false;
   }

@@ -65,7 +65,7 @@ test('a stack is bounded, and drops frames before causes', () => {
   const frames = Array.from({ length: 50 }, (_, i) => `/app/${'deep/'.repeat(100)}${i}.js:1:1`);
   let error = withFrames(new Error(`root ${'x'.repeat(100_000)}`), ...frames);
   for (let i = 0; i < 5; i++) error = withFrames(new Error('y'.repeat(1_000), { cause: error }), ...frames);
-  expect(errorStack(error).length).toBeLessThanOrEqual(4_000);
+  expect(errorStack(error).length).toBeLessThanOrEqual(2_000);
   expect(errorStack(error)).toContain('Caused by: Error: root');
   const cyclic = new Error('again');
   cyclic.cause = cyclic;
@@ -74,9 +74,14 @@ test('a stack is bounded, and drops frames before causes', () => {
 
 test('an exit reason formats its stack at the first read, and omits it from JSON', () => {
   let reads = 0;
-  const get = () => `Error: a\n    at /app/a.js:${++reads}:1`;
+  const get = () => {
+    reads++;
+    return 'Error: a\n    at /app/a.js:1:1';
+  };
   const reason = toExitReason(Object.defineProperty(new Error('a'), 'stack', { get }));
   expect(JSON.stringify(reason)).toBe('{"type":"error","code":"CRASH","message":"a"}');
   expect(reads).toBe(0);
-  expect([reason.stack, reason.stack]).toEqual(Array(2).fill('Error: a\n    at /app/a.js:1:1'));
+  expect(reason.stack).toBe('Error: a\n    at /app/a.js:1:1');
+  reads = 0;
+  expect([reason.stack, reads]).toEqual(['Error: a\n    at /app/a.js:1:1', 0]);
 });

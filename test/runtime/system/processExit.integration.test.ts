@@ -5,13 +5,13 @@ import { expect, test } from 'vitest';
 import { root } from '../../support/repository.ts';
 
 const prelude = `
-import { actor, createSystem, defineActor, defineSupervisor, action, task } from ${JSON.stringify(new URL('../../../dist/index.js', import.meta.url).href)};
+import { actor, createSystem, createVirtualWorld, defineActor, defineSupervisor, action, task } from ${JSON.stringify(new URL('../../../dist/index.js', import.meta.url).href)};
 import { setup } from 'xstate';
-const open = (machine, effects) => createSystem({ tree: defineSupervisor({ name: 'app', strategy: 'one_for_one', intensity: 1,
+const open = (machine, effects, options) => createSystem({ ...options, tree: defineSupervisor({ name: 'app', strategy: 'one_for_one', intensity: 1,
   children: [actor(defineActor({ name: 'one', machine, effects: () => effects }), { backoff: { minMs: 0, maxMs: 0 } })] }) });
 const idle = () => open(setup({}).createMachine({}), {});
-const failing = () => open(setup({ actions: { fail: action() } }).createMachine({ after: { 5: { actions: 'fail' } } }),
-  { fail: () => { throw new Error('no database'); } });
+const failing = (options) => open(setup({ actions: { fail: action() } }).createMachine({ after: { 5: { actions: 'fail' } } }),
+  { fail: () => { throw new Error('no database'); } }, options);
 const working = (work) => open(setup({ actors: { work: task() } }).createMachine({ invoke: { src: 'work' } }), { work });
 `;
 
@@ -49,11 +49,51 @@ test('a failed tree logs the cause and sets exit code 1, unless the application 
   expect(silent).toMatchObject({ code: 1, out: '' });
   expect(silent.err.split('\n')).toEqual([
     'isochron: local/one failed: error(CRASH): no database (next: restart)',
+    'isochron:   Error: no database',
+    expect.stringMatching(/^isochron: {7}at .*fail .*\[eval1\]:\d+/),
     'isochron: local/one failed: error(CRASH): no database (next: give up)',
     '',
   ]);
   expect(looked).toMatchObject({ code: 0, out: 'shutdown local/one no database\n' });
   expect(own.code).toBe(7);
+});
+
+/** Opens a listener, and closes it only if the process has outlived the grace period after a failure. */
+const listen = `
+const server = (await import('node:http')).createServer().listen(0, '127.0.0.1');
+const ended = (system) => new Promise((resolve) => system.internals.stopping.addEventListener('abort', resolve));
+const outlive = () => setTimeout(() => { console.log('alive'); server.close(); }, 4_000);`;
+
+test('a failed tree ends a process that is still listening, after its output and its other systems', async () => {
+  const [alone, chatty, shared] = await Promise.all([
+    run(`${listen} await failing();`),
+    // The write falls just before the exit, and is far larger than a pipe's buffer.
+    run(`${listen} await failing(); const { write } = process.stderr;
+      process.stderr.write = (text) => { console.log('x'.repeat(5e6)); return write.call(process.stderr, text); };`),
+    run(`${listen} await failing();
+      await working((_, signal) => new Promise((resolve) => signal.addEventListener('abort', () =>
+        setTimeout(() => resolve(console.log('saved')), 50))));`),
+  ]);
+  expect(alone.code).toBe(1);
+  expect(alone.err).toMatch(/the tree 'app' has failed: .*no database\. The process is exiting/);
+  expect([chatty.code, chatty.out.length]).toEqual([1, 5e6 + 1]);
+  expect(shared).toMatchObject({ code: 1, out: 'saved\n' });
+});
+
+test('a failed tree does not end a program that takes control, a simulation or a test runner', async () => {
+  const fail = 'const system = await failing(); await ended(system);';
+  const ends = await Promise.all([
+    run(`${listen} await (await failing()).exited; outlive();`),
+    run(`${listen} ${fail} setTimeout(() => system.exited, 100); outlive();`),
+    run(`${listen} ${fail} await system.stop(); outlive();`),
+    run(`${listen} const { world, clock } = createVirtualWorld(); const over = ended(await failing({ world }));
+      await clock.advance(1_000); await over; outlive();`),
+    run(`${listen} await import('node:test'); ${fail} outlive();`),
+    run(`${listen} global[Symbol.for('$$jest-matchers-object')] = {}; ${fail} outlive();`),
+    run(`${listen} global.describe = global.it = () => {}; ${fail} outlive();`),
+  ]);
+  expect(ends.map(({ out }) => out)).toEqual(Array(7).fill('alive\n'));
+  expect(ends.map(({ code }) => code)).toEqual([0, 0, 1, 0, 1, 1, 1]);
 });
 
 test('awaiting `exited` keeps an idle process alive, but a plain `then` listener does not', async () => {

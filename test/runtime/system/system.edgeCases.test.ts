@@ -332,7 +332,9 @@ test('the store is closed if the bus cannot connect', async () => {
 
 test('a `finally` callback on `exited` runs even if the shutdown fails', async () => {
   const tidy = vi.fn();
-  const exited = new ProcessLifetime('tree', false).trackExited(Promise.reject(new Error('the disk is full')));
+  const exited = new ProcessLifetime('tree', false, async () => {}).trackExited(
+    Promise.reject(new Error('the disk is full')),
+  );
   await expect(exited.finally(tidy)).rejects.toThrow('the disk is full');
   expect(tidy).toHaveBeenCalledOnce();
 });

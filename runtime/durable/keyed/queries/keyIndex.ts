@@ -12,7 +12,7 @@ import type { AnyDefinition } from '../../../core/definition/define.ts';
 import { matchesState } from '../../../core/machine/xstate.ts';
 import type { KeyedActorSummary, KeyStatus, KeysPage, KeysQuery } from '../../../core/messaging/keyedActors.ts';
 import { DefinitionError } from '../../../options/definitionError.ts';
-import { createListReader } from './storedActor.ts';
+import { createListReader, type ListedActor } from './storedActor.ts';
 
 const defaultLimit = 1_000;
 
@@ -26,6 +26,9 @@ export class KeyIndex implements RecordVisitor {
   /** The actors in key order. The list is sorted lazily. */
   #sortedActors: KeyedActorSummary[] = [];
   #isSorted = true;
+  readonly #keysWithAbandonedTask = new Set<string>();
+  /** The actors that have a dead letter from their own timer, schedule or task. */
+  keysWithInternalLetter: ReadonlySet<string> = new Set();
 
   constructor(definition: AnyDefinition) {
     this.#definition = definition;
@@ -35,12 +38,15 @@ export class KeyIndex implements RecordVisitor {
   /** Called by a scan for each stored record. The pages that belong to a record are not actors, and are skipped. */
   set(token: string, data: Uint8Array): void {
     if (isPageToken(token)) return;
-    const actor = this.#summarize(token, data);
+    const listedActor = this.#summarize(token, data);
     const indexedActor = this.#byToken.get(token);
-    if (actor === undefined) {
+    if (listedActor === undefined) {
       this.remove(token);
       return;
     }
+    const { hasAbandonedTask, ...actor } = listedActor;
+    if (hasAbandonedTask) this.#keysWithAbandonedTask.add(actor.key);
+    else this.#keysWithAbandonedTask.delete(actor.key);
     if (indexedActor !== undefined) {
       Object.assign(indexedActor, actor);
       return;
@@ -54,11 +60,12 @@ export class KeyIndex implements RecordVisitor {
     const indexedActor = this.#byToken.get(token);
     if (indexedActor === undefined) return;
     this.#removedActors.add(indexedActor);
+    this.#keysWithAbandonedTask.delete(indexedActor.key);
     this.#byToken.delete(token);
     this.#isSorted = false;
   }
 
-  #summarize(token: string, data: Uint8Array): KeyedActorSummary | undefined {
+  #summarize(token: string, data: Uint8Array): ListedActor | undefined {
     try {
       return this.#readSummary(token, data);
     } catch {
@@ -68,13 +75,14 @@ export class KeyIndex implements RecordVisitor {
   }
 
   /** @throws DefinitionError if a field is not indexed, or if neither the machine nor any stored actor has the state */
-  find({ state, status, where = {}, search, order, after, limit = defaultLimit }: KeysQuery): KeysPage {
+  find({ state, status, abandoned, where = {}, search, order, after, limit = defaultLimit }: KeysQuery): KeysPage {
     this.#checkIndexedFields(where);
     this.#sort();
     const text = search?.toLowerCase();
     const fields = Object.entries(where);
     const matches = ({ key, value, fields: actorFields, status: actorStatus }: KeyedActorSummary): boolean =>
       (status === undefined || actorStatus === status) &&
+      (abandoned === undefined || this.#hasAbandonedWork(key) === abandoned) &&
       (text === undefined || key.toLowerCase().includes(text)) &&
       (state === undefined || isInState(state, value)) &&
       fields.every(
@@ -82,13 +90,15 @@ export class KeyIndex implements RecordVisitor {
           actorFields[field] === expected ||
           (typeof expected === 'object' && isDeepStrictEqual(actorFields[field], expected)),
       );
-    const hasFilter = fields.length > 0 || (text ?? state ?? status) !== undefined;
+    const hasFilter = fields.length > 0 || (text ?? state ?? status ?? abandoned) !== undefined;
     const matchingActors = hasFilter ? this.#sortedActors.filter(matches) : this.#sortedActors;
     if (matchingActors.length === 0 && state !== undefined) this.#checkState(state);
     const orderedActors = order === undefined ? matchingActors : sortByLastEvent(matchingActors, order);
     const findPageStart = order === undefined ? binarySearchAfter : linearSearchAfter;
     const startIndex = after === undefined ? 0 : findPageStart(orderedActors, after);
-    const actors = orderedActors.slice(startIndex, startIndex + limit).map((actor) => ({ ...actor }));
+    const actors = orderedActors
+      .slice(startIndex, startIndex + limit)
+      .map((actor) => ({ ...actor, ...(this.#hasAbandonedWork(actor.key) && { abandoned: true as const }) }));
     return { total: matchingActors.length, actors };
   }
 
@@ -104,6 +114,16 @@ export class KeyIndex implements RecordVisitor {
     const counts = { active: 0, done: 0, unreadable: 0 };
     for (const { status = 'active' } of this.#byToken.values()) counts[status]++;
     return counts;
+  }
+
+  countAbandoned(): number {
+    let count = 0;
+    for (const { key } of this.#byToken.values()) if (this.#hasAbandonedWork(key)) count++;
+    return count;
+  }
+
+  #hasAbandonedWork(key: string): boolean {
+    return this.#keysWithAbandonedTask.has(key) || this.keysWithInternalLetter.has(key);
   }
 
   #checkIndexedFields(where: object): void {

@@ -25,6 +25,7 @@ import type { PersistedState } from '../../../core/machine/persistedState.ts';
 import { type MachineView, storedStateToView, type VisibleState } from '../../../core/machine/view.ts';
 import type { KeyStatus } from '../../../core/messaging/keyedActors.ts';
 import { versionOf } from '../../../core/state/finished.ts';
+import { collectChildren } from '../../../core/state/storedTree.ts';
 import { decodeState, decodeValue, undefinedField } from '../../../core/state/values.ts';
 import { decodeRecord, type KeyedRecord } from '../../record.ts';
 
@@ -126,6 +127,8 @@ export const storedView = (definition: AnyDefinition, token: string, record: Key
 /** The fields of an actor that appear in a list. */
 export interface ListedActor extends Pick<StoredActor, 'key' | 'value' | 'atMs'> {
   readonly status: KeyStatus;
+  /** Set if the state records a task that has failed and will not run again by itself. */
+  readonly hasAbandonedTask?: true;
   /** The context fields that are listed in `durable.index`. */
   readonly fields: Readonly<Record<string, unknown>>;
 }
@@ -181,8 +184,17 @@ const matchListedActor = (definition: AnyDefinition, token: string, data: Uint8A
   const { value = null, context } = done ?? running ?? {};
   const fields: Record<string, unknown> = {};
   for (const field of definition.durable?.index ?? []) fields[field] = (context as Fields | undefined)?.[field];
-  return { value, fields, ...(findBlockingFinding(findings) && { status: 'unreadable' }) };
+  return {
+    value,
+    fields,
+    ...(findBlockingFinding(findings) && { status: 'unreadable' }),
+    ...(running !== undefined && hasAbandonedTask(running) && { hasAbandonedTask: true }),
+  };
 };
+
+/** A task whose error the machine has handled records no failure. */
+const hasAbandonedTask = (state: PersistedState): boolean =>
+  [...collectChildren(state).values()].some(({ hasFailed, failure }) => hasFailed === true || failure !== undefined);
 
 const shapeKeysMax = 10_000;
 /** The fields of a stored state that enter its shape key, without the nested `perActorFields`. */

@@ -19,6 +19,7 @@ import type {
 import { pendingWorkOf } from '../../../core/state/pendingWork.ts';
 import { decodeSteps, historySuffix } from '../../activation/history.ts';
 import { decodeRecord } from '../../record.ts';
+import { InternalLetters, type LetterReader } from './internalLetters.ts';
 import { KeyIndex } from './keyIndex.ts';
 import { matchRecord, readRecordEntry, storedView } from './storedActor.ts';
 
@@ -31,6 +32,7 @@ export class StoredActorReader implements StoredActors {
   readonly #index: KeyIndex;
   /** Queries that arrive during a slow scan share the next one. */
   readonly #scan = coalesced(() => this.#records.scan(this.#index));
+  #scanLetters: (() => Promise<void>) | undefined;
 
   constructor(definition: AnyDefinition, records: RecordSource, history: HistoryLog) {
     this.#definition = definition;
@@ -80,8 +82,20 @@ export class StoredActorReader implements StoredActors {
     return this.#index.countByStatus();
   }
 
-  async keys(query: KeysQuery): Promise<KeysPage> {
-    await this.#scan();
+  get abandonedCount(): number {
+    return this.#index.countAbandoned();
+  }
+
+  async keys(query: KeysQuery, letters?: LetterReader): Promise<KeysPage> {
+    this.#scanLetters ??= letters && this.#createLetterScan(letters);
+    await Promise.all([this.#scan(), this.#scanLetters?.()]);
     return this.#index.find(query);
+  }
+
+  #createLetterScan(letters: LetterReader): () => Promise<void> {
+    const internalLetters = new InternalLetters(letters);
+    return coalesced(async () => {
+      this.#index.keysWithInternalLetter = await internalLetters.readKeys();
+    });
   }
 }

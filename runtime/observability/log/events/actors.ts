@@ -31,7 +31,10 @@ export const actorEvents = {
   workflow_repeats: warn(
     "<unit> has finished and is being restarted, because its restart policy is 'permanent' by default. Use restart: 'transient' to run it once, or restart: 'permanent' to silence this",
   ),
-  worker_replaced: warn('the pool worker <unit> exited and is being replaced: <reason>'),
+  worker_replaced: warn('the pool worker <unit> exited and is being replaced: <reason>', { fields: ['stack'] }),
+  job_failed: warn("the durable job '<key>' of <unit> failed, and is now a dead letter: <error>", {
+    fields: ['stack'],
+  }),
   unit_hung: error('<unit> blocked its thread or process for <heldMs> ms[ on the event <event>], and is being killed', {
     fields: ['actor', 'state'],
   }),

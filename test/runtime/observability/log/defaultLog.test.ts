@@ -67,3 +67,34 @@ it('a flood of one event does not hide another', () => {
   log.warn('watch_failed', { error: 'ENOSPC' });
   expect(lines.slice(20)).toEqual([expect.stringContaining('suppressed'), expect.stringContaining('ENOSPC')]);
 });
+
+const exitOf = (message: string, line = 1) => ({
+  unit: 'shop/poller',
+  reason: message,
+  next: 'restart',
+  stack: `TypeError: ${message}\n    at poll (rates.mjs:${line}:1)`,
+});
+
+it('each distinct stack is printed once, without secrets or control characters', () => {
+  const { lines, log } = collect();
+  for (const line of [1, 1, 2]) log.warn('unit_exited', exitOf('a', line));
+  log.warn('unit_exited', { ...exitOf('b'), stack: 'Error: \u001b[2J password=hunter2' });
+  const summary = 'shop/poller failed: a (next: restart)';
+  expect(lines.slice(0, -2)).toEqual([
+    ...[summary, '  TypeError: a', '      at poll (rates.mjs:1:1)'],
+    summary,
+    ...[summary, '  TypeError: a', '      at poll (rates.mjs:2:1)'],
+  ]);
+  expect(lines.at(-1)).toContain('password=[redacted]');
+  expect(lines.at(-1)).not.toContain('\u001b');
+});
+
+it('a crash loop formats no suppressed stack, and does not hide a new error', () => {
+  const { lines, log } = collect();
+  let reads = 0;
+  const get = () => `Error: a ${++reads && ''}`;
+  for (let i = 0; i < 100; i++) log.warn('unit_exited', Object.defineProperty(exitOf('a'), 'stack', { get }));
+  expect(reads).toBe(20);
+  for (let i = 0; i < 100; i++) log.warn('unit_exited', exitOf(`new ${i}`));
+  expect(lines.filter((line) => line.startsWith('  TypeError: new'))).toHaveLength(20);
+});
