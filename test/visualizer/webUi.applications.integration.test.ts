@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { createMachine } from 'xstate';
+import { createMachine, fromPromise } from 'xstate';
 import { actor, createSystem, defineActor, defineSupervisor, keyed } from '../../index.ts';
 import { createSharedCli } from '../support/cli.ts';
 import { type PlainServer, startJetStream } from '../support/servers/jetStreamServer.ts';
@@ -66,7 +66,10 @@ it('shows the error and the Retry button of a dead letter with a long key and ev
   const page = await open('actors&actor=shop/order');
   for (const width of [1_400, 390]) {
     await page.setViewportSize({ width, height: 900 });
-    for (const target of [page.getByRole('button', { name: /^Retry/ }), page.getByText('the card was declined')]) {
+    for (const target of [
+      page.getByRole('button', { name: /^Retry/ }),
+      page.getByText('crashed the card was declined'),
+    ]) {
       const { x = Number.NaN, width: targetWidth = 0 } = (await target.boundingBox()) ?? {};
       expect(targetWidth).toBeGreaterThan(40);
       expect(x + targetWidth).toBeLessThanOrEqual(width);
@@ -97,5 +100,42 @@ it('keeps the state and the prediction visible next to a long error', async () =
     return y + height;
   };
   expect(await bottomOf('If it crashed now')).toBeLessThanOrEqual(await bottomOf('Details'));
+  await Promise.all([page.close(), system.stop()]);
+});
+
+it('shows the stack of a crash in the steps, the supervision tree and the dead letters', async () => {
+  const readRate = (): never => {
+    throw new TypeError('no <b>rate</b>', { cause: new Error('the certificate has expired') });
+  };
+  const poller = defineActor({ name: 'poller', machine: createMachine({ on: { poll: { actions: readRate } } }) });
+  const states = { idle: { on: { pay: 'paying' } }, paying: { invoke: { src: fromPromise(async () => readRate()) } } };
+  const bill = defineActor({
+    name: 'bill',
+    machine: createMachine({ initial: 'idle', states }),
+    durable: { version: 1 },
+  });
+  const tree = defineSupervisor({ name: 'bank', strategy: 'one_for_one', children: [actor(poller), keyed(bill)] });
+  const system = await createSystem({ name: 'bank', nats: { servers: server.url }, tree });
+  system.actor(poller).send({ type: 'poll' });
+  await system.actor(bill, 'A 7').send({ type: 'pay' });
+  const page = await open('actors&actor=bank/poller');
+  const stack = page.locator('pre', {
+    hasText: /^TypeError: no <b>rate<\/b>\s+at .*readRate.*Caused by: Error: the cert/s,
+  });
+  const expectStack = async (name: string): Promise<void> => {
+    await stack.waitFor();
+    await page.screenshot({ path: `/tmp/114b/${name}.png` });
+    await expectAccessible(page, name);
+  };
+  const show = (id: string) => page.goto(page.url().replace(/actor=[^&]*/, `actor=${id}`));
+  await expectStack('recorded');
+  await show('bank');
+  await page.getByRole('button', { name: /^poller .*no <b>rate/ }).click();
+  await page.getByText('Stack trace').click();
+  await expectStack('exit');
+  await show('bank/bill');
+  await page.getByText('1 with abandoned work').waitFor();
+  await page.getByText('Stack trace').click();
+  await expectStack('letter');
   await Promise.all([page.close(), system.stop()]);
 });

@@ -13,6 +13,8 @@ export interface ActorSnapshot {
   /** The output and the error are set only after the actor has finished. */
   readonly output?: unknown;
   readonly error?: unknown;
+  /** The error's stack, if a supervised actor has crashed. */
+  readonly stack?: string | undefined;
 }
 
 /** A message published by a watched actor. Nodes on other versions may omit or add fields. */

@@ -3,6 +3,7 @@
 import { errorText } from '../../../protocol/errors.ts';
 import { eventText } from '../../chart/wording.ts';
 import type { Router } from '../router.svelte.ts';
+import StackTrace from '../StackTrace.svelte';
 import type { ActorEvent } from '../source.ts';
 import { countText, dateTimeText, eventFieldsText } from '../text.ts';
 import type { KeyedActorClient, ListedDeadLetter } from './keys.ts';
@@ -54,7 +55,7 @@ const discard = (letter: ListedDeadLetter): Promise<void> =>
     </h2>
     <ol>
       {#each letters as letter (letter.number)}
-        {@const { atMs, key, reason, error } = letter}
+        {@const { atMs, key, reason, error, stack } = letter}
         {@const event = letter.event as ActorEvent}
         {@const outcome = outcomes.get(letter.number) ?? ''}
         <li>
@@ -74,6 +75,9 @@ const discard = (letter: ListedDeadLetter): Promise<void> =>
           <p title={event.type}>
             <code>{eventText(event)}</code> <span class="dim">{eventFieldsText(event, 120)}</span>
           </p>
+          {#if stack !== undefined}
+            <div class="stack"><StackTrace {stack} /></div>
+          {/if}
           <p class="warn" role="status">{outcome}</p>
         </li>
       {/each}
@@ -139,7 +143,8 @@ time {
   padding-block: 2px;
 }
 
-p {
+p,
+.stack {
   grid-column: 1 / -1;
   margin: 0;
   overflow-wrap: anywhere;

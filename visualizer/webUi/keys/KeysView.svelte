@@ -142,6 +142,9 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
     {#if page?.statuses?.unreadable}
       <span class="bad">{formatNumber(page.statuses.unreadable)} unreadable</span>
     {/if}
+    {#if page?.abandoned}
+      <span class="bad">{formatNumber(page.abandoned)} with abandoned work</span>
+    {/if}
     <span class="space"></span>
     {#if page !== undefined && (cursors.length > 0 || page.total > rows.length)}
       <span class="dim">
@@ -192,7 +195,7 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
             </tr>
           </thead>
           <tbody>
-            {#each rows as { key, value, fields: fieldValues, atMs, status: actorStatus } (key)}
+            {#each rows as { key, value, fields: fieldValues, atMs, status: actorStatus, abandoned } (key)}
               {@const invokedActors = invokedActorsText(value)}
               <tr>
                 <th scope="row"><a href={router.href('actors', `${id}/${key}`)}>{key}</a></th>
@@ -201,6 +204,8 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
                     {value == null ? 'unreadable' : stateText(value)}
                     {#if actorStatus === 'unreadable' && value != null}
                       <span class="bad">unreadable</span>
+                    {:else if abandoned}
+                      <span class="bad">abandoned work</span>
                     {:else if invokedActors !== ''}
                       <span class="tag">invokes {invokedActors}</span>
                     {/if}

@@ -1,5 +1,6 @@
 <script lang="ts">
 /** The facts about one supervisor or actor, and what its crash would restart. */
+import type { Snippet } from 'svelte';
 import type { Supervision } from '../../../protocol/supervisor/verbs.ts';
 import { countText, cpuText, durationSummary, fileSizeText, formatNumber } from '../text.ts';
 import { type Branch, exitText, isSupervisor } from './branches.ts';
@@ -8,8 +9,10 @@ import type { Prediction } from './prediction.ts';
 interface Props {
   readonly branch: Branch;
   readonly prediction: Prediction | undefined;
+  /** Shown below the facts. */
+  readonly children: Snippet;
 }
-const { branch, prediction }: Props = $props();
+const { branch, prediction, children }: Props = $props();
 
 const strategyTexts: Readonly<Record<Supervision['strategy'], string>> = {
   one_for_one: 'A child that crashes is restarted alone.',
@@ -50,6 +53,7 @@ const nameList = (ids: readonly string[]): string => {
     <dd class="clamp" title={String(text)}>{text}</dd>
   {/each}
 </dl>
+{@render children()}
 {#if branch.supervision !== undefined}
   <p class="dim">{strategyTexts[branch.supervision.strategy]}</p>
 {/if}

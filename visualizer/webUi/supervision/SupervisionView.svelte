@@ -10,6 +10,7 @@ import ControlDialog from '../tree/ControlDialog.svelte';
 import type { ActorRow } from '../tree/rows.ts';
 import BranchDetails from './BranchDetails.svelte';
 import { type Branch, exitText, flattenBranches, hasCrashed, hostId, isSupervisor, processTreeOf } from './branches.ts';
+import ExitStack from './ExitStack.svelte';
 import { consequencesOf, type Prediction } from './prediction.ts';
 import TreeDiagram from './TreeDiagram.svelte';
 
@@ -141,7 +142,7 @@ const nameOf = (branchId: string): string => branchId.slice(branchId.lastIndexOf
             <button aria-label="Control {subject.id}" onclick={() => (dialogActor = subjectRow)}>Control…</button>
           {/if}
         </div>
-        <BranchDetails branch={subject} {prediction} />
+        <BranchDetails branch={subject} {prediction}><ExitStack {bus} branch={subject} /></BranchDetails>
         {#if selected !== undefined && predictionError !== ''}
           <p class="bad" role="alert">The effect of a crash is unknown: {predictionError}</p>
         {/if}

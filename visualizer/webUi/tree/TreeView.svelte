@@ -9,6 +9,7 @@ import type { ClusterWatch } from '../overview/clusterWatch.svelte.ts';
 import WarningList from '../overview/WarningList.svelte';
 import { actorWarnings, type Warning } from '../overview/warnings.ts';
 import type { Router } from '../router.svelte.ts';
+import StackTrace from '../StackTrace.svelte';
 import { countText, timeOfDay } from '../text.ts';
 import ActorTable from './ActorTable.svelte';
 import ControlDialog from './ControlDialog.svelte';
@@ -121,12 +122,17 @@ $effect(() => {
             </tr>
           </thead>
           <tbody>
-            {#each letters as { atMs, event, reason, to }, index (index)}
+            {#each letters as { atMs, event, reason, stack, to }, index (index)}
               <tr>
                 <td>{timeOfDay(atMs)}</td>
                 <td>{to}</td>
                 <td>{reason}</td>
-                <td><code>{JSON.stringify(event) ?? ''}</code></td>
+                <td>
+                  <code>{JSON.stringify(event) ?? ''}</code>
+                  {#if stack !== undefined}
+                    <StackTrace {stack} />
+                  {/if}
+                </td>
               </tr>
             {/each}
           </tbody>

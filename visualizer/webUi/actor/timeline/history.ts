@@ -94,7 +94,8 @@ export class StepHistory {
     lastStep: Step | undefined,
   ): Pick<Step, 'snapshot' | 'isContextStale' | 'bytes'> {
     const isContextStale = !Object.hasOwn(snapshot, 'context');
-    const { value, tags = [], status = 'active', output, error } = snapshot;
+    const { value, tags = [], status = 'active', output } = snapshot;
+    const error = errorOf(snapshot);
     const context = isContextStale ? lastStep?.snapshot.context : snapshot.context;
     const sharedSnapshot = reuseUnchanged(lastStep?.snapshot, { value, tags, status, context, output, error });
     return { snapshot: sharedSnapshot.value as ActorSnapshot, isContextStale, bytes: sharedSnapshot.bytes };
@@ -169,3 +170,11 @@ const ownField = (fields: Fields, key: string): unknown => (Object.hasOwn(fields
 
 const sizeOf = (parts: readonly StructuralSharingResult[]): number =>
   parts.reduce((sum, { bytes }) => sum + bytes + smallValueBytes, smallValueBytes);
+
+/** Gives the crash of a supervised actor the shape of a serialised `Error`. A stack begins with the name and the message. */
+const errorOf = ({ error, stack }: ActorSnapshot): unknown => {
+  if (stack === undefined) return error;
+  const [heading = ''] = stack.split('\n', 1);
+  const [name, ...messageParts] = heading.split(': ');
+  return { name, message: messageParts.join(': '), stack };
+};
