@@ -248,7 +248,7 @@ export class ActorSystem {
     checkOptions('keys', query, optionTable.keys);
     // Every key resolves to the same collection of actors, so an arbitrary key is used to find it.
     const { reading, letters } = this.#resolveKeyed(definition, 'any').actors;
-    return reading.keys(query, letters);
+    return reading.keys(query, { letters, clock: this.#world.clock });
   }
 
   /**

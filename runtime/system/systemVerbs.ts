@@ -337,7 +337,7 @@ const newestStepsThatFit = (steps: readonly HistoryStep[], bytesMax: number): Hi
 
 const listKeys = async (tree: RunningTree, { id, details = false, ...query }: VerbRequest<'actor.keys'>) => {
   const { reading: storedActors, letters } = tree.actorsOf(id);
-  const { total, actors } = await storedActors.keys(query, letters);
+  const { total, actors } = await storedActors.keys(query, { letters, clock: tree.clock });
   const keys = actors.map(({ key }) => key);
   if (!details) return { total, keys };
   return {

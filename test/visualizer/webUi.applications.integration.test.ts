@@ -124,10 +124,13 @@ it('shows the stack of a crash in the steps, the supervision tree and the dead l
   });
   const expectStack = async (name: string): Promise<void> => {
     await stack.waitFor();
-    await page.screenshot({ path: `/tmp/114b/${name}.png` });
     await expectAccessible(page, name);
   };
   const show = (id: string) => page.goto(page.url().replace(/actor=[^&]*/, `actor=${id}`));
+  await page
+    .locator('[data-step]')
+    .getByRole('button', { name: /TypeError/ })
+    .click();
   await expectStack('recorded');
   await show('bank');
   await page.getByRole('button', { name: /^poller .*no <b>rate/ }).click();

@@ -19,7 +19,6 @@ summary {
 
 pre {
   margin: 4px 0;
-  overflow-wrap: anywhere;
   white-space: pre-wrap;
 }
 </style>

@@ -2,6 +2,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { HistoryStep, PendingWork } from '../../../protocol/supervisor/verbs.ts';
 import type { Liveness } from '../../../storage/actorStorage.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import type { MachineView, Projection } from '../machine/view.ts';
 import type { Observer } from '../runtimeWorld.ts';
@@ -116,8 +117,8 @@ export interface StoredActors {
   /** @internal The number of actors with abandoned work, as of the last call to `keys`. */
   readonly abandonedCount: number;
   history(token: string, query: HistoryQuery): Promise<readonly HistoryStep[] | undefined>;
-  /** @param letters the dead letters of these actors, without which abandoned timers and schedules are not found */
-  keys(query: KeysQuery, letters?: StoredDeadLetters): Promise<KeysPage>;
+  /** @param source the dead letters of these actors, without which abandoned timers and schedules are not found */
+  keys(query: KeysQuery, source?: { readonly letters: StoredDeadLetters; readonly clock: Clock }): Promise<KeysPage>;
   /** The number of actors in each state, as of the last call to `keys`. */
   readonly states: Readonly<Record<string, number>>;
 }

@@ -5,20 +5,28 @@
  * Each dead letter is normally read once. A count that does not add up reveals a removal, after which only the internal
  * dead letters are looked up again.
  */
+import type { Clock } from '../../../../timing/clock.ts';
+import { atEndOfTurn } from '../../../../timing/waiting.ts';
 import type { StoredDeadLetter, StoredDeadLetters } from '../../../core/messaging/deadLetterQueue.ts';
 
-export type LetterReader = Pick<StoredDeadLetters, 'list' | 'find'>;
+export interface LetterSource {
+  readonly letters: Pick<StoredDeadLetters, 'list' | 'find'>;
+  readonly clock: Pick<Clock, 'after' | 'immediate'>;
+}
 
-const pageLettersMax = 1_000;
+/** How many dead letters are read in one turn of the event loop. A local store would otherwise block it for them all. */
+const pageLettersMax = 100;
 
 export class InternalLetters {
-  readonly #letters: LetterReader;
+  readonly #letters: LetterSource['letters'];
+  readonly #clock: LetterSource['clock'];
   readonly #keysByNumber = new Map<number, string>();
   #lastLetter: Pick<StoredDeadLetter, 'number' | 'atMs'> | undefined;
   /** The number of dead letters, if none has been removed since the last call. */
   #expectedTotal = 0;
 
-  constructor(letters: LetterReader) {
+  constructor({ letters, clock }: LetterSource) {
+    this.#clock = clock;
     this.#letters = letters;
   }
 
@@ -26,11 +34,21 @@ export class InternalLetters {
   async readKeys(): Promise<ReadonlySet<string>> {
     await this.#resetIfRenumbered();
     const total = await this.#readNewLetters();
-    if (total !== this.#expectedTotal)
-      for (const number of this.#keysByNumber.keys())
-        if ((await this.#letters.find(number)) === undefined) this.#keysByNumber.delete(number);
+    if (total !== this.#expectedTotal) await this.#dropRemovedLetters();
     this.#expectedTotal = total;
     return new Set(this.#keysByNumber.values());
+  }
+
+  async #dropRemovedLetters(): Promise<void> {
+    let count = 0;
+    for (const number of this.#keysByNumber.keys()) {
+      if ((await this.#letters.find(number)) === undefined) this.#keysByNumber.delete(number);
+      if (++count % pageLettersMax === 0) await this.#yield();
+    }
+  }
+
+  #yield(): Promise<void> {
+    return new Promise((resolve) => atEndOfTurn(this.#clock, resolve));
   }
 
   /** If the newest known dead letter is gone, the numbering may have restarted, as it does in a recreated stream. */
@@ -53,6 +71,7 @@ export class InternalLetters {
         this.#lastLetter = { number, atMs };
         this.#expectedTotal++;
       }
+      if (letters.length === pageLettersMax) await this.#yield();
     }
   }
 }

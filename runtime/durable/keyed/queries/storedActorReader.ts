@@ -19,7 +19,7 @@ import type {
 import { pendingWorkOf } from '../../../core/state/pendingWork.ts';
 import { decodeSteps, historySuffix } from '../../activation/history.ts';
 import { decodeRecord } from '../../record.ts';
-import { InternalLetters, type LetterReader } from './internalLetters.ts';
+import { InternalLetters, type LetterSource } from './internalLetters.ts';
 import { KeyIndex } from './keyIndex.ts';
 import { matchRecord, readRecordEntry, storedView } from './storedActor.ts';
 
@@ -86,13 +86,13 @@ export class StoredActorReader implements StoredActors {
     return this.#index.countAbandoned();
   }
 
-  async keys(query: KeysQuery, letters?: LetterReader): Promise<KeysPage> {
+  async keys(query: KeysQuery, letters?: LetterSource): Promise<KeysPage> {
     this.#scanLetters ??= letters && this.#createLetterScan(letters);
     await Promise.all([this.#scan(), this.#scanLetters?.()]);
     return this.#index.find(query);
   }
 
-  #createLetterScan(letters: LetterReader): () => Promise<void> {
+  #createLetterScan(letters: LetterSource): () => Promise<void> {
     const internalLetters = new InternalLetters(letters);
     return coalesced(async () => {
       this.#index.keysWithInternalLetter = await internalLetters.readKeys();

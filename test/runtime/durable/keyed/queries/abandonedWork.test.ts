@@ -4,6 +4,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { createMachine, fromPromise } from 'xstate';
 import { defineActor, keyed } from '../../../../../index.ts';
+import { createVirtualClock } from '../../../../../runtime/clock/virtualClock.ts';
 import type { StoredDeadLetter } from '../../../../../runtime/core/messaging/deadLetterQueue.ts';
 import { InternalLetters } from '../../../../../runtime/durable/keyed/queries/internalLetters.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../../../support/durable/deployment.ts';
@@ -87,11 +88,14 @@ it('the tracked keys match the queue after any additions, removals and renumberi
     let letters: StoredDeadLetter[] = [];
     let [number, atMs] = [0, 0];
     const tracker = new InternalLetters({
-      list: async (_, { after = 0 } = {}) => ({
-        total: letters.length,
-        letters: letters.filter((letter) => letter.number > after).slice(0, 2),
-      }),
-      find: async (wanted) => letters.find((letter) => letter.number === wanted),
+      clock: createVirtualClock(),
+      letters: {
+        list: async (_, { after = 0 } = {}) => ({
+          total: letters.length,
+          letters: letters.filter((letter) => letter.number > after).slice(0, 2),
+        }),
+        find: async (wanted) => letters.find((letter) => letter.number === wanted),
+      },
     });
     for (const operations of rounds) {
       for (const step of operations) {
@@ -108,4 +112,22 @@ it('the tracked keys match the queue after any additions, removals and renumberi
     }
   });
   await fc.assert(property);
+});
+
+it('reading many dead letters lets the event loop run', async () => {
+  const letter = { atMs: 0, key: 'a', event: { type: 'a' }, reason: 'crashed' } as const;
+  const letters = Array.from({ length: 250 }, (_, index) => ({ ...letter, number: index + 1 }));
+  let turns = 0;
+  const immediate = (run: () => void): void => {
+    turns++;
+    run();
+  };
+  await new InternalLetters({
+    clock: { after: createVirtualClock().after, immediate },
+    letters: {
+      list: async (_, { after = 0, limit = 0 } = {}) => ({ total: 250, letters: letters.slice(after, after + limit) }),
+      find: async () => undefined,
+    },
+  }).readKeys();
+  expect(turns).toBe(2);
 });
