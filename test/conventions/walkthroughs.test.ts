@@ -26,12 +26,12 @@ it('ARCHITECTURE.md names only source files that exist', () => {
   expect(filesIn(page).filter((path) => !existsSync(join(root, path)))).toEqual([]);
 });
 
-it('the keyed walkthrough covers lost acknowledgements, takeover, poison messages and replicas', () => {
+it('the keyed walkthrough covers lost acknowledgements, takeover, failed work and replicas', () => {
   const keyed = walkthroughs.find(({ title }) => title.startsWith('A keyed event'));
   expect(keyed?.text.match(/(?<=^#### ).+/gm)).toEqual([
     'Lost acknowledgements',
     'Takeover',
-    'Poison messages',
+    'Failed work',
     'Replicas',
   ]);
 });

@@ -206,9 +206,8 @@ test('events whose shared commit was too large are retried one at a time', async
     new RecordTooLargeError('a', 2_000_000),
     undefined,
     new RecordTooLargeError('a', 2_000_000),
-    // These two writes store the failure of the third event.
-    undefined,
-    undefined,
+    // The remaining writes store the failure of the third event.
+    ...Array.from({ length: 4 }, () => undefined),
   ]) {
     writes.at(-1)?.(error);
     await run.clock.advance(100);
