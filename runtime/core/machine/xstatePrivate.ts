@@ -215,8 +215,9 @@ export const hasStateId = (machine: AnyStateMachine, id: string): boolean =>
 export type DelayedSend = ReturnType<AnyActor['system']['getSnapshot']>['_scheduledEvents'][string];
 
 /** Returns the scheduled events in this actor's system. */
-export const delayedSendsOf = ({ system }: AnyActor): readonly DelayedSend[] =>
-  Object.values(system.getSnapshot()._scheduledEvents);
+export const delayedSendsOf = (actor: AnyActor): readonly DelayedSend[] =>
+  // `system.getSnapshot()` would first copy the table, which is slow with thousands of timers.
+  Object.values(systemOf(actor)._snapshot._scheduledEvents);
 
 /** Schedules a delayed event that `source` can cancel by its id, as if `source` had sent it now. */
 export const sendLater = (
@@ -358,6 +359,7 @@ export const stopChildSilently = (
 // ── Actor systems ───────────────────────────────────────────────────────────
 
 interface SystemInternals {
+  readonly _snapshot: ReturnType<AnyActor['system']['getSnapshot']>;
   _bookId: () => string;
   _register: (sessionId: string, actor: AnyActorRef) => string;
   _unregister: (actor: AnyActorRef) => void;

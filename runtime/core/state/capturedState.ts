@@ -4,6 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { AnyActorRef, AnyMachineSnapshot, Snapshot } from 'xstate';
+import type { DelayedEvent } from '../machine/persistedState.ts';
 import { type DelayedSend, isInvokedChild, isObservableSnapshot } from '../machine/xstatePrivate.ts';
 import type { ActorPath } from './actorRefs.ts';
 import { sourceOfChild } from './actorSources.ts';
@@ -35,6 +36,8 @@ export interface CapturedDelay {
   readonly rewoundFromMs: number | undefined;
   /** The due time on the monotonic clock. */
   readonly dueElapsedMs: number;
+  /** The stored form of an overdue timer, which is reused while the timers before it fire. */
+  overdueForm?: DelayedEvent;
 }
 
 export const isActive = ({ snapshot }: Pick<CapturedChild, 'snapshot'>): boolean => snapshot.status === 'active';

@@ -28,6 +28,7 @@ import type { VisibleState } from '../machine/view.ts';
 import { finishedKey, versionOf } from './finished.ts';
 import { type DurableOptions, findInvalidStateField } from './restore.ts';
 import { isRecoverable, readSetAside, type SetAsideState, setAsideEntries } from './setAside.ts';
+import { copyStateReusingTimers } from './timerCopies.ts';
 import { copyState, type StateCopy, UnstorableError } from './values.ts';
 
 /** An actor's stored state is unusable, and its definition forbids starting from scratch. */
@@ -237,7 +238,7 @@ export class DurableState {
       isStaging(store) &&
       store.putPlainState({ version, state: retainedState, ...this.#nameField });
     if (isStored) return;
-    const { value, bytesMax } = this.#copyState(retainedState);
+    const { value, bytesMax } = this.#copyState(retainedState, copyStateReusingTimers);
     this.#put(this.#key, { version, state: value, ...this.#nameField }, bytesMax + envelopeBytesMax);
   }
 
@@ -422,9 +423,9 @@ export class DurableState {
     return resumedState as Partial<StateEntry>;
   }
 
-  #copyState(state: object): StateCopy {
+  #copyState<State extends object>(state: State, copy: (state: State) => StateCopy = copyState): StateCopy {
     try {
-      return copyState(state);
+      return copy(state);
     } catch (error) {
       throw error instanceof UnstorableError ? this.#unstorableError(error.message) : error;
     }

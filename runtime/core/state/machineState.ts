@@ -80,10 +80,7 @@ export class MachineState {
     if (snapshot.status !== 'active') return undefined;
     const children = this.#captureChildren(snapshot);
     this.#mayHaveRefs ||= children.length > 0;
-    const previousDelays = previous?.delayed ?? [];
-    const delayed = delayedSendsOf(this.#root).map(
-      (send) => previousDelays.find((delay) => delay.send === send) ?? this.#captureDelay(send),
-    );
+    const delayed = this.#captureDelays(previous?.delayed ?? []);
     const captured = { snapshot, delayed, children };
     return previous?.snapshot === snapshot && hasSameTimersAndChildren(previous, captured) ? previous : captured;
   }
@@ -113,6 +110,17 @@ export class MachineState {
       });
     };
     return captureDescendants(this.#root, root);
+  }
+
+  /** Timers usually keep their order, so each search continues where the previous one ended. */
+  #captureDelays(previousDelays: readonly CapturedDelay[]): readonly CapturedDelay[] {
+    let nextIndex = 0;
+    return delayedSendsOf(this.#root).map((send) => {
+      if (previousDelays[nextIndex]?.send === send) return previousDelays[nextIndex++] as CapturedDelay;
+      const index = previousDelays.findIndex((delay) => delay.send === send);
+      if (index >= 0) nextIndex = index + 1;
+      return previousDelays[index] ?? this.#captureDelay(send);
+    });
   }
 
   #captureDelay(send: DelayedSend): CapturedDelay {

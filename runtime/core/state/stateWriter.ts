@@ -28,12 +28,14 @@ import {
 import { exposeCaller } from '../messaging/caller.ts';
 import { type ActorPath, type StoredRef, serializeRefs, toStoredRef } from './actorRefs.ts';
 import { sourceOfChild, unnamedSource } from './actorSources.ts';
-import { type CapturedChild, type CapturedState, isActive, isIdempotent } from './capturedState.ts';
+import { type CapturedChild, type CapturedDelay, type CapturedState, isActive, isIdempotent } from './capturedState.ts';
 import type { IdempotentTasks } from './restore.ts';
 import { hasFinished, machineSnapshotOf, nestChildren } from './storedTree.ts';
 
 /** A machine that spawns without ever calling `stopChild` accumulates finished children. Only the newest are stored. */
 const finishedChildrenMax = 32;
+/** A larger change of a timer's due time means that the wall clock has jumped. */
+const clockDriftMaxMs = 100;
 
 export interface PersistOptions {
   /** The unstored context fields, or undefined if the actor is not durable. */
@@ -74,13 +76,7 @@ export class StateWriter {
   write(clock: Clock): PersistedState {
     const { snapshot } = this.#captured;
     const context = this.#withStoredRefs(snapshot.context);
-    // Timers that the root or a direct child sends to itself go into that machine's `delayed` list, where releases up
-    // to 0.4 expect them.
-    const selfTimers = new Map<string | undefined, DelayedEvent[]>();
-    const timers: NonNullable<PersistedState['timers']>[number][] = [];
-    for (const { from, to, ...timer } of this.#serializeTimers(clock))
-      if (from === to && from.length <= 1) selfTimers.set(from[0], [...(selfTimers.get(from[0]) ?? []), timer]);
-      else timers.push({ ...timer, from, to });
+    const { selfTimers, timers } = this.#serializeTimers(clock);
     const { running, finished } = this.#serializeChildren(undefined);
     const invoked = running.map((child) =>
       machineSnapshotOf(child) ? { ...child, delayed: selfTimers.get(child.id) ?? [] } : child,
@@ -99,28 +95,43 @@ export class StateWriter {
     const nowMs = clock.now();
     const rootPath: ActorPath = [];
     const pathOf = (actor: AnyActorRef) => (actor === this.#root ? rootPath : this.#childrenByActor.get(actor)?.path);
-    const { delayed, children } = this.#captured;
-    return delayed.flatMap(({ send: { id, event, source, target }, delayMs, dueElapsedMs, rewoundFromMs }, order) => {
-      const from = pathOf(source);
-      const to = pathOf(target);
+    // Timers that the root or a direct child sends to itself go into that machine's `delayed` list, where releases up
+    // to 0.4 expect them.
+    const selfTimers = new Map<string | undefined, DelayedEvent[]>();
+    const timers: NonNullable<PersistedState['timers']>[number][] = [];
+    this.#captured.delayed.forEach((delay, order) => {
+      const from = pathOf(delay.send.source);
+      const to = pathOf(delay.send.target);
       // Omit a timer whose sender or target has stopped, because it would have no effect.
-      if (from === undefined || to === undefined) return [];
-      const times = { delayMs, dueMs: nowMs + dueElapsedMs - elapsedMs, leftMs: Math.max(dueElapsedMs - elapsedMs, 0) };
-      const origin = findTimerOrigin((this.#childrenByActor.get(target) ?? this.#captured).snapshot, event.type);
-      return [
-        {
-          id,
-          event: this.#withStoredRefs(exposeCaller(event)),
-          ...times,
-          ...(rewoundFromMs !== undefined && { rewoundFromMs }),
-          ...(origin !== undefined && { origin }),
-          ...this.#retryField(event),
-          ...(children.length > 0 && { order }),
-          from,
-          to,
-        },
-      ];
+      if (from === undefined || to === undefined) return;
+      const timer = this.#serializeTimer(delay, order, nowMs, delay.dueElapsedMs - elapsedMs);
+      if (from !== to || from.length > 1) timers.push({ ...timer, from, to });
+      else if (selfTimers.get(from[0])?.push(timer) === undefined) selfTimers.set(from[0], [timer]);
     });
+    return { selfTimers, timers };
+  }
+
+  #serializeTimer(delay: CapturedDelay, order: number, nowMs: number, remainingMs: number): DelayedEvent {
+    const { send, delayMs, rewoundFromMs, overdueForm } = delay;
+    const { id, event, target } = send;
+    const dueMs = nowMs + remainingMs;
+    const isReusable = remainingMs <= 0 && !this.#options.hasRefs && this.#options.retries?.has(event) !== true;
+    if (isReusable && overdueForm !== undefined && Math.abs(overdueForm.dueMs - dueMs) < clockDriftMaxMs)
+      return overdueForm;
+    const origin = findTimerOrigin((this.#childrenByActor.get(target) ?? this.#captured).snapshot, event.type);
+    const timer = {
+      id,
+      event: this.#withStoredRefs(exposeCaller(event)),
+      delayMs,
+      dueMs,
+      leftMs: Math.max(remainingMs, 0),
+      ...(rewoundFromMs !== undefined && { rewoundFromMs }),
+      ...(origin !== undefined && { origin }),
+      ...this.#retryField(event),
+      ...(this.#captured.children.length > 0 && { order }),
+    };
+    if (isReusable) delay.overdueForm = timer;
+    return timer;
   }
 
   /** Serialises the children of one machine, which is the root if `parent` is undefined. */
