@@ -13,7 +13,7 @@ export interface WorkloadSize {
   /** The duration of the overload. A full run outlasts the 20-second timeout of an event. */
   readonly overloadMs: number;
   readonly listedKeys: number;
-  /** How long `realistic` waits for deferred checkpoints before it counts the writes. */
+  /** How long a measurement waits for deferred work, such as checkpoints. */
   readonly checkpointWaitMs: number;
 }
 

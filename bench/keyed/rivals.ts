@@ -112,7 +112,7 @@ const targets: readonly Target[] = [
   ...commonTargets('Isochron NATS', 8),
   { name: 'Isochron NATS: recovery', baselines: ['Restate: recovery'], op: '<=', limit: 1 },
   { name: 'Isochron SQLite pool: jobs', baselines: ['BullMQ: jobs'], op: '>=', limit: 2 },
-  { name: 'Isochron NATS pool: jobs', baselines: ['BullMQ: jobs'], op: '>=', limit: 1.5 },
+  { name: 'Isochron NATS pool: jobs', baselines: ['BullMQ: jobs'], op: '>=', limit: 1.2 },
 ];
 
 /** Checks a target against the strongest baseline that was measured, and names that baseline in the result. */

@@ -4,11 +4,14 @@ import { BenchError, quantile } from '../report.ts';
 import type { CartClient } from './cart.ts';
 import { callerConcurrency, KeyRange, type LoadResult, measureSteadyState, runClosedLoop } from './load.ts';
 import type { TrialResults, WorkloadSize } from './plan.ts';
+import { measureUntilQuiet } from './quiet.ts';
 import { retry } from './testbed.ts';
 
 export const warmKeyCount = 1_000;
 const newKeysMax = 10_000;
 export const jobConcurrency = 64;
+/** Finished jobs expire during the measurement, so that their deletion is counted. */
+export const jobRetentionMs = 8_000;
 const timerSpreadMs = 1_000;
 /** The time between setting the last timer and the first due time. It is long enough for passivation. */
 const timerLeadMs = 2_000;
@@ -39,13 +42,15 @@ export const measureEvents = async (carts: CartClient, size: WorkloadSize): Prom
   const sequential = await measureExistingKeys(carts, 'sequential', 1, 1, size);
   const concurrent = await measureThroughput(carts, size);
   const range = new KeyRange(carts, 'new', newKeysMax);
-  const newKeysResult = await runClosedLoop(range.add, {
-    callers: callerConcurrency,
-    durationMs: size.measureMs,
-    count: newKeysMax,
-  });
+  const limits = { callers: callerConcurrency, durationMs: size.measureMs, count: newKeysMax };
+  const newKeysResult = await measureUntilQuiet(() => runClosedLoop(range.add, limits), size.checkpointWaitMs);
   await range.check(newKeysResult.count);
-  return { 'sequential p50': [sequential.medianMs, 'ms'], ...concurrent, 'new keys': [newKeysResult.perSecond, '/s'] };
+  return {
+    'sequential p50': [sequential.medianMs, 'ms'],
+    ...concurrent,
+    'new keys': [newKeysResult.acknowledgedPerSecond, '/s'],
+    'new keys until quiet': [newKeysResult.perSecond, '/s'],
+  };
 };
 
 /** Returns the 99th percentile of the lateness of timers that are all due within one second. */
@@ -106,8 +111,12 @@ export const measureDurableJobs = async (open: OpenQueue, size: WorkloadSize): P
     const output = await run(`job-${input}`, input);
     if (output !== input) throw new BenchError(`job ${input} returned ${output} instead of its input`);
   };
-  const { perSecond } = await measureSteadyState(runNext, jobConcurrency, size);
+  await runClosedLoop(runNext, { callers: jobConcurrency, durationMs: size.warmUpMs });
+  const { perSecond, acknowledgedPerSecond } = await measureUntilQuiet(
+    () => runClosedLoop(runNext, { callers: jobConcurrency, durationMs: size.measureMs }),
+    size.checkpointWaitMs,
+  );
   if (executedCount !== submittedCount)
     throw new BenchError(`${submittedCount} jobs were submitted, but ${executedCount} were executed`);
-  return { jobs: [perSecond, '/s'] };
+  return { jobs: [acknowledgedPerSecond, '/s'], 'jobs until quiet': [perSecond, '/s'] };
 };

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { type EventEmitter, once } from 'node:events';
 import { connect } from 'node:net';
 import { loadComparisonPackage, pickPorts, retry, startProcess, whyPackageUnavailable } from '../testbed.ts';
-import { jobConcurrency, type OpenQueue } from '../workloads.ts';
+import { jobConcurrency, jobRetentionMs, type OpenQueue } from '../workloads.ts';
 
 interface Client extends EventEmitter {
   waitUntilReady(): Promise<unknown>;
@@ -50,7 +50,7 @@ export const bullMqQueue =
     // The listener limit is lifted, because every caller that waits for a job adds listeners.
     for (const client of [queue, events, worker]) await client.setMaxListeners(0).waitUntilReady();
     return async (jobId, input) => {
-      const job = await queue.add('echo', { input }, { jobId });
+      const job = await queue.add('echo', { input }, { jobId, removeOnComplete: { age: jobRetentionMs / 1_000 } });
       return job.waitUntilFinished(events, jobTimeoutMs);
     };
   };

@@ -19,7 +19,7 @@ import { connectJetStream } from '../../../storage/jetstream/connection.ts';
 import { BenchError } from '../../report.ts';
 import { type CartClient, cartMachine } from '../cart.ts';
 import { kill, modulePath, monitorChild, startNats } from '../testbed.ts';
-import { jobConcurrency, type OpenQueue } from '../workloads.ts';
+import { jobConcurrency, jobRetentionMs, type OpenQueue } from '../workloads.ts';
 
 export type Storage = 'SQLite' | 'NATS';
 export type StorageLocation =
@@ -123,7 +123,7 @@ export const isochronQueue =
   (directory: string, storage: Storage): OpenQueue =>
   async (work) => {
     const job = defineJob({ name: 'echo', run: work });
-    const children = [jobs(job, { isolation: 'inline', workers: jobConcurrency, keepMs: 3_600_000 })];
+    const children = [jobs(job, { isolation: 'inline', workers: jobConcurrency, keepMs: jobRetentionMs })];
     const pool = (await startSystem(await prepareStorage(directory, storage), children)).pool(job);
     return (id, input) => pool.run(input, { id });
   };
