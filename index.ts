@@ -39,7 +39,14 @@ export {
   refuse,
   type Send,
 } from './runtime/core/definition/define.ts';
-export type { JobDefinition, Pool, PoolStatus, RunOptions } from './runtime/core/definition/job.ts';
+export type {
+  JobDefinition,
+  JobStatus,
+  Pool,
+  PoolStatus,
+  RunOptions,
+  SubmitOptions,
+} from './runtime/core/definition/job.ts';
 export { action, activity, type Placeholder, task } from './runtime/core/definition/placeholder.ts';
 export type {
   AnyErrors,

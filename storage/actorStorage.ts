@@ -8,6 +8,7 @@
  * for example because a timer fires.
  */
 import type { Clock } from '../timing/clock.ts';
+import type { DueRange } from './dueTimes.ts';
 import type { FailureReporter } from './retry.ts';
 
 /** Receives storage failures and ownership changes, in order to log and count them. */
@@ -68,12 +69,9 @@ export interface Ownership extends Liveness {
  */
 export const crashWindowMs = 30_000;
 
-/** The interval at which `Partition.dueTimes` is called again while `hasUnreadDueTimes` is set. */
-export const dueScanIntervalMs = 30_000;
-
 export interface StoredRecord {
   readonly data: Uint8Array;
-  /** How far the writer's clock was ahead of this partition's clock, in milliseconds. */
+  /** How far the writer's clock was ahead of this partition's clock, in milliseconds. A local store reports 0. */
   readonly aheadMs: number;
 }
 
@@ -121,10 +119,12 @@ export interface Partition extends Ownership {
   readonly hasPages?: boolean;
   /** Whether an operator has accepted a loss of data, after which a record may be older or newer than its pages. */
   readonly hasAcceptedLoss?: boolean;
-  /**
-   * Whether `dueTimes` has omitted times far in the future, so that it must be called again after `dueScanIntervalMs`.
-   */
+  /** Whether `dueTimes` can read a range cheaply. Otherwise it returns all times, and is called only once. */
+  readonly hasDueIndex?: boolean;
+  /** Whether there may be due times beyond the range that `dueTimes` last read. */
   readonly hasUnreadDueTimes?: boolean;
+  /** Called before a passivated actor's stored due time is left to a later scan. Returns false if no scan would find it. */
+  leaveToScan?(token: string, dueMs: number): boolean;
   /** When an earlier owner began to apply `JoinOptions.deployment`, if it did not finish (rollout.ts). */
   readonly resumedRolloutMs?: number | undefined;
   /**
@@ -135,8 +135,8 @@ export interface Partition extends Ownership {
   get(token: string): Promise<StoredRecord | undefined>;
   /** Stores a batch. Each change is atomic, and has its own promise that resolves when the change is durable. */
   commit(changes: readonly RecordChange[]): readonly Promise<void>[];
-  /** Returns the due time of every record that has one, on this partition's clock. */
-  dueTimes(): Promise<ReadonlyMap<string, number>>;
+  /** Returns at least the due times in this range, on this partition's clock. By default it returns all of them. */
+  dueTimes(range?: DueRange): Promise<ReadonlyMap<string, number>>;
   /** Resolves when a requested erasure has finished, or is certain to finish later. */
   erased(): Promise<void>;
   /** Reports that a record needs a later version of the definition, so that a process with that version takes over. */

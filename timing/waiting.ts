@@ -10,9 +10,9 @@ import type { Clock, Timer } from './clock.ts';
 /** An operation timed out. `details.limitMs` holds the timeout. */
 export class DeadlineError extends IsochronError {
   /** @param note is appended to the message */
-  constructor(operation: string, limitMs: number, note = '') {
+  constructor(operation: string, limitMs: number, note = '', details: Readonly<Record<string, unknown>> = {}) {
     super('DEADLINE_EXCEEDED', 504, `${operation} did not finish within ${limitMs} ms${note}`, {
-      details: { limitMs },
+      details: { limitMs, ...details },
     });
   }
 }

@@ -112,7 +112,15 @@ export interface KeyedRecord {
    * retries. `erases` says that its key must be erased from disk when it is deleted. Releases up to 0.6 drop this field.
    */
   readonly remnant?: { readonly erases: boolean } | undefined;
+  /** Set in a local store if the record has a due time. Releases up to 0.7 drop this field. */
+  readonly clock?: WriterClock | undefined;
 }
+
+/**
+ * The process that wrote a record, and its wall clock minus its monotonic clock. If the same process later sees another
+ * difference, its wall clock has jumped, and it corrects the record's timers.
+ */
+export type WriterClock = readonly [processId: string, offsetMs: number];
 
 /** A record on its way to storage. Maps are much cheaper to build than objects whose field names differ for every actor. */
 export interface RecordSnapshot extends Omit<KeyedRecord, 'entries' | 'senders'> {
@@ -162,6 +170,7 @@ const recordSchema = z.object({
   senders: z.record(z.string(), handledBatchSchema),
   version: z.number().optional(),
   remnant: z.object({ erases: z.boolean() }).optional(),
+  clock: z.tuple([z.string(), z.number()]).optional(),
   done: z
     .object({
       value: z.unknown(),
@@ -219,12 +228,17 @@ export const encodeWithSizeLimit = (value: unknown, name: string, bytesMax: numb
 };
 
 /** @throws RecordTooLargeError */
-export const encodeRecord = (record: KeyedRecord | RecordSnapshot, limit = recordBytesMax): Uint8Array => {
+export const encodeRecord = (
+  record: KeyedRecord | RecordSnapshot,
+  limit = recordBytesMax,
+  clock?: WriterClock,
+): Uint8Array => {
   const { key, entries, senders, version, done, remnant } = record;
   const stored: Partial<Record<keyof KeyedRecord, unknown>> = { key, entries, senders };
   if (version !== undefined) stored.version = version;
   if (done !== undefined) stored.done = done;
   if (remnant !== undefined) stored.remnant = remnant;
+  if (clock !== undefined) stored.clock = clock;
   const data = encodePlain(stored, 0, shortLivedSlabs);
   if (data.length > limit) throw new RecordTooLargeError(key, data.length, limit);
   return data;

@@ -9,31 +9,25 @@ import type { RunOptions } from '../core/definition/job.ts';
 import type { MailboxOptions } from '../core/messaging/mailbox.ts';
 import type { TraceContext } from '../world/world.ts';
 
-export interface JobCallOptions extends RunOptions {
-  /** Called when the call has a worker. The job starts when the promise resolves. */
-  readonly beforeStart?: () => Promise<void>;
-  /** The job is stored and was acknowledged, so the queue must neither reject nor drop it. */
-  readonly isDurable?: boolean;
-}
-
 /**
  * How a call ended, as a metric label. `died`: its worker exited. `refused`: the queue was full. `given up`: it was
  * cancelled or timed out. `stopped`: the pool stopped.
  */
 export type JobCallOutcome = 'done' | 'failed' | 'died' | 'refused' | 'given up' | 'stopped';
 
-interface JobCallHooks {
+export interface JobCallHooks {
   readonly onProgress?: RunOptions['onProgress'] | undefined;
-  readonly beforeStart?: JobCallOptions['beforeStart'] | undefined;
+  /** Only a durable job has this hook. It is called when the call has a worker, which starts when the promise resolves. */
+  readonly beforeStart?: () => Promise<unknown>;
   resolve(value: unknown): void;
   reject(reason: unknown): void;
-  onSettled(outcome: JobCallOutcome): void;
 }
 
 export class JobCall {
   readonly callId: number;
   readonly input: unknown;
   readonly #hooks: JobCallHooks;
+  readonly #onSettled: (outcome: JobCallOutcome) => void;
   #cleanups: (() => void)[] | undefined;
   failedAttempts = 0;
   /** The trace in which the job was submitted. */
@@ -41,13 +35,19 @@ export class JobCall {
   /** A `waiting` call is queued, in a backoff, or assigned to a worker that has not begun it. */
   state: 'waiting' | 'running' | 'settled' = 'waiting';
 
-  constructor(callId: number, input: unknown, hooks: JobCallHooks) {
+  constructor(callId: number, input: unknown, hooks: JobCallHooks, onSettled: (outcome: JobCallOutcome) => void) {
     this.callId = callId;
     this.input = input;
     this.#hooks = hooks;
+    this.#onSettled = onSettled;
   }
 
-  beforeStart(): Promise<void> | undefined {
+  /** A durable job is stored and was acknowledged, so the queue must neither reject nor drop it. */
+  get isDurable(): boolean {
+    return this.#hooks.beforeStart !== undefined;
+  }
+
+  beforeStart(): Promise<unknown> | undefined {
     return this.#hooks.beforeStart?.();
   }
 
@@ -74,7 +74,7 @@ export class JobCall {
     if (this.state === 'settled') return false;
     this.state = 'settled';
     for (const release of this.#cleanups ?? []) release();
-    this.#hooks.onSettled(outcome);
+    this.#onSettled(outcome);
     return true;
   }
 }
@@ -118,9 +118,12 @@ export class QueueFullError extends IsochronError {
 
 /** The pool is not running, or it stopped before the job had a result. */
 export class PoolStoppedError extends IsochronError {
-  constructor(pool: string, reason?: ExitReason) {
+  constructor(pool: string, reason?: ExitReason, details?: { readonly isSubmissionUnconfirmed: true }) {
     const reasonText = reason === undefined || reason.type === 'shutdown' ? '' : `: ${describeExit(reason)}`;
-    super('POOL_STOPPED', 503, `${pool}: the pool is not running${reasonText}`, { details: { pool } });
+    const note = details === undefined ? '' : ', and the submission of the job is unconfirmed';
+    super('POOL_STOPPED', 503, `${pool}: the pool is not running${reasonText}${note}`, {
+      details: { pool, ...details },
+    });
   }
 }
 
@@ -136,27 +139,38 @@ export class JobCallQueue {
   /** The waiting calls that `dropOldest` may drop, oldest first. */
   readonly #droppableCalls = new Set<JobCall>();
   readonly #blockedProducers = new Fifo<() => void>();
+  readonly #countStoredJobs: () => number;
+  /** How many of the waiting calls are durable jobs. */
+  durableCount = 0;
 
-  constructor(options: MailboxOptions) {
+  /** @param countStoredJobs returns how many durable jobs wait outside this queue. They count towards its capacity. */
+  constructor(options: MailboxOptions, countStoredJobs: () => number) {
     this.#options = options;
+    this.#countStoredJobs = countStoredJobs;
   }
 
   get size(): number {
-    return this.#waitingCalls.size + this.#retries.size;
+    return this.#waitingCount + this.#retries.size;
+  }
+
+  get #waitingCount(): number {
+    return this.#waitingCalls.size + this.#countStoredJobs();
   }
 
   /**
    * Enqueues a call. If the queue overflows, returns the call that was rejected or dropped. Durable calls are always
    * queued, even beyond the capacity.
    */
-  put(call: JobCall, isDurable: boolean): JobCall | undefined {
+  put(call: JobCall): JobCall | undefined {
+    const { isDurable } = call;
     const { capacity, overflow } = this.#options;
     // With backpressure, allow `capacity` queued calls plus `capacity` blocked ones, which matches a mailbox's limit.
     const limit = overflow === 'backpressure' ? 2 * capacity : capacity;
-    const isFull = !isDurable && this.#waitingCalls.size >= limit;
+    const isFull = !isDurable && this.#waitingCount >= limit;
     const [droppedCall] = isFull ? this.#droppableCalls : [];
     if (isFull && droppedCall === undefined) return call;
     this.#waitingCalls.add(call);
+    if (isDurable) this.durableCount++;
     if (overflow === 'dropOldest' && !isDurable) this.#droppableCalls.add(call);
     if (droppedCall !== undefined) this.remove(droppedCall);
     return droppedCall;
@@ -184,8 +198,13 @@ export class JobCallQueue {
 
   remove(call: JobCall): void {
     this.#retries.delete(call);
-    this.#waitingCalls.delete(call);
+    if (this.#waitingCalls.delete(call) && call.isDurable) this.durableCount--;
     this.#droppableCalls.delete(call);
+    this.releaseProducer();
+  }
+
+  /** Must be called whenever a job has stopped waiting. */
+  releaseProducer(): void {
     if (this.#hasCapacity) this.#blockedProducers.take()?.();
   }
 
@@ -200,13 +219,14 @@ export class JobCallQueue {
     const calls = [...this.#retries, ...this.#waitingCalls];
     this.#retries.clear();
     this.#waitingCalls.clear();
+    this.durableCount = 0;
     this.#droppableCalls.clear();
     for (const resume of this.#blockedProducers.takeAll()) resume();
     return calls;
   }
 
   get #hasCapacity(): boolean {
-    return this.#waitingCalls.size < this.#options.capacity;
+    return this.#waitingCount < this.#options.capacity;
   }
 }
 

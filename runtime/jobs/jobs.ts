@@ -1,9 +1,8 @@
 /** `jobs` adds a worker pool to a supervision tree, and `createPoolHandle` creates the handle for submitting jobs to it. */
 import { availableParallelism } from 'node:os';
 import type { ChildHandle, ChildHooks, Isolation, ProgramContext } from '../core/child/child.ts';
-import { isRetryOfFailedJob, type JobDefinition, type Pool } from '../core/definition/job.ts';
+import type { JobDefinition, JobStatus, Pool } from '../core/definition/job.ts';
 import { UnitStateError } from '../core/errors.ts';
-import type { ActorRef } from '../core/messaging/actorRef.ts';
 import { type MailboxOptions, resolveMailboxOptions } from '../core/messaging/mailbox.ts';
 import { tokenOf } from '../durable/record.ts';
 import { withBackoffDefaults } from '../options/backoff.ts';
@@ -12,8 +11,8 @@ import { DefinitionError } from '../options/definitionError.ts';
 import { optionTable } from '../options/table.ts';
 import { type ChildDefinition, type ChildOptions, program } from '../supervisor/tree.ts';
 import { workerDefinition } from './defineJob.ts';
-import { cancelDurableJob, type DurableJobMachine, restartFailedJob, runDurableJob } from './durableJobs.ts';
 import { PoolStoppedError } from './jobCall.ts';
+import { JobClient, type JobRef } from './jobClient.ts';
 import { JobPool } from './pool.ts';
 
 export interface JobsOptions
@@ -79,42 +78,54 @@ export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: 
 export const createPoolHandle = <Input, Output>(
   id: string,
   findPoolChild: () => ChildHandle | undefined,
-  getJobActor: (job: string) => ActorRef<DurableJobMachine>,
+  getJobActor: (job: string) => JobRef,
 ): Pool<Input, Output> => {
   const requireRunningPool = (): JobPool => {
     const unit = findPoolChild();
     if (unit instanceof JobPool) return unit;
     throw unit === undefined ? new PoolStoppedError(id) : new UnitStateError(id, 'is not a pool of jobs');
   };
+  const withJob = async <T>(key: string, use: (job: JobClient) => Promise<T>): Promise<T> => {
+    const { byKey: actors, clock, submissions, localJobs } = requireRunningPool();
+    if (actors === undefined)
+      throw new UnitStateError(id, 'keeps no jobs: a job with an id needs the pool option keepMs');
+    const token = tokenOf(actors.definition.name, key);
+    const getRef = () => getJobActor(key);
+    try {
+      return await use(
+        new JobClient({ id: `${id}/${token}`, actors, token, key, clock, submissions, localJobs, getRef }),
+      );
+    } catch (error) {
+      // This throws a more specific error if the pool has stopped in the meantime.
+      if (!(error instanceof PoolStoppedError)) requireRunningPool();
+      throw error instanceof UnitStateError && submissions.isClosed ? new PoolStoppedError(id) : error;
+    }
+  };
+  const cancel = async (key: string) => requireRunningPool().byKey !== undefined && withJob(key, (job) => job.cancel());
   return {
     id,
     run: async (input, options = {}) => {
       checkOptions('run', options, optionTable.run);
-      const pool = requireRunningPool();
-      if (options.id === undefined) return (await pool.run(input, options)) as Output;
-      if (pool.byKey === undefined)
-        throw new UnitStateError(id, 'keeps no jobs: a job with an id needs the pool option keepMs');
-      const { id: jobId } = options;
-      const findLocalAttemptEnd = () => pool.runningDurableJobs.attemptEndsById.get(jobId);
-      try {
-        if (isRetryOfFailedJob(options)) await restartFailedJob(pool.byKey, jobId, pool.clock);
-        return (await runDurableJob(
-          { ref: getJobActor(jobId), clock: pool.clock, findLocalAttemptEnd },
-          input,
-          options,
-        )) as Output;
-      } catch (error) {
-        // This throws a more specific error if the pool has stopped in the meantime.
-        requireRunningPool();
-        throw error;
-      }
+      const { id: key } = options;
+      const result =
+        key === undefined ? requireRunningPool().run(input, options) : withJob(key, (job) => job.run(input, options));
+      return (await result) as Output;
     },
-    cancel: async (jobId) => requireRunningPool().byKey !== undefined && (await cancelDurableJob(getJobActor(jobId))),
-    forget: async (jobId) => {
-      const { byKey: jobActors } = requireRunningPool();
-      if (jobActors === undefined) return false;
-      await cancelDurableJob(getJobActor(jobId));
-      return jobActors.forget(tokenOf(jobActors.definition.name, jobId), jobId);
+    submit: async (input, options) => {
+      checkOptions('submit', options, optionTable.submit);
+      await withJob(options?.id, (job) => job.submit(input, options));
+    },
+    statusOf: (key) => withJob(key, (job) => job.status()) as Promise<JobStatus<Output>>,
+    resultOf: async (key, options = {}) => {
+      checkOptions('resultOf', options, optionTable.resultOf);
+      return (await withJob(key, (job) => job.result(options))) as Output;
+    },
+    cancel,
+    forget: async (key) => {
+      const { byKey: actors } = requireRunningPool();
+      if (actors === undefined) return false;
+      await cancel(key);
+      return actors.forget(tokenOf(actors.definition.name, key), key);
     },
     room: async () => requireRunningPool().room(),
     status: () => requireRunningPool().status(),

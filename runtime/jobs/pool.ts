@@ -5,14 +5,14 @@
  * Trade-off: `restart` and `kill` apply to the whole pool, and not to a single worker.
  *
  * Each call of `run` is a `JobCall`. A durable job is a job with an `id`, which is stored as a keyed actor
- * (durableJobs.ts) and submits its call to this pool.
+ * (durableJobs.ts) and submits its call to this pool when its turn has come.
  */
 
 import type { Clock, Timer } from '../../timing/clock.ts';
 import { DeadlineError } from '../../timing/waiting.ts';
 import type { ChildHandle, ChildHooks, ChildView, ProgramContext } from '../core/child/child.ts';
 import type { ExitReason } from '../core/child/exitReason.ts';
-import type { PoolStatus } from '../core/definition/job.ts';
+import type { PoolStatus, RunOptions } from '../core/definition/job.ts';
 import { runUnattributed } from '../core/instance/attribution.ts';
 import { isInWatchedDispatch } from '../core/instance/watchedDispatch.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
@@ -20,13 +20,12 @@ import type { MailboxOptions } from '../core/messaging/mailbox.ts';
 import { getTransferList, transfer } from '../isolation/transfer.ts';
 import { type Backoff, backoffDelayMs } from '../options/backoff.ts';
 import { startProgram } from '../supervisor/tree.ts';
-import { RunningJobs } from './attempts.ts';
 import { deserializeFailure, type JobReport } from './defineJob.ts';
-import { defineDurableJobs } from './durableJobs.ts';
+import { DurableJobs } from './durableJobs.ts';
 import {
   AbortListeners,
   JobCall,
-  type JobCallOptions,
+  type JobCallHooks,
   type JobCallOutcome,
   JobCallQueue,
   PoolStoppedError,
@@ -34,6 +33,7 @@ import {
   WorkerDiedError,
 } from './jobCall.ts';
 import { JobMeters } from './jobMeters.ts';
+import { Submissions } from './submissions.ts';
 import { Worker, type WorkerHooks, type WorkerOptions } from './worker.ts';
 
 /** A cancelled job has this many milliseconds to react to its signal before its worker is replaced. */
@@ -66,7 +66,10 @@ export class JobPool implements ChildHandle, WorkerHooks {
   readonly #abortListeners = new AbortListeners();
   /** The child that runs the actors of durable jobs. */
   readonly #durableJobs: ChildHandle | undefined;
-  readonly runningDurableJobs = new RunningJobs();
+  /** The durable jobs that wait or run in this process. */
+  readonly localJobs: DurableJobs;
+  readonly submissions: Submissions;
+  #isStopRequested = false;
   #areDurableJobsUp = false;
   /** The backoff timers, each with the call to retry, or undefined if it restarts a worker. */
   readonly #backoffTimers = new Map<Timer, JobCall | undefined>();
@@ -78,7 +81,19 @@ export class JobPool implements ChildHandle, WorkerHooks {
     this.#options = options;
     this.#context = context;
     this.#hooks = hooks;
-    this.#queue = new JobCallQueue(options.queue);
+    this.#queue = new JobCallQueue(options.queue, () => this.localJobs.backlog.size);
+    this.submissions = new Submissions(context.id, context.world);
+    this.localJobs = new DurableJobs({
+      clock: context.world.clock,
+      tracing: context.world.tracing,
+      call: (input, callHooks, waitedMs) =>
+        this.#isOpen ? this.#enqueue(this.#createCall(input, callHooks, waitedMs)) : undefined,
+      cancel: (call, reason) => this.#cancel(call, reason),
+      onFailed: (key, failure) => context.world.log.warn('job_failed', { unit: context.id, key, ...failure }),
+      // One job is loaded ahead for each worker, so that no worker has to wait for the store.
+      countFreeSlots: () => (this.#isStopRequested ? 0 : options.workers - this.#queue.durableCount),
+      onDequeued: () => this.#queue.releaseProducer(),
+    });
     this.#meters = new JobMeters(context.world, options.job.name, () => this.status());
     const workerIds = Array.from({ length: options.workers }, (_, index) => `${context.id}-${index + 1}`);
     this.#workers = workerIds.map((id) => new Worker(id, { ...options, context }, this));
@@ -95,8 +110,6 @@ export class JobPool implements ChildHandle, WorkerHooks {
   }
 
   #createDurableJobs(keepMs: number): ChildHandle {
-    const run = (input: unknown, options: JobCallOptions) => this.run(input, { ...options, isDurable: true });
-    const actors = () => (this.#isOpen ? this.byKey : undefined);
     const hooks: ChildHooks = {
       started: () => {
         this.#areDurableJobsUp = true;
@@ -110,21 +123,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
       undelivered: (event, reason) => this.#hooks.undelivered?.(event, reason),
     };
     const name = this.id.slice(this.id.indexOf('/') + 1);
-    return startProgram(
-      defineDurableJobs(
-        name,
-        { keepMs, shards: this.#options.shards },
-        {
-          run,
-          runningJobs: this.runningDurableJobs,
-          actors,
-          onFailed: (key, { error, stack }) =>
-            this.#context.world.log.warn('job_failed', { unit: this.id, key, error, stack }),
-        },
-      ),
-      hooks,
-      this.#context,
-    );
+    return startProgram(this.localJobs.define(name, keepMs, this.#options.shards), hooks, this.#context);
   }
 
   start(): void {
@@ -153,35 +152,37 @@ export class JobPool implements ChildHandle, WorkerHooks {
     return { waiting: this.#queue.size + retryCount, running, ...this.#meters.counts, workers };
   }
 
-  run(
-    input: unknown,
-    { signal, withinMs, onProgress, beforeStart, isDurable = false }: JobCallOptions,
-  ): Promise<unknown> {
+  run(input: unknown, { signal, withinMs, onProgress }: RunOptions): Promise<unknown> {
     if (signal?.aborted) return Promise.reject(signal.reason);
     if (!this.#isOpen) return Promise.reject(new PoolStoppedError(this.id, this.#state.exit));
     const { clock } = this.#context.world;
     return new Promise((resolve, reject) => {
-      const submittedAtMs = clock.elapsed();
-      const onSettled = (outcome: JobCallOutcome): void =>
-        this.#meters.recordOutcome(outcome, clock.elapsed() - submittedAtMs);
-      const call = new JobCall(++this.#lastCallId, input, {
-        resolve,
-        reject,
-        onSettled,
-        onProgress,
-        beforeStart,
-      });
-      call.trace = this.#context.world.tracing?.here();
+      const call = this.#createCall(input, { resolve, reject, onProgress }, 0);
       if (signal !== undefined) call.onEnd(this.#abortListeners.on(signal, (reason) => this.#cancel(call, reason)));
       if (withinMs !== undefined) {
         const onTimeout = (): void => this.#cancel(call, new DeadlineError(`a job of ${this.id}`, withinMs));
         const timer = clock.after(withinMs, onTimeout);
         call.onEnd(() => clock.cancel(timer));
       }
-      const refusedCall = this.#queue.put(call, isDurable);
-      refusedCall?.fail(new QueueFullError(this.id, this.#options.queue.capacity), 'refused');
-      this.#assignCalls();
+      this.#enqueue(call);
     });
+  }
+
+  /** @param waitedMs how long the job has already waited in the backlog */
+  #createCall(input: unknown, hooks: JobCallHooks, waitedMs: number): JobCall {
+    const { clock, tracing } = this.#context.world;
+    const submittedAtMs = clock.elapsed() - waitedMs;
+    const onSettled = (outcome: JobCallOutcome): void =>
+      this.#meters.recordOutcome(outcome, clock.elapsed() - submittedAtMs);
+    const call = new JobCall(++this.#lastCallId, input, hooks, onSettled);
+    call.trace = tracing?.here();
+    return call;
+  }
+
+  #enqueue(call: JobCall): JobCall {
+    this.#queue.put(call)?.fail(new QueueFullError(this.id, this.#options.queue.capacity), 'refused');
+    this.#assignCalls();
+    return call;
   }
 
   /** Resolves when the queue has free capacity. */
@@ -207,6 +208,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
 
   #startCall(worker: Worker, call: JobCall): void {
     worker.call = call;
+    if (call.isDurable) this.localJobs.backlog.advance();
     const preparation = call.beforeStart();
     if (preparation === undefined) this.#dispatch(worker, call);
     else
@@ -234,9 +236,11 @@ export class JobPool implements ChildHandle, WorkerHooks {
     const wasRunning = call.state === 'running';
     this.#queue.remove(call);
     call.fail(reason, 'given up');
+    if (call.isDurable) this.localJobs.backlog.advance();
     const worker = this.#workers.find((candidate) => candidate.call === call);
     if (worker === undefined) return;
     if (!wasRunning) {
+      worker.call = undefined;
       this.#releaseWorker(worker);
       return;
     }
@@ -270,8 +274,8 @@ export class JobPool implements ChildHandle, WorkerHooks {
     this.#releaseWorker(worker);
   }
 
+  /** The worker may already have its next call, because the end of a durable job can start another one. */
   #releaseWorker(worker: Worker): void {
-    worker.call = undefined;
     if (this.#isOpen) this.#assignCalls();
     else worker.stop();
   }
@@ -332,14 +336,20 @@ export class JobPool implements ChildHandle, WorkerHooks {
 
   /** Lets running jobs finish, and rejects queued ones. */
   stop(): void {
-    // Withdraw the attempts of durable jobs first, because they will resume elsewhere or later. Stopping their actors
-    // then stops the pool.
     if (this.#durableJobs !== undefined && this.#isOpen) {
-      void this.runningDurableJobs.release().then(() => this.#durableJobs?.stop());
+      this.#isStopRequested = true;
+      void this.#stopDurableJobs();
       return;
     }
     this.#beginExit({ type: 'shutdown' });
     this.#reportExitIfComplete();
+  }
+
+  /** The attempts of running jobs are withdrawn, because they resume elsewhere or later. The pool exits with the actors. */
+  async #stopDurableJobs(): Promise<void> {
+    await this.submissions.drain();
+    await this.localJobs.withdrawAttempts();
+    this.#durableJobs?.stop();
   }
 
   kill(): void {
@@ -354,6 +364,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
     // Kill the actors of durable jobs before their calls are rejected below, so that the jobs resume later instead of
     // failing.
     this.#durableJobs?.kill();
+    this.submissions.close();
     const { clock } = this.#context.world;
     const calls = [...this.#queue.takeAll(), ...this.#backoffTimers.values()];
     for (const timer of this.#backoffTimers.keys()) clock.cancel(timer);

@@ -307,6 +307,8 @@ export const optionTable = {
   },
   wait: { withinMs, signal },
   run: { withinMs, signal, onProgress: lenient(callback), id: withSynonyms(anything, 'idempotencyKey', 'jobId') },
+  submit: { withinMs, signal, id: withSynonyms(anything, 'idempotencyKey', 'jobId') },
+  resultOf: { withinMs, signal, onProgress: callback },
   ask: { ...sendOptions, timeoutMs: withSynonyms(anything, 'withinMs'), signal, also: lenient(callback) },
   say: { ...sendOptions, offline: lenient(oneOf('drop', 'keep')) },
   startChild: { name: anything, input: anything },

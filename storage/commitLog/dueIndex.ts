@@ -7,46 +7,37 @@
  * from the shard's log to the record stream, rewrites the pages that it has touched, with the same fencing as records.
  * The changes of an interrupted checkpoint are still in the log.
  *
+ * Only the pages with a near due time stay in memory. Any other page is read again when its earliest time approaches,
+ * or when one of its tokens changes.
+ *
  * An entry may be too early or superfluous, which only activates an actor in vain. The index is never the only copy: it
  * is rebuilt from the records if a page is damaged, or if the newest log entry has no stamp that matches the pages. The
  * stamp holds the page count and the sum of the pages' versions.
  */
 
-import { z } from 'zod';
-import { decodeCbor } from '../../bus/codec.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { coalesced } from '../../timing/promises.ts';
-import { encodePlain } from '../cborWriter.ts';
 import { inParallel } from '../distributed/readAll.ts';
 import type { ClockSkewCorrector } from '../distributed/recordTime.ts';
+import { correctDueMs, type DueRange, dueLookAheadMs, isInRange } from '../dueTimes.ts';
+import { DuePage, decodePage, type StoredPage } from './duePage.ts';
 import type { LogEntry } from './logEntry.ts';
+import { PageLocator } from './pageLocator.ts';
 import type { ShardScan } from './recordScan.ts';
 import type { RecordStream, RecordVersion } from './recordStream.ts';
 
 type IndexStamp = LogEntry['dueIndex'];
+/** A token with its new due time, or with undefined if it has none. */
+export type DueChange = readonly [token: string, dueMs: number | undefined];
 
 const pageBytesMax = 4_000;
-/** Maximum encoded size of an index entry, excluding its token. */
-const entryOverheadBytes = 12;
 const concurrentReads = 16;
 const clockJumpMinMs = 1_000;
-
-const pageSchema = z.object({ version: z.int(), dueTimes: z.array(z.tuple([z.string(), z.number()])) });
-type StoredPage = z.infer<typeof pageSchema>;
-
-interface Page {
-  readonly number: number;
-  readonly dueTimes: Map<string, number>;
-  bytes: number;
-  /**
-   * Incremented by each write of the page. The log stores the sum of all versions, so a stale page makes the sum too
-   * low.
-   */
-  version: number;
-}
 
 interface DueIndexOptions {
   readonly records: RecordStream;
   readonly subjectPrefix: string;
+  readonly clock: Clock;
   readonly time: ClockSkewCorrector;
   readonly maxPayload: number;
   /**
@@ -60,27 +51,20 @@ interface DueIndexOptions {
 /** The part of a checkpoint that stores the index. */
 export interface IndexUpdate {
   readonly pages: readonly RecordVersion[];
-  readonly stamp: IndexStamp;
+  /** Returns the stamp to store in the log, once the pages have been written. */
+  readonly getStamp: () => IndexStamp;
   readonly onSaved?: () => void;
 }
 
-const decodePage = (data: Uint8Array): StoredPage | undefined => {
-  try {
-    return pageSchema.parse(decodeCbor(data));
-  } catch {
-    // A damaged page counts as missing, which makes the owner rebuild the index.
-    return undefined;
-  }
-};
-
-const sumVersions = (pages: readonly { readonly version: number }[]): number =>
-  pages.reduce((sum, { version }) => sum + version, 0);
+const sumVersions = (pages: readonly DuePage[]): number => pages.reduce((sum, { version }) => sum + version, 0);
+const isLoaded = ({ dueTimes }: DuePage): boolean => dueTimes !== undefined;
 
 export class DueIndex {
   readonly #options: DueIndexOptions;
-  readonly #pages: Page[] = [];
-  readonly #pageByToken = new Map<string, Page>();
-  readonly #dirtyPages = new Set<Page>();
+  readonly #bytesMax: number;
+  #pages: DuePage[] = [];
+  #locator = new PageLocator();
+  readonly #dirtyPages = new Set<DuePage>();
   /**
    * Due times that were checkpointed while the index was invalid. `rebuild` applies them over the scan's older results.
    */
@@ -89,13 +73,15 @@ export class DueIndex {
   /**
    * The page that receives new tokens. Actors that start together tend to change together, so few pages get rewritten.
    */
-  #insertionPage: Page | undefined;
-
+  #insertionPage: DuePage | undefined;
+  /** The end of the latest scan, whose pages stay loaded. */
+  #scannedUntilMs = 0;
   /** The clock's offset when the due times were last adjusted. */
   #clockOffsetMs: number;
 
   constructor(options: DueIndexOptions) {
     this.#options = options;
+    this.#bytesMax = Math.min(pageBytesMax, options.maxPayload / 2);
     this.#clockOffsetMs = options.time.offsetMs;
   }
 
@@ -104,139 +90,209 @@ export class DueIndex {
     const setBackMs = this.#clockOffsetMs - this.#options.time.offsetMs;
     if (Math.abs(setBackMs) < clockJumpMinMs) return;
     this.#clockOffsetMs -= setBackMs;
-    if (setBackMs < 0) return;
-    for (const { dueTimes } of this.#pages)
-      for (const [token, dueMs] of dueTimes) dueTimes.set(token, dueMs - setBackMs);
+    if (setBackMs > 0) for (const page of this.#pages) page.moveBack(setBackMs);
   }
 
   /** Reads the pages unless that has been done, and resolves with false if the index has to be rebuilt. */
   readonly load = coalesced(async (): Promise<boolean> => {
-    if (this.#state === 'unread') {
-      const storedPages = await this.#readPages();
-      for (const stored of storedPages ?? []) this.#addStoredPage(stored);
-      this.#state = storedPages === undefined ? 'invalid' : 'valid';
-    }
+    if (this.#state !== 'unread') return this.#state === 'valid';
+    // An earlier attempt may have failed halfway.
+    this.#clear();
+    if (await this.#readAllPages()) this.#state = 'valid';
+    else this.#invalidate();
     return this.#state === 'valid';
   });
 
   /** Fills the index from a scan of all records. */
   rebuild({ dueTimes, pageCount }: ShardScan): void {
     this.#state = 'valid';
+    this.#followClock();
     // Old pages are overwritten even if they stay empty, because they may hold the keys of deleted actors.
     while (this.#pages.length < pageCount) this.#dirtyPages.add(this.#addPage());
     for (const [token, { dueMs, timestamp }] of dueTimes)
-      this.set(token, dueMs - this.#options.time.writerClockAheadMs(timestamp));
-    for (const [token, dueMs] of this.#changesAwaitingRebuild) this.set(token, dueMs);
+      this.#set(token, correctDueMs(dueMs, this.#options.time.writerClockAheadMs(timestamp)));
+    for (const [token, dueMs] of this.#changesAwaitingRebuild) this.#set(token, dueMs);
     this.#changesAwaitingRebuild.clear();
   }
 
-  toMap(): Map<string, number> {
-    this.#followClock();
-    return new Map(this.#pages.flatMap(({ dueTimes }) => [...dueTimes]));
+  /**
+   * Returns the due times in a range, or undefined if the index has to be rebuilt.
+   * @param getNewerChanges returns the changes that have not been checkpointed
+   */
+  async scan(range: DueRange, getNewerChanges: () => Iterable<DueChange>): Promise<Map<string, number> | undefined> {
+    this.#scannedUntilMs = range.untilMs;
+    await this.load();
+    const findPages = () => this.#pages.filter(({ earliestMs }) => earliestMs <= range.untilMs);
+    return this.#withPages(findPages, () => {
+      if (this.#state !== 'valid') return undefined;
+      const dueTimes = new Map<string, number>();
+      for (const page of this.#pages)
+        // A former owner's late write can leave a token in two pages. The earlier time ensures that no timer is missed.
+        for (const [token, dueMs] of page.dueTimes ?? [])
+          if (isInRange(dueMs, range)) dueTimes.set(token, Math.min(dueMs, dueTimes.get(token) ?? dueMs));
+      for (const [token, dueMs] of getNewerChanges()) {
+        if (dueMs !== undefined && isInRange(dueMs, range)) dueTimes.set(token, dueMs);
+        else dueTimes.delete(token);
+      }
+      return dueTimes;
+    });
   }
 
   /**
-   * Sets or clears a token's due time. `load` must have finished. The page is rewritten even if the time is unchanged,
-   * so that a former owner's delayed write to that page fails its compare-and-set.
+   * Applies the changes of a checkpoint, and returns the pages to write. Calls must not overlap, up to `onSaved`.
+   * @param hasSpace false if the store is full, which marks the stored index as invalid until a later checkpoint
    */
-  set(token: string, dueMs: number | undefined): void {
-    this.#followClock();
-    if (this.#state !== 'valid') this.#changesAwaitingRebuild.set(token, dueMs);
-    else if (dueMs === undefined || !Number.isFinite(dueMs)) this.#remove(token);
-    else {
-      const page = this.#pageByToken.get(token) ?? this.#findPageWithSpace();
-      this.#put(page, token, dueMs);
+  update(changes: readonly (readonly [token: string, getDueMs: () => number | undefined])[], hasSpace: boolean) {
+    const findPages = (): readonly DuePage[] => {
+      const pages = changes.flatMap(([token]) => this.#locate(token));
+      // A page that has become sparse is filled again, or a few distant timers would each keep a page of their own.
+      const sparsePage = this.#pages.find(({ bytes }) => bytes < this.#bytesMax / 2);
+      const hasDueTime = sparsePage !== undefined && changes.some(([, getDueMs]) => getDueMs() !== undefined);
+      return hasDueTime ? [...pages, sparsePage] : pages;
+    };
+    return this.#withPages(findPages, () => {
+      for (const [token, getDueMs] of changes) this.#set(token, getDueMs());
+      return this.#prepareUpdate(hasSpace);
+    });
+  }
+
+  /** Loads the pages that `findPages` returns, and then calls `run` before any of them can be unloaded. */
+  async #withPages<T>(findPages: () => readonly DuePage[], run: () => T): Promise<T> {
+    for (;;) {
+      this.#followClock();
+      const missingPages = new Set(findPages().filter((page) => !isLoaded(page)));
+      if (missingPages.size === 0) return run();
+      await inParallel([...missingPages], concurrentReads, (page) => this.#reload(page));
+    }
+  }
+
+  async #reload(page: DuePage): Promise<void> {
+    const { version } = page;
+    const { stored } = (await this.#readPage(page.number)) ?? {};
+    if (isLoaded(page) || page.version !== version || this.#pages[page.number] !== page) return;
+    if (stored?.version === version) page.load(stored);
+    else this.#invalidate();
+  }
+
+  #invalidate(): void {
+    // The records of a checkpoint that is in progress may arrive too late for the scan that rebuilds the index.
+    for (const { dueTimes = [] } of this.#dirtyPages)
+      for (const [token, dueMs] of dueTimes) this.#changesAwaitingRebuild.set(token, dueMs);
+    this.#state = 'invalid';
+    this.#clear();
+  }
+
+  #clear(): void {
+    this.#pages = [];
+    this.#locator = new PageLocator();
+    this.#dirtyPages.clear();
+    this.#insertionPage = undefined;
+  }
+
+  #locate(token: string): readonly DuePage[] {
+    return this.#locator.find(token).flatMap((number) => this.#pages[number] ?? []);
+  }
+
+  /**
+   * Sets or clears a token's due time. The page is rewritten even if the time is unchanged, so that a former owner's
+   * delayed write to that page fails its compare-and-set.
+   */
+  #set(token: string, dueMs: number | undefined): void {
+    if (this.#state !== 'valid') {
+      this.#changesAwaitingRebuild.set(token, dueMs);
+      return;
+    }
+    const pages = new Set(this.#locate(token).filter((page) => page.dueTimes?.has(token)));
+    if (dueMs !== undefined && Number.isFinite(dueMs)) {
+      const [page = this.#findPageWithSpace()] = pages;
+      if (!pages.delete(page)) this.#locator.add(token, page.number);
+      page.set(token, dueMs);
+      this.#dirtyPages.add(page);
+    }
+    for (const page of pages) {
+      page.delete(token);
+      this.#locator.remove(token, page.number);
       this.#dirtyPages.add(page);
     }
   }
 
-  /**
-   * Returns the changed pages, and the stamp to store in the log. Do not call `set` until the update's `onSaved` has
-   * run.
-   * @param hasSpace false if the store is full, which marks the stored index as invalid until a later checkpoint
-   */
-  prepareUpdate(hasSpace: boolean): IndexUpdate {
+  #prepareUpdate(hasSpace: boolean): IndexUpdate {
     const { subjectPrefix, time, generation } = this.#options;
-    if (this.#state !== 'valid' || (!hasSpace && this.#dirtyPages.size > 0)) return { pages: [], stamp: undefined };
-    const pages = Array.from(this.#dirtyPages, (page) => ({
+    if (this.#state !== 'valid' || (!hasSpace && this.#dirtyPages.size > 0))
+      return { pages: [], getStamp: () => undefined };
+    const allPages = this.#pages;
+    const writtenPages = [...this.#dirtyPages];
+    const pages = writtenPages.map((page) => ({
       subject: subjectPrefix + page.number,
-      data: encodePlain({ version: ++page.version, dueTimes: [...page.dueTimes] } satisfies StoredPage),
+      data: page.encode(),
       headers: () => time.checkpointHeaders(),
     }));
-    const pageCount = this.#pages.findLastIndex(({ bytes }) => bytes > 0) + 1;
-    const stamp = { generation, pageCount, versionSum: sumVersions(this.#pages.slice(0, pageCount)) };
-    return { pages, stamp, onSaved: () => this.#dirtyPages.clear() };
+    const pageCount = allPages.findLastIndex(({ bytes }) => bytes > 0) + 1;
+    const stamp = { generation, pageCount, versionSum: sumVersions(allPages.slice(0, pageCount)) };
+    const onSaved = (): void => {
+      for (const page of writtenPages) {
+        this.#dirtyPages.delete(page);
+        if (page !== this.#insertionPage) this.#unloadIfDistant(page);
+      }
+    };
+    // A scan may find a damaged page meanwhile, which discards all pages.
+    return { pages, getStamp: () => (this.#pages === allPages ? stamp : undefined), onSaved };
   }
 
-  /** Returns undefined if the stored pages do not match the stamp, or if there is no valid stamp. */
-  async #readPages(): Promise<readonly StoredPage[] | undefined> {
+  #unloadIfDistant(page: DuePage): void {
+    page.unloadIfDistant(Math.max(this.#scannedUntilMs, this.#options.clock.now() + dueLookAheadMs));
+  }
+
+  /** Returns false if the stored pages do not match the stamp, or if there is no valid stamp. */
+  async #readAllPages(): Promise<boolean> {
     const { stamp, generation } = this.#options;
-    if (stamp?.generation !== generation) return undefined;
-    const results = Array.from<StoredPage | undefined>({ length: stamp.pageCount });
-    await inParallel([...results.keys()], concurrentReads, async (number) => {
-      results[number] = await this.#readPage(number);
+    if (stamp?.generation !== generation) return false;
+    const pages = Array.from({ length: stamp.pageCount }, () => this.#addPage());
+    let isComplete = true;
+    await inParallel(pages, concurrentReads, async (page) => {
+      const result = await this.#readPage(page.number);
+      if (result === undefined) isComplete = false;
+      else if (this.#pages[page.number] === page) this.#addStoredEntries(page, result.stored, result.aheadMs);
     });
-    const pages = results.filter((page) => page !== undefined);
-    if (pages.length < stamp.pageCount || sumVersions(pages) < stamp.versionSum) return undefined;
+    if (!isComplete || sumVersions(pages) < stamp.versionSum) return false;
     // An interrupted checkpoint may have written more pages than the log records. Load those too, so that deleting an
     // actor also removes its key from them.
     for (;;) {
-      const page = await this.#readPage(pages.length);
-      if (page === undefined || page.dueTimes.length === 0) return pages;
-      pages.push(page);
+      const result = await this.#readPage(this.#pages.length);
+      if (!result?.stored.dueTimes.length) return true;
+      this.#addStoredEntries(this.#addPage(), result.stored, result.aheadMs);
     }
   }
 
-  async #readPage(number: number): Promise<StoredPage | undefined> {
+  async #readPage(number: number): Promise<{ readonly stored: StoredPage; readonly aheadMs: number } | undefined> {
     const { records, subjectPrefix, time } = this.#options;
     const message = await records.get(subjectPrefix + number);
-    if (message === undefined) return undefined;
-    const page = decodePage(message.data);
+    const stored = message && decodePage(message.data);
     // Apply the clock skew correction only if it makes due times earlier. Some entries may already be correct, and an
     // early activation is harmless.
-    const aheadMs = Math.max(0, time.writerClockAheadMs(message));
-    return page && { ...page, dueTimes: page.dueTimes.map(([token, dueMs]) => [token, dueMs - aheadMs]) };
+    return message && stored && { stored, aheadMs: Math.max(0, time.writerClockAheadMs(message)) };
   }
 
-  #addStoredPage({ version, dueTimes }: StoredPage): void {
-    const page = this.#addPage();
-    page.version = version;
-    for (const [token, dueMs] of dueTimes) {
-      // A former owner's late write can leave a token in two pages. Keep the earlier time, so that no timer is missed.
-      const existingDueMs = this.#pageByToken.get(token)?.dueTimes.get(token) ?? Number.POSITIVE_INFINITY;
-      if (existingDueMs <= dueMs) this.#dirtyPages.add(page);
-      else {
-        this.#remove(token);
-        this.#put(page, token, dueMs);
-      }
-    }
+  #addStoredEntries(page: DuePage, stored: StoredPage, aheadMs: number): void {
+    page.aheadMs = aheadMs;
+    page.load(stored);
+    for (const [token] of stored.dueTimes) this.#locator.add(token, page.number);
+    this.#unloadIfDistant(page);
   }
 
-  #addPage(): Page {
-    const page = { number: this.#pages.length, dueTimes: new Map(), bytes: 0, version: 0 };
+  #addPage(): DuePage {
+    const page = new DuePage(this.#pages.length);
     this.#pages.push(page);
     return page;
   }
 
-  #findPageWithSpace(): Page {
-    const bytesMax = Math.min(pageBytesMax, this.#options.maxPayload / 2);
-    if (this.#insertionPage === undefined || this.#insertionPage.bytes === 0 || this.#insertionPage.bytes >= bytesMax)
-      this.#insertionPage = this.#pages.find(({ bytes }) => bytes < bytesMax / 2) ?? this.#addPage();
+  #findPageWithSpace(): DuePage {
+    const previousPage = this.#insertionPage;
+    if (previousPage !== undefined && previousPage.bytes > 0 && previousPage.bytes < this.#bytesMax)
+      return previousPage;
+    if (previousPage !== undefined && !this.#dirtyPages.has(previousPage)) this.#unloadIfDistant(previousPage);
+    this.#insertionPage =
+      this.#pages.find((page) => page.bytes < this.#bytesMax / 2 && isLoaded(page)) ?? this.#addPage();
     return this.#insertionPage;
-  }
-
-  #put(page: Page, token: string, dueMs: number): void {
-    if (!page.dueTimes.has(token)) page.bytes += entryOverheadBytes + token.length;
-    page.dueTimes.set(token, dueMs);
-    this.#pageByToken.set(token, page);
-  }
-
-  #remove(token: string): void {
-    const page = this.#pageByToken.get(token);
-    if (page === undefined) return;
-    page.dueTimes.delete(token);
-    page.bytes -= entryOverheadBytes + token.length;
-    this.#pageByToken.delete(token);
-    this.#dirtyPages.add(page);
   }
 }

@@ -26,6 +26,7 @@ import type { SpaceReserve } from '../distributed/space/spaceReserve.ts';
 import type { TombstoneCounter } from '../distributed/space/tombstones.ts';
 import { StorageLostError } from '../distributed/watermarks.ts';
 import { FencedWriter } from '../distributed/writer.ts';
+import type { DueRange } from '../dueTimes.ts';
 import { appliedMarker, findResumedRollout, isApplied, markerForClaim, noSignature } from '../rollout.ts';
 import { Checkpointer, type CheckpointScope } from './checkpointer.ts';
 import { type LogEntry, type StoredEntry, sealedLogMarker } from './logEntry.ts';
@@ -128,6 +129,7 @@ const markLegacyDeletions = async (
 
 export class LogShard implements ShardStore {
   resumedRolloutMs: number | undefined;
+  readonly hasDueIndex = true;
   readonly stream: Stream;
   readonly writer: FencedWriter;
   readonly reserve: SpaceReserve;
@@ -144,6 +146,7 @@ export class LogShard implements ShardStore {
   #observer: LogObserver | undefined;
   #isLoaded = false;
   #isSizeLimited = false;
+  #hasReportedTombstones = false;
   #purgedIndex: number;
 
   private constructor(context: LayoutContext, options: LogShardOptions, newestEntry: StoredEntry) {
@@ -182,6 +185,7 @@ export class LogShard implements ShardStore {
     this.#log = new LogWriter(writerOptions, newestEntry, this.#tail);
     this.#records = new ShardRecords(context, {
       names,
+      clock,
       time,
       log: this.#log,
       tail: this.#tail,
@@ -328,15 +332,18 @@ export class LogShard implements ShardStore {
   }
 
   /** Returns when each actor must next be activated, by token. An invalid index of those times is rebuilt first. */
-  readonly dueTimes = coalesced(async (): Promise<ReadonlyMap<string, number>> => {
-    const tombstoneCounter = this.#options.erasure?.tombstones;
-    if (!(await this.#records.dueIndex.load())) await this.#rebuildHints();
-    if (this.#log.newestEntry.tombstones?.count) tombstoneCounter?.add((await this.#records.countTombstones(0)).count);
-    return this.#records.dueTimes();
-  });
+  async dueTimes(range: DueRange): Promise<ReadonlyMap<string, number>> {
+    let dueTimes = await this.#records.dueTimes(range);
+    for (; dueTimes === undefined; dueTimes = await this.#records.dueTimes(range)) await this.#rebuildHints();
+    if (!this.#hasReportedTombstones && this.#log.newestEntry.tombstones?.count)
+      this.#options.erasure?.tombstones.add((await this.#records.countTombstones(0)).count);
+    this.#hasReportedTombstones = true;
+    return dueTimes;
+  }
 
   /** Rebuilds the index of activation times and the tombstone count from a scan of all records. */
-  async #rebuildHints(): Promise<void> {
+  readonly #rebuildHints = coalesced(async (): Promise<void> => {
+    if (await this.#records.dueIndex.load()) return;
     const { pair, number } = this.#options;
     const expectedSeq = this.#context.watermarks.acknowledgedSeq(this.#names.checkpointSource);
     const { shard: scanOfShard, reachedSeq } = await pair.scanRecords();
@@ -349,7 +356,7 @@ export class LogShard implements ShardStore {
     await getBallast(this.#context).writeUsingReserve(() => this.#log.update({ dueIndex: undefined, tombstones }));
     this.#records.dueIndex.rebuild(scan);
     if (!this.#isStopped) void this.#checkpointer.run('all');
-  }
+  });
 
   /** Whether no finished actor is retained for longer than this owner's `keepMs`. */
   get isRetentionApplied(): boolean {

@@ -7,6 +7,7 @@
  * activated. To *save* a change is to checkpoint it, so a log entry's `savedIndex` names the last checkpointed entry.
  */
 
+import type { Clock } from '../../timing/clock.ts';
 import { coalesced } from '../../timing/promises.ts';
 import type { StoredRecord } from '../actorStorage.ts';
 import type { Stream } from '../broker.ts';
@@ -19,6 +20,7 @@ import { type ClockSkewCorrector, indexHeader } from '../distributed/recordTime.
 import { getBallast } from '../distributed/space/ballast.ts';
 import { streamFullError } from '../distributed/space/spaceReserve.ts';
 import type { Watermarks } from '../distributed/watermarks.ts';
+import { correctDueMs, type DueRange } from '../dueTimes.ts';
 import { type CheckpointRound, nextRound, type RecordChange } from './checkpointRound.ts';
 import { DueIndex } from './dueIndex.ts';
 import type { LogEntry, StoredEntry } from './logEntry.ts';
@@ -41,6 +43,7 @@ interface ShardRecordsOptions {
   readonly names: ShardNames;
   readonly log: LogWriter;
   readonly tail: LogTail;
+  readonly clock: Clock;
   readonly time: ClockSkewCorrector;
   readonly isStopped: () => boolean;
   /** Called with the sequence number of the message that ends a checkpoint. */
@@ -84,6 +87,7 @@ export class ShardRecords {
     this.dueIndex = new DueIndex({
       records: this.#records,
       subjectPrefix: names.duePagePrefix,
+      clock: options.clock,
       time,
       maxPayload: broker.maxPayload,
       generation: shardGeneration(watermarks, names),
@@ -117,15 +121,12 @@ export class ShardRecords {
     return message && { data: message.data, aheadMs: time.writerClockAheadMs(message) };
   }
 
-  /** Returns the indexed due times, updated with the changes in the log. The index must have been loaded or rebuilt. */
-  dueTimes(): ReadonlyMap<string, number> {
-    const dueTimes = this.dueIndex.toMap();
-    for (const [token, change] of this.#options.tail.changes) {
-      const dueMs = this.#correctedDueMs(change);
-      if (dueMs === undefined) dueTimes.delete(token);
-      else dueTimes.set(token, dueMs);
-    }
-    return dueTimes;
+  /** Returns the indexed due times, updated with the changes in the log. Returns undefined if the index is invalid. */
+  dueTimes(range: DueRange): Promise<ReadonlyMap<string, number> | undefined> {
+    const { tail } = this.#options;
+    return this.dueIndex.scan(range, () =>
+      Array.from(tail.changes, ([token, change]) => [token, this.#correctedDueMs(change)]),
+    );
   }
 
   /**
@@ -191,8 +192,8 @@ export class ShardRecords {
   /** Writes a round's records to the record stream, notes that in the log, and purges the entries that it covers. */
   async #saveRound({ changes, upTo }: CheckpointRound): Promise<void> {
     const { names, log, isStopped, onSaved, onTombstones, purgeLog } = this.#options;
-    for (const [token, change] of changes) this.dueIndex.set(token, this.#correctedDueMs(change));
-    const indexUpdate = this.dueIndex.prepareUpdate(/* hasSpace */ this.#storeFullError === undefined);
+    const dueChanges = changes.map(([token, change]) => [token, () => this.#correctedDueMs(change)] as const);
+    const indexUpdate = await this.dueIndex.update(dueChanges, /* hasSpace */ this.#storeFullError === undefined);
     const versions = [...changes.map(([token, change]) => this.#toVersion(token, change)), ...indexUpdate.pages];
     const deletionCount = versions.filter(({ data }) => data === undefined).length;
     const tombstones = deletionCount > 0 && (await this.countTombstones(deletionCount));
@@ -213,7 +214,7 @@ export class ShardRecords {
     await log.update({
       savedIndex: upTo.index,
       savedSeq: upTo.seq,
-      dueIndex: indexUpdate.stamp,
+      dueIndex: indexUpdate.getStamp(),
       ...(tombstones && { tombstones }),
     });
     indexUpdate.onSaved?.();
@@ -233,9 +234,9 @@ export class ShardRecords {
     };
   }
 
-  /** Converts a change's due time to this process's clock. The time 0 means "immediately", and is left unchanged. */
+  /** Converts a change's due time to this process's clock. */
   #correctedDueMs(change: LoggedChange): number | undefined {
-    return change.dueMs && change.dueMs - this.#writerClockAheadMs(change);
+    return change.dueMs && correctDueMs(change.dueMs, this.#writerClockAheadMs(change));
   }
 
   #writerClockAheadMs({ dueMs, entry }: LoggedChange): number {

@@ -7,6 +7,7 @@
 import type { Clock } from '../../timing/clock.ts';
 import type { RecordChange, RecordSource, StoredRecord } from '../actorStorage.ts';
 import type { Stream } from '../broker.ts';
+import type { DueRange } from '../dueTimes.ts';
 import type { CommitPause } from './commitPause.ts';
 import type { SpaceReserve } from './space/spaceReserve.ts';
 import type { FencedWriter, FencedWriterOptions } from './writer.ts';
@@ -73,8 +74,10 @@ export interface ShardStore {
   /** Reads an actor's record by its token, which is its encoded key. */
   get(token: string): Promise<StoredRecord | undefined>;
   commit(change: RecordChange): Promise<void>;
+  /** Whether `dueTimes` returns only the range, instead of all times. */
+  readonly hasDueIndex?: boolean;
   /** Returns the time of each actor's next activation, by token. */
-  dueTimes(): Promise<ReadonlyMap<string, number>>;
+  dueTimes(range: DueRange): Promise<ReadonlyMap<string, number>>;
   /** Whether this process's retention period has been applied to all finished actors in the shard. */
   readonly isRetentionApplied?: boolean;
   markRetentionApplied?(): Promise<void>;

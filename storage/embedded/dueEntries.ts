@@ -5,18 +5,18 @@
  * An entry's key ends with the actor's token (its encoded key). A further entry, the clock mark, reveals that the clock
  * has been set back since a due time was written.
  */
-import { dueScanIntervalMs } from '../actorStorage.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { type DueRange, queuePositions } from '../dueTimes.ts';
 import { isStoreError } from '../errors.ts';
 import { duePrefix, type Store, type StoreEntry } from '../store.ts';
 import { getOr, readEntries, readKeyBatches } from './storeAccess.ts';
-
-/** How far ahead a scan reads. Two scan intervals ensure that no due time is missed if the next scan is late. */
-const lookAheadMs = 2 * dueScanIntervalMs;
 
 /** The entry `clock.keyed.<actor>` holds the latest time at which a due time was written, give or take the tolerance. */
 const clockMarkPrefix = 'clock.keyed.';
 const clockToleranceMs = 10_000;
 const keysPerWrite = 1_000;
+/** The index reports earlier times, which only an unset clock produces, in the first scan alone (sqlite/dueIndex.ts). */
+const orderedFromMs = 2 ** 32;
 
 export class DueEntries {
   /** Whether the store has due times beyond those that `scan` has returned. */
@@ -25,14 +25,17 @@ export class DueEntries {
   readonly #prefix: string;
   readonly #clockMarkKey: string;
   #clockMarkMs: number | undefined;
-  #scannedUntilMs: number | undefined;
+  readonly #clock: Clock;
+  /** The wall clock minus the monotonic clock, at its highest since the last scan. */
+  #clockOffsetMs = Number.NEGATIVE_INFINITY;
   /**
    * The actors that may have a due-time entry in the store. For all other actors, a commit can skip clearing the entry.
    */
   #tokensWithDueTime: Set<string> | undefined;
 
-  constructor(store: Store, name: string) {
+  constructor(store: Store, name: string, clock: Clock) {
     this.#store = store;
+    this.#clock = clock;
     this.#prefix = `${duePrefix}${name}.`;
     this.#clockMarkKey = clockMarkPrefix + name;
   }
@@ -57,38 +60,48 @@ export class DueEntries {
 
   /**
    * Makes all waiting actors due now if the clock has been set back, because their times may be far too late. Each
-   * actor then limits its timers to their full delays.
+   * actor then limits its timers to their full delays. Returns whether that was necessary.
    */
-  #wakeAllIfClockWasAhead(nowMs: number): void {
-    if (this.#readClockMark() <= nowMs + clockToleranceMs) return;
+  #wakeAllIfClockWasAhead(): boolean {
+    const nowMs = this.#clock.now();
+    const elapsedMs = this.#clock.elapsed();
+    const expectedMs = Math.max(this.#readClockMark(), this.#clockOffsetMs + elapsedMs);
+    const wasAhead = expectedMs > nowMs + clockToleranceMs;
+    if (wasAhead) this.#wakeAll(nowMs);
+    this.#clockOffsetMs = nowMs - elapsedMs;
+    return wasAhead;
+  }
+
+  #wakeAll(nowMs: number): void {
     for (const keys of readKeyBatches(this.#store, this.#prefix, keysPerWrite)) {
       const laterKeys = keys.filter((key) => Number(this.#read(key)) > nowMs);
       this.#store.putAll(Object.fromEntries(laterKeys.map((key) => [key, nowMs])));
     }
     this.#store.put(this.#clockMarkKey, nowMs);
     this.#clockMarkMs = nowMs;
-    this.#scannedUntilMs = undefined;
   }
 
-  /** Returns due times by token. With an index, it returns only those that have come into range since the last scan. */
-  scan(nowMs: number): ReadonlyMap<string, number> {
-    this.#wakeAllIfClockWasAhead(nowMs);
+  /** Returns due times by token. With an index, it returns only those in the range. */
+  scan(range: DueRange): ReadonlyMap<string, number> {
+    const afterMs = this.#wakeAllIfClockWasAhead() ? undefined : range.afterMs;
     const dueTimes = new Map<string, number>();
     // An actor whose entry is damaged is activated at once, and then finds its due time in its record.
-    for (const [key, dueMs = 0] of this.#readUntil(nowMs + lookAheadMs))
+    for (const [key, dueMs = 0] of this.#readRange({ afterMs, untilMs: range.untilMs }))
       if (typeof dueMs === 'number') dueTimes.set(key.slice(this.#prefix.length), dueMs);
     this.#tokensWithDueTime ??= new Set();
     for (const token of dueTimes.keys()) this.#tokensWithDueTime.add(token);
     return dueTimes;
   }
 
-  #readUntil(untilMs: number): Iterable<StoreEntry> {
+  #readRange({ afterMs, untilMs }: DueRange): Iterable<StoreEntry> {
     const { dueIndex } = this.#store;
     if (dueIndex === undefined) return readEntries(this.#store, this.#prefix);
-    const keys = dueIndex.keysBetween(this.#prefix, this.#scannedUntilMs, untilMs);
+    let keys = dueIndex.keysBetween(this.#prefix, afterMs, untilMs);
+    // If the clock has not been set, queue positions lie in the future.
+    if (afterMs === undefined && untilMs < queuePositions.max)
+      keys = keys.concat(dueIndex.keysBetween(this.#prefix, queuePositions.min - 1, queuePositions.max));
     const entries = keys.map((key): StoreEntry => [key, this.#read(key)]);
     this.hasUnreadDueTimes = dueIndex.hasAfter(this.#prefix, untilMs);
-    this.#scannedUntilMs = untilMs;
     return entries;
   }
 
@@ -118,6 +131,15 @@ export class DueEntries {
   prepareWrite(token: string, dueMs: number | undefined): boolean {
     if (dueMs !== undefined) this.#tokensWithDueTime?.add(token);
     return this.#tokensWithDueTime?.has(token) !== false;
+  }
+
+  /** Forgets a passivated actor, unless a later scan could miss its entry. */
+  leaveToScan(token: string, dueMs: number): boolean {
+    if (dueMs < orderedFromMs) return false;
+    this.hasUnreadDueTimes = true;
+    this.#clockOffsetMs = Math.max(this.#clockOffsetMs, this.#clock.now() - this.#clock.elapsed());
+    this.#tokensWithDueTime?.delete(token);
+    return true;
   }
 
   /** Notes that a commit has left the actor without a due time. */

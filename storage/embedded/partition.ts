@@ -20,6 +20,7 @@ import {
   type StoredRecord,
   type WatchdogReportSettings,
 } from '../actorStorage.ts';
+import { allDueTimes } from '../dueTimes.ts';
 import type { StoreValue } from '../store.ts';
 import { expandPageChanges, isPageToken } from '../tokens.ts';
 import { DueEntries } from './dueEntries.ts';
@@ -56,11 +57,6 @@ export class LocalPartition implements Partition, Placement {
   readonly #ownerEntry: OwnerEntry;
   readonly #crashSeenMs: number;
   readonly #dueEntries: DueEntries;
-  /**
-   * The wall clock minus the monotonic clock, at the time when each record with a due time was written. A later
-   * difference shows how far the wall clock has jumped, so that the record's timers can be corrected.
-   */
-  readonly #clockOffsetsAtWrite = new Map<string, number>();
 
   constructor(options: LocalPartitionOptions) {
     const { store, clock, name, processId } = options;
@@ -69,7 +65,7 @@ export class LocalPartition implements Partition, Placement {
     this.clock = clock;
     this.records = new LocalRecordReader(store, clock, `${recordPrefix}${name}.`);
     this.hasPages = store.writeAll !== undefined;
-    this.#dueEntries = new DueEntries(store, name);
+    this.#dueEntries = new DueEntries(store, name, clock);
     const [firstKeys] = readKeyBatches(store, `${recordPrefix}${name}.`, 1);
     this.#ownerEntry = new OwnerEntry(options, firstKeys !== undefined);
     this.#crashSeenMs = this.#ownerEntry.hasPreviousOwnerCrashed ? clock.elapsed() : Number.NEGATIVE_INFINITY;
@@ -94,6 +90,14 @@ export class LocalPartition implements Partition, Placement {
     return this.#ownerEntry.resumedRolloutMs;
   }
 
+  get hasDueIndex(): boolean {
+    return this.#options.store.dueIndex !== undefined;
+  }
+
+  leaveToScan(token: string, dueMs: number): boolean {
+    return this.#dueEntries.leaveToScan(token, dueMs);
+  }
+
   get hasUnreadDueTimes(): boolean {
     return this.#dueEntries.hasUnreadDueTimes;
   }
@@ -107,24 +111,15 @@ export class LocalPartition implements Partition, Placement {
     return processId !== this.processId;
   }
 
-  get #clockOffsetMs(): number {
-    return this.clock.now() - this.clock.elapsed();
-  }
-
   async get(token: string): Promise<StoredRecord | undefined> {
     const { store, name } = this.#options;
     const data = readRecord(store, toStoreKey(name, token));
     if (data !== undefined && !isPageToken(token)) this.#dueEntries.onLoaded(token);
-    const offsetMs = this.#clockOffsetMs;
-    return data && { data, aheadMs: (this.#clockOffsetsAtWrite.get(token) ?? offsetMs) - offsetMs };
+    return data && { data, aheadMs: 0 };
   }
 
   commit(changes: readonly RecordChange[]): readonly Promise<void>[] {
-    return changes.map((change) => {
-      if (change.dueMs === undefined) this.#clockOffsetsAtWrite.delete(change.token);
-      else this.#clockOffsetsAtWrite.set(change.token, this.#clockOffsetMs);
-      return this.#options.groupCommit.addChange(change, this.#write);
-    });
+    return changes.map((change) => this.#options.groupCommit.addChange(change, this.#write));
   }
 
   /** Stores the changes of one group commit. `otherEntries` are history segments, which join the last transaction. */
@@ -184,8 +179,8 @@ export class LocalPartition implements Partition, Placement {
     }
   }
 
-  async dueTimes(): Promise<ReadonlyMap<string, number>> {
-    return this.#dueEntries.scan(this.clock.now());
+  async dueTimes(range = allDueTimes): Promise<ReadonlyMap<string, number>> {
+    return this.#dueEntries.scan(range);
   }
 
   /** A local store keeps no earlier versions of a record, so there is no background erasure to wait for. */

@@ -44,6 +44,7 @@ import {
   tombstoneHeaders,
 } from '../distributed/space/tombstones.ts';
 import { FencedWriter } from '../distributed/writer.ts';
+import { correctDueMs } from '../dueTimes.ts';
 import { RecordReader } from './recordReader.ts';
 
 const erasureIntervalMs = 600_000;
@@ -218,7 +219,10 @@ class StreamShard implements ShardStore {
       if (message.header(tombstoneHeader) !== undefined) this.#tombstones.add(1);
       const dueMs = message.header(dueHeader);
       if (dueMs !== undefined)
-        dueTimes.set(message.subject.slice(prefix.length), Number(dueMs) - this.#clockSkew.writerClockAheadMs(message));
+        dueTimes.set(
+          message.subject.slice(prefix.length),
+          correctDueMs(Number(dueMs), this.#clockSkew.writerClockAheadMs(message)),
+        );
     });
     if (reachedSeq < lastSeq) {
       await this.#checkForRollback();

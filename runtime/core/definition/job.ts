@@ -29,11 +29,24 @@ export interface RunOptions {
   readonly id?: string;
 }
 
+/** The options of `Pool.submit`. `signal` and `withinMs` end only the wait for the confirmation. */
+export interface SubmitOptions extends Pick<RunOptions, 'signal' | 'withinMs'> {
+  /** The job's id. A job is not submitted again while its id exists. */
+  readonly id: string;
+}
+
+/** The status of a durable job. A job is `unknown` if it was never submitted, has expired or was forgotten. */
+export type JobStatus<Output> =
+  | { readonly state: 'unknown' | 'cancelled' }
+  | { readonly state: 'waiting' | 'running'; readonly progress?: unknown }
+  | { readonly state: 'done'; readonly result: Output }
+  | { readonly state: 'failed'; readonly error: Error };
+
 /** This option is a symbol, because only the runtime sets it. */
 const retriesFailedJob = Symbol('retriesFailedJob');
 
 /** @internal Makes `run` start a durable job again if it has failed. */
-export const withRetryOfFailedJob = (options: RunOptions): RunOptions => ({
+export const withRetryOfFailedJob = <Options extends RunOptions>(options: Options): Options => ({
   ...options,
   ...{ [retriesFailedJob]: true },
 });
@@ -43,7 +56,7 @@ export const isRetryOfFailedJob = (options: RunOptions): boolean => retriesFaile
 
 /** The current status of a pool. */
 export interface PoolStatus {
-  /** The number of queued jobs. */
+  /** The number of queued jobs, including the stored ones that this process will run. */
   readonly waiting: number;
   /** The number of jobs that are running now. */
   readonly running: number;
@@ -72,6 +85,18 @@ export interface Pool<Input, Output> {
    * `signal`
    */
   run(input: Input, options?: RunOptions): Promise<Output>;
+  /**
+   * Stores a durable job unless its id exists, and resolves once it is stored, without waiting for it to run.
+   * @throws PoolStoppedError, DeadlineError, or the reason of `signal`
+   */
+  submit(input: Input, options: SubmitOptions): Promise<void>;
+  /** Returns the status of a durable job. */
+  statusOf(id: string): Promise<JobStatus<Output>>;
+  /**
+   * Waits for the result of a durable job that has been submitted.
+   * @throws like `run`, or an error with the code `NOT_FOUND` if the job is unknown
+   */
+  resultOf(id: string, options?: Omit<RunOptions, 'id'>): Promise<Output>;
   /** Cancels a durable job. Returns false if it has already ended or does not exist. */
   cancel(id: string): Promise<boolean>;
   /**

@@ -6,7 +6,7 @@ import type { AnyEventObject } from 'xstate';
 import type { Log } from '../../world/world.ts';
 import type { ChildHooks } from '../child/child.ts';
 import { type AnyDefinition, checkEffects } from '../definition/define.ts';
-import { withRetryOfFailedJob } from '../definition/job.ts';
+import { type RunOptions, withRetryOfFailedJob } from '../definition/job.ts';
 import { type Effects, Engine, type EngineHost, withBoundEffects } from '../machine/engine.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import { type ActorRouter, createRecipients, nullRouter, type PoolFinder } from '../messaging/recipient.ts';
@@ -138,11 +138,15 @@ const withJobRetries =
   (findPool: PoolFinder, owner: Incarnation): PoolFinder =>
   (job, name) => {
     const pool = findPool(job, name);
-    const run: typeof pool.run = (input, options) => {
-      const isRetry = options?.id !== undefined && owner.claimJobRetry(`${pool.id}/${options.id}`);
-      return pool.run(input, isRetry ? withRetryOfFailedJob(options) : options);
+    const withRetry = <Options extends RunOptions>(options: Options): Options =>
+      options?.id !== undefined && owner.claimJobRetry(`${pool.id}/${options.id}`)
+        ? withRetryOfFailedJob(options)
+        : options;
+    return {
+      ...pool,
+      run: (input, options = {}) => pool.run(input, withRetry(options)),
+      submit: (input, options) => pool.submit(input, withRetry(options)),
     };
-    return { ...pool, run };
   };
 
 /** Creates the state saver, or returns undefined if this incarnation's state is never needed. */

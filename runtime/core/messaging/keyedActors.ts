@@ -6,7 +6,7 @@ import type { Clock } from '../../../timing/clock.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import type { MachineView, Projection } from '../machine/view.ts';
 import type { Observer } from '../runtimeWorld.ts';
-import type { EventOutcome, FailedEvent, ResentEvent, StoredDeadLetters } from './deadLetterQueue.ts';
+import type { EventOutcome, ResentEvent, StoredDeadLetters } from './deadLetterQueue.ts';
 import type { StoredEvent } from './recipient.ts';
 
 /**
@@ -43,8 +43,8 @@ export interface KeyedActors {
    * whether the event arrived.
    */
   bring(token: string, key: string, stored: StoredEvent): Promise<boolean | undefined>;
-  /** @internal Adds a dead letter to the next commit of an actor that is running in this process. */
-  addDeadLetter?(token: string, letter: Omit<FailedEvent, 'id'>): void;
+  /** @internal Whether this process runs the actor. */
+  isLocal?(token: string): boolean;
   /** Returns an actor's current state, activating the actor if necessary. */
   lookAt(token: string, key: string): Promise<MachineView>;
   /** Deletes an actor's state. Resolves with false if it had none. */

@@ -136,12 +136,11 @@ export class Outbox {
     const pool: PoolFinder = (job, name) => {
       const jobPool = (router.pool as PoolFinder)(job, name);
       // This function is not async, so that a job which cannot be stored fails the action that submits it.
-      const run: typeof jobPool.run = (input, options = {}) => {
-        const { id } = options;
+      const viaOutbox = <T>(input: unknown, id: string | undefined, call: () => Promise<T>): Promise<T> => {
         const to = id && isInAction() && router.lastingPlace?.(`${jobPool.id}/${idPartOf(job.name, id)}`);
         // Once the activation has ended, return a promise that never settles, because another process may be running
         // the actor.
-        const start = async () => (this.#isClosed ? new Promise<never>(() => {}) : jobPool.run(input, options));
+        const start = async () => (this.#isClosed ? new Promise<never>(() => {}) : call());
         if (!to) return start();
         const data = valueToBytes(
           submitEvent(input, this.#options.clock.now(), /* isFromOutbox */ true),
@@ -150,7 +149,11 @@ export class Outbox {
         );
         return this.#add(to, data, { isOutsideDispatch: false }).then(start);
       };
-      return { ...jobPool, run };
+      return {
+        ...jobPool,
+        run: (input, options) => viaOutbox(input, options?.id, () => jobPool.run(input, options)),
+        submit: (input, options) => viaOutbox(input, options?.id, () => jobPool.submit(input, options)),
+      };
     };
     const request: ActorRouter['request'] = async (id, event, options) => {
       // A request bypasses the outbox. To preserve the order, it first waits for earlier outbox events to the same

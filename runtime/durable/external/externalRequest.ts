@@ -54,7 +54,8 @@ export const toWireOutcome = (
 ): WireOutcome => {
   if (reason === 'invalid')
     throw new IsochronError(error?.code ?? 'BAD_REQUEST', error?.status ?? 400, error?.message ?? 'invalid event');
-  if (reason === 'unsendable') throw new IsochronError('PAYLOAD_TOO_LARGE', 413, 'the event is too large to store');
+  if (reason === 'unsendable')
+    throw new IsochronError('PAYLOAD_TOO_LARGE', 413, error?.message ?? 'the event is too large to store');
   const wireOutcome = toWire({
     outcome,
     reply,

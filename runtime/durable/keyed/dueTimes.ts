@@ -1,7 +1,7 @@
 /**
  * An alarm clock for keyed actors that are not in memory. It calls back with an actor's token (its escaped key) when
- * the actor must be loaded, for example for a timer. There may be 100,000 due times, so only those in the next minute
- * have timers.
+ * the actor must be loaded, for example for a timer. Distant times normally stay in the store (dueScanner.ts). A store
+ * without an index reports them all, so only those in the next minute have timers.
  */
 import type { Clock, Timer } from '../../../timing/clock.ts';
 import { Timeout } from '../../../timing/timeout.ts';

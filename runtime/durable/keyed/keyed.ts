@@ -9,12 +9,13 @@
 import type { AnyStateMachine } from 'xstate';
 import { checkCustomSubject } from '../../../bus/subjects.ts';
 import type { ChildHandle, ChildHooks, ProgramContext } from '../../core/child/child.ts';
-import { type ActorDefinition, anyDefinition } from '../../core/definition/define.ts';
+import { type ActorDefinition, type AnyDefinition, anyDefinition } from '../../core/definition/define.ts';
 import { checkOptions } from '../../options/check.ts';
 import { DefinitionError } from '../../options/definitionError.ts';
 import { optionTable } from '../../options/table.ts';
 import { type ChildDefinition, program } from '../../supervisor/tree.ts';
 import { KeyedUnit } from './keyedUnit.ts';
+import type { CustomRunner } from './machineRun.ts';
 import { type KeyedOptions, toKeyedSettings } from './options.ts';
 
 /** The name is part of the keys in the store, whose length is limited. */
@@ -29,6 +30,13 @@ const unsupportedFields = ['receives', 'answers', 'hears', 'serves', 'states'] a
 export const keyed = <M extends AnyStateMachine>(
   definition: ActorDefinition<M>,
   options: KeyedOptions<NoInfer<M>> = {},
+): ChildDefinition => keyedWithRunner(anyDefinition(definition), options as KeyedOptions, undefined);
+
+/** @internal Like `keyed`, for actors that `runner` runs in place of XState. */
+export const keyedWithRunner = (
+  definition: AnyDefinition,
+  options: KeyedOptions,
+  runner: CustomRunner | undefined,
 ): ChildDefinition => {
   checkOptions(definition.name, options, optionTable.keyed);
   const { name, durable, restore } = definition;
@@ -48,14 +56,14 @@ export const keyed = <M extends AnyStateMachine>(
       'is not supported: a passivated actor receives nothing except its own events',
     );
   const actor = {
-    ...anyDefinition(definition),
+    ...definition,
     // Timers must keep their wall-clock deadlines, because time passes while an actor is passivated.
     restore: { ...restore, delays: { '*': 'deadline' } as const },
     // By default, refuse an unreadable state instead of starting from scratch, so that a faulty deployment destroys no
     // data.
     durable: { ...durable, unreadable: durable.unreadable ?? 'refuse' },
   };
-  const settings = toKeyedSettings(actor, options as KeyedOptions);
+  const settings = toKeyedSettings(actor, options, runner);
   const start = (hooks: ChildHooks, _incarnation: number, context?: ProgramContext): ChildHandle =>
     new KeyedUnit(settings, context as ProgramContext, hooks);
   return program({ name, start, hasKeys: true }, shutdown === undefined ? {} : { shutdown });

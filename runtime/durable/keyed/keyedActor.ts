@@ -34,6 +34,7 @@ import {
   recordLimitOf,
   tryDecodeRecord,
   UnreadableRecordError,
+  type WriterClock,
 } from '../record.ts';
 import { decodeBatch } from './decodeBatch.ts';
 import type { DrainableActor } from './draining.ts';
@@ -45,6 +46,7 @@ import { describeNewerVersion, storedView } from './queries/storedActor.ts';
 import type { RecordLoader } from './recordLoader.ts';
 import { encodeView } from './remoteViews.ts';
 import type { BatchResult } from './rpc.ts';
+import { wallClockOffsetOf } from './storedMachine.ts';
 
 export interface KeyedHost extends MachineHost {
   /** The id of the supervised child, `<process>/<name>`. */
@@ -60,8 +62,11 @@ export interface KeyedHost extends MachineHost {
   /** Called after a commit that changed the state. `data` is undefined if the record was deleted. */
   readonly onChanged: ((token: string, key: string, data: Uint8Array | undefined) => void) | undefined;
   readonly reportFailure: (id: string, error: unknown) => void;
-  /** Called when the activation has ended, with the time at which the actor must be activated again. */
-  readonly onEnded: (actor: KeyedActor, dueMs: number | undefined) => void;
+  /**
+   * Called when the activation has ended, with the time at which the actor must be activated again.
+   * @param storedDueMs the due time in the store, if it is known to be early enough
+   */
+  readonly onEnded: (actor: KeyedActor, dueMs: number | undefined, storedDueMs?: number) => void;
 }
 
 /** After a failed load or commit, an actor that is due is activated again after this delay. */
@@ -81,6 +86,8 @@ export class KeyedActor implements DrainableActor {
   readonly #loader: RecordLoader;
   /** The due time of the committed record. */
   #committedDueMs: number | undefined;
+  /** Whether the store's index is known to hold that due time, and has not reported it yet. */
+  #isDueTimeIndexed: boolean;
   #committedVersion: number | undefined;
   #lastUsedMs: number;
   readonly #idleTimer: Timeout;
@@ -103,6 +110,7 @@ export class KeyedActor implements DrainableActor {
     this.#loader = loader;
     this.#idleTimer = new Timeout(partition.clock);
     this.#committedDueMs = dueMs;
+    this.#isDueTimeIndexed = dueMs === undefined;
     this.#lastUsedMs = partition.clock.elapsed();
     this.activation = new Activation({
       host,
@@ -131,6 +139,7 @@ export class KeyedActor implements DrainableActor {
 
   /** Remembers a stored due time until the record is loaded, so that the actor is woken again if the load fails. */
   noteDueTime(dueMs: number): void {
+    this.#isDueTimeIndexed = false;
     if (this.activation.runner === undefined) this.#committedDueMs = Math.min(dueMs, this.#committedDueMs ?? dueMs);
   }
 
@@ -313,7 +322,7 @@ export class KeyedActor implements DrainableActor {
       if (mayDiscard) record.store.put(record.stateKey, { damaged: data });
       else record.unreadableReason = 'its record is damaged, or was written by a later version of Isochron';
     }
-    const storedVersion = machine.stored.open(aheadMs);
+    const storedVersion = machine.stored.open(aheadMs + this.#clockSetBackSince(storedRecord?.clock));
     if (storedVersion > version && (partition.isShared || !mayDiscard)) {
       record.unreadableReason = describeNewerVersion(definition, storedVersion);
       partition.requireVersion(storedVersion);
@@ -333,6 +342,12 @@ export class KeyedActor implements DrainableActor {
     // The activation has replaced the actor's scheduled wake-up, and a duplicate or refused batch starts no machine.
     if (machine.needsStart || record.isRemnant) this.#scheduleStart(0);
     return machine;
+  }
+
+  /** Returns how far this process's wall clock has been set back since it wrote a record to a local store. */
+  #clockSetBackSince(writer: WriterClock | undefined): number {
+    const { processId, clock } = this.partition;
+    return writer?.[0] === processId ? writer[1] - wallClockOffsetOf(clock) : 0;
   }
 
   /**
@@ -379,14 +394,23 @@ export class KeyedActor implements DrainableActor {
 
   /** Commits the record, or deletes it if `record` is undefined, and then announces a changed state. */
   #write({ record, erases, pages }: PendingRecord<RecordSnapshot>, { dueMs, waiter }: CommitDetails): Promise<void> {
-    const pagedBytes = this.activation.runner?.record.requests.pagedBytes ?? 0;
-    const data = record && encodeRecord(record, commitLimitOf(this.#host.world) - pagedBytes);
+    const { partition, token } = this;
+    const { runner: machine } = this.activation;
+    const pagedBytes = machine?.record.requests.pagedBytes ?? 0;
+    // A shared store keeps the writer's clock in the headers of a message.
+    const needsClock = Boolean(dueMs) && !partition.isShared;
+    const clock = needsClock
+      ? ([partition.processId, Math.round(wallClockOffsetOf(partition.clock))] as const)
+      : undefined;
+    const data = record && encodeRecord(record, commitLimitOf(this.#host.world) - pagedBytes, clock);
+    const storedDueMs = dueMs === 0 && !machine?.record.hasUndelivered ? (machine?.stored.queuePosition ?? 0) : dueMs;
     this.#markUsed();
     // A failed write may still be stored, so the earlier of the two due times counts until the outcome is known.
     if (dueMs !== undefined) this.#committedDueMs = Math.min(dueMs, this.#committedDueMs ?? dueMs);
-    const [committed] = this.partition.commit([{ token: this.token, data, pages, dueMs, erases, waiter }]);
+    const [committed] = partition.commit([{ token, data, pages, dueMs: storedDueMs, erases, waiter }]);
     return (committed as Promise<void>).then(() => {
       this.#committedDueMs = dueMs;
+      this.#isDueTimeIndexed = true;
       const isActor = record !== undefined && record.remnant === undefined;
       const version = isActor ? record.version : undefined;
       if (version !== this.#committedVersion)
@@ -433,11 +457,18 @@ export class KeyedActor implements DrainableActor {
       else if (machine.needsStart) void this.wake();
       this.#checkIdleAfter(idleMs);
     } else {
+      const isQueued = machine?.isQueued === true;
       this.activation.passivate();
-      this.#onEnded(
-        nextTimerAtMs === undefined ? machine && this.activation.dueMsOf(machine) : nextTimerAtMs - preloadMs,
-      );
+      if (isQueued) this.#onEnded(undefined);
+      else this.#onPassivated(nextTimerAtMs, machine);
     }
+  }
+
+  #onPassivated(nextTimerAtMs: number | undefined, machine: KeyedMachine | undefined): void {
+    const dueMs = nextTimerAtMs === undefined ? machine && this.activation.dueMsOf(machine) : nextTimerAtMs - preloadMs;
+    const storedDueMs = this.#committedDueMs;
+    const isEarlyEnough = storedDueMs !== undefined && dueMs !== undefined && storedDueMs - preloadMs <= dueMs;
+    this.#onEnded(dueMs, this.#isDueTimeIndexed && isEarlyEnough ? storedDueMs : undefined);
   }
 
   /** Commits everything and ends, because the partition is moving to another process. */
@@ -453,9 +484,9 @@ export class KeyedActor implements DrainableActor {
     this.#onEnded(dueMs === undefined ? undefined : Math.max(dueMs, this.partition.clock.now() + retryMs));
   }
 
-  #onEnded(dueMs: number | undefined): void {
+  #onEnded(dueMs: number | undefined, storedDueMs?: number): void {
     this.#idleTimer.cancel();
     this.#startTimer?.cancel();
-    this.#host.onEnded(this, dueMs);
+    this.#host.onEnded(this, dueMs, storedDueMs);
   }
 }

@@ -17,8 +17,8 @@ import { describeExit, type ExitReason, isAbnormal } from '../../core/child/exit
 import { crashFields, MachineStartError, toExitReason } from '../../core/errors.ts';
 import { type DispatchOptions, type DispatchResult, toCrashResult } from '../../core/instance/dispatch.ts';
 import { Instance } from '../../core/instance/instance.ts';
-import type { KeyedTransaction } from '../../core/instance/transaction.ts';
 import type { MachineView, VisibleState } from '../../core/machine/view.ts';
+import type { FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import type { RuntimeWorld } from '../../core/runtimeWorld.ts';
 import { StateUnreadableError } from '../../core/state/durable.ts';
@@ -42,6 +42,7 @@ import { isResentDeadLetter } from '../activation/outcomes.ts';
 import { catchUpRestartsMax, Restarts } from '../activation/restarts.ts';
 import { RecordTooLargeError, recordLimitOf, UnreadableRecordError } from '../record.ts';
 import type { HangWatchdog } from './hangWatch.ts';
+import type { MachineRun, RunOwner } from './machineRun.ts';
 import type { KeyedSettings } from './options.ts';
 import { PendingReply } from './pendingReply.ts';
 import { planRecovery, type Recovery } from './recovery.ts';
@@ -79,14 +80,14 @@ interface CurrentDispatch {
   readonly reply: PendingReply | undefined;
 }
 
-export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
+export class KeyedMachine implements Runner, RunOwner, ChildHooks {
   readonly kind = 'keyed';
   record: ActorRecord;
   /** Reads the machine's state, timers and tasks from `record`, without running it. */
   stored: StoredMachine;
   readonly #options: KeyedMachineOptions;
   /** The current run of the machine, if there is one. */
-  #instance: Instance | undefined;
+  #instance: MachineRun | undefined;
   #recovery: Recovery<KeyedMachine> | undefined;
   /** Whether the previous owner hung while it started this new actor. */
   #hungAtStart = false;
@@ -110,6 +111,23 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
     return this.record.key;
   }
 
+  get id(): string {
+    return this.#options.id;
+  }
+
+  get token(): string {
+    return this.#options.token;
+  }
+
+  get partition(): Partition {
+    return this.#options.partition;
+  }
+
+  /** Whether the actor waits in the backlog, which wakes it when its turn has come. */
+  get isQueued(): boolean {
+    return this.#instance?.isQueued === true;
+  }
+
   get dueMs(): number | undefined {
     return this.#mayReplay && this.record.unreadableReason === undefined ? 0 : this.stored.dueMs;
   }
@@ -118,7 +136,7 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
   get isIdle(): boolean {
     return (
       this.#recovery === undefined &&
-      (this.#instance === undefined || (this.#instance.canPassivate() && !this.stored.hasTasks))
+      (this.#instance === undefined || this.isQueued || (this.#instance.canPassivate() && !this.stored.hasTasks))
     );
   }
 
@@ -129,6 +147,7 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
   /** Whether the machine has timers or tasks, but is not running and may start now. */
   get needsStart(): boolean {
     const { exists, finalState } = this.record;
+    if (this.isQueued) return true;
     if (this.#instance !== undefined || this.#recovery?.isWaitingForTrial === true) return false;
     return (exists || this.#restarts.failureCount > 0) && finalState === undefined && this.dueMs !== undefined;
   }
@@ -256,8 +275,9 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
 
   /** Deletes the actor's state, so that the next event starts it from scratch. `erases` also wipes it from disk. */
   delete({ erases }: { readonly erases: boolean }): void {
-    const { host, id, partition } = this.#options;
+    const { host, id, token, partition } = this.#options;
     this.kill();
+    host.settings.runner?.backlog.remove(partition, token);
     this.record = this.record.createSuccessor(erases);
     this.stored = new StoredMachine(this.record, host.definition, id, partition.clock);
     this.#restarts.reset();
@@ -269,7 +289,7 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
    * Starts the machine if necessary, and fires its overdue timers. Returns undefined if the actor has finished or cannot
    * start.
    */
-  #startAndCatchUp(): Instance | undefined {
+  #startAndCatchUp(): MachineRun | undefined {
     for (let restarts = 0; this.record.finalState === undefined; restarts++) {
       const instance = this.#start();
       // A timer that crashes the machine must not be blamed on the waiting event, so the machine starts again.
@@ -281,7 +301,7 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
   }
 
   /** Returns undefined if the start fails. @throws UnreadableRecordError if this process cannot read the stored state */
-  #start(): Instance | undefined {
+  #start(): MachineRun | undefined {
     const { record } = this;
     const { host, id, partition } = this.#options;
     if (this.#hungAtStart) return undefined;
@@ -293,23 +313,9 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
 
   #createInstance(): void {
     const { record } = this;
-    const { host, id, token, partition } = this.#options;
-    const world: RuntimeWorld = {
-      ...host.world,
-      clock: partition.clock,
-      store: this.stored.store,
-      observerOf: () => record.history?.observe,
-      holders: host.hangWatch.createDispatchHooks(host.world.holders, token, () => this.#currentDispatch),
-    };
+    const { host, id } = this.#options;
     try {
-      const input = this.#input ?? this.stored.input;
-      const definition =
-        input === undefined ? host.definition : { ...host.definition, input: () => decodeValue(input) };
-      const instance = new Instance(definition, id, world, this, {
-        router: record.outbox.createRouter(() => this.#instance?.effect),
-        transaction: this,
-        deployedAtMs: record.store.has(record.stateKey) ? host.deployedAtMsOf(partition) : undefined,
-      });
+      const instance = host.settings.runner?.createRun(this) ?? this.#createXStateRun();
       this.#instance = instance;
       const version = record.version;
       const restoredState = record.store.encodedState;
@@ -329,12 +335,31 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
     }
   }
 
+  #createXStateRun(): Instance {
+    const { record } = this;
+    const { host, id, token, partition } = this.#options;
+    const world: RuntimeWorld = {
+      ...host.world,
+      clock: partition.clock,
+      store: this.stored.store,
+      observerOf: () => record.history?.observe,
+      holders: host.hangWatch.createDispatchHooks(host.world.holders, token, () => this.#currentDispatch),
+    };
+    const input = this.#input ?? this.stored.input;
+    const definition = input === undefined ? host.definition : { ...host.definition, input: () => decodeValue(input) };
+    return new Instance(definition, id, world, this, {
+      router: record.outbox.createRouter(() => this.#instance?.effect),
+      transaction: this,
+      deployedAtMs: record.store.has(record.stateKey) ? host.deployedAtMsOf(partition) : undefined,
+    });
+  }
+
   pause(): void {
-    this.#instance?.pause();
+    this.#instance?.pause?.();
   }
 
   resume(): void {
-    this.#instance?.resume();
+    this.#instance?.resume?.();
   }
 
   stop(): void {
@@ -436,6 +461,10 @@ export class KeyedMachine implements Runner, KeyedTransaction, ChildHooks {
 
   whenCommitted(): Promise<unknown> {
     return this.#options.activation.whenCommitted();
+  }
+
+  addDeadLetter(letter: Omit<FailedEvent, 'id'>): void {
+    this.#options.activation.addDeadLetter(this.record, letter);
   }
 
   hasSpaceForDeadLetter(): boolean {

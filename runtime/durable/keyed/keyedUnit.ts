@@ -19,7 +19,7 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
 import { isInWatchedDispatch } from '../../core/instance/watchedDispatch.ts';
 import type { MachineView, Projection } from '../../core/machine/view.ts';
-import type { EventOutcome, FailedEvent, ResentEvent } from '../../core/messaging/deadLetterQueue.ts';
+import type { EventOutcome, ResentEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import type { CallOptions, CallResult, KeyedActors } from '../../core/messaging/keyedActors.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
@@ -50,6 +50,7 @@ import { openKeyedStorage } from './keyedStorage.ts';
 import { LocalActors } from './localActors.ts';
 import type { KeyedSettings } from './options.ts';
 import { deploymentSignatureOf } from './outdatedActors.ts';
+import { encodeError } from './pendingReply.ts';
 import { StoredActorReader } from './queries/storedActorReader.ts';
 import { decodeView } from './remoteViews.ts';
 import { retryRequest } from './retryBudget.ts';
@@ -288,7 +289,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     resent?: ResentEvent,
   ): Promise<EventOutcome> {
     const encoded = this.#encode(event);
-    return encoded === undefined
+    return encoded instanceof Error
       ? Promise.resolve('unsendable')
       : this.#enqueue(token, key, encoded, { request, resent });
   }
@@ -298,8 +299,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const { sender: request, scope = localScope } = options;
     const encoded = this.#encode(event);
     const input = options.input === undefined ? undefined : this.#encode(event, options.input, 'input');
-    const isInputUnsendable = options.input !== undefined && input === undefined;
-    if (encoded === undefined || isInputUnsendable) return { outcome: 'unsendable' };
+    if (encoded instanceof Error) return { outcome: 'unsendable', reply: encodeError(encoded) };
+    if (input instanceof Error) return { outcome: 'unsendable', reply: encodeError(input) };
     let result: CallResult | undefined;
     const onResult = ({ outcomes, results, isReused }: BatchResult, index: number): void => {
       const { reply, view } = results?.[index] ?? {};
@@ -316,6 +317,10 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const event = encodeValue(stored.event, 'event') as AnyEventObject;
     const outcome = await this.#outboxRouter.send(token, key, event, { stored, traceparent: stored.traceparent });
     return outcome === 'away' ? undefined : outcome === true;
+  }
+
+  isLocal(token: string): boolean {
+    return this.#openResources?.placement.owned(token) !== undefined;
   }
 
   /** Reads an actor's state from its owner, which activates the actor if necessary. */
@@ -336,11 +341,6 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const existed = (await this.#retry(attempt)) as boolean;
     await this.#retry(() => this.letters.forget(token));
     return existed;
-  }
-
-  /** Adds a dead letter to the next commit of an actor that is running in this process. */
-  addDeadLetter(token: string, letter: Omit<FailedEvent, 'id'>): void {
-    this.#resources.actors.addDeadLetter(token, letter);
   }
 
   /** Makes a graceful stop wait for this promise, so that a request that is waiting for a state gets its reply. */
@@ -367,16 +367,16 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   }
 
   /**
-   * Encodes an event, or an accompanying value such as the actor's input. Returns undefined if the value is unstorable
+   * Encodes an event, or an accompanying value such as the actor's input. Returns an error if the value is unstorable
    * or too large.
    */
-  #encode(event: AnyEventObject, value: unknown = event, name = 'event'): AnyEventObject | undefined {
+  #encode(event: AnyEventObject, value: unknown = event, name = 'event'): AnyEventObject | Error {
     try {
       return encodeWithSizeLimit(value, name, recordBytesMax) as AnyEventObject;
     } catch (error) {
       this.#context.world.log.warn('event_unsendable', { unit: this.id, error: errorText(error) });
       this.#hooks.undelivered?.(event, 'unsendable');
-      return undefined;
+      return error instanceof Error ? error : new Error(errorText(error));
     }
   }
 

@@ -6,17 +6,17 @@
  * of `PlacementListener`, such as `acquired`, `releasing` and `lost`.
  */
 import type { Partition, PartitionOwner, Placement, PlacementListener } from '../../../storage/actorStorage.ts';
-import { dueScanIntervalMs } from '../../../storage/actorStorage.ts';
-import { type FailureReporter, retry } from '../../../storage/retry.ts';
-import { Timeout } from '../../../timing/timeout.ts';
+import { isQueuePosition } from '../../../storage/dueTimes.ts';
+import type { FailureReporter } from '../../../storage/retry.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { Fifo } from '../../base/fifo.ts';
 import { UnitStateError } from '../../core/errors.ts';
-import type { FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
 import { evidenceClockOf } from '../activation/retryWindow.ts';
 import { keyOf } from '../record.ts';
 import { type BundledRequestHandler, decodeBundle, serveBundle } from './bundles.ts';
 import { DeploymentPass } from './deploymentPass.ts';
 import { createTaskStartPredicate, TaskDrainer } from './draining.ts';
+import { DueScanner } from './dueScanner.ts';
 import { DueTimes, preloadMs } from './dueTimes.ts';
 import { KeyedActor, type KeyedHost } from './keyedActor.ts';
 import { RecordLoader } from './recordLoader.ts';
@@ -33,7 +33,7 @@ const pausedRetryMs = 1_000;
 interface OwnedActors {
   readonly active: Map<string, KeyedActor>;
   readonly dueTimes: DueTimes;
-  readonly nextDueScan: Timeout;
+  readonly scanner: DueScanner;
   readonly loader: RecordLoader;
   /** Waits for running tasks. It is created when the partition is about to move to another process. */
   drainer?: TaskDrainer;
@@ -64,7 +64,7 @@ export class LocalActors implements PlacementListener {
   constructor(host: Omit<KeyedHost, 'onEnded' | 'deployedAtMsOf'>, reporter: FailureReporter) {
     this.#host = {
       ...host,
-      onEnded: (actor, dueMs) => this.#onActorEnded(actor, dueMs),
+      onEnded: (actor, dueMs, storedDueMs) => this.#onActorEnded(actor, dueMs, storedDueMs),
       deployedAtMsOf: (partition) =>
         Math.min(this.#acquiredAtMsOf(partition), partition.resumedRolloutMs ?? Number.POSITIVE_INFINITY),
     };
@@ -74,13 +74,6 @@ export class LocalActors implements PlacementListener {
 
   get active(): readonly KeyedActor[] {
     return [...this.#partitions.values()].flatMap(({ active }) => [...active.values()]);
-  }
-
-  /** Adds a dead letter to the next commit of an actor that is running here. */
-  addDeadLetter(token: string, letter: Omit<FailedEvent, 'id'>): void {
-    const actors = [...this.#partitions.values()].map(({ active }) => active.get(token));
-    const { activation } = actors.find((actor) => actor !== undefined) ?? {};
-    if (activation?.runner !== undefined) activation.addDeadLetter(activation.runner.record, letter);
   }
 
   /**
@@ -210,36 +203,34 @@ export class LocalActors implements PlacementListener {
       this.#wakeQueue.put({ partition, token });
       if (this.#runningWakeCount < concurrentWakesMax) void this.#drainWakeQueue();
     });
-    const active = new Map<string, KeyedActor>();
-    const partitionActors = {
-      active,
-      dueTimes,
-      loader: new RecordLoader(partition),
-      nextDueScan: new Timeout(partition.clock),
-    };
-    this.#partitions.set(partition, partitionActors);
-    this.#scanDueTimes(partition, partitionActors);
+    const scanner = new DueScanner(partition, this.#reporter, (token, dueMs) =>
+      this.#onScanned(partition, token, dueMs),
+    );
+    this.#partitions.set(partition, { active: new Map(), dueTimes, loader: new RecordLoader(partition), scanner });
+    this.#host.settings.runner?.backlog.open(partition, {
+      mayStart: () => partition.isHeld && this.#partitions.get(partition)?.drainer === undefined,
+      wake: (token) => this.#admit(partition, token),
+    });
+    scanner.scan();
   }
 
-  #scanDueTimes(partition: Partition, partitionActors: OwnedActors): void {
-    const { nextDueScan } = partitionActors;
-    const isWanted = (): boolean => this.#partitions.has(partition);
-    const options = {
-      clock: partition.clock,
-      isWanted,
-      isTransient: isWanted,
-      reporter: this.#reporter,
-      operation: 'scan',
-    };
-    retry(() => partition.dueTimes(), options).then(
-      (times) => {
-        for (const [token, dueMs] of times) noteDueTime(partitionActors, token, dueMs - preloadMs);
-        if (partition.hasUnreadDueTimes === true && isWanted())
-          nextDueScan.start(dueScanIntervalMs, () => this.#scanDueTimes(partition, partitionActors));
-      },
-      // The retries give up only when this process has lost the partition. Its next owner repeats the scan.
-      () => undefined,
-    );
+  #onScanned(partition: Partition, token: string, dueMs: number): void {
+    const partitionActors = this.#partitions.get(partition);
+    const backlog = isQueuePosition(dueMs) ? this.#host.settings.runner?.backlog : undefined;
+    if (partitionActors === undefined) return;
+    if (backlog === undefined) noteDueTime(partitionActors, token, dueMs - preloadMs);
+    // An active actor enters the backlog by itself.
+    else if (partitionActors.active.has(token)) noteDueTime(partitionActors, token, 0);
+    else backlog.add(partition, token, dueMs);
+  }
+
+  /** Wakes an actor whose turn in the backlog has come. If that fails, it is retried like any actor that is due. */
+  async #admit(partition: Partition, token: string): Promise<void> {
+    const actor = this.#activate(partition, token, keyOf(token));
+    actor?.noteDueTime(0);
+    await actor?.wake();
+    // Slow down after a failure, or an outage would turn the whole backlog into retries.
+    if (actor?.activation.hasEnded && this.#partitions.has(partition)) await delay(partition.clock, pausedRetryMs);
   }
 
   /** Shortens the wait for running tasks, including the waits that have not begun. */
@@ -298,6 +289,7 @@ export class LocalActors implements PlacementListener {
 
   resumed(partition: Partition): void {
     for (const actor of this.#partitions.get(partition)?.active.values() ?? []) actor.activation.resume();
+    this.#host.settings.runner?.backlog.advance();
   }
 
   /** The actors of partitions that are being released. They are aborted if the partition is lost before that is done. */
@@ -311,7 +303,8 @@ export class LocalActors implements PlacementListener {
     if (this.#partitions.size === 0) this.#retentionSweep?.cancel();
     this.#deploymentPass?.onOwnershipChanged(this.#partitions.size > 0);
     partitionActors.dueTimes.close();
-    partitionActors.nextDueScan.cancel();
+    partitionActors.scanner.close();
+    this.#host.settings.runner?.backlog.close(partition);
     const actors = [...partitionActors.active.values()];
     this.#releasingActors.set(partition, actors);
     return actors;
@@ -345,10 +338,11 @@ export class LocalActors implements PlacementListener {
     return actor;
   }
 
-  #onActorEnded(actor: KeyedActor, dueMs: number | undefined): void {
+  #onActorEnded(actor: KeyedActor, dueMs: number | undefined, storedDueMs: number | undefined): void {
     const partitionActors = this.#partitions.get(actor.partition);
     if (partitionActors?.active.get(actor.token) !== actor) return;
     partitionActors.active.delete(actor.token);
-    partitionActors.dueTimes.set(actor.token, dueMs);
+    if (storedDueMs === undefined || !partitionActors.scanner.leaveToScan(actor.token, storedDueMs))
+      partitionActors.dueTimes.set(actor.token, dueMs);
   }
 }

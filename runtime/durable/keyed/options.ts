@@ -11,6 +11,7 @@ import type { Shutdown } from '../../supervisor/model.ts';
 import { type ChildOptions, workerShutdownMs } from '../../supervisor/tree.ts';
 import type { SanitizeHistory } from '../activation/history.ts';
 import { taskTimeoutMsOf } from './draining.ts';
+import type { CustomRunner } from './machineRun.ts';
 
 /** The options of `keyed`. */
 export interface KeyedOptions<M extends AnyStateMachine = AnyStateMachine> extends Pick<ChildOptions, 'backoff'> {
@@ -76,13 +77,14 @@ const defaultHungAfterMs = 8_000;
 /** The validated options of one definition's keyed actors, with their defaults applied. */
 export type KeyedSettings = Readonly<ReturnType<typeof toKeyedSettings>>;
 
-export const toKeyedSettings = (definition: AnyDefinition, options: KeyedOptions) => {
+export const toKeyedSettings = (definition: AnyDefinition, options: KeyedOptions, runner?: CustomRunner) => {
   const { idleMs = defaultIdleMs, hungAfterMs = defaultHungAfterMs, runsHere = true } = options;
   const { shutdown = workerShutdownMs, historyMs, backoff } = options;
   const tasksMs = taskTimeoutMsOf(shutdown);
   return {
     ...copyOptions(options),
     definition,
+    runner,
     idleMs,
     runsHere,
     backoff: withBackoffDefaults(backoff),

@@ -47,6 +47,8 @@ export interface DueWork {
 export class StoredMachine {
   /** The store for the machine and its effects. */
   readonly store: StagingStore;
+  /** The place in the backlog of a durable job that has been started. It is stored instead of the due time 0. */
+  queuePosition: number | undefined;
   readonly #record: ActorRecord;
   readonly #definition: AnyDefinition;
   readonly #id: string;
@@ -274,12 +276,15 @@ export class StoredMachine {
     task.hasFailed !== true && (task.snapshot !== undefined || this.#isIdempotent(task));
 }
 
-const wallClockOffsetOf = (clock: Clock): number => clock.now() - clock.elapsed();
+export const wallClockOffsetOf = (clock: Clock): number => clock.now() - clock.elapsed();
 
 /** Returns the due time of a state's earliest timer, or 0 if a task is running. */
 export const earliestDueMs = (state: PersistedState): number | undefined => {
   if (state.invoked.length + state.delayed.length === 0 && state.timers === undefined) return undefined;
   if (runningTasksOf(state).length > 0) return 0;
-  const timers = collectTimers(state);
-  return timers.length === 0 ? undefined : Math.min(...timers.map(({ dueMs }) => dueMs));
+  // `collectTimers` copies each timer, which is needed only for those of children.
+  const timers = state.invoked.length === 0 && state.timers === undefined ? state.delayed : collectTimers(state);
+  return timers.length === 0
+    ? undefined
+    : timers.reduce((min, { dueMs }) => Math.min(min, dueMs), Number.POSITIVE_INFINITY);
 };

@@ -13,6 +13,7 @@ import {
   type StoredRecord,
 } from '../../actorStorage.ts';
 import { type Broker, isBrokerFailure } from '../../broker.ts';
+import { allDueTimes } from '../../dueTimes.ts';
 import { type FailureReporter, retry } from '../../retry.ts';
 import { expandPageChanges } from '../../tokens.ts';
 import type { AckReceiver } from '../acks.ts';
@@ -268,8 +269,17 @@ export class Shard implements Partition {
   }
 
   /** Returns when each actor must next be activated, by token. */
-  dueTimes(): Promise<ReadonlyMap<string, number>> {
-    return this.#store.dueTimes();
+  dueTimes(range = allDueTimes): Promise<ReadonlyMap<string, number>> {
+    return this.#store.dueTimes(range);
+  }
+
+  get hasDueIndex(): boolean {
+    return this.#store.hasDueIndex === true;
+  }
+
+  /** A scan that finds nothing reads no message, and it also repairs an index that has turned out to be damaged. */
+  get hasUnreadDueTimes(): boolean {
+    return this.hasDueIndex;
   }
 
   /** Whether this process's retention period has been applied to all finished actors in the shard. */

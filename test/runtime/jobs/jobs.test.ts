@@ -1,6 +1,6 @@
 /** Worker pools and durable jobs, with inline workers in virtual time. */
 import { getEventListeners } from 'node:events';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { assign, setup } from 'xstate';
 import {
   actor,
@@ -18,6 +18,7 @@ import {
   type VirtualWorld,
 } from '../../../index.ts';
 import type { NodeClock } from '../../../runtime/clock/virtualClock.ts';
+import { JobCall } from '../../../runtime/jobs/jobCall.ts';
 import { createMemoryStore, type StoreImage } from '../../../storage/memory/store.ts';
 import { failDisk } from '../../support/faults/disks.ts';
 import { killedAtEachWrite } from '../../support/faults/writes.ts';
@@ -145,9 +146,11 @@ describe('a worker pool', () => {
     const { clock, pool, began, ends } = await open({ workers: 1 }, 1);
     const given = new AbortController();
     // This imitates a durable job, whose attempts are committed before they start.
-    const beforeStart = () => (began.length === 0 ? Promise.resolve() : delay(clock, 1_000));
-    const options = { signal: given.signal, beforeStart };
-    const waits = pool.run({ id: 1, kills: 1 }, options).catch(() => 'given up');
+    vi.spyOn(JobCall.prototype, 'beforeStart')
+      .mockImplementationOnce(() => Promise.resolve())
+      .mockImplementationOnce(() => delay(clock, 1_000));
+    onTestFinished(() => void vi.restoreAllMocks());
+    const waits = pool.run({ id: 1, kills: 1 }, { signal: given.signal }).catch(() => 'given up');
     await clock.advance(200);
     const [next] = ends([2]);
     given.abort();

@@ -44,7 +44,7 @@ test('every function in the table warns once about an unknown option', async () 
   const pool = defineSupervisor({ name: 'pool', strategy: 'dynamic', template: actor(durableNamed('member')) });
   const { system, hub } = await start([
     keyed(counter),
-    jobs(job, { isolation: 'inline' }),
+    jobs(job, { keepMs: 60_000, isolation: 'inline' }),
     supervisor(pool),
     actor(server),
   ]);
@@ -81,6 +81,8 @@ test('every function in the table warns once about an unknown option', async () 
     request: (extra) => settle(ref.request({ type: 'reset' }, extra)),
     wait: (extra) => settle(ref.waitFor(() => true, extra)),
     run: (extra) => settle(system.pool(job).run(1, extra)),
+    submit: (extra) => settle(system.pool(job).submit(1, { id: 'a', ...extra })),
+    resultOf: (extra) => settle(system.pool(job).resultOf('a', extra)),
     ask: (extra) => settle(ask(bus, verb, {}, { to: 'one', ...extra })),
     say: (extra) => say(bus, defineMessage('a.b'), {}, extra),
     startChild: (extra) => system.startChild(pool, extra),

@@ -5,6 +5,7 @@ import { createVirtualClock, type NodeClock } from '../../../runtime/clock/virtu
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import type { Tracing } from '../../../runtime/world/world.ts';
 import { createMemoryStore, type StoreImage } from '../../../storage/memory/store.ts';
+import type { Store } from '../../../storage/store.ts';
 import { MemoryBroker } from '../broker/broker.ts';
 import { MemoryBrokerServer } from '../broker/brokerServer.ts';
 // The runtime loads these lazily, which takes real time while `settle` uses up virtual time.
@@ -22,6 +23,8 @@ export interface ProcessOptions {
   readonly namespace?: string;
   readonly clockErrorMs?: number;
   readonly tracing?: Tracing | undefined;
+  /** Replaces the store in memory, for a test that needs the index of a SQLite file. */
+  readonly store?: Store | undefined;
   /** Receives the log instead of `logged`, for a long run. */
   readonly onLog?: (line: Line) => void;
 }
@@ -69,7 +72,7 @@ export const createDeployment = (kind: StorageKind = 'a broker') => {
       tree: defineSupervisor({ name: treeName, strategy: 'one_for_one', children }),
       world: {
         ...world,
-        store,
+        store: options.store ?? store,
         tracing,
         service: { tree: treeName, namespace },
         ...(kind === 'a broker' && { broker }),

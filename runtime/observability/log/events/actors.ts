@@ -88,6 +88,9 @@ export const durableActorEvents = {
     'the dead-letter queue of <actor> is full, and is discarding ignored events and events whose callers were told of the failure',
     { fields: ['reason'], help: 'Resend or remove the [dead letters](keyed.md#dead-letters).' },
   ),
+  job_unconfirmed: warn('the durable job <unit> may not have been stored, and no caller is waiting for it: <reason>', {
+    help: 'Submit it again with the same id, which is safe even if it was stored.',
+  }),
   work_abandoned: error(
     "<actor> cannot restart its interrupted child '<child>', because the child's logic or input was not stored. The actor stays in its current state, and a dead letter was recorded",
   ),

@@ -1,0 +1,49 @@
+/** The interface between a keyed actor and what runs it: an XState `Instance`, or the run of a durable job. */
+import type { AnyEventObject } from 'xstate';
+import type { Partition } from '../../../storage/actorStorage.ts';
+import type { ChildHooks } from '../../core/child/child.ts';
+import type { DeliveryListener, DispatchOptions, DispatchResult } from '../../core/instance/dispatch.ts';
+import type { KeyedTransaction } from '../../core/instance/transaction.ts';
+import type { MachineView } from '../../core/machine/view.ts';
+import type { FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
+import type { ActorRecord } from '../activation/actorRecord.ts';
+import type { Backlog } from './backlog.ts';
+import type { StoredMachine } from './storedMachine.ts';
+
+/** One run of an actor, from its start to its exit. */
+export interface MachineRun {
+  readonly hasTask: boolean;
+  /** Whether the actor's task waits in the backlog, so that the actor can be passivated. */
+  readonly isQueued?: boolean;
+  /** The effect that is running synchronously: a task's path, or `''` for an action. */
+  readonly effect?: string | undefined;
+  readonly crashError?: unknown;
+  /** @throws StateUnreadableError */
+  start(): void;
+  /** Runs the work whose time or turn has come. */
+  fireOverdue(): void;
+  dispatch(event: AnyEventObject, options: DispatchOptions, listener?: DeliveryListener): DispatchResult;
+  look(): MachineView;
+  canPassivate(): boolean;
+  pause?(): void;
+  resume?(): void;
+  stop(): void;
+  kill(): void;
+}
+
+/** The keyed actor, as its run sees it. */
+export interface RunOwner extends KeyedTransaction, Pick<ChildHooks, 'exited'> {
+  readonly id: string;
+  readonly token: string;
+  readonly partition: Partition;
+  readonly record: ActorRecord;
+  readonly stored: StoredMachine;
+  /** Adds a dead letter to the next commit. */
+  addDeadLetter(letter: Omit<FailedEvent, 'id'>): void;
+}
+
+/** Runs the actors of a definition in place of XState. The definition's machine then only describes their states. */
+export interface CustomRunner {
+  readonly backlog: Backlog;
+  createRun(owner: RunOwner): MachineRun;
+}

@@ -1,0 +1,203 @@
+/** Submits, reads, awaits and cancels one durable job, whichever process runs it. */
+import { isDeepStrictEqual } from 'node:util';
+import { IsochronError } from '../../protocol/errors.ts';
+import { backoffMs } from '../../timing/backoff.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { DeadlineError, deadline } from '../../timing/waiting.ts';
+import { isRetryOfFailedJob, type JobStatus, type RunOptions, submitEvent } from '../core/definition/job.ts';
+import { UnitStateError } from '../core/errors.ts';
+import type { MachineView } from '../core/machine/view.ts';
+import type { ActorRef } from '../core/messaging/actorRef.ts';
+import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
+import { syntheticSenderId } from '../durable/activation/outcomes.ts';
+import { eventTimeoutMs } from '../durable/keyed/retryBudget.ts';
+import { encodeWithSizeLimit } from '../durable/record.ts';
+import { deserializeFailure } from './defineJob.ts';
+import type { DurableJobs } from './durableJobs.ts';
+import { type JobContext, type jobChart, runningTag, valueBytesMax } from './jobChart.ts';
+import { type Submissions, tryReadJob } from './submissions.ts';
+
+export type JobRef = ActorRef<typeof jobChart>;
+
+/** Timers need a finite delay, so about 30 years stand for no timeout. */
+const infiniteTimeoutMs = 1e12;
+/** How often a waiting caller checks that its job still exists, because watchers are not told about a lost record. */
+const existenceCheckBackoff = { minMs: 60_000, maxMs: 900_000 };
+const unconfirmedNote = '. Its submission is unconfirmed, and this process continues to retry it';
+
+export interface JobClientOptions extends KeyedActorTarget {
+  /** The id of the job's actor. */
+  readonly id: string;
+  readonly clock: Clock;
+  readonly submissions: Submissions;
+  readonly localJobs: DurableJobs;
+  readonly getRef: () => JobRef;
+}
+
+export class JobClient {
+  readonly #job: JobClientOptions;
+  /** Whether this call has submitted the job, and does not know yet that it is stored. */
+  #isUnconfirmed = false;
+
+  constructor(job: JobClientOptions) {
+    this.#job = job;
+  }
+
+  /** Stores the job unless it exists. */
+  async submit(input: unknown, options: RunOptions): Promise<void> {
+    await this.#withSubmission(input, options, (stored) => stored);
+  }
+
+  /** Stores the job unless it exists, and waits for its result. */
+  run(input: unknown, options: RunOptions): Promise<unknown> {
+    return this.#withSubmission(input, options, (stored, signal) => this.#awaitResult(stored, options, signal));
+  }
+
+  /** Waits for the result of a job that exists. */
+  result(options: RunOptions): Promise<unknown> {
+    const readExistingJob = async (signal: AbortSignal | undefined): Promise<MachineView> => {
+      await this.#job.submissions.findPending(this.#job.token);
+      const view = await this.#read(signal);
+      if (view.value !== 'unknown') return view;
+      throw new IsochronError('NOT_FOUND', 404, `the job '${this.#job.id}' does not exist, or has expired`);
+    };
+    return this.#withTimeout(options, (signal) => this.#awaitResult(readExistingJob(signal), options, signal));
+  }
+
+  async status(): Promise<JobStatus<unknown>> {
+    const { value, context, tags } = await this.#readAfterSubmission();
+    const { progress, result, error } = context as JobContext;
+    if (value === 'done') return { state: 'done', result };
+    if (error !== undefined) return { state: 'failed', error: deserializeFailure(error) };
+    if (value !== 'working') return { state: value === 'cancelled' ? 'cancelled' : 'unknown' };
+    return { state: tags.has(runningTag) ? 'running' : 'waiting', ...(progress !== undefined && { progress }) };
+  }
+
+  /** Returns false if the job is neither waiting nor running. */
+  async cancel(): Promise<boolean> {
+    const { actors, token, key } = this.#job;
+    return (await this.#readAfterSubmission()).value === 'working' && actors.send(token, key, { type: 'cancel' });
+  }
+
+  /** Waits for this process's own submission first, which could otherwise create the job after it was found missing. */
+  async #readAfterSubmission(): Promise<MachineView> {
+    const { actors, token, key, submissions } = this.#job;
+    const pending = submissions.findPending(token);
+    this.#isUnconfirmed = pending !== undefined;
+    if (pending !== undefined) await this.#withTimeout({ withinMs: eventTimeoutMs }, () => pending);
+    return actors.lookAt(token, key);
+  }
+
+  async #withSubmission(
+    input: unknown,
+    options: RunOptions,
+    wait: (stored: Promise<MachineView | undefined>, signal: AbortSignal | undefined) => Promise<unknown>,
+  ): Promise<unknown> {
+    encodeWithSizeLimit(input, 'input', valueBytesMax);
+    options.signal?.throwIfAborted();
+    if (isRetryOfFailedJob(options)) await this.#restartIfFailed();
+    const submission = this.#job.submissions.submit(this.#job, input);
+    this.#isUnconfirmed = true;
+    const stored = submission.stored.then((view) => {
+      this.#isUnconfirmed = false;
+      return view;
+    });
+    try {
+      return await this.#withTimeout(options, (signal) => wait(stored, signal));
+    } finally {
+      submission.leave();
+      // A failure that no caller receives is logged.
+      stored.catch(() => undefined);
+    }
+  }
+
+  async #withTimeout<T>(options: RunOptions, wait: (signal: AbortSignal | undefined) => Promise<T>): Promise<T> {
+    const { signal, withinMs = infiniteTimeoutMs } = options;
+    if (signal === undefined && withinMs === infiniteTimeoutMs) return wait(undefined);
+    const what = `'${this.#job.id}'`;
+    try {
+      return await deadline(this.#job.clock, withinMs, wait, { what, ...(signal && { signal }) });
+    } catch (error) {
+      if (!(error instanceof DeadlineError) || signal?.aborted || !this.#isUnconfirmed) throw error;
+      throw new DeadlineError(what, withinMs, unconfirmedNote, { isSubmissionUnconfirmed: true });
+    }
+  }
+
+  /** The final state is read from the job's owner, because observers may see uncommitted states. */
+  async #awaitResult(
+    stored: Promise<MachineView | undefined>,
+    { onProgress }: RunOptions,
+    signal: AbortSignal | undefined,
+  ): Promise<unknown> {
+    const { id, actors, token, localJobs } = this.#job;
+    const unsubscribe = onProgress && this.#subscribe(onProgress, signal);
+    try {
+      let view = await stored;
+      for (let checks = 0; view?.status !== 'done'; view = await this.#read(signal)) {
+        signal?.throwIfAborted();
+        if (view?.value === 'unknown')
+          throw new IsochronError('JOB_LOST', 410, `the job '${id}' was deleted or lost before its result was read`);
+        // Watching the stored state costs more than a short job itself. Progress reports arrive that way, however, and
+        // the result must not overtake them.
+        const localEnd = onProgress === undefined ? localJobs.whenGone(token, signal) : undefined;
+        // A short job may have ended before its submission was acknowledged.
+        if (localEnd === undefined && view === undefined && onProgress === undefined && actors.isLocal?.(token))
+          continue;
+        await (localEnd ?? this.#watch(backoffMs(checks++, existenceCheckBackoff), signal));
+      }
+      return unwrapResult(view);
+    } finally {
+      unsubscribe?.();
+    }
+  }
+
+  #subscribe(onProgress: (progress: unknown) => void, signal: AbortSignal | undefined): () => void {
+    let lastProgress: unknown;
+    return this.#job.getRef().subscribe(({ context: { progress } }) => {
+      if (signal?.aborted !== true && !isDeepStrictEqual(progress, lastProgress)) onProgress(progress);
+      lastProgress = progress;
+    });
+  }
+
+  /** Resolves when the job has ended or the time is up. @throws if the pool has stopped, or the signal aborts */
+  #watch(withinMs: number, signal: AbortSignal | undefined): Promise<unknown> {
+    return this.#job
+      .getRef()
+      .waitFor(({ status }) => status === 'done', { withinMs, ...(signal && { signal }) })
+      .catch((error: unknown) => {
+        if (!(error instanceof DeadlineError) || signal?.aborted) throw error;
+      });
+  }
+
+  /** Reads the job, and retries while the server or the job's owner is down. */
+  async #read(signal: AbortSignal | undefined): Promise<MachineView> {
+    const { id, submissions } = this.#job;
+    for (;;) {
+      signal?.throwIfAborted();
+      const view = await tryReadJob(this.#job);
+      if (view !== undefined) return view;
+      if (submissions.isClosed) throw new UnitStateError(id, 'is not running');
+      await submissions.pause();
+    }
+  }
+
+  /** Starts the job again with its stored input if it has failed, and removes the dead letters of that failure. */
+  async #restartIfFailed(): Promise<void> {
+    const { actors, token, key, clock } = this.#job;
+    const { value, context } = await actors.lookAt(token, key);
+    if (value !== 'failed') return;
+    // The list is read first, because the new run may add a dead letter of its own.
+    const { letters } = await actors.letters.list(token);
+    const atMs = clock.now();
+    // Only a resent dead letter can restart a finished actor.
+    const sender = syntheticSenderId('letter', `${key}/${atMs}`);
+    const outcome = await actors.request(token, key, submitEvent((context as JobContext).input, atMs), sender);
+    if (outcome === true) for (const { number } of letters) await actors.letters.remove(number);
+  }
+}
+
+const unwrapResult = ({ value, context }: MachineView): unknown => {
+  const { result, error } = context as JobContext;
+  if (value === 'done') return result;
+  throw error === undefined ? new DOMException('the job was cancelled', 'AbortError') : deserializeFailure(error);
+};
