@@ -9,6 +9,7 @@ import { UnitStateError } from '../core/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { ActorRef } from '../core/messaging/actorRef.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
+import { decodeValue } from '../core/state/values.ts';
 import { syntheticSenderId } from '../durable/activation/outcomes.ts';
 import { eventTimeoutMs } from '../durable/keyed/retryBudget.ts';
 import { encodeWithSizeLimit } from '../durable/record.ts';
@@ -93,10 +94,11 @@ export class JobClient {
     options: RunOptions,
     wait: (stored: Promise<MachineView | undefined>, signal: AbortSignal | undefined) => Promise<unknown>,
   ): Promise<unknown> {
-    encodeWithSizeLimit(input, 'input', valueBytesMax);
+    // The input is copied, because the caller may change it before the job is stored.
+    const inputCopy = decodeValue(encodeWithSizeLimit(input, 'input', valueBytesMax));
     options.signal?.throwIfAborted();
     if (isRetryOfFailedJob(options)) await this.#restartIfFailed();
-    const submission = this.#job.submissions.submit(this.#job, input);
+    const submission = this.#job.submissions.submit(this.#job, inputCopy);
     this.#isUnconfirmed = true;
     const stored = submission.stored.then((view) => {
       this.#isUnconfirmed = false;

@@ -61,6 +61,9 @@ const entryOverheadBytes = 40;
 /** A larger event would not fit into a message, so it bypasses the outbox. */
 const eventBytesMax = 900_000;
 
+/** The outcomes of the entries whose dispatch has failed. An event that its receiver ignores is also not handled. */
+const discardedOutcomes = new WeakSet<Promise<boolean>>();
+
 export class Outbox {
   readonly #options: OutboxOptions;
   /** The entries, in the order in which they were sent. */
@@ -137,7 +140,7 @@ export class Outbox {
       const jobPool = (router.pool as PoolFinder)(job, name);
       // This function is not async, so that a job which cannot be stored fails the action that submits it.
       const viaOutbox = <T>(input: unknown, id: string | undefined, call: () => Promise<T>): Promise<T> => {
-        const to = id && isInAction() && router.lastingPlace?.(`${jobPool.id}/${idPartOf(job.name, id)}`);
+        const to = id !== undefined && isInAction() && router.lastingPlace?.(`${jobPool.id}/${idPartOf(job.name, id)}`);
         // Once the activation has ended, return a promise that never settles, because another process may be running
         // the actor.
         const start = async () => (this.#isClosed ? new Promise<never>(() => {}) : call());
@@ -147,7 +150,9 @@ export class Outbox {
           'job',
           eventBytesMax,
         );
-        return this.#add(to, data, { isOutsideDispatch: false }).then(start);
+        const outcome = this.#add(to, data, { isOutsideDispatch: false });
+        // The job of a failed dispatch must not be submitted, and its actor is no longer there to receive an error.
+        return outcome.then(() => (discardedOutcomes.has(outcome) ? new Promise<never>(() => {}) : start()));
       };
       return {
         ...jobPool,
@@ -215,7 +220,10 @@ export class Outbox {
   }
 
   discardDispatch(): void {
-    for (const entry of this.#currentDispatchEntries) entry.complete(false);
+    for (const entry of this.#currentDispatchEntries) {
+      discardedOutcomes.add(entry.outcome);
+      entry.complete(false);
+    }
     this.#currentDispatchEntries = [];
   }
 

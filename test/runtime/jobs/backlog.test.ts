@@ -1,6 +1,7 @@
 /** A generative test of durable jobs: random submissions, cancellations, outages and restarts, against a simple model. */
 import { describe, expect, test } from 'vitest';
-import { defineJob, jobs } from '../../../index.ts';
+import { setup } from 'xstate';
+import { action, defineActor, defineJob, jobs, keyed } from '../../../index.ts';
 import type { KeyedUnit } from '../../../runtime/durable/keyed/keyedUnit.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { delay } from '../../../timing/waiting.ts';
@@ -107,6 +108,37 @@ describe.each(storageKinds)('on %s', { tags: 'slow' }, (storage) => {
     expect(hasRoom).toBe(false);
     expect(await settle(pool.resultOf('29'))).toBe(29);
     expect([started.slice(1), hasRoom]).toEqual([numbers, true]);
+  });
+
+  test('a job has the input as it was at the call', async () => {
+    const { start, settle } = deploy(storage);
+    const { pool } = await start();
+    const input = { number: 0, durationMs: 0 };
+    const calls = [1, 2].map((number) => pool.run(Object.assign(input, { number }), { id: `${number}` }));
+    expect(await settle(Promise.all(calls))).toEqual([1, 2]);
+  });
+
+  test.each(['run', 'submit'] as const)('`%s` in a handler that then fails starts no job', async (method) => {
+    const { start, settle, clock } = createDeployment(storage);
+    const inputs: number[] = [];
+    const job = defineJob({ name: 'mail', run: (amount: number) => void inputs.push(amount) });
+    const check = ({ event }: { event: { type: string; amount?: number } }): void => {
+      if (Number(event.amount) < 0) throw new RangeError('a negative amount');
+    };
+    const order = defineActor({
+      name: 'order',
+      durable: { version: 1 },
+      machine: setup({ actions: { mail: action<number>() } }).createMachine({
+        on: { pay: { actions: [{ type: 'mail', params: ({ event }) => event.amount }, check] } },
+      }),
+      effects: ({ pool }) => ({ mail: (amount) => void pool(job)[method](amount, { id: 'receipt' }) }),
+    });
+    const { system } = await start([jobs(job, { isolation: 'inline', keepMs: 60_000 }), keyed(order)]);
+    for (const amount of [-5, 5]) {
+      await settle(system.actor(order, 'a').send({ type: 'pay', amount }));
+      await clock.advance(1_000);
+    }
+    expect(inputs).toEqual([5]);
   });
 
   test('a failed job has its error, and an unknown one has no result', async () => {
