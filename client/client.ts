@@ -8,11 +8,10 @@ import type { Bus } from '../bus/bus.ts';
 import { RemoteError } from '../bus/errors.ts';
 import { connectNats } from '../bus/nats/transport.ts';
 import { fromBase64, fromHex, toBase64, toHex } from '../protocol/bytes.ts';
-import { createKeyAgreement } from '../protocol/crypto.ts';
 import { computeTokenRequestProof, type FeatureBits, pseudonymOf } from '../protocol/identity/featureKeys.ts';
 import { MacError, parseMac } from '../protocol/identity/identity.ts';
-import { openKeys, type SealRecipient } from '../protocol/identity/seal.ts';
-import { type KeyRequest, measurementField } from '../protocol/identity/verbs.ts';
+import { type KeyRequester, requestKeys } from '../protocol/identity/keyTransport.ts';
+import { type DeriveRequest, type KeyRequest, measurementField } from '../protocol/identity/verbs.ts';
 import { clientCallOptions, clientOptions, tokenVerifierOptions } from '../protocol/libraryOptions.ts';
 import type { FeatureConfig } from '../protocol/messages.ts';
 import { warnAboutUnknownOptions } from '../protocol/optionNames.ts';
@@ -22,7 +21,8 @@ import { type Verb, type VerbReply, type VerbRequest, verbs } from '../protocol/
 import { createClock } from '../runtime/clock/clock.ts';
 import { createRandom } from '../runtime/world/random.ts';
 import { watchEpoch } from './epochWatch.ts';
-import { LoginError, NoSealKeyError, ReplyError } from './errors.ts';
+import { LoginError, ReplyError } from './errors.ts';
+import { createKeyRequester } from './keyRequester.ts';
 import { type ClientCredentials, readLogin } from './login.ts';
 import { withServerFailover } from './serverFailover.ts';
 import { askService } from './service.ts';
@@ -104,7 +104,7 @@ export class Client {
   readonly #credentials: ClientCredentials;
   readonly #node: string;
   readonly #startOffline: boolean;
-  #decryptionKey: SealRecipient | undefined;
+  #keyRequester: KeyRequester | undefined;
 
   constructor(bus: Bus, login: ClientCredentials, node = 'any', startOffline = false) {
     this.#bus = bus;
@@ -153,13 +153,12 @@ export class Client {
    * @throws NoSealKeyError if the credentials have no `kexSecret`
    */
   async keysByPseudonym(pseudonym: Uint8Array | string, options?: CallOptions): Promise<ClientKeys | undefined> {
-    this.#requireDecryptionKey();
     return this.#findKeys({ pseudonym: asHex(pseudonym) }, options);
   }
 
   async #findKeys(request: VerbRequest<'keys.get'>, options?: CallOptions): Promise<ClientKeys | undefined> {
     try {
-      return this.#decryptKeys('keys.get', await this.#request('keys.get', request, options));
+      return await this.#requestKeys('keys.get', request, options);
     } catch (error) {
       if (isNotFound(error)) return undefined;
       throw error;
@@ -180,8 +179,7 @@ export class Client {
       ...(features === undefined ? {} : { features: { count: features.count, bits: toBase64(features.packed) } }),
       ...(featureVector === undefined ? {} : { featureVector: Array.from(featureVector) }),
     };
-    const reply = await this.#request('keys.derive', request, options);
-    return { ...this.#decryptKeys('keys.derive', reply), ...measurementField(request, reply) };
+    return this.#requestKeys('keys.derive', request, options);
   }
 
   /** Issues a token to the owner of these keys (`issue_mat_token`). Only a proof is sent, never the keys. */
@@ -256,24 +254,30 @@ export class Client {
     return reply.data as VerbReply<V>;
   }
 
-  #requireDecryptionKey(): void {
-    if (this.#credentials.kexSecret === undefined) throw new NoSealKeyError(this.#credentials.name);
+  #requireKeyRequester(): KeyRequester {
+    const fetchMembership = async () => (await this.#request('membership.get', {})).envelope;
+    this.#keyRequester ??= createKeyRequester(this.#credentials, fetchMembership);
+    return this.#keyRequester;
   }
 
   #keyRequest({ epoch, deviceMac = this.#credentials.mac }: DeviceKeysQuery): KeyRequest {
-    this.#requireDecryptionKey();
+    this.#requireKeyRequester();
     if (deviceMac === undefined) throw new MacError('deviceMac');
     const mac = typeof deviceMac === 'string' ? parseMac(deviceMac, 'deviceMac') : deviceMac;
     return { epoch, deviceMac: toHex(mac) };
   }
 
   /**
-   * Decrypts the keys and checks them against the pseudonym, which is derived from the feature key, the epoch and the
+   * Requests keys and checks them against the pseudonym, which is derived from the feature key, the epoch and the
    * counter.
    */
-  #decryptKeys(verb: Verb, reply: VerbReply<'keys.get'>): ClientKeys {
-    this.#decryptionKey ??= createKeyAgreement(fromHex(this.#credentials.kexSecret ?? '', 32, 'kexSecret'));
-    const { featureKey, sessionKey } = openKeys(fromBase64(reply.sealed), this.#decryptionKey);
+  async #requestKeys(
+    verb: 'keys.get' | 'keys.derive',
+    request: VerbRequest<'keys.get'> & Pick<DeriveRequest, 'features' | 'featureVector'>,
+    options?: CallOptions,
+  ): Promise<ClientKeys> {
+    const reply = await requestKeys(this.#requireKeyRequester(), request, (sent) => this.#request(verb, sent, options));
+    const { featureKey, nonce, sessionKey } = reply.secrets;
     const { epoch, counter, validator, validFromMs, validUntilMs, channel } = reply;
     const pseudonym = pseudonymOf(featureKey, epoch, counter);
     if (toHex(pseudonym) !== reply.pseudonym) throw new ReplyError(verb, 'the keys do not match their pseudonym');
@@ -288,8 +292,9 @@ export class Client {
       sessionKey,
       pseudonym,
       deviceMac: fromHex(reply.deviceMac),
-      nonce: fromHex(reply.nonce),
+      nonce,
       digest: fromHex(reply.digest),
+      ...measurementField(request, reply),
     };
   }
 }
@@ -311,7 +316,10 @@ export interface DeviceKeysQuery {
 }
 
 export interface DeriveKeysRequest extends DeviceKeysQuery {
-  /** A fresh 16-byte nonce. Default: the validator generates one. */
+  /**
+   * A fresh 16-byte nonce. Default: the validator generates one. A member's keys always get a secret nonce from the
+   * validator, so for a member this one only detects replays.
+   */
   readonly nonce?: Uint8Array;
   /** Bits that both ends have derived from their radio channel. */
   readonly features?: FeatureBits;
@@ -327,7 +335,7 @@ export interface ClientKeys {
   readonly deviceMac: Uint8Array;
   /** The validator that derived the keys. */
   readonly validator: string;
-  /** The 16-byte nonce from which the keys were derived. */
+  /** The 16-byte nonce from which the keys were derived. Keep it as secret as the keys. */
   readonly nonce: Uint8Array;
   /** How many times keys were already derived for this device in this epoch. */
   readonly counter: number;

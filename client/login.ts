@@ -30,12 +30,14 @@ export interface ClientCredentials {
   readonly mac?: Uint8Array | undefined;
   readonly tls?: BusTls | undefined;
   /**
-   * The cluster's public system key (`U…`), with which a token verifier authenticates the validators. Default: the key
-   * behind the first membership that the verifier receives.
+   * The cluster's public system key (`U…`), with which the client authenticates the validators. Without it, a token
+   * verifier trusts the first membership that it receives, and the sender of device keys is not checked.
    */
   readonly systemKey?: string | undefined;
   /** The content of `membership.json`. With it, a token verifier knows from its start which validators are revoked. */
   readonly membership?: unknown;
+  /** Whether to refuse device keys that a validator sends without forward secrecy. Default: false. */
+  readonly onlyForwardSecretKeys?: boolean | undefined;
 }
 
 /**
@@ -79,6 +81,7 @@ const readCredentials = (directory: string): ClientCredentials => {
     name,
     natsSeed: readKey(directory, 'nats.nk'),
     kexSecret: readKey(directory, 'kex.key'),
+    onlyForwardSecretKeys: config.parameters?.onlyForwardSecretKeys,
     mac: snapshot.members.find((member) => member.name === name)?.mac,
   };
 };
@@ -111,6 +114,7 @@ const configSchema = z.object({
   name: z.string().optional(),
   role: z.enum(roles).default('operator'),
   systemKey: z.string(),
+  parameters: z.object({ onlyForwardSecretKeys: z.boolean().optional() }).optional(),
   nats: z.object({
     url: z.string(),
     servers: z.array(z.string()).optional(),

@@ -7099,13 +7099,19 @@ components:
             validators.
           type: boolean
           const: true
+        replyKey:
+          description: A new X25519 public key, for which the reply is sealed. Without it, the reply has the old form, which lacks
+            forward secrecy (docs/wire.md). Versions up to 0.7 ignore it.
+          type: string
+          pattern: ^[0-9a-f]{64}$
         prefetch:
           description: Set by a device's node when it prepares keys in the background. Such a request does not count as use by an
             application, and never replaces keys that are in use.
           type: boolean
           const: true
         nonce:
-          description: "Must be unique for each derivation. Default: the validator generates one."
+          description: "Must be unique for each derivation. Default: the validator generates one. For a member's keys, a request
+            with `replyKey` always gets a secret nonce, and this one only detects replays."
           type: string
           pattern: ^[0-9a-f]{32}$
         features:
@@ -7140,90 +7146,256 @@ components:
         - deviceMac
         - epoch
     KeysDeriveReply:
-      type: object
-      properties:
-        epoch:
-          type: integer
-          minimum: 0
-          maximum: 4294967295
-        deviceMac:
-          type: string
-          pattern: ^[0-9a-f]{12}$
-          description: 6 bytes, lower-case hex
-        validator:
-          type: string
-          pattern: ^[a-z0-9-]{1,32}$
-          description: The validator that derived the keys. Its MAC address is an input to the derivation.
-        nonce:
-          type: string
-          pattern: ^[0-9a-f]{32}$
-          description: 16 bytes, lower-case hex
-        counter:
-          type: integer
-          minimum: 0
-          maximum: 4294967295
-          description: "Ci: the number of times keys were already derived for the device in this epoch."
-        planDigest:
-          type: string
-          pattern: ^[0-9a-f]{64}$
-          description: Digest of the feature configuration that was used in the derivation.
-        pseudonym:
-          type: string
-          pattern: ^[0-9a-f]{24}$
-          description: 12 bytes, lower-case hex
-        digest:
-          type: string
-          pattern: ^[0-9a-f]{64}$
-          description: A check value that matches on both ends if they derived the same keys.
-        validFromMs:
-          type: number
-          description: Cluster time, Unix ms.
-        validUntilMs:
-          type: number
-          description: When the keys expire. Old and new keys overlap for `epochTolerance` epochs, and for at least one.
-        channel:
-          type: string
-          enum:
-            - sampler
-            - test
-            - request
-          description: Source of the channel bits.
-        measurement:
-          description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
-            validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
-            measurement.
-          type: string
-          enum:
-            - used
-            - ignored
-            - unknown
-        revocationVersion:
-          description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
-            Absent up to version 0.6.
-          type: integer
-        deviceKey:
-          description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
-          type: string
-          pattern: ^[0-9a-f]{64}$
-        sealed:
-          type: string
-          format: base64
-          contentEncoding: base64
-          pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
-          description: K and Ks, 32 bytes each, sealed for the sender of the request (docs/wire.md).
-      required:
-        - epoch
-        - deviceMac
-        - validator
-        - nonce
-        - counter
-        - planDigest
-        - pseudonym
-        - digest
-        - validFromMs
-        - validUntilMs
-        - channel
-        - sealed
+      anyOf:
+        - type: object
+          properties:
+            epoch:
+              type: integer
+              minimum: 0
+              maximum: 4294967295
+            deviceMac:
+              type: string
+              pattern: ^[0-9a-f]{12}$
+              description: 6 bytes, lower-case hex
+            validator:
+              type: string
+              pattern: ^[a-z0-9-]{1,32}$
+              description: The validator that derived the keys. Its MAC address is an input to the derivation.
+            counter:
+              type: integer
+              minimum: 0
+              maximum: 4294967295
+              description: "Ci: the number of times keys were already derived for the device in this epoch."
+            planDigest:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: Digest of the feature configuration that was used in the derivation.
+            pseudonym:
+              type: string
+              pattern: ^[0-9a-f]{24}$
+              description: 12 bytes, lower-case hex
+            digest:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: A check value that matches on both ends if they derived the same keys.
+            validFromMs:
+              type: number
+              description: Cluster time, Unix ms.
+            validUntilMs:
+              type: number
+              description: When the keys expire. Old and new keys overlap for `epochTolerance` epochs, and for at least one.
+            channel:
+              type: string
+              enum:
+                - sampler
+                - test
+                - request
+              description: Source of the channel bits.
+            measurement:
+              description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
+                validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
+                measurement.
+              type: string
+              enum:
+                - used
+                - ignored
+                - unknown
+            revocationVersion:
+              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
+                Absent up to version 0.6.
+              type: integer
+            deviceKey:
+              description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+              type: string
+              pattern: ^[0-9a-f]{64}$
+            sealerKey:
+              description: The `kex_key` of the validator that sealed the reply. Absent in the old form.
+              type: string
+              pattern: ^[0-9a-f]{64}$
+            sealed:
+              type: string
+              format: base64
+              contentEncoding: base64
+              pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
+              description: K, Ks and the nonce, sealed for the request's `replyKey` (docs/wire.md). In the old form, K and Ks, sealed
+                for the requester's `kex_key`.
+          required:
+            - epoch
+            - deviceMac
+            - validator
+            - counter
+            - planDigest
+            - pseudonym
+            - digest
+            - validFromMs
+            - validUntilMs
+            - channel
+            - sealerKey
+            - sealed
+          description: The reply to a request with `replyKey`.
+        - type: object
+          properties:
+            epoch:
+              type: integer
+              minimum: 0
+              maximum: 4294967295
+            deviceMac:
+              type: string
+              pattern: ^[0-9a-f]{12}$
+              description: 6 bytes, lower-case hex
+            validator:
+              type: string
+              pattern: ^[a-z0-9-]{1,32}$
+              description: The validator that derived the keys. Its MAC address is an input to the derivation.
+            nonce:
+              description: Present only in the old form. Otherwise, it is sealed with the keys.
+              type: string
+              pattern: ^[0-9a-f]{32}$
+            counter:
+              type: integer
+              minimum: 0
+              maximum: 4294967295
+              description: "Ci: the number of times keys were already derived for the device in this epoch."
+            planDigest:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: Digest of the feature configuration that was used in the derivation.
+            pseudonym:
+              type: string
+              pattern: ^[0-9a-f]{24}$
+              description: 12 bytes, lower-case hex
+            digest:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: A check value that matches on both ends if they derived the same keys.
+            validFromMs:
+              type: number
+              description: Cluster time, Unix ms.
+            validUntilMs:
+              type: number
+              description: When the keys expire. Old and new keys overlap for `epochTolerance` epochs, and for at least one.
+            channel:
+              type: string
+              enum:
+                - sampler
+                - test
+                - request
+              description: Source of the channel bits.
+            measurement:
+              description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
+                validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
+                measurement.
+              type: string
+              enum:
+                - used
+                - ignored
+                - unknown
+            revocationVersion:
+              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
+                Absent up to version 0.6.
+              type: integer
+            deviceKey:
+              description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+              type: string
+              pattern: ^[0-9a-f]{64}$
+            sealed:
+              type: string
+              format: base64
+              contentEncoding: base64
+              pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
+              description: K, Ks and the nonce, sealed for the request's `replyKey` (docs/wire.md). In the old form, K and Ks, sealed
+                for the requester's `kex_key`.
+          required:
+            - epoch
+            - deviceMac
+            - validator
+            - nonce
+            - counter
+            - planDigest
+            - pseudonym
+            - digest
+            - validFromMs
+            - validUntilMs
+            - channel
+            - sealed
+          description: The old form.
+        - type: object
+          properties:
+            epoch:
+              type: integer
+              minimum: 0
+              maximum: 4294967295
+            deviceMac:
+              type: string
+              pattern: ^[0-9a-f]{12}$
+              description: 6 bytes, lower-case hex
+            validator:
+              type: string
+              pattern: ^[a-z0-9-]{1,32}$
+              description: The validator that derived the keys. Its MAC address is an input to the derivation.
+            counter:
+              type: integer
+              minimum: 0
+              maximum: 4294967295
+              description: "Ci: the number of times keys were already derived for the device in this epoch."
+            planDigest:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: Digest of the feature configuration that was used in the derivation.
+            pseudonym:
+              type: string
+              pattern: ^[0-9a-f]{24}$
+              description: 12 bytes, lower-case hex
+            digest:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: A check value that matches on both ends if they derived the same keys.
+            validFromMs:
+              type: number
+              description: Cluster time, Unix ms.
+            validUntilMs:
+              type: number
+              description: When the keys expire. Old and new keys overlap for `epochTolerance` epochs, and for at least one.
+            channel:
+              type: string
+              enum:
+                - sampler
+                - test
+                - request
+              description: Source of the channel bits.
+            measurement:
+              description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
+                validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
+                measurement.
+              type: string
+              enum:
+                - used
+                - ignored
+                - unknown
+            revocationVersion:
+              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
+                Absent up to version 0.6.
+              type: integer
+            deviceKey:
+              description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+              type: string
+              pattern: ^[0-9a-f]{64}$
+            sealed:
+              type: string
+              const: ""
+          required:
+            - epoch
+            - deviceMac
+            - validator
+            - counter
+            - planDigest
+            - pseudonym
+            - digest
+            - validFromMs
+            - validUntilMs
+            - channel
+            - sealed
+          description: The reply to an announcement.
     KeysGetRequest:
       type: object
       properties:
@@ -7240,96 +7412,271 @@ components:
             validators.
           type: boolean
           const: true
+        replyKey:
+          description: A new X25519 public key, for which the reply is sealed. Without it, the reply has the old form, which lacks
+            forward secrecy (docs/wire.md). Versions up to 0.7 ignore it.
+          type: string
+          pattern: ^[0-9a-f]{64}$
         pseudonym:
           description: Selects the keys with this pseudonym, even if they have been replaced. Without it, `deviceMac` and `epoch`
             are required.
           type: string
           pattern: ^[0-9a-f]{24}$
+        announce:
+          description: Set by nodes that only want the receiver to fetch the keys. The reply then contains none.
+          type: boolean
+          const: true
     KeysGetReply:
-      type: object
-      properties:
-        epoch:
-          type: integer
-          minimum: 0
-          maximum: 4294967295
-        deviceMac:
-          type: string
-          pattern: ^[0-9a-f]{12}$
-          description: 6 bytes, lower-case hex
-        validator:
-          type: string
-          pattern: ^[a-z0-9-]{1,32}$
-          description: The validator that derived the keys. Its MAC address is an input to the derivation.
-        nonce:
-          type: string
-          pattern: ^[0-9a-f]{32}$
-          description: 16 bytes, lower-case hex
-        counter:
-          type: integer
-          minimum: 0
-          maximum: 4294967295
-          description: "Ci: the number of times keys were already derived for the device in this epoch."
-        planDigest:
-          type: string
-          pattern: ^[0-9a-f]{64}$
-          description: Digest of the feature configuration that was used in the derivation.
-        pseudonym:
-          type: string
-          pattern: ^[0-9a-f]{24}$
-          description: 12 bytes, lower-case hex
-        digest:
-          type: string
-          pattern: ^[0-9a-f]{64}$
-          description: A check value that matches on both ends if they derived the same keys.
-        validFromMs:
-          type: number
-          description: Cluster time, Unix ms.
-        validUntilMs:
-          type: number
-          description: When the keys expire. Old and new keys overlap for `epochTolerance` epochs, and for at least one.
-        channel:
-          type: string
-          enum:
-            - sampler
-            - test
-            - request
-          description: Source of the channel bits.
-        measurement:
-          description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
-            validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
-            measurement.
-          type: string
-          enum:
-            - used
-            - ignored
-            - unknown
-        revocationVersion:
-          description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
-            Absent up to version 0.6.
-          type: integer
-        deviceKey:
-          description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
-          type: string
-          pattern: ^[0-9a-f]{64}$
-        sealed:
-          type: string
-          format: base64
-          contentEncoding: base64
-          pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
-          description: K and Ks, 32 bytes each, sealed for the sender of the request (docs/wire.md).
-      required:
-        - epoch
-        - deviceMac
-        - validator
-        - nonce
-        - counter
-        - planDigest
-        - pseudonym
-        - digest
-        - validFromMs
-        - validUntilMs
-        - channel
-        - sealed
+      anyOf:
+        - type: object
+          properties:
+            epoch:
+              type: integer
+              minimum: 0
+              maximum: 4294967295
+            deviceMac:
+              type: string
+              pattern: ^[0-9a-f]{12}$
+              description: 6 bytes, lower-case hex
+            validator:
+              type: string
+              pattern: ^[a-z0-9-]{1,32}$
+              description: The validator that derived the keys. Its MAC address is an input to the derivation.
+            counter:
+              type: integer
+              minimum: 0
+              maximum: 4294967295
+              description: "Ci: the number of times keys were already derived for the device in this epoch."
+            planDigest:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: Digest of the feature configuration that was used in the derivation.
+            pseudonym:
+              type: string
+              pattern: ^[0-9a-f]{24}$
+              description: 12 bytes, lower-case hex
+            digest:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: A check value that matches on both ends if they derived the same keys.
+            validFromMs:
+              type: number
+              description: Cluster time, Unix ms.
+            validUntilMs:
+              type: number
+              description: When the keys expire. Old and new keys overlap for `epochTolerance` epochs, and for at least one.
+            channel:
+              type: string
+              enum:
+                - sampler
+                - test
+                - request
+              description: Source of the channel bits.
+            measurement:
+              description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
+                validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
+                measurement.
+              type: string
+              enum:
+                - used
+                - ignored
+                - unknown
+            revocationVersion:
+              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
+                Absent up to version 0.6.
+              type: integer
+            deviceKey:
+              description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+              type: string
+              pattern: ^[0-9a-f]{64}$
+            sealerKey:
+              description: The `kex_key` of the validator that sealed the reply. Absent in the old form.
+              type: string
+              pattern: ^[0-9a-f]{64}$
+            sealed:
+              type: string
+              format: base64
+              contentEncoding: base64
+              pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
+              description: K, Ks and the nonce, sealed for the request's `replyKey` (docs/wire.md). In the old form, K and Ks, sealed
+                for the requester's `kex_key`.
+          required:
+            - epoch
+            - deviceMac
+            - validator
+            - counter
+            - planDigest
+            - pseudonym
+            - digest
+            - validFromMs
+            - validUntilMs
+            - channel
+            - sealerKey
+            - sealed
+          description: The reply to a request with `replyKey`.
+        - type: object
+          properties:
+            epoch:
+              type: integer
+              minimum: 0
+              maximum: 4294967295
+            deviceMac:
+              type: string
+              pattern: ^[0-9a-f]{12}$
+              description: 6 bytes, lower-case hex
+            validator:
+              type: string
+              pattern: ^[a-z0-9-]{1,32}$
+              description: The validator that derived the keys. Its MAC address is an input to the derivation.
+            nonce:
+              description: Present only in the old form. Otherwise, it is sealed with the keys.
+              type: string
+              pattern: ^[0-9a-f]{32}$
+            counter:
+              type: integer
+              minimum: 0
+              maximum: 4294967295
+              description: "Ci: the number of times keys were already derived for the device in this epoch."
+            planDigest:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: Digest of the feature configuration that was used in the derivation.
+            pseudonym:
+              type: string
+              pattern: ^[0-9a-f]{24}$
+              description: 12 bytes, lower-case hex
+            digest:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: A check value that matches on both ends if they derived the same keys.
+            validFromMs:
+              type: number
+              description: Cluster time, Unix ms.
+            validUntilMs:
+              type: number
+              description: When the keys expire. Old and new keys overlap for `epochTolerance` epochs, and for at least one.
+            channel:
+              type: string
+              enum:
+                - sampler
+                - test
+                - request
+              description: Source of the channel bits.
+            measurement:
+              description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
+                validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
+                measurement.
+              type: string
+              enum:
+                - used
+                - ignored
+                - unknown
+            revocationVersion:
+              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
+                Absent up to version 0.6.
+              type: integer
+            deviceKey:
+              description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+              type: string
+              pattern: ^[0-9a-f]{64}$
+            sealed:
+              type: string
+              format: base64
+              contentEncoding: base64
+              pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
+              description: K, Ks and the nonce, sealed for the request's `replyKey` (docs/wire.md). In the old form, K and Ks, sealed
+                for the requester's `kex_key`.
+          required:
+            - epoch
+            - deviceMac
+            - validator
+            - nonce
+            - counter
+            - planDigest
+            - pseudonym
+            - digest
+            - validFromMs
+            - validUntilMs
+            - channel
+            - sealed
+          description: The old form.
+        - type: object
+          properties:
+            epoch:
+              type: integer
+              minimum: 0
+              maximum: 4294967295
+            deviceMac:
+              type: string
+              pattern: ^[0-9a-f]{12}$
+              description: 6 bytes, lower-case hex
+            validator:
+              type: string
+              pattern: ^[a-z0-9-]{1,32}$
+              description: The validator that derived the keys. Its MAC address is an input to the derivation.
+            counter:
+              type: integer
+              minimum: 0
+              maximum: 4294967295
+              description: "Ci: the number of times keys were already derived for the device in this epoch."
+            planDigest:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: Digest of the feature configuration that was used in the derivation.
+            pseudonym:
+              type: string
+              pattern: ^[0-9a-f]{24}$
+              description: 12 bytes, lower-case hex
+            digest:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: A check value that matches on both ends if they derived the same keys.
+            validFromMs:
+              type: number
+              description: Cluster time, Unix ms.
+            validUntilMs:
+              type: number
+              description: When the keys expire. Old and new keys overlap for `epochTolerance` epochs, and for at least one.
+            channel:
+              type: string
+              enum:
+                - sampler
+                - test
+                - request
+              description: Source of the channel bits.
+            measurement:
+              description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
+                validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
+                measurement.
+              type: string
+              enum:
+                - used
+                - ignored
+                - unknown
+            revocationVersion:
+              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
+                Absent up to version 0.6.
+              type: integer
+            deviceKey:
+              description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+              type: string
+              pattern: ^[0-9a-f]{64}$
+            sealed:
+              type: string
+              const: ""
+          required:
+            - epoch
+            - deviceMac
+            - validator
+            - counter
+            - planDigest
+            - pseudonym
+            - digest
+            - validFromMs
+            - validUntilMs
+            - channel
+            - sealed
+          description: The reply to an announcement.
     KeysReplicateRequest:
       type: object
       properties:
@@ -7353,9 +7700,9 @@ components:
                 pattern: ^[a-z0-9-]{1,32}$
                 description: The validator that derived the keys. Its MAC address is an input to the derivation.
               nonce:
+                description: Present only in the old form. Otherwise, it is sealed with the keys.
                 type: string
                 pattern: ^[0-9a-f]{32}$
-                description: 16 bytes, lower-case hex
               counter:
                 type: integer
                 minimum: 0
@@ -7392,27 +7739,33 @@ components:
               - epoch
               - deviceMac
               - validator
-              - nonce
               - counter
               - planDigest
               - pseudonym
               - digest
               - channel
+        replyKey:
+          description: The receiver's key for this epoch. Absent in the old form.
+          type: string
+          pattern: ^[0-9a-f]{64}$
         sealed:
+          description: The secrets of all entries, sealed together (docs/wire.md). Absent while the receiver's key is unknown.
           type: string
           format: base64
           contentEncoding: base64
           pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
-          description: K and Ks of each entry, sealed together for the receiver (docs/wire.md).
       required:
         - keys
-        - sealed
     KeysReplicateReply:
       type: object
       properties:
         accepted:
           type: integer
           description: The number of entries that no known revocation contradicts.
+        replyKey:
+          description: Present if the batch must be sealed for this key and sent again.
+          type: string
+          pattern: ^[0-9a-f]{64}$
       required:
         - accepted
     KeysEnrolRequest:
@@ -7719,6 +8072,11 @@ components:
             application, and never replaces keys that are in use.
           type: boolean
           const: true
+        replyKey:
+          description: A new X25519 public key, for which the reply is sealed. Without it, the reply has the old form, which lacks
+            forward secrecy (docs/wire.md). Versions up to 0.7 ignore it.
+          type: string
+          pattern: ^[0-9a-f]{64}$
       required:
         - deviceMac
         - epoch
@@ -7731,90 +8089,256 @@ components:
         - proof
         - mac
     KeysConfirmReply:
-      type: object
-      properties:
-        epoch:
-          type: integer
-          minimum: 0
-          maximum: 4294967295
-        deviceMac:
-          type: string
-          pattern: ^[0-9a-f]{12}$
-          description: 6 bytes, lower-case hex
-        validator:
-          type: string
-          pattern: ^[a-z0-9-]{1,32}$
-          description: The validator that derived the keys. Its MAC address is an input to the derivation.
-        nonce:
-          type: string
-          pattern: ^[0-9a-f]{32}$
-          description: 16 bytes, lower-case hex
-        counter:
-          type: integer
-          minimum: 0
-          maximum: 4294967295
-          description: "Ci: the number of times keys were already derived for the device in this epoch."
-        planDigest:
-          type: string
-          pattern: ^[0-9a-f]{64}$
-          description: Digest of the feature configuration that was used in the derivation.
-        pseudonym:
-          type: string
-          pattern: ^[0-9a-f]{24}$
-          description: 12 bytes, lower-case hex
-        digest:
-          type: string
-          pattern: ^[0-9a-f]{64}$
-          description: A check value that matches on both ends if they derived the same keys.
-        validFromMs:
-          type: number
-          description: Cluster time, Unix ms.
-        validUntilMs:
-          type: number
-          description: When the keys expire. Old and new keys overlap for `epochTolerance` epochs, and for at least one.
-        channel:
-          type: string
-          enum:
-            - sampler
-            - test
-            - request
-          description: Source of the channel bits.
-        measurement:
-          description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
-            validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
-            measurement.
-          type: string
-          enum:
-            - used
-            - ignored
-            - unknown
-        revocationVersion:
-          description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
-            Absent up to version 0.6.
-          type: integer
-        deviceKey:
-          description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
-          type: string
-          pattern: ^[0-9a-f]{64}$
-        sealed:
-          type: string
-          format: base64
-          contentEncoding: base64
-          pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
-          description: K and Ks, 32 bytes each, sealed for the sender of the request (docs/wire.md).
-      required:
-        - epoch
-        - deviceMac
-        - validator
-        - nonce
-        - counter
-        - planDigest
-        - pseudonym
-        - digest
-        - validFromMs
-        - validUntilMs
-        - channel
-        - sealed
+      anyOf:
+        - type: object
+          properties:
+            epoch:
+              type: integer
+              minimum: 0
+              maximum: 4294967295
+            deviceMac:
+              type: string
+              pattern: ^[0-9a-f]{12}$
+              description: 6 bytes, lower-case hex
+            validator:
+              type: string
+              pattern: ^[a-z0-9-]{1,32}$
+              description: The validator that derived the keys. Its MAC address is an input to the derivation.
+            counter:
+              type: integer
+              minimum: 0
+              maximum: 4294967295
+              description: "Ci: the number of times keys were already derived for the device in this epoch."
+            planDigest:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: Digest of the feature configuration that was used in the derivation.
+            pseudonym:
+              type: string
+              pattern: ^[0-9a-f]{24}$
+              description: 12 bytes, lower-case hex
+            digest:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: A check value that matches on both ends if they derived the same keys.
+            validFromMs:
+              type: number
+              description: Cluster time, Unix ms.
+            validUntilMs:
+              type: number
+              description: When the keys expire. Old and new keys overlap for `epochTolerance` epochs, and for at least one.
+            channel:
+              type: string
+              enum:
+                - sampler
+                - test
+                - request
+              description: Source of the channel bits.
+            measurement:
+              description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
+                validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
+                measurement.
+              type: string
+              enum:
+                - used
+                - ignored
+                - unknown
+            revocationVersion:
+              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
+                Absent up to version 0.6.
+              type: integer
+            deviceKey:
+              description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+              type: string
+              pattern: ^[0-9a-f]{64}$
+            sealerKey:
+              description: The `kex_key` of the validator that sealed the reply. Absent in the old form.
+              type: string
+              pattern: ^[0-9a-f]{64}$
+            sealed:
+              type: string
+              format: base64
+              contentEncoding: base64
+              pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
+              description: K, Ks and the nonce, sealed for the request's `replyKey` (docs/wire.md). In the old form, K and Ks, sealed
+                for the requester's `kex_key`.
+          required:
+            - epoch
+            - deviceMac
+            - validator
+            - counter
+            - planDigest
+            - pseudonym
+            - digest
+            - validFromMs
+            - validUntilMs
+            - channel
+            - sealerKey
+            - sealed
+          description: The reply to a request with `replyKey`.
+        - type: object
+          properties:
+            epoch:
+              type: integer
+              minimum: 0
+              maximum: 4294967295
+            deviceMac:
+              type: string
+              pattern: ^[0-9a-f]{12}$
+              description: 6 bytes, lower-case hex
+            validator:
+              type: string
+              pattern: ^[a-z0-9-]{1,32}$
+              description: The validator that derived the keys. Its MAC address is an input to the derivation.
+            nonce:
+              description: Present only in the old form. Otherwise, it is sealed with the keys.
+              type: string
+              pattern: ^[0-9a-f]{32}$
+            counter:
+              type: integer
+              minimum: 0
+              maximum: 4294967295
+              description: "Ci: the number of times keys were already derived for the device in this epoch."
+            planDigest:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: Digest of the feature configuration that was used in the derivation.
+            pseudonym:
+              type: string
+              pattern: ^[0-9a-f]{24}$
+              description: 12 bytes, lower-case hex
+            digest:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: A check value that matches on both ends if they derived the same keys.
+            validFromMs:
+              type: number
+              description: Cluster time, Unix ms.
+            validUntilMs:
+              type: number
+              description: When the keys expire. Old and new keys overlap for `epochTolerance` epochs, and for at least one.
+            channel:
+              type: string
+              enum:
+                - sampler
+                - test
+                - request
+              description: Source of the channel bits.
+            measurement:
+              description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
+                validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
+                measurement.
+              type: string
+              enum:
+                - used
+                - ignored
+                - unknown
+            revocationVersion:
+              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
+                Absent up to version 0.6.
+              type: integer
+            deviceKey:
+              description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+              type: string
+              pattern: ^[0-9a-f]{64}$
+            sealed:
+              type: string
+              format: base64
+              contentEncoding: base64
+              pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
+              description: K, Ks and the nonce, sealed for the request's `replyKey` (docs/wire.md). In the old form, K and Ks, sealed
+                for the requester's `kex_key`.
+          required:
+            - epoch
+            - deviceMac
+            - validator
+            - nonce
+            - counter
+            - planDigest
+            - pseudonym
+            - digest
+            - validFromMs
+            - validUntilMs
+            - channel
+            - sealed
+          description: The old form.
+        - type: object
+          properties:
+            epoch:
+              type: integer
+              minimum: 0
+              maximum: 4294967295
+            deviceMac:
+              type: string
+              pattern: ^[0-9a-f]{12}$
+              description: 6 bytes, lower-case hex
+            validator:
+              type: string
+              pattern: ^[a-z0-9-]{1,32}$
+              description: The validator that derived the keys. Its MAC address is an input to the derivation.
+            counter:
+              type: integer
+              minimum: 0
+              maximum: 4294967295
+              description: "Ci: the number of times keys were already derived for the device in this epoch."
+            planDigest:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: Digest of the feature configuration that was used in the derivation.
+            pseudonym:
+              type: string
+              pattern: ^[0-9a-f]{24}$
+              description: 12 bytes, lower-case hex
+            digest:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: A check value that matches on both ends if they derived the same keys.
+            validFromMs:
+              type: number
+              description: Cluster time, Unix ms.
+            validUntilMs:
+              type: number
+              description: When the keys expire. Old and new keys overlap for `epochTolerance` epochs, and for at least one.
+            channel:
+              type: string
+              enum:
+                - sampler
+                - test
+                - request
+              description: Source of the channel bits.
+            measurement:
+              description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
+                validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
+                measurement.
+              type: string
+              enum:
+                - used
+                - ignored
+                - unknown
+            revocationVersion:
+              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
+                Absent up to version 0.6.
+              type: integer
+            deviceKey:
+              description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+              type: string
+              pattern: ^[0-9a-f]{64}$
+            sealed:
+              type: string
+              const: ""
+          required:
+            - epoch
+            - deviceMac
+            - validator
+            - counter
+            - planDigest
+            - pseudonym
+            - digest
+            - validFromMs
+            - validUntilMs
+            - channel
+            - sealed
+          description: The reply to an announcement.
     MatIssueRequest:
       type: object
       properties:

@@ -566,7 +566,8 @@ paths:
                   type: boolean
                   const: true
                 nonce:
-                  description: "Must be unique for each derivation. Default: the validator generates one."
+                  description: "Must be unique for each derivation. Default: the validator generates one. For a member's keys, a request
+                    with `replyKey` always gets a secret nonce, and this one only detects replays."
                   type: string
                   pattern: ^[0-9a-f]{32}$
                 features:

@@ -5,6 +5,7 @@
  *   npm start                                     # prints the directory
  *   node examples/channel-keys.mjs <directory>    # in a second terminal
  */
+import { generateKeyPairSync } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -23,6 +24,11 @@ const { payload } = JSON.parse(readFileSync(join(folder, 'membership.json'), 'ut
 const { members } = JSON.parse(Buffer.from(payload, 'base64').toString('utf8'));
 const deviceMac = members.find(({ name }) => name === device).mac.replaceAll(':', '');
 
+// Every key request needs a new X25519 key. Without one, the reply is sealed for the device's long-term key, and a
+// recording of it could be opened after a theft. This example reads only public fields, so it drops the private key.
+const createReplyKey = () =>
+  generateKeyPairSync('x25519').publicKey.export({ format: 'der', type: 'spki' }).subarray(-32).toString('hex');
+
 const connection = await connect({
   servers: nats.url,
   authenticator: nkeyAuthenticator(seed),
@@ -39,7 +45,7 @@ let channel;
 for (let attempt = 0; channel !== 'sampler' && attempt < maxAttempts; attempt++) {
   await sleep(500);
   const { epoch, clusterHead } = await ask('any', 'epoch.get', {});
-  const keys = await ask(clusterHead, 'keys.get', { deviceMac, epoch });
+  const keys = await ask(clusterHead, 'keys.get', { deviceMac, epoch, replyKey: createReplyKey() });
   // Until the validator has derived keys, the reply is an error.
   if (keys.channel === undefined || keys.channel === channel) continue;
   channel = keys.channel;

@@ -134,6 +134,12 @@ export const parametersSchema = z.strictObject({
     .describe(
       'Refuse keys that do not depend on a channel measurement, and tokens for such keys. Set it only after every node has been upgraded from version 0.5 or earlier.',
     ),
+  onlyForwardSecretKeys: z
+    .boolean()
+    .optional()
+    .describe(
+      'Refuse to exchange device keys without forward secrecy. Set it only after every node and client has been upgraded from version 0.7 or earlier.',
+    ),
   pilotPlan: pilotPlanSchema,
   ledger: ledgerParametersSchema,
   onlySealedSecrets: z

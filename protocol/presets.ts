@@ -30,6 +30,7 @@ export const fieldPreset = {
   subcarrierCount: 64,
   quantizationAlpha: 0.8,
   onlyMeasuredKeys: false,
+  onlyForwardSecretKeys: false,
   pilotPlan: { frameDurationMs: 10, slotsPerFrame: 10, pilotSlots: [0, 5] },
   ledger: ledgerParametersSchema.parse({}),
   onlySealedSecrets: false,

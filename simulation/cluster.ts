@@ -44,6 +44,7 @@ import { defineSimulatedApplication, watchApplicationCrashes } from './applicati
 import { Interceptor, type MessageListener, type StepHook } from './interceptor.ts';
 import { type EndFault, type NetworkConditions, operatorName, perfectNetwork, VirtualNetwork } from './network.ts';
 import type { ByzantineBehaviour } from './scenario.ts';
+import { NodeTaps } from './taps.ts';
 import { TokenShareFiles } from './tokenShares.ts';
 import { ByzantineNode } from './traitor.ts';
 
@@ -130,6 +131,8 @@ export class SimulatedCluster {
   readonly material: ClusterMaterial;
   /** @internal Deals a new token key with the cluster's threshold. */
   readonly dealTokenKey: TokenKeyDealer;
+  /** @internal Shows invariants the keys that nodes derive, and what they write and log. */
+  readonly taps = new NodeTaps();
   readonly #hub: MemoryHub;
   readonly #udpNetwork: MemoryUdpNetwork;
   readonly #random: SeededRandom;
@@ -262,7 +265,13 @@ export class SimulatedCluster {
     const clock = this.clock.clockOf(this.#clockErrors.get(name) ?? {});
     const bytesMax = this.#diskBytes(name);
     const image = this.#diskImages.get(name) ?? new Map();
-    const store = createMemoryStore({ image, name, bytesMax, onWrite: (keys) => this.#onWrite(name, keys) });
+    const store = createMemoryStore({
+      image,
+      name,
+      bytesMax,
+      onWrite: (keys) => this.#onWrite(name, keys),
+      onEntries: (changes) => this.taps.reportWrite(name, changes),
+    });
     const identity = createNodeIdentity({
       ...node,
       cluster: 'sim',
@@ -284,9 +293,9 @@ export class SimulatedCluster {
         groupShare: () => this.#tokenShares.read(node),
         sign: withTrustedSignatures(decodeNkeyPublic(identity.peerId), identity.sign),
       },
-      log: this.#options.log?.(name, clock) ?? silentLog,
+      log: this.taps.wrapLog(name, this.#options.log?.(name, clock) ?? silentLog),
       metrics,
-      deriveKeys: this.#options.deriveKeys,
+      deriveKeys: this.taps.wrapDerivation(this.#options.deriveKeys),
       config: {
         parameters: this.parameters,
         startedAtMs: clock.elapsed(),
@@ -334,6 +343,19 @@ export class SimulatedCluster {
   /** Replaces the disk of a stopped node with an empty one. */
   replaceDisk(name: string): void {
     this.#diskImages.delete(name);
+  }
+
+  /** @internal Returns a copy of a node's disk, whether the node is running or not. */
+  disk(name: string): MemoryStore {
+    const image = this.#runningNodes.get(name)?.store.image() ?? this.#diskImages.get(name);
+    return createMemoryStore({ name, image: image ?? new Map() });
+  }
+
+  /** @internal Replaces the entries with these prefixes on a stopped node's disk with those of an earlier copy. */
+  restoreEntries(name: string, backup: StoreImage, prefixes: readonly string[]): void {
+    const isRestored = (key: string): boolean => prefixes.some((prefix) => key.startsWith(prefix));
+    const keptEntries = [...(this.#diskImages.get(name) ?? [])].filter(([key]) => !isRestored(key));
+    this.#diskImages.set(name, new Map([...keptEntries, ...[...backup].filter(([key]) => isRestored(key))]));
   }
 
   /** Gives a stopped node new keys, and a membership that lists them. */

@@ -38,6 +38,7 @@ export interface FuzzOptions {
 /** Fraction of the run in which faults occur. The rest is left for recovery. */
 const faultPhaseFraction = 0.6;
 const faultsMax = 12;
+const keyRestoreProbability = 0.3;
 /**
  * Probability that a scenario uses threshold signatures. It is low because they are slow, and because the token safety
  * invariants can be checked only with a threshold of 1.
@@ -111,11 +112,15 @@ export const drawScenario = (seed: number, options: FuzzOptions = {}): Scenario 
   });
   const nodes = nodesOf(scenario);
   const faultPhaseEndMs = durationMs * faultPhaseFraction;
-  const faults = Array.from({ length: count ?? random.integer(1, faultsMax) }, () => {
+  const drawFault = (type?: FaultType): Fault => {
     const atMs = Math.round(random.upTo(faultPhaseEndMs));
-    const fault = randomFault(random, random.pick(faultTypes), nodes, atMs);
+    const fault = randomFault(random, type ?? random.pick(faultTypes), nodes, atMs);
     return 'forMs' in fault ? { ...fault, forMs: Math.max(1, Math.min(fault.forMs, faultPhaseEndMs - atMs)) } : fault;
-  });
+  };
+  const faults = Array.from({ length: count ?? random.integer(1, faultsMax) }, () => drawFault());
+  // This fault is drawn last, so that the other faults of a seed are the same as in released versions.
+  const isDefaultMix = options.faults === undefined && count === undefined && faults.length < faultsMax;
+  if (isDefaultMix && random.chance(keyRestoreProbability)) faults.push(drawFault('keyRestore'));
   return withoutUnrecoverableFaults({ ...scenario, faults: faults.sort((a, b) => a.atMs - b.atMs) });
 };
 
@@ -126,7 +131,8 @@ const clockErrorMaxMs = 10_000;
  * Removes fault combinations from which a cluster cannot recover. No disk is lost if clocks are wrong, because the node
  * could not determine the epoch. At most one disk is destroyed, and never that of a sole validator, so that a ledger
  * replica survives. A node returns with its old keys and an empty disk only if no keys are lost, because ledger
- * recovery relies on the stored votes of the validators that kept their keys.
+ * recovery relies on the stored votes of the validators that kept their keys. The same goes for restored device keys:
+ * without the rest of the database, they would bring back keys that a revocation has erased.
  */
 const withoutUnrecoverableFaults = (scenario: Scenario): Scenario => {
   const { clocks, faults } = scenario;
@@ -144,7 +150,8 @@ const withoutUnrecoverableFaults = (scenario: Scenario): Scenario => {
     const mayDestroyLastReplica = losesKeys(fault) && (fault !== firstKeyLoss || scenario.validators === 1);
     return hasWrongClocks || mayDestroyLastReplica ? { ...fault, disk: 'keep' } : fault;
   };
-  return { ...scenario, faults: faults.map(limitDiskLoss) };
+  const isAllowed = ({ type }: Fault): boolean => type !== 'keyRestore' || firstKeyLoss === undefined;
+  return { ...scenario, faults: faults.filter(isAllowed).map(limitDiskLoss) };
 };
 
 /**
@@ -168,6 +175,10 @@ const randomFault = (random: RandomPicker, type: FaultType, nodes: readonly stri
     case 'keyLoss':
     case 'theft':
       return { type, atMs, node, forMs, disk: random.pick(['keep', 'lose', 'lose']) };
+    case 'keyRestore': {
+      const validator = random.pick(nodes.filter((name) => name.startsWith('validator')));
+      return { type, atMs, node: validator, forMs, files: random.pick(['database', 'secrets', 'both']) };
+    }
     case 'powerCut': {
       const affectedNodes = random.pick([[node], nodes, nodes.filter((name) => name.startsWith('validator'))]);
       return { type, atMs, forMs, nodes: [...affectedNodes], clocks: random.pick(['keep', 'lose']) };

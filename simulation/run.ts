@@ -1,4 +1,6 @@
 /** Runs a scenario, applies its faults, and checks all invariants. Violations are returned, not thrown. */
+import { secretEntryPrefix } from '../actors/identity/epochSecrets.ts';
+import { keyEntryPrefix } from '../actors/identity/keyStorage.ts';
 import { SimulatedCluster, type SimulationOptions } from './cluster.ts';
 import { Interrupt } from './interrupt.ts';
 import { invariants, livenessInvariants } from './invariants/all.ts';
@@ -186,6 +188,8 @@ export class Faults {
         cluster.replaceDisk(node);
         return restart;
       }
+      case 'keyRestore':
+        return this.#restoreKeysLater(fault);
       case 'killActor':
         // The request is not awaited, because it completes only when virtual time advances.
         void cluster.killActor(node, fault.actor);
@@ -214,6 +218,20 @@ export class Faults {
     if (clocks === 'lose') for (const node of nodes) this.#cluster.removeClockBattery(node);
     return () => {
       for (const restart of restarts) restart();
+    };
+  }
+
+  #restoreKeysLater({ files, node }: Extract<Fault, { readonly type: 'keyRestore' }>): EndFault {
+    const backup = this.#cluster.disk(node).image();
+    const prefixes = {
+      database: [keyEntryPrefix],
+      secrets: [secretEntryPrefix],
+      both: [keyEntryPrefix, secretEntryPrefix],
+    };
+    return () => {
+      const restart = this.#crash(node, 'keep');
+      this.#cluster.restoreEntries(node, backup, prefixes[files]);
+      restart();
     };
   }
 

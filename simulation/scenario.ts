@@ -83,6 +83,15 @@ export const faultSchema = z.discriminatedUnion('type', [
   }),
   /** The node goes down, and returns with its keys and an empty disk. */
   defineFaultSchema('diskLoss', { node: nodeNameSchema, forMs: durationSchema }),
+  /**
+   * Backs up the node's stored device keys (`database`), the secrets that encrypt them, or both. When the fault ends,
+   * the node restarts with that backup.
+   */
+  defineFaultSchema('keyRestore', {
+    node: nodeNameSchema,
+    forMs: durationSchema,
+    files: z.enum(['database', 'secrets', 'both']).default('both'),
+  }),
   /** The two nodes cannot reach each other, but both can reach all other nodes. */
   defineFaultSchema('brokenLink', { between: z.tuple([nodeNameSchema, nodeNameSchema]), forMs: durationSchema }),
   /** Kills one actor, which its supervisor then restarts. */

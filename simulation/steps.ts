@@ -2,6 +2,8 @@
  * Names the kinds of messages and disk writes (protocol steps) at which the simulation can inject an `interrupt` fault.
  * A randomly timed fault almost never lands in the few milliseconds between two steps of a voting round.
  */
+import { secretEntryPrefix } from '../actors/identity/epochSecrets.ts';
+import { keyEntryPrefix } from '../actors/identity/keyStorage.ts';
 import { decodeCbor } from '../bus/codec.ts';
 import type { InTransit } from '../bus/memory.ts';
 import { inboxRoot } from '../bus/subjects.ts';
@@ -69,6 +71,8 @@ export interface ProtocolStep {
 export const isWriteStep = (name: string): boolean => name.startsWith('write:');
 
 export const toWriteStep = (node: string, keys: readonly string[]): ProtocolStep => {
+  const isKeyWrite = keys.some((key) => key.startsWith(keyEntryPrefix) || key.startsWith(secretEntryPrefix));
+  if (isKeyWrite) return { name: 'write:keys', from: node, to: node };
   const prefix = storeKeyPrefixes.find((candidate) =>
     keys.some((key) => key === candidate || key.startsWith(`${candidate}.`)),
   );

@@ -8,18 +8,17 @@ import { keyring } from '../actors/identity/keyring.ts';
 import { newToken } from '../actors/tokens/signing.ts';
 import type { BusCore } from '../bus/core.ts';
 import { fromBase64, fromHex, toHex } from '../protocol/bytes.ts';
-import { createKeyAgreement, createSigner } from '../protocol/crypto.ts';
+import { createSigner } from '../protocol/crypto.ts';
 import type { Signer } from '../protocol/cryptoTypes.ts';
 import { ignoreIsochronError } from '../protocol/errors.ts';
 import { computeTokenRequestProof } from '../protocol/identity/featureKeys.ts';
-import { openKeys } from '../protocol/identity/seal.ts';
-import type { KeyMaterialReply } from '../protocol/identity/verbs.ts';
 import type { NodeMaterial } from '../protocol/material.ts';
 import { parseGroupShare } from '../protocol/tokens/groupKey.ts';
 import type { TokenReply } from '../protocol/tokens/verbs.ts';
 import { signMessage } from '../protocol/wire.ts';
 import { createSeededRandom } from '../runtime/world/random.ts';
 import type { SimulatedCluster } from './cluster.ts';
+import { deriveKeysAs } from './keyRequests.ts';
 import type { Fault } from './scenario.ts';
 
 /** Checks whether a fault ends with the revocation of a node's keys. */
@@ -43,7 +42,7 @@ export class Thief {
   readonly #cluster: SimulatedCluster;
   readonly #deviceMacs: readonly string[];
   readonly #keys = new Map<string, StolenKeys>();
-  /** Forged tokens take their IDs from here, so that forging does not change the run. */
+  /** Token IDs and reply keys come from here, so that the thief does not change the nodes' random numbers. */
   readonly #random = createSeededRandom(1);
   #groupSigner: Signer | undefined;
 
@@ -86,15 +85,14 @@ export class Thief {
 
   /** Fetches the current device keys from a running validator, unless its server would refuse the connection. */
   async fetchKeys(validator: string): Promise<void> {
-    const { kex, member, name } = this.node;
+    const { member, name } = this.node;
     const isAdmitted = this.#cluster.facts(validator).get(membersFact)?.byName(name)?.peerId === member.publicKey;
     if (!isAdmitted || validator === name) return;
     const epoch = this.#cluster.epochNow(validator);
     const fetchDeviceKeys = async (deviceMac: string): Promise<void> => {
-      const reply = (await this.#cluster.ask(validator, 'keys.derive', { deviceMac, epoch }, name)) as KeyMaterialReply;
       // The decryption fails if the validator has learned the node's new key in the meantime.
-      const { featureKey } = openKeys(fromBase64(reply.sealed), createKeyAgreement(fromHex(kex.secret)));
-      this.#remember({ ...reply, featureKey });
+      const reply = await deriveKeysAs(this.#cluster, this.node, validator, { deviceMac, epoch }, this.#random);
+      this.#remember({ ...reply, featureKey: reply.secrets.featureKey });
     };
     await Promise.all(this.#deviceMacs.map((mac) => fetchDeviceKeys(mac).catch(ignoreIsochronError)));
   }

@@ -25,6 +25,20 @@ export interface BulkStorage {
   read(offset: number, length: number): Uint8Array;
 }
 
+/** Small numbered records next to a store. Unlike an entry, a record leaves no trace when it is overwritten. */
+export interface SecretRecords {
+  /**
+   * Returns a record, which may be padded with zeros, or undefined beyond the last one.
+   * @throws StoreError
+   */
+  read(index: number): Uint8Array | undefined;
+  /**
+   * Writes consecutive records, which are on disk when this returns.
+   * @throws StoreError
+   */
+  write(firstIndex: number, records: readonly Uint8Array[]): void;
+}
+
 /** The entry `keyed-due.<actor>.<token>` holds the time at which a keyed actor must be activated. */
 export const duePrefix = 'keyed-due.';
 
@@ -83,6 +97,10 @@ export interface Store {
   readonly loss?: Error | undefined;
   /** Storage for bulk data. Without it, all data is kept in entries. */
   readonly bulk?: BulkStorage;
+  /** @internal Storage for secrets that must be erasable. Without it, they are kept in entries. */
+  readonly secrets?: SecretRecords;
+  /** @internal Rewrites the store's files, so that they no longer contain deleted or replaced values. */
+  purgeDeleted?(): void;
   /** @internal The path of the database file, if there is one. */
   readonly path?: string;
   /** Closes the store. */

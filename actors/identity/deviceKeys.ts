@@ -1,8 +1,9 @@
 /**
- * Obtains a device's keys for an epoch, on the device. Its home validator (the leader) derives the keys from the link
- * secret, a long-term secret of the two, and sends the other inputs. The device derives the same keys and compares
- * them. If both have measured their radio channel, they first agree on channel bits from that measurement, which also
- * go into the keys (docs/hardware.md). A pseudonym is the device's identifier for one set of keys.
+ * Obtains a device's keys for an epoch, on the device. Its home validator (the leader) derives the keys from a secret
+ * nonce and the link secret, a long-term secret of the two. It sends the keys and the nonce in sealed form, and the
+ * device derives the same keys and compares them. If both have measured their radio channel, they first agree on
+ * channel bits from that measurement, which also go into the keys (docs/hardware.md). A pseudonym is the device's
+ * identifier for one set of keys.
  *
  * A device has different keys, and a different pseudonym, with each validator. Cluster-wide keys would need a secret
  * that all validators share, so one stolen validator would compromise every link. As it is, a stolen validator exposes
@@ -10,8 +11,8 @@
  * changes.
  *
  * A device announces its new keys to all validators. Applications keep using their existing keys after the leader
- * fails, so the other validators must already have those keys to verify the device's proofs. The device requests its
- * keys by pseudonym from each validator, and a validator that lacks them fetches them, encrypted, from the leader.
+ * fails, so the other validators must already have those keys to verify the device's proofs. The device names its
+ * pseudonym to each validator, and a validator that lacks them fetches them, encrypted, from the leader.
  * Trade-off: two small requests per device, epoch and additional validator.
  */
 
@@ -21,8 +22,8 @@ import type { DerivationInput, DerivedKeys, KeysInput } from '../../machines/key
 import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError, ignoreIsochronError } from '../../protocol/errors.ts';
-import { deriveFeatureKeys, type KeyContext } from '../../protocol/identity/featureKeys.ts';
-import type { KeyMaterialReply } from '../../protocol/identity/verbs.ts';
+import { deriveFeatureKeys, type MeasuredBits } from '../../protocol/identity/featureKeys.ts';
+import type { OpenedKeyReply } from '../../protocol/identity/keyTransport.ts';
 import type { Member } from '../../protocol/membership/types.ts';
 import {
   type AgreementParty,
@@ -40,7 +41,7 @@ import { type ChannelName, links, testChannel } from '../radio/links.ts';
 import { NotConfiguredError } from '../time/featureConfig.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { linkSecret } from './fleet.ts';
-import { unsealOwnKeys } from './keyring.ts';
+import { askForKeys } from './keyExchange.ts';
 import { announceKeys, cacheKeys } from './peerKeys.ts';
 
 const nonceBytes = 16;
@@ -66,34 +67,32 @@ const requireHomeValidator = ({ facts }: NodeActorWorld, homeValidator: string |
 };
 
 /**
- * Returns the channel bits from which the keys were derived. Returns undefined if an application supplied them, or if
- * they were lost in a restart.
- */
-const findChannelBits = (world: NodeActorWorld, context: KeyContext, { channel, nonce }: KeyMaterialReply) =>
-  channel === testChannel.name ? testChannel.bitsFor(context) : links.of(world).findAgreedBits(nonce);
-
-/**
- * Derives the same keys as the home validator and compares them, if this node has the channel bits.
+ * Derives the same keys as the home validator and compares them, if this node has the channel bits. It lacks them if an
+ * application supplied them, or if the keys come from an earlier agreement.
  * @throws KeysDifferError
  */
-const verifyKeys = (world: NodeActorWorld, homeValidator: Member, epoch: number, reply: KeyMaterialReply): void => {
-  if (reply.epoch !== epoch || reply.validator !== homeValidator.name || reply.deviceMac !== toHex(world.identity.mac))
-    throw new KeysDifferError(homeValidator.name, 'reply');
+const verifyKeys = (
+  world: NodeActorWorld,
+  homeValidator: Member,
+  reply: OpenedKeyReply,
+  agreedBits?: MeasuredBits,
+): void => {
+  if (reply.validator !== homeValidator.name) throw new KeysDifferError(homeValidator.name, 'reply');
   const context = {
     domain: world.identity.cluster,
-    epoch,
-    nonce: fromHex(reply.nonce),
+    epoch: reply.epoch,
+    nonce: reply.secrets.nonce,
     counter: reply.counter,
     deviceMac: world.identity.mac,
     validatorMac: homeValidator.mac,
     planDigest: fromHex(reply.planDigest),
   };
-  const channelBits = findChannelBits(world, context, reply);
+  const channelBits = agreedBits ?? (reply.channel === testChannel.name ? testChannel.bitsFor(context) : undefined);
   if (channelBits === undefined) return;
   const { deriveKeys = deriveFeatureKeys } = world;
   const keys = deriveKeys(linkSecret(world, homeValidator), channelBits, context);
   if (toHex(keys.digest) !== reply.digest) throw new KeysDifferError(homeValidator.name, 'digest');
-  const validatorKeys = unsealOwnKeys(world, reply.sealed);
+  const validatorKeys = reply.secrets;
   if (!equalBytes(validatorKeys.featureKey, keys.featureKey) || !equalBytes(validatorKeys.sessionKey, keys.sessionKey))
     throw new KeysDifferError(homeValidator.name, 'sealed');
 };
@@ -102,8 +101,13 @@ const verifyKeys = (world: NodeActorWorld, homeValidator: Member, epoch: number,
  * Verifies, caches and announces the keys in a reply. If this node lacks the channel bits to verify them, it adopts
  * them anyway, because applications may already be using them.
  */
-const adoptKeys = (world: NodeActorWorld, homeValidator: Member, epoch: number, reply: KeyMaterialReply): void => {
-  verifyKeys(world, homeValidator, epoch, reply);
+const adoptKeys = (
+  world: NodeActorWorld,
+  homeValidator: Member,
+  reply: OpenedKeyReply,
+  agreedBits?: MeasuredBits,
+): void => {
+  verifyKeys(world, homeValidator, reply, agreedBits);
   void announceKeys(world, cacheKeys(world, reply).keys);
 };
 
@@ -114,12 +118,13 @@ export const deriveDeviceKeys = async (
   signal: AbortSignal,
 ): Promise<ChannelName> => {
   const validator = requireHomeValidator(world, homeValidator);
-  const { bus, config, identity, random } = world;
-  const nonce = toHex(random.bytes(nonceBytes));
-  const request = { deviceMac: toHex(identity.mac), epoch, nonce, prefetch: true } as const;
+  const { bus, config, identity } = world;
+  const request = { deviceMac: toHex(identity.mac), epoch, prefetch: true } as const;
   const options = { timeoutMs: config.parameters.answerTimeoutMs, signal };
-  const reply = await askVerb(bus, validator.name, 'keys.derive', request, options);
-  adoptKeys(world, validator, epoch, reply);
+  const reply = await askForKeys(world, validator.name, request, (sent) =>
+    askVerb(bus, validator.name, 'keys.derive', sent, options),
+  );
+  adoptKeys(world, validator, reply);
   return reply.channel;
 };
 
@@ -207,16 +212,12 @@ const runAgreement = async (
   const estimate = radioLinks.historyFor(homeValidator.mac).requireMinEntropy(agreementInput.config, answer.usable);
 
   radioLinks.historyFor(homeValidator.mac).markUsed(answer.windows);
-  radioLinks.cacheBits(terms.nonce, { ...bits, vector: measuredVector(agreementInput, answer) });
   try {
-    const confirmation = await askVerb(
-      world.bus,
-      homeValidator.name,
-      'keys.confirm',
-      { ...terms, ...agreementToJson(sketch) },
-      options,
+    const { name } = homeValidator;
+    const confirmation = await askForKeys(world, name, { ...terms, ...agreementToJson(sketch) }, (sent) =>
+      askVerb(world.bus, name, 'keys.confirm', sent, options),
     );
-    adoptKeys(world, homeValidator, input.epoch, confirmation);
+    adoptKeys(world, homeValidator, confirmation, { ...bits, vector: measuredVector(agreementInput, answer) });
     return summariseEntropy(estimate, answer.windows.length, bits.count);
   } catch (error) {
     // The home validator may have replaced the keys even though its reply was lost, so fetch its current keys.

@@ -28,6 +28,20 @@ export interface KeyMaterial extends Pick<FeatureKeys, 'featureKey' | 'sessionKe
   readonly planDigest: Uint8Array;
 }
 
+/** The random value from which the first keys of all enrolled devices in an epoch follow (`seededKeys.ts`). */
+export interface EpochSeed {
+  readonly epoch: number;
+  /** The derivation counter of the seeded keys. It grows whenever the seed is erased. */
+  readonly counter: number;
+  /** Null once the keys have been erased. `isShared` marks a seed of version 0.7, whose nonce all devices use. */
+  readonly inputs: { readonly nonce: Uint8Array; readonly planDigest: Uint8Array; readonly isShared?: boolean } | null;
+}
+
+/** The content of one store entry: a shard or a seed. */
+export type StoredKeys =
+  | { readonly epoch: number; readonly index: number; readonly shard: Uint8Array }
+  | { readonly epoch: number; readonly seed: EpochSeed };
+
 /** Maximum number of devices in a shard. A full shard is 85 KB and takes a few milliseconds to store. */
 const devicesPerShard = 512;
 /** A stored shard of this size gets no more records, because each addition would write all of them again. */

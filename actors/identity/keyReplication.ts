@@ -1,26 +1,33 @@
 /**
- * Copies the device keys that applications are using to the other validators. Each batch is encrypted once per
- * validator (HPKE), for its key-exchange key (`kexKey`). Replication is best-effort, because a validator that misses a
- * batch fetches the keys when it first needs them.
+ * Copies the device keys that applications are using to the other validators. Each batch is sealed once per validator,
+ * for a key that the receiver keeps in memory for one epoch. The receiver answers any other batch with that key, and
+ * the sender repeats the batch. Replication is best-effort, because a validator that misses a batch fetches the keys
+ * when it first needs them.
  */
 import { askVerb } from '../../bus/askVerb.ts';
-import { fromBase64, toBase64, toHex } from '../../protocol/bytes.ts';
+import { fromBase64, fromHex, toHex } from '../../protocol/bytes.ts';
+import { createKeyAgreement } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import { openKeyBatch, sealKeyBatch } from '../../protocol/identity/seal.ts';
+import { type KeySecrets, openSecrets, sealSecrets } from '../../protocol/identity/keyTransport.ts';
+import { openKeyBatch, type SealRecipient } from '../../protocol/identity/seal.ts';
 import { type KeyDescription, keysPerBatchMax } from '../../protocol/identity/verbs.ts';
 import type { Member } from '../../protocol/membership/types.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { atEndOfTurn } from '../../timing/waiting.ts';
-import { acceptedEpochs, membersFact } from '../facts.ts';
+import { acceptedEpochs, currentEpoch, membersFact } from '../facts.ts';
 import { perIncarnation } from '../perIncarnation.ts';
 import { checkReceivedKeys } from '../tokens/keys.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { findDeviceKey } from './fleet.ts';
-import { type KeyMaterial, keyring, ownRecipient } from './keyring.ts';
+import { findDeviceKey, linkSecret } from './fleet.ts';
+import { admitOldForm, ownRecipient, refusesOldForm, reportOldForm } from './keyExchange.ts';
+import { type KeyMaterial, keyring } from './keyring.ts';
 import { announceKeysTo, optionalRequestTimeoutMs } from './peerKeys.ts';
 
-/** The errors with which a validator, or a NATS server's permissions, reject batches up to version 0.6. */
-const unsupportedCodes: ReadonlySet<string> = new Set(['UNKNOWN_VERB', 'BUS_DENIED']);
+/**
+ * The errors with which a validator, or a NATS server's permissions, reject batches up to version 0.6. Version 0.7
+ * rejects this form of a batch as a bad request.
+ */
+const unsupportedCodes: ReadonlySet<string> = new Set(['UNKNOWN_VERB', 'BUS_DENIED', 'BAD_REQUEST']);
 /** After such an error, keys are announced one by one for this long, because a server logs every denied request. */
 const unsupportedRetryMs = 600_000;
 
@@ -33,9 +40,14 @@ interface ReplicationState {
   openBatch: Batch | undefined;
   /** For each validator that cannot receive batches, the time at which to try again. */
   readonly retryAtMs: Map<string, number>;
+  /** The key that each validator last named for its batches, in hex. */
+  readonly peerKeys: Map<string, string>;
+  ownKey: (SealRecipient & { readonly epoch: number | undefined }) | undefined;
 }
 
-const replicationState = perIncarnation((): ReplicationState => ({ openBatch: undefined, retryAtMs: new Map() }));
+const replicationState = perIncarnation(
+  (): ReplicationState => ({ openBatch: undefined, retryAtMs: new Map(), peerKeys: new Map(), ownKey: undefined }),
+);
 
 /** Returns the public part of a device's keys, with what the receiver needs to check them against revocations. */
 export const describeKeys = (world: NodeActorWorld, keys: KeyMaterial): KeyDescription => {
@@ -45,7 +57,6 @@ export const describeKeys = (world: NodeActorWorld, keys: KeyMaterial): KeyDescr
     epoch: keys.epoch,
     deviceMac,
     validator: members?.byMac(keys.validatorMac)?.name ?? world.identity.name,
-    nonce: toHex(keys.nonce),
     counter: keys.counter,
     planDigest: toHex(keys.planDigest),
     pseudonym: toHex(keys.pseudonym),
@@ -56,29 +67,44 @@ export const describeKeys = (world: NodeActorWorld, keys: KeyMaterial): KeyDescr
   };
 };
 
+/** Sends a batch for the validator's last known key. Returns false if the validator has named another key instead. */
+const offerBatch = async (
+  world: NodeActorWorld,
+  peer: Member,
+  batch: readonly KeyMaterial[],
+  descriptions: KeyDescription[],
+): Promise<boolean> => {
+  const { peerKeys } = replicationState(world);
+  const replyKey = peerKeys.get(peer.name);
+  const binding = { linkSecret: linkSecret(world, peer), descriptions };
+  const sealed = replyKey && sealSecrets(replyKey, batch, binding, (length) => world.random.bytes(length));
+  const request = { keys: descriptions, replyKey, sealed };
+  const reply = await askVerb(world.bus, peer.name, 'keys.replicate', request, { timeoutMs: optionalRequestTimeoutMs });
+  if (reply.replyKey !== undefined) peerKeys.set(peer.name, reply.replyKey);
+  return reply.replyKey === undefined;
+};
+
 /** Sends a batch to one validator. If that validator does not support batches, the keys are announced one by one. */
 const sendTo = async (
   world: NodeActorWorld,
-  { kexKey, name }: Member,
+  peer: Member,
   batch: readonly KeyMaterial[],
   descriptions: KeyDescription[],
 ): Promise<void> => {
-  const { bus, clock, random } = world;
-  const { retryAtMs } = replicationState(world);
+  const { clock } = world;
+  const { name } = peer;
+  const { peerKeys, retryAtMs } = replicationState(world);
   if (clock.elapsed() >= (retryAtMs.get(name) ?? 0)) {
-    const sealed = toBase64(sealKeyBatch(kexKey, batch, (length) => random.bytes(length)));
     try {
-      await askVerb(
-        bus,
-        name,
-        'keys.replicate',
-        { keys: descriptions, sealed },
-        { timeoutMs: optionalRequestTimeoutMs },
-      );
+      if (!(await offerBatch(world, peer, batch, descriptions))) await offerBatch(world, peer, batch, descriptions);
       return;
     } catch (error) {
       if (!(error instanceof IsochronError)) throw error;
+      // No key can be sealed for a small-order point, so a peer that named one must be asked again.
+      if (error.code === 'KEY_AGREEMENT_FAILED') peerKeys.delete(name);
       if (!unsupportedCodes.has(error.code)) return;
+      // An announcement would make an earlier version send or request the keys in the old form.
+      if (refusesOldForm(world)) return reportOldForm(world, name);
       retryAtMs.set(name, clock.elapsed() + unsupportedRetryMs);
     }
   }
@@ -109,23 +135,49 @@ export const replicateKeys = (world: NodeActorWorld, keys: KeyMaterial): Promise
   return state.openBatch.sent;
 };
 
+/** Returns the key for which other validators must seal their batches in this epoch. */
+const currentBatchKey = (world: NodeActorWorld): SealRecipient => {
+  const state = replicationState(world);
+  const epoch = currentEpoch(world);
+  if (state.ownKey === undefined || state.ownKey.epoch !== epoch)
+    state.ownKey = { ...createKeyAgreement(world.random.bytes(32)), epoch };
+  return state.ownKey;
+};
+
+/** Opens a batch from version 0.7. An entry without a nonce is skipped. */
+const openOldFormBatch = (world: NodeActorWorld, sender: Member, descriptions: KeyDescription[], sealed: string) => {
+  admitOldForm(world, sender.name);
+  return openKeyBatch(fromBase64(sealed), descriptions.length, ownRecipient(world)).map(
+    (keys, position): KeySecrets | undefined => {
+      const nonce = descriptions[position]?.nonce;
+      return nonce === undefined ? undefined : { ...keys, nonce: fromHex(nonce) };
+    },
+  );
+};
+
 /**
  * Caches a batch from another validator, except for the keys that a revocation contradicts.
- * @throws DecryptionError
+ * @throws DecryptionError, OldFormRefusedError
  */
 export const receiveKeyBatch = (
   world: NodeActorWorld,
-  { keys: descriptions, sealed }: VerbRequest<'keys.replicate'>,
+  sender: Member,
+  { keys: descriptions, replyKey, sealed }: VerbRequest<'keys.replicate'>,
 ): VerbReply<'keys.replicate'> => {
-  const secrets = openKeyBatch(fromBase64(sealed), descriptions.length, ownRecipient(world));
+  const batchKey = currentBatchKey(world);
+  const wantedKey = toHex(batchKey.publicKey);
+  if (sealed === undefined || (replyKey ?? wantedKey) !== wantedKey) return { accepted: 0, replyKey: wantedKey };
+  const secrets =
+    replyKey === undefined
+      ? openOldFormBatch(world, sender, descriptions, sealed)
+      : openSecrets(batchKey, sealed, { linkSecret: linkSecret(world, sender), descriptions });
   let accepted = 0;
   for (const [position, description] of descriptions.entries()) {
     const secret = secrets[position];
     // Keys for a far-future epoch would never expire.
     if (secret === undefined || !acceptedEpochs(world).includes(description.epoch)) continue;
     try {
-      const claim = { epoch: description.epoch, devicePseudonym: description.pseudonym };
-      keyring.of(world).put(checkReceivedKeys(world, claim, description, secret));
+      keyring.of(world).put(checkReceivedKeys(world, description, secret));
       accepted++;
     } catch (error) {
       if (!(error instanceof IsochronError)) throw error;

@@ -1,6 +1,6 @@
 /**
  * A validator's handlers for the `keys.*` requests, with which nodes get a device's keys for an epoch and operators
- * enrol devices. Keys are persisted before they are sent, and are encrypted for the member that requested them.
+ * enrol devices. Keys are persisted before they are sent, and are sealed for the request's one-time key.
  *
  * A pseudonym is a device's identifier for one set of keys. Channel bits come from a radio measurement and are mixed
  * into the keys, and the `test` channel means that there was no measurement. A request with `prefetch` comes from the
@@ -8,11 +8,10 @@
  */
 import type { BusRequest } from '../../bus/bus.ts';
 import type { keyRotationMachine } from '../../machines/keyRotation.ts';
-import { fromHex, toBase64, toHex } from '../../protocol/bytes.ts';
+import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { MeasuredBits } from '../../protocol/identity/featureKeys.ts';
-import { sealKeys } from '../../protocol/identity/seal.ts';
 import type { DeriveRequest, GetRequest, KeyMaterialReply, KeyRequest } from '../../protocol/identity/verbs.ts';
 import { measurementField, removedDeviceKey } from '../../protocol/identity/verbs.ts';
 import type { Member } from '../../protocol/membership/types.ts';
@@ -26,6 +25,7 @@ import { checkNonceReplay } from '../signedMessages.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { findEnrolled, isRemoved } from './enrolled.ts';
 import { describeFleet, toEnrolledDevice } from './fleet.ts';
+import { admitRecipient, type KeyRecipient, sealForRecipient } from './keyExchange.ts';
 import { describeKeys, receiveKeyBatch, replicateKeys } from './keyReplication.ts';
 import { type KeyMaterial, keyring } from './keyring.ts';
 import { assertAgreementAllowed, assertChannelAllowed, awaitAgreement, needsNewKeys } from './keyUse.ts';
@@ -73,7 +73,7 @@ const accessDeniedError = (from: string, deviceMac: string): IsochronError =>
     details: { deviceMac },
   });
 
-/** Rejects a reused nonce. The nonces of existing keys are stored with them, so they stay rejected after a restart. */
+/** Rejects a reused nonce. One that went into existing keys is stored with them, and stays rejected after a restart. */
 const checkNonce = (
   world: NodeActorWorld,
   { payload, verb }: BusRequest<Pick<DeriveRequest, 'deviceMac' | 'nonce'>>,
@@ -96,6 +96,19 @@ const checkNonce = (
   throw new IsochronError('NONCE_REPLAYED', 409, 'this nonce has already been used; send a new random one', {
     details,
   });
+};
+
+/**
+ * Returns the caller's nonce if the derivation must use it. That nonce has crossed the network in the clear, so a
+ * member gets a secret one instead. An enrolled device derives its own keys from the nonce that it chose, and a
+ * requester that uses the old form may do the same.
+ */
+const callerNonce = (
+  { facts }: NodeActorWorld,
+  { deviceMac, nonce, replyKey }: Pick<DeriveRequest, 'deviceMac' | 'nonce' | 'replyKey'>,
+): Uint8Array | undefined => {
+  const getsSecretNonce = replyKey !== undefined && facts.get(membersFact)?.byMac(deviceMac) !== undefined;
+  return nonce === undefined || getsSecretNonce ? undefined : fromHex(nonce, 16, 'nonce');
 };
 
 const deriveKeysWithMetrics = (world: NodeActorWorld, spec: KeySpec): void => {
@@ -146,7 +159,7 @@ const markInUseAndReplicate = async (world: NodeActorWorld, keys: KeyMaterial): 
 };
 
 const deriveIfNeeded = (world: NodeActorWorld, request: BusRequest<DeriveRequest>, bits: MeasuredBits | undefined) => {
-  const { deviceMac, epoch, nonce } = request.payload;
+  const { deviceMac, epoch } = request.payload;
   prepareEnrolledKeys(world, request.payload);
   if (!needsNewKeys(world, request.payload)) return;
   if (!request.payload.prefetch && bits === undefined) assertChannelAllowed(world, { channel: 'test', epoch });
@@ -154,7 +167,7 @@ const deriveIfNeeded = (world: NodeActorWorld, request: BusRequest<DeriveRequest
   deriveKeysWithMetrics(world, {
     epoch,
     mac: deviceMac,
-    nonce: nonce === undefined ? undefined : fromHex(nonce, 16, 'nonce'),
+    nonce: callerNonce(world, request.payload),
     features: bits && { ...bits, channel: 'request' },
   });
 };
@@ -164,7 +177,7 @@ const serveCurrentKeys = async (
   world: NodeActorWorld,
   verb: KeyMethod,
   request: BusRequest<DeriveRequest>,
-  member: Member,
+  recipient: KeyRecipient,
 ): Promise<KeyMaterialReply> => {
   const { payload } = request;
   const bits = parseChannelBits(world, payload);
@@ -172,9 +185,9 @@ const serveCurrentKeys = async (
   if (peerReply !== undefined) {
     const { keys, measurement } = peerReply;
     assertChannelAllowed(world, keys);
-    return { ...buildKeyReply(world, keys, member), ...measurementField(payload, { ...keys, measurement }) };
+    return { ...buildKeyReply(world, keys, recipient), ...measurementField(payload, { ...keys, measurement }) };
   }
-  await awaitAgreement(world, request, member);
+  await awaitAgreement(world, request, recipient.member);
   // The host may have been suspended for several epochs while it was waiting.
   assertEpochTolerated(world, payload.epoch);
   if (verb === 'keys.derive') deriveIfNeeded(world, request, bits);
@@ -183,7 +196,7 @@ const serveCurrentKeys = async (
   const keys = requireOwnKeys(world, payload);
   if (payload.prefetch) keyring.of(world).keysForEpoch(keys.epoch).prefetchedMacs.add(payload.deviceMac);
   else await markInUseAndReplicate(world, keys);
-  const reply = buildKeyReply(world, keys, member);
+  const reply = buildKeyReply(world, keys, recipient);
   if (bits === undefined) return reply;
   return { ...reply, measurement: isDerivedFrom(world, keys, bits) ? 'used' : 'ignored' };
 };
@@ -204,9 +217,10 @@ const serveKeysByPseudonym = async (
   world: NodeActorWorld,
   pseudonym: string,
   request: GetRequest,
-  member: Member,
+  recipient: KeyRecipient,
 ): Promise<KeyMaterialReply> => {
   const { epoch, own: isLocalOnly } = request;
+  const { member } = recipient;
   const deviceMac = member.role === 'device' ? toHex(member.mac) : request.deviceMac;
   const epochs = epoch === undefined ? validKeyEpochs(world) : [epoch];
   const localKeys = await keyring.of(world).findOrRestore(world.clock, epochs, pseudonym, deviceMac);
@@ -222,7 +236,7 @@ const serveKeysByPseudonym = async (
     throw new IsochronError('KEYS_NOT_FOUND', 404, message, { details });
   }
   assertChannelAllowed(world, keys);
-  return buildKeyReply(world, keys, member);
+  return buildKeyReply(world, keys, recipient);
 };
 
 /** Returns the handlers. In them, `context.epoch` is this validator's epoch, or null while it is not synchronised. */
@@ -246,22 +260,25 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
   'keys.enrolled': (_, { payload }) => handleFleetComparison(world, payload),
 
   'keys.replicate': (_, { from, payload }) => {
-    if (world.facts.get(membersFact)?.byName(from)?.role !== 'validator') throw accessDeniedError(from, 'any device');
-    return receiveKeyBatch(world, payload);
+    const sender = world.facts.get(membersFact)?.byName(from);
+    if (sender?.role !== 'validator') throw accessDeniedError(from, 'any device');
+    return receiveKeyBatch(world, sender, payload);
   },
 
   'keys.fleet': () => describeFleet(world),
 
   'keys.get': ({ context }, request) => {
-    const member = authorize(world, context.epoch, request);
-    const { pseudonym, ...selector } = request.payload;
-    if (pseudonym !== undefined) return serveKeysByPseudonym(world, pseudonym, selector, member);
+    const recipient = admitRecipient(world, authorize(world, context.epoch, request), request.payload);
+    const { announce: _, pseudonym, ...selector } = request.payload;
+    if (pseudonym !== undefined) return serveKeysByPseudonym(world, pseudonym, selector, recipient);
     // Without a pseudonym, the schema requires the device and the epoch.
-    return serveCurrentKeys(world, 'keys.get', { ...request, payload: selector as KeyRequest }, member);
+    return serveCurrentKeys(world, 'keys.get', { ...request, payload: selector as KeyRequest }, recipient);
   },
 
-  'keys.derive': ({ context }, request) =>
-    serveCurrentKeys(world, 'keys.derive', request, authorize(world, context.epoch, request)),
+  'keys.derive': ({ context }, request) => {
+    const recipient = admitRecipient(world, authorize(world, context.epoch, request), request.payload);
+    return serveCurrentKeys(world, 'keys.derive', request, recipient);
+  },
 
   /** The first request of a key agreement on channel bits. */
   'keys.agree': ({ context }, request) => {
@@ -273,27 +290,30 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
 
   /** The second request of a key agreement, which derives new keys from the agreed bits. */
   'keys.confirm': ({ context }, request) => {
-    const member = authorizeDevice(world, context.epoch, request);
-    const { epoch, deviceMac, nonce } = request.payload;
+    const recipient = admitRecipient(world, authorizeDevice(world, context.epoch, request), request.payload);
+    const { epoch, deviceMac } = request.payload;
     assertAgreementAllowed(world, request.payload);
     const { bits, entropy } = confirmAgreedBits(world, request.payload);
     deriveKeysWithMetrics(world, {
       epoch,
       mac: deviceMac,
-      nonce: fromHex(nonce),
+      nonce: callerNonce(world, request.payload),
       features: { ...bits, channel: 'sampler' },
     });
     // Devices on version 0.5 or earlier omit `prefetch` and give keys to applications at once, so mark the keys in use.
     if (!request.payload.prefetch) keyring.of(world).keysForEpoch(epoch).markInUse(deviceMac);
     world.metrics.count('keys_agreed_total');
-    const reply = buildKeyReply(world, requireOwnKeys(world, { epoch, deviceMac }), member);
+    const reply = buildKeyReply(world, requireOwnKeys(world, { epoch, deviceMac }), recipient);
     world.self.send({ type: 'device.agreed', epoch, entropy });
     return reply;
   },
 });
 
-const buildKeyReply = (world: NodeActorWorld, keys: KeyMaterial, { kexKey }: Member): KeyMaterialReply => ({
-  ...describeKeys(world, keys),
-  ...keyValidityPeriod(world, keys.epoch),
-  sealed: toBase64(sealKeys(kexKey, keys, (length) => world.random.bytes(length))),
-});
+const buildKeyReply = (world: NodeActorWorld, keys: KeyMaterial, recipient: KeyRecipient): KeyMaterialReply => {
+  const description = describeKeys(world, keys);
+  return {
+    ...description,
+    ...keyValidityPeriod(world, keys.epoch),
+    ...sealForRecipient(world, recipient, keys, description),
+  };
+};

@@ -24,7 +24,7 @@ import { keyHandlers } from './keyRequests.ts';
 import { keyring, loadKeyring, reportDamagedKeys } from './keyring.ts';
 import { keyErasuresFact } from './lockOut.ts';
 import { replicateFleet } from './sharedFleet.ts';
-import { persistKeys, rotateKeys } from './validatorKeys.ts';
+import { migrateStoredKeys, persistKeys, rotateKeys } from './validatorKeys.ts';
 
 /** Repeated failures are logged only once. Logging resumes after this long without a failure. */
 const logSuppressionMs = 60_000;
@@ -47,6 +47,7 @@ export const keyRotation = defineNodeActor({
   machine: keyRotationMachine,
   input: (world) => {
     loadKeyring(world);
+    if (world.identity.role === 'validator') migrateStoredKeys(world);
     reportDamagedKeys(world, corruptFleetEntries(world));
     const { hardware, parameters } = world.config;
     const isDeviceWithRadio = world.identity.role === 'device' && hardware !== undefined;

@@ -6,74 +6,53 @@
  *
  * Keys are looked up by the device's MAC address, or by their pseudonym, the device's identifier for one set of keys.
  *
- * Stored format: the entries `keys.<slot>.<shard>` hold the records of one epoch. Version 0.1 used the slot `epoch %
- * 3`; later versions use any free slot. A device has several records if its keys were replaced, and the one with the
- * highest counter is current. Most keys of enrolled devices have no record, and are restored from the epoch's seed when
- * they are first looked up after a restart (`seededKeys.ts`).
+ * A device has several records if its keys were replaced, and the one with the highest counter is current. Most keys of
+ * enrolled devices have no record, and are restored from the epoch's seed when they are first looked up after a restart
+ * (`seededKeys.ts`). Records and seeds are stored in encrypted form (`keyStorage.ts`).
  */
-import { fromBase64, toHex } from '../../protocol/bytes.ts';
+import { toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
-import { openKeys, type SealRecipient, type TransferredKeys } from '../../protocol/identity/seal.ts';
 import { memo } from '../../runtime/world/memory.ts';
-import type { Store, StoreValue } from '../../storage/store.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
-import { membersFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { EpochKeys, epochOfShard, type KeyMaterial } from './epochKeys.ts';
-import {
-  type EpochSeed,
-  type SeededFleet,
-  type SeedingWorld,
-  seededFleetOf,
-  seedsSchema,
-  seedsStoreKey,
-} from './seededKeys.ts';
+import { EpochKeys, type EpochSeed, type KeyMaterial, type StoredKeys } from './epochKeys.ts';
+import { KeyStorage } from './keyStorage.ts';
+import { type SeededFleet, type SeedingWorld, seededFleetOf } from './seededKeys.ts';
 
 export type { KeyMaterial };
 
-/**
- * Shards are stored as `keys.<slot>.<shard>`. A new epoch takes the first free slot, so that old keys are overwritten
- * rather than merely deleted.
- */
-const storePrefix = 'keys.';
-
-/** Returns the epochs for which a store holds keys. */
-export const storedEpochs = (store: Store): readonly number[] => {
-  const epochs = store.keys(storePrefix).map((key) => epochOfShard(store.get(key)));
-  return [...new Set(epochs.filter((epoch) => epoch !== undefined))];
-};
+export type KeyringWorld = Pick<NodeActorWorld, 'random' | 'store'>;
 
 /** Number of devices whose keys are restored before yielding to the event loop (about 10 ms). */
 const devicesPerYield = 128;
 
 export class Keyring {
-  readonly #store: Store;
+  readonly #storage: KeyStorage;
   /** Keys derived by other nodes, by epoch and then by pseudonym in hex. */
   readonly #receivedKeys = new Map<number, Map<string, KeyMaterial>>();
   /** The same keys by epoch and then by the device's MAC in hex, in order of arrival. */
   readonly #receivedByDevice = new Map<number, Map<string, readonly KeyMaterial[]>>();
   readonly #derivedKeys = new Map<number, EpochKeys>();
   readonly #seeds = new Map<number, EpochSeed>();
-  /** The epochs whose seeds were added, erased or deleted since the last `save`. */
+  /** The epochs whose seeds were added or erased since the last `save`. */
   readonly #changedSeeds = new Set<number>();
   /** The epochs whose seeds an earlier process has used, so that any enrolled device may have received its keys. */
   readonly #unrestoredEpochs = new Set<number>();
   /** The running restorations by the clock that drives them, because an actor's timers end with the actor. */
   readonly #restorations = new WeakMap<Clock, Promise<void>>();
   #fleet: SeededFleet | undefined;
-  /** The storage slot of each epoch. */
-  readonly #slots = new Map<number, number>();
-  /** Store entries that the next `save` deletes. */
-  readonly #pendingDeletes = new Set<string>();
+  #isLoaded = false;
+  /** The epochs that an earlier version stored in the clear. The next `save` stores all their keys again. */
+  #clearEpochs: ReadonlySet<number> = new Set();
   /**
    * The oldest retained epoch. Keys of earlier epochs are ignored, so that a late reply cannot restore deleted keys.
    */
   #oldestRetainedEpoch = 0;
   #hasSaveFailed = false;
 
-  constructor(store: Store) {
-    this.#store = store;
+  constructor({ random, store }: KeyringWorld) {
+    this.#storage = new KeyStorage(store, random);
   }
 
   /** Adds keys received from a validator. They are not persisted. */
@@ -199,8 +178,6 @@ export class Keyring {
   keysForEpoch(epoch: number): EpochKeys {
     const existingKeys = this.#derivedKeys.get(epoch);
     if (existingKeys !== undefined) return existingKeys;
-    let slot = 0;
-    while (!this.#claimSlot(epoch, slot)) slot++;
     const keys = new EpochKeys(epoch);
     this.#derivedKeys.set(epoch, keys);
     return keys;
@@ -222,17 +199,17 @@ export class Keyring {
   /** Deletes the keys of epochs before `epoch`. The next `save` deletes them from disk. */
   deleteBefore(epoch: number): void {
     this.#oldestRetainedEpoch = epoch;
+    this.#storage.deleteBefore(epoch);
     for (const keyEpoch of this.#receivedKeys.keys()) {
       if (keyEpoch >= epoch) continue;
       this.#receivedKeys.delete(keyEpoch);
       this.#receivedByDevice.delete(keyEpoch);
     }
-    for (const [keyEpoch, { shards }] of this.#derivedKeys) {
+    for (const keyEpoch of this.#derivedKeys.keys()) {
       if (keyEpoch >= epoch) continue;
-      for (const index of shards.keys()) this.#pendingDeletes.add(this.#storeKey(keyEpoch, index));
-      if (this.#seeds.delete(keyEpoch)) this.#changedSeeds.add(keyEpoch);
+      this.#seeds.delete(keyEpoch);
+      this.#changedSeeds.delete(keyEpoch);
       this.#unrestoredEpochs.delete(keyEpoch);
-      this.#slots.delete(keyEpoch);
       this.#derivedKeys.delete(keyEpoch);
     }
   }
@@ -244,7 +221,8 @@ export class Keyring {
     for (const keys of this.#derivedKeys.values()) keys.erase();
     this.#unrestoredEpochs.clear();
     for (const { epoch, counter, inputs } of this.#seeds.values())
-      if (inputs !== null) this.#setSeed({ epoch, counter: counter + 1, inputs: null });
+      this.#setSeed({ epoch, counter: inputs === null ? counter : counter + 1, inputs: null });
+    this.#storage.replaceSecrets();
   }
 
   /** Like `clear`, for the keys of one device. The MAC is in hex. */
@@ -260,7 +238,7 @@ export class Keyring {
   /** Whether `save` has anything to write. */
   get isChanged(): boolean {
     return (
-      this.#pendingDeletes.size > 0 ||
+      this.#storage.isChanged ||
       this.#changedSeeds.size > 0 ||
       [...this.#derivedKeys.values()].some(({ changedShards }) => changedShards.size > 0)
     );
@@ -278,63 +256,43 @@ export class Keyring {
     this.#hasSaveFailed = false;
   }
 
-  /** Deletions come first, because they succeed even on a full disk. */
   #writeChanges(): void {
-    if (this.#pendingDeletes.size > 0)
-      this.#store.putAll(Object.fromEntries([...this.#pendingDeletes].map((key) => [key, null])));
-    this.#pendingDeletes.clear();
-    const entries: Record<string, StoreValue> = {};
-    if (this.#changedSeeds.size > 0) entries[seedsStoreKey] = [...this.#seeds.values()];
+    const changes: StoredKeys[] = [];
+    for (const [epoch, seed] of this.#seeds)
+      if (this.#changedSeeds.has(epoch) || this.#clearEpochs.has(epoch)) changes.push({ epoch, seed });
     for (const { changedShards, epoch, shards } of this.#derivedKeys.values())
-      for (const index of changedShards) entries[this.#storeKey(epoch, index)] = shards[index]?.toStoredBytes() ?? null;
-    if (Object.keys(entries).length === 0) return;
-    this.#store.putAll(entries);
+      for (const index of this.#clearEpochs.has(epoch) ? shards.keys() : changedShards) {
+        const shard = shards[index]?.toStoredBytes();
+        if (shard !== undefined) changes.push({ epoch, index, shard });
+      }
+    this.#storage.write(changes);
+    this.#clearEpochs = new Set();
     this.#changedSeeds.clear();
     for (const { changedShards } of this.#derivedKeys.values()) changedShards.clear();
   }
 
-  /** Loads the keys stored by an earlier process. Returns the corrupt entries, whose keys are treated as missing. */
+  /** Loads the keys stored by an earlier process. Returns the unreadable entries, whose keys are treated as missing. */
   load(fleet?: SeededFleet): readonly string[] {
     this.#fleet ??= fleet;
-    if (this.#derivedKeys.size > 0) return [];
-    const corruptEntries: string[] = [];
-    for (const key of this.#store.keys(storePrefix)) {
-      const storedShard = this.#store.get(key);
-      const epoch = epochOfShard(storedShard);
-      const [slot = 0, index = 0] = key.slice(storePrefix.length).split('.').map(Number);
-      if (epoch !== undefined && this.#claimSlot(epoch, slot))
-        this.keysForEpoch(epoch).loadShard(index, storedShard as Uint8Array);
-      else if (storedShard !== null) corruptEntries.push(key);
+    if (this.#isLoaded || this.#derivedKeys.size > 0) return [];
+    const { clearEpochs, damagedEntries, keys } = this.#storage.load();
+    this.#isLoaded = true;
+    for (const stored of keys) {
+      const { epoch } = stored;
+      const epochKeys = this.keysForEpoch(epoch);
+      if ('seed' in stored) {
+        this.#seeds.set(epoch, stored.seed);
+        if (stored.seed.inputs !== null) this.#unrestoredEpochs.add(epoch);
+      } else epochKeys.loadShard(stored.index, stored.shard);
     }
-    for (const key of corruptEntries) this.#pendingDeletes.add(key);
-    return [...corruptEntries, ...this.#loadSeeds()];
-  }
-
-  #loadSeeds(): readonly string[] {
-    const { data: seeds } = seedsSchema.safeParse(this.#store.get(seedsStoreKey) ?? []);
-    for (const seed of seeds ?? []) {
-      this.keysForEpoch(seed.epoch);
-      this.#seeds.set(seed.epoch, seed);
-      if (seed.inputs !== null) this.#unrestoredEpochs.add(seed.epoch);
-    }
-    return seeds === undefined ? [seedsStoreKey] : [];
-  }
-
-  /** Assigns a storage slot to an epoch. Returns false if that conflicts with an existing assignment. */
-  #claimSlot(epoch: number, slot: number): boolean {
-    const isFree = !this.#slots.has(epoch) && ![...this.#slots.values()].includes(slot);
-    if (isFree) this.#slots.set(epoch, slot);
-    return this.#slots.get(epoch) === slot;
-  }
-
-  #storeKey(epoch: number, index: number): string {
-    return `${storePrefix}${this.#slots.get(epoch)}.${index}`;
+    this.#clearEpochs = clearEpochs;
+    return damagedEntries;
   }
 }
 
-export const keyring = memo('keyring', ({ store }: { readonly store: Store }) => new Keyring(store));
+export const keyring = memo('keyring', (world: KeyringWorld) => new Keyring(world));
 
-type LoadingWorld = Pick<NodeActorWorld, 'log' | 'memory' | 'metrics' | 'store'>;
+type LoadingWorld = Pick<NodeActorWorld, 'log' | 'memory' | 'metrics'>;
 
 export const reportDamagedKeys = ({ log, metrics }: LoadingWorld, storeKeys: readonly string[]): void => {
   for (const key of storeKeys) {
@@ -344,23 +302,8 @@ export const reportDamagedKeys = ({ log, metrics }: LoadingWorld, storeKeys: rea
 };
 
 /** Returns the keyring, after loading the keys that an earlier process stored. */
-export const loadKeyring = (world: LoadingWorld & SeedingWorld): Keyring => {
+export const loadKeyring = (world: KeyringWorld & LoadingWorld & SeedingWorld): Keyring => {
   const nodeKeyring = keyring.of(world);
   reportDamagedKeys(world, nodeKeyring.load(seededFleetOf(world)));
   return nodeKeyring;
 };
-
-type RecipientWorld = Pick<NodeActorWorld, 'facts' | 'identity'>;
-
-/** Returns this node's key-exchange key, in the form that decrypts data that was sealed (encrypted) for it. */
-export const ownRecipient = ({ facts, identity }: RecipientWorld): SealRecipient => ({
-  publicKey: facts.get(membersFact)?.byName(identity.name)?.kexKey ?? new Uint8Array(),
-  agree: (key) => identity.agree(key),
-});
-
-/**
- * Decrypts keys that were sealed for this node.
- * @throws DecryptionError if they are for another node or were modified
- */
-export const unsealOwnKeys = (world: RecipientWorld, sealed: string): TransferredKeys =>
-  openKeys(fromBase64(sealed), ownRecipient(world));

@@ -26,7 +26,7 @@ import { keyring, loadKeyring } from './keyring.ts';
 
 export type LockOutWorld = Pick<
   NodeActorWorld,
-  'clock' | 'config' | 'deriveKeys' | 'facts' | 'identity' | 'log' | 'memory' | 'metrics' | 'store'
+  'clock' | 'config' | 'deriveKeys' | 'facts' | 'identity' | 'log' | 'memory' | 'metrics' | 'random' | 'store'
 > & { readonly bus: EventBus };
 
 interface FormerDevice {

@@ -15,11 +15,13 @@ import { isRetryable } from '../../bus/hedgedRequests.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
+import type { OpenedKeyReply } from '../../protocol/identity/keyTransport.ts';
 import { type DeriveRequest, hasMeasurement, type KeyMaterialReply } from '../../protocol/identity/verbs.ts';
 import { delay } from '../../timing/waiting.ts';
 import { clockFact, membersFact } from '../facts.ts';
-import { decryptKeyReply, fetchKeysFromPeers, type KeyLookup, type KeyReplyWorld } from '../tokens/keys.ts';
+import { checkKeyReply, fetchKeysFromPeers, type KeyLookup, type KeyReplyWorld } from '../tokens/keys.ts';
 import type { NodeActorWorld } from '../world.ts';
+import { askForKeys, reportOldForm } from './keyExchange.ts';
 import { type KeyMaterial, keyring } from './keyring.ts';
 import { replacesKeysInUse } from './keyUse.ts';
 import { forwardKeyRequest, type KeyMethod } from './sharedFleet.ts';
@@ -37,9 +39,9 @@ export const optionalRequestTimeoutMs = 250;
  */
 const leaderTimeoutsMs = [500, 1_000, 2_000];
 
-/** Decrypts and caches the keys in a reply. */
-export const cacheKeys = (world: KeyReplyWorld, reply: KeyMaterialReply): FetchedKeys => {
-  const keys = decryptKeyReply(world, { epoch: reply.epoch, devicePseudonym: reply.pseudonym }, reply);
+/** Checks and caches the keys in a reply. */
+export const cacheKeys = (world: KeyReplyWorld, reply: OpenedKeyReply): FetchedKeys => {
+  const keys = checkKeyReply(world, reply);
   keyring.of(world).put(keys);
   return { keys, measurement: reply.measurement };
 };
@@ -76,7 +78,8 @@ const askLeader = async (
     const canUseCachedKeys = cachedKeys !== undefined && !hasMeasurement(request);
     try {
       const options = { timeoutMs: canUseCachedKeys ? optionalRequestTimeoutMs : timeoutMs };
-      return cacheKeys(world, await askVerb(bus, leader, verb, request, options));
+      const reply = await askForKeys(world, leader, request, (sent) => askVerb(bus, leader, verb, sent, options));
+      return cacheKeys(world, reply);
     } catch (error) {
       // Rethrow errors that are not retryable, except `DEVICE_UNKNOWN`. A leader on version 0.2 or earlier returns that
       // code even if the device is enrolled with another validator.
@@ -111,9 +114,14 @@ export const fetchKeysByPseudonym = async (
  * Announces keys to a validator by requesting them from it, whose cache miss then makes it fetch them. A validator that
  * misses this request fetches the keys when it first needs them, so a failure is ignored.
  */
-export const announceKeysTo = async ({ bus }: NodeActorWorld, validator: string, keys: KeyMaterial): Promise<void> => {
-  const request = { deviceMac: toHex(keys.deviceMac), epoch: keys.epoch, pseudonym: toHex(keys.pseudonym) };
-  await Promise.allSettled([bus.ask(validator, 'keys.get', request, { timeoutMs: optionalRequestTimeoutMs })]);
+export const announceKeysTo = async (world: NodeActorWorld, validator: string, keys: KeyMaterial): Promise<void> => {
+  const selector = { deviceMac: toHex(keys.deviceMac), epoch: keys.epoch, pseudonym: toHex(keys.pseudonym) };
+  const options = { timeoutMs: optionalRequestTimeoutMs };
+  const reply = await askVerb(world.bus, validator, 'keys.get', { ...selector, announce: true }, options).catch(
+    () => undefined,
+  );
+  // Versions up to 0.7 ignore `announce`, and reply with the keys.
+  if (reply?.sealed) reportOldForm(world, validator);
 };
 
 /** Announces a device's own keys to the validators that did not derive them. */

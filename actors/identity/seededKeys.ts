@@ -6,9 +6,13 @@
  * one costs no write. The seed is stored before the first reply that depends on it, so the keys are the same after a
  * power cut.
  *
- * Stored format: the entry `keySeeds` lists the `EpochSeed` of each retained epoch. Versions up to 0.6 ignore it.
+ * Each device gets its own nonce, HMAC(seed, MAC), so that one device's nonce reveals nothing about another's keys.
+ *
+ * Stored format, before encryption (`keyStorage.ts`): the counter as a u32. Unless the seed was erased, the 16-byte
+ * seed, the 32-byte plan digest and a byte for `isShared` follow.
  */
-import { z } from 'zod';
+import { concatBytes, u32Bytes } from '../../protocol/bytes.ts';
+import { hmacSha256 } from '../../protocol/crypto.ts';
 import {
   deriveFeatureKeys,
   type KeyContext,
@@ -19,21 +23,18 @@ import { membersFact } from '../facts.ts';
 import { type ChannelName, testChannel } from '../radio/links.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { type EnrolledDevice, enrolledMacs, findEnrolled, isRemoved } from './enrolled.ts';
-import type { KeyMaterial } from './epochKeys.ts';
+import type { EpochSeed, KeyMaterial } from './epochKeys.ts';
 
-export const seedsStoreKey = 'keySeeds';
+export const encodeSeed = ({ counter, inputs }: EpochSeed): Uint8Array =>
+  inputs === null
+    ? u32Bytes(counter)
+    : concatBytes(u32Bytes(counter), inputs.nonce, inputs.planDigest, Uint8Array.of(inputs.isShared ? 1 : 0));
 
-const bytesSchema = z.custom<Uint8Array>((value) => value instanceof Uint8Array);
-export const seedsSchema = z.array(
-  z.object({
-    epoch: z.int(),
-    /** The derivation counter of the seeded keys. It grows whenever the seed is erased. */
-    counter: z.int(),
-    /** Null once the keys have been erased. */
-    inputs: z.object({ nonce: bytesSchema, planDigest: bytesSchema }).nullable(),
-  }),
-);
-export type EpochSeed = z.infer<typeof seedsSchema>[number];
+export const decodeSeed = (epoch: number, bytes: Uint8Array): EpochSeed => {
+  const counter = new DataView(bytes.buffer, bytes.byteOffset).getUint32(0);
+  const inputs = { nonce: bytes.slice(4, 20), planDigest: bytes.slice(20, 52), isShared: bytes[52] === 1 };
+  return { epoch, counter, inputs: bytes.length > 4 ? inputs : null };
+};
 
 export type SeedingWorld = Pick<NodeActorWorld, 'deriveKeys' | 'facts' | 'identity' | 'memory' | 'store'>;
 
@@ -70,6 +71,8 @@ export const seededFleetOf = (world: SeedingWorld): SeededFleet => ({
   macs: () => enrolledMacs(world),
   derive: ({ counter, epoch, inputs }, mac) => {
     const device = findFleetDevice(world, mac);
-    return device && inputs !== null ? deriveKeyMaterial(world, device, { counter, epoch, ...inputs }) : undefined;
+    if (device === undefined || inputs === null) return undefined;
+    const nonce = inputs.isShared ? inputs.nonce : hmacSha256(inputs.nonce, device.mac).slice(0, inputs.nonce.length);
+    return deriveKeyMaterial(world, device, { counter, epoch, nonce, planDigest: inputs.planDigest });
   },
 });

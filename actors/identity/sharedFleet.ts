@@ -15,12 +15,8 @@ import { compareBytes, fromBase64, fromHex, toBase64, toHex } from '../../protoc
 import { equalBytes } from '../../protocol/crypto.ts';
 import { KeyAgreementError } from '../../protocol/cryptoTypes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import {
-  type DeriveRequest,
-  type EnrolRequest,
-  type KeyMaterialReply,
-  removedDeviceKey,
-} from '../../protocol/identity/verbs.ts';
+import type { OpenedKeyReply } from '../../protocol/identity/keyTransport.ts';
+import { type DeriveRequest, type EnrolRequest, removedDeviceKey } from '../../protocol/identity/verbs.ts';
 import { epochAt } from '../../protocol/time/epochs.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { memo } from '../../runtime/world/memory.ts';
@@ -38,6 +34,7 @@ import {
   listDevicesInDifferingBuckets,
 } from './enrolled.ts';
 import { UnknownDeviceError } from './fleet.ts';
+import { askForKeys } from './keyExchange.ts';
 import { replaceEnrolments } from './lockOut.ts';
 
 /** The validators that might know this device are unreachable. */
@@ -297,7 +294,7 @@ export const forwardKeyRequest = async (
   world: NodeActorWorld,
   verb: KeyMethod,
   { payload }: BusRequest<DeriveRequest>,
-): Promise<KeyMaterialReply | undefined> => {
+): Promise<OpenedKeyReply | undefined> => {
   const { deviceMac, own: isLocalOnly } = payload;
   const { hasCompared, isCurrent } = fleetSyncState.of(world);
   const isMember = world.facts.get(membersFact)?.byMac(deviceMac) !== undefined;
@@ -306,7 +303,9 @@ export const forwardKeyRequest = async (
   const unreachable: string[] = [];
   for (const name of isLocalOnly ? [] : otherValidators(world)) {
     try {
-      return await askVerb(world.bus, name, verb, { ...payload, own: true }, { timeoutMs: forwardTimeoutMs });
+      return await askForKeys(world, name, { ...payload, own: true } as const, (request) =>
+        askVerb(world.bus, name, verb, request, { timeoutMs: forwardTimeoutMs }),
+      );
     } catch (error) {
       if (!(error instanceof IsochronError)) throw error;
       if (error.status >= 500 || error.code === 'UNKNOWN_VERB') unreachable.push(name);

@@ -9,12 +9,14 @@ import { deriveFeatureKeys, type MeasuredBits, parseFeatureBits } from '../../pr
 import { type DeriveRequest, hasMeasurement, type KeyRequest } from '../../protocol/identity/verbs.ts';
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';
 import { quantiseVector } from '../../protocol/radio/quantise.ts';
+import { StoreError } from '../../storage/errors.ts';
 import { delay } from '../../timing/waiting.ts';
 import { configFact, currentEpoch, keyValidityPeriod, membersFact } from '../facts.ts';
 import type { ChannelName } from '../radio/links.ts';
 import { NotConfiguredError } from '../time/featureConfig.ts';
 import { tryStore } from '../tryStore.ts';
 import type { NodeActorWorld } from '../world.ts';
+import { clearEntryNames, purgeClearKeys } from './clearKeys.ts';
 import { countDevices, type DeviceWorld, requireDevice } from './fleet.ts';
 import { type KeyMaterial, keyring } from './keyring.ts';
 import { deriveKeyMaterial, findFleetDevice } from './seededKeys.ts';
@@ -34,18 +36,17 @@ const nonceBytes = 16;
 const devicesPerYield = 256;
 
 /**
- * Derives and stores keys for every member device that has none for an epoch. All keys share a nonce and differ by MAC.
+ * Derives and stores keys for every member device that has none for an epoch. Each gets its own secret nonce.
  * If the disk is full, keys are stored when they are requested. Members' keys are not seeded, because a revocation must
  * find their pseudonyms after the membership has replaced their link secrets.
  * @returns the number of devices that can get keys, including enrolled ones
  */
 export const rotateKeys = async (world: NodeActorWorld, epoch: number, signal: AbortSignal): Promise<number> => {
-  const nonce = world.random.bytes(nonceBytes);
   let derivedCount = 0;
   for (const device of world.facts.get(membersFact)?.devices ?? []) {
     const mac = toHex(device.mac);
     if (keyring.of(world).keysForEpoch(epoch).has(mac)) continue;
-    deriveAndReplaceKeys(world, { epoch, mac, nonce });
+    deriveAndReplaceKeys(world, { epoch, mac });
     if (++derivedCount % devicesPerYield === 0) await delay(world.clock, 0, signal);
   }
   persistKeys(world);
@@ -111,9 +112,20 @@ export const deriveAndReplaceKeys = (
 };
 
 /** Persists changed keys. If the disk is full, a later call retries. */
-export const persistKeys = (world: Pick<NodeActorWorld, 'store' | 'memory' | 'log' | 'metrics'>): void => {
+export const persistKeys = (world: Pick<NodeActorWorld, 'store' | 'memory' | 'log' | 'metrics' | 'random'>): void => {
   const nodeKeyring = keyring.of(world);
   if (nodeKeyring.isChanged) tryStore(world, () => nodeKeyring.save());
+};
+
+/** Encrypts the keys that an earlier version stored in the clear, and removes the traces of its deleted keys. */
+export const migrateStoredKeys = (world: NodeActorWorld): void => {
+  try {
+    if (clearEntryNames(world.store).length > 0) keyring.of(world).save();
+    purgeClearKeys(world.store);
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    world.log.warn('old_keys_not_removed', { error: error.message });
+  }
 };
 
 /** Checks whether the keys were derived from the given channel bits, by deriving the keys again and comparing them. */

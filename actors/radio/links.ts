@@ -9,7 +9,7 @@
  */
 import { concatBytes, fromHex, toHex, u32Bytes, utf8 } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
-import type { FeatureBits, KeyContext, MeasuredBits } from '../../protocol/identity/featureKeys.ts';
+import type { FeatureBits, KeyContext } from '../../protocol/identity/featureKeys.ts';
 import type { channelSources } from '../../protocol/identity/verbs.ts';
 import {
   type AgreementParty,
@@ -55,16 +55,11 @@ export const testChannel = {
   },
 } as const;
 
-// ── Measured windows and agreed bits ──
-
-/** Number of key agreements whose bits are cached, so that a device can verify its keys when it fetches them again. */
-const cachedAgreementsMax = 8;
+// ── Measured windows ──
 
 class RadioLinks {
   /** Link histories, keyed by the peer's MAC in hex. */
   readonly #histories = new Map<string, LinkHistory>();
-  /** Agreed bits, keyed by nonce in hex. */
-  readonly #agreedBits = new Map<string, MeasuredBits>();
   readonly #role: 'device' | 'validator';
 
   constructor(role: 'device' | 'validator') {
@@ -81,16 +76,6 @@ class RadioLinks {
   /** Whether this end has measured a link recently enough for the keys of an epoch. */
   isMeasured(mac: string, epoch: number): boolean {
     return this.#histories.get(mac)?.hasWindowsFor(epoch) ?? false;
-  }
-
-  cacheBits(nonce: string, bits: MeasuredBits): void {
-    this.#agreedBits.set(nonce, bits);
-    const [oldestNonce] = this.#agreedBits.keys();
-    if (this.#agreedBits.size > cachedAgreementsMax && oldestNonce !== undefined) this.#agreedBits.delete(oldestNonce);
-  }
-
-  findAgreedBits(nonce: string): MeasuredBits | undefined {
-    return this.#agreedBits.get(nonce);
   }
 }
 

@@ -27,14 +27,16 @@ import { type GivenRequest, type Verb, type VerbReply, verbs } from '../../proto
 import type { FactReader } from '../../runtime/core/messaging/facts.ts';
 import type { MemoStore } from '../../runtime/world/memory.ts';
 import { clockFact, keyValidityPeriod, membersFact } from '../facts.ts';
+import { askForKeys } from '../identity/keyExchange.ts';
 import { type KeyMaterial, keyring } from '../identity/keyring.ts';
 import { assertChannelAllowed } from '../identity/keyUse.ts';
 import { parseChannelBits } from '../identity/validatorKeys.ts';
-import { decryptKeyReply, fetchKeysFromPeers, UnknownPseudonymError } from '../tokens/keys.ts';
+import { checkKeyReply, fetchKeysFromPeers, UnknownPseudonymError } from '../tokens/keys.ts';
 import type { NodeWorld } from '../world.ts';
 
 /** The parts of a node that its service uses. */
-export interface ServedNode extends Pick<NodeWorld, 'bus' | 'clock' | 'config' | 'identity' | 'store'> {
+export interface ServedNode
+  extends Pick<NodeWorld, 'bus' | 'clock' | 'config' | 'identity' | 'log' | 'metrics' | 'random' | 'store'> {
   readonly facts: FactReader;
   readonly memory: MemoStore;
   /** Sends a request to this node's own actors (`BusCore.askOwnNode`). */
@@ -124,8 +126,8 @@ const allowsCacheFallback = (error: unknown): boolean =>
 /** Returns the keys for a request. A device falls back to its cached keys if no validator can reply. */
 const fetchServiceKeys = async (
   node: ServedNode,
+  verb: 'keys.get' | 'keys.derive',
   request: KeyRequest,
-  fetchKeys: (options: AskOptions) => Promise<VerbReply<'keys.get'>>,
 ): Promise<ServiceKeys> => {
   // This throws for a malformed radio measurement, so that the request is rejected just as a validator would reject it.
   parseChannelBits(node, request);
@@ -137,14 +139,9 @@ const fetchServiceKeys = async (
   // The keys of a pseudonym never change, so the cached copy can be served without asking a validator.
   if (cachedKeys !== undefined && request.pseudonym !== undefined) return fromCache(cachedKeys);
   try {
-    const reply = await fetchKeys(
-      cachedKeys === undefined || hasMeasurement(request) ? {} : { timeoutMs: cacheFallbackTimeoutMs },
-    );
-    const material = decryptKeyReply(
-      node,
-      { epoch: request.epoch ?? reply.epoch, devicePseudonym: reply.pseudonym },
-      reply,
-    );
+    const options = cachedKeys === undefined || hasMeasurement(request) ? {} : { timeoutMs: cacheFallbackTimeoutMs };
+    const reply = await askForKeys(node, 'any', request, (sent) => askSelfOrValidator(node, verb, sent, options));
+    const material = checkKeyReply(node, reply);
     if (node.identity.role === 'device') keyring.of(node).put(material);
     return { ...toServiceKeys(node, material), ...measurementField(request, reply) };
   } catch (error) {
@@ -193,10 +190,8 @@ export const createServiceMethods = (node: ServedNode): ServiceMethods => ({
   is_epoch_valid: (request) => askSelfOrValidator(node, 'epoch.valid', request),
   get_feature_config: () => askSelfOrValidator(node, 'config.get', {}),
   get_servers: async () => ({ servers: currentServers(node) }),
-  get_key_material: (request) =>
-    fetchServiceKeys(node, request, (options) => askSelfOrValidator(node, 'keys.get', request, options)),
-  generate_or_get_key_material: (request) =>
-    fetchServiceKeys(node, request, (options) => askSelfOrValidator(node, 'keys.derive', request, options)),
+  get_key_material: (request) => fetchServiceKeys(node, 'keys.get', request),
+  generate_or_get_key_material: (request) => fetchServiceKeys(node, 'keys.derive', request),
   issue_mat_token: (request) => issueToken(node, request),
   verify_mat_token: (request) => askSelfOrValidator(node, 'mat.verify', request),
   revoke_mat_token: (request) => askSelfOrValidator(node, 'mat.revoke', { ...request, by: 'service' }),

@@ -18,7 +18,7 @@ import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { clusterNow, currentEpoch, membersFact, NotSynchronizedError } from '../facts.ts';
-import { keyring } from '../identity/keyring.ts';
+import { type KeyringWorld, keyring } from '../identity/keyring.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { peerTimeoutMs } from './keys.ts';
 import { revocations } from './revocations.ts';
@@ -175,7 +175,7 @@ export const deviceName = ({ facts }: TokenWorld, mac: string): string =>
   facts.get(membersFact)?.byMac(mac)?.name ?? mac;
 
 /** Records a token that this validator has just issued, and returns it with its device if that is known. */
-export const recordIssuedToken = (world: TokenWorld, token: IssuedToken): IssuedToken => {
+export const recordIssuedToken = (world: KeyringWorld & TokenWorld, token: IssuedToken): IssuedToken => {
   issuedTokens.of(world).hasNewTokens = true;
   return recordToken(world, token);
 };
@@ -189,7 +189,7 @@ export const consumeNewTokensFlag = (world: TokenWorld): boolean => {
 };
 
 /** Records a token from any validator, and returns it with its device if that is known. */
-export const recordToken = (world: TokenWorld, token: IssuedToken): IssuedToken => {
+export const recordToken = (world: KeyringWorld & TokenWorld, token: IssuedToken): IssuedToken => {
   const mac = keyring.of(world).find(token.epoch, token.devicePseudonym)?.deviceMac;
   const device = token.device ?? (mac && deviceName(world, toHex(mac)));
   const tokenWithDevice = device === undefined ? token : { ...token, device };

@@ -8,13 +8,13 @@ import { fromHex, readMac, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { computeTokenRequestProof, pseudonymOf } from '../../protocol/identity/featureKeys.ts';
-import type { TransferredKeys } from '../../protocol/identity/seal.ts';
+import type { KeySecrets, OpenedKeyReply } from '../../protocol/identity/keyTransport.ts';
 import { type KeyDescription, removedDeviceKey } from '../../protocol/identity/verbs.ts';
 import { banId } from '../../protocol/tokens/mats.ts';
-import type { VerbReply } from '../../protocol/verbs.ts';
 import { membersFact } from '../facts.ts';
 import { findDeviceKey } from '../identity/fleet.ts';
-import { type KeyMaterial, keyring, unsealOwnKeys } from '../identity/keyring.ts';
+import { askForKeys, type KeyExchangeWorld } from '../identity/keyExchange.ts';
+import { type KeyMaterial, keyring } from '../identity/keyring.ts';
 import { assertChannelAllowed } from '../identity/keyUse.ts';
 import { persistKeys, provideEnrolledKeys } from '../identity/validatorKeys.ts';
 import type { NodeActorWorld } from '../world.ts';
@@ -89,7 +89,7 @@ export const peerTimeoutMs = ({ config }: Pick<NodeActorWorld, 'config'>): numbe
 
 /** Fetches keys from the first validator that has them, and caches them. */
 export const fetchKeysFromPeers = async (
-  world: KeyReplyWorld & { readonly bus: Pick<NodeActorWorld['bus'], 'ask'> },
+  world: KeyExchangeWorld & KeyReplyWorld & { readonly bus: Pick<NodeActorWorld['bus'], 'ask'> },
   claim: KeyLookup,
   shouldAsk: (validator: string) => boolean = () => true,
 ): Promise<KeyMaterial | undefined> => {
@@ -100,8 +100,9 @@ export const fetchKeysFromPeers = async (
   const requests = peers.map(async ({ name }) => {
     // `own` tells the peer to reply from its own keys, without forwarding the request.
     const request = { deviceMac, epoch, pseudonym: devicePseudonym, own: true } as const;
-    const reply = await askVerb(bus, name, 'keys.get', request, { timeoutMs: peerTimeoutMs(world) });
-    return decryptKeyReply(world, { epoch: epoch ?? reply.epoch, devicePseudonym }, reply);
+    const options = { timeoutMs: peerTimeoutMs(world) };
+    const reply = await askForKeys(world, name, request, (sent) => askVerb(bus, name, 'keys.get', sent, options));
+    return checkKeyReply(world, reply);
   });
   // One reply is enough. Validators that lack the keys or do not reply are ignored.
   const fetchedKeys = await Promise.any(requests).catch(() => undefined);
@@ -109,7 +110,7 @@ export const fetchKeysFromPeers = async (
   return fetchedKeys;
 };
 
-export type KeyReplyWorld = Pick<NodeActorWorld, 'config' | 'facts' | 'identity' | 'memory' | 'store'>;
+export type KeyReplyWorld = Pick<NodeActorWorld, 'config' | 'facts' | 'identity' | 'memory' | 'random' | 'store'>;
 
 /**
  * Rejects keys that may belong to a revoked member, from a validator that has not learned of the revocation yet. The
@@ -129,37 +130,29 @@ const assertNotRevoked = (world: KeyReplyWorld, reply: KeyDescription): void => 
   throw new IsochronError('KEYS_OUTDATED', 503, message, { details: { deviceMac } });
 };
 
-type KeyIdentity = Pick<KeyClaim, 'epoch' | 'devicePseudonym'>;
-
 /**
- * Decrypts and checks the keys in a reply.
- * @throws DecryptionError, and the errors of `checkReceivedKeys`
+ * Checks the keys in a reply.
+ * @throws the errors of `checkReceivedKeys`
  */
-export const decryptKeyReply = (world: KeyReplyWorld, claim: KeyIdentity, reply: VerbReply<'keys.get'>): KeyMaterial =>
-  checkReceivedKeys(world, claim, reply, unsealOwnKeys(world, reply.sealed));
+export const checkKeyReply = (world: KeyReplyWorld, reply: OpenedKeyReply): KeyMaterial =>
+  checkReceivedKeys(world, reply, reply.secrets);
 
 /**
  * Checks keys against their description and the known revocations. Every key that a node receives passes through here.
  * @throws KEYS_OUTDATED, or UnknownPseudonymError if they belong to another pseudonym
  */
-export const checkReceivedKeys = (
-  world: KeyReplyWorld,
-  claim: KeyIdentity,
-  reply: KeyDescription,
-  keys: TransferredKeys,
-): KeyMaterial => {
+export const checkReceivedKeys = (world: KeyReplyWorld, reply: KeyDescription, keys: KeySecrets): KeyMaterial => {
   const validator = world.facts.get(membersFact)?.byName(reply.validator);
-  if (validator === undefined) throw new UnknownPseudonymError(claim.epoch);
+  if (validator === undefined) throw new UnknownPseudonymError(reply.epoch);
   assertNotRevoked(world, reply);
-  const pseudonym = pseudonymOf(keys.featureKey, claim.epoch, reply.counter);
-  if (!equalBytes(pseudonym, fromHex(claim.devicePseudonym))) throw new UnknownPseudonymError(claim.epoch);
+  const pseudonym = pseudonymOf(keys.featureKey, reply.epoch, reply.counter);
+  if (!equalBytes(pseudonym, fromHex(reply.pseudonym))) throw new UnknownPseudonymError(reply.epoch);
   return {
     ...keys,
     pseudonym,
-    epoch: claim.epoch,
+    epoch: reply.epoch,
     counter: reply.counter,
     digest: fromHex(reply.digest),
-    nonce: fromHex(reply.nonce),
     deviceMac: fromHex(reply.deviceMac),
     validatorMac: validator.mac,
     channel: reply.channel,

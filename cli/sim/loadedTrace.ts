@@ -142,6 +142,7 @@ const faultLabels: Readonly<Record<Exclude<Fault['type'], 'traitor'>, string>> =
   theft: 'stolen',
   powerCut: 'no power',
   diskLoss: 'disk lost',
+  keyRestore: 'keys restored',
   brokenLink: 'broken link',
   killActor: 'actor killed',
   partition: 'cut off',

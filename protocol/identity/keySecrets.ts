@@ -1,7 +1,7 @@
 /**
- * The secret fields of a device's keys. The reply schemas and the redaction of logs and inspections are both derived
- * from this table, so a field that is added here is never displayed. It imports no schema library, because every
- * process and thread that logs loads it.
+ * The secret fields of a device's keys. The reply schemas, the sealed form (in this order) and the redaction of logs
+ * and inspections are all derived from this table, so a field that is added here is never displayed. It imports no
+ * schema library, because every process and thread that logs loads it.
  */
 
 export interface KeySecretField {

@@ -1,5 +1,5 @@
 /**
- * Encrypts data for one member with single-shot HPKE in base mode (RFC 9180), using DHKEM(X25519, HKDF-SHA256),
+ * Encrypts data for one member with single-shot HPKE in base or PSK mode (RFC 9180), using DHKEM(X25519, HKDF-SHA256),
  * HKDF-SHA256 and AES-256-GCM. Existing libraries need the private key, but an identity only exposes key agreement.
  */
 import { concatBytes, utf8 } from '../bytes.ts';
@@ -13,6 +13,8 @@ export interface SealContext {
   /** Identifies the kind of data, such as `isochron/keys/v1`. */
   readonly info: Uint8Array;
   readonly aad?: Uint8Array;
+  /** A pre-shared key of at least 32 bytes, and its ID. It selects PSK mode (RFC 9180 §5.1.2). */
+  readonly psk?: { readonly id: Uint8Array; readonly key: Uint8Array };
   /** The cipher (RFC 9180 §7.3). Default: AES-256-GCM. AES-128-GCM exists only for the test vectors of Appendix A.1. */
   readonly aead?: 'aes-256-gcm' | 'aes-128-gcm';
 }
@@ -20,6 +22,7 @@ export interface SealContext {
 const emptyBytes = new Uint8Array();
 const publicKeyBytes = 32;
 const nonceBytes = 12;
+const modes = { base: 0, psk: 1 } as const;
 const kemId = [0x00, 0x20] as const;
 const kdfId = [0x00, 0x01] as const;
 const cipherSuites = {
@@ -45,16 +48,16 @@ const sharedSecret = (dhSecret: Uint8Array, ephemeralKey: Uint8Array, recipient:
   return kemKdf.expand(key, 'shared_secret', concatBytes(ephemeralKey, recipient), 32);
 };
 
-/** The base-mode key schedule (RFC 9180 §5.1). Returns the key and nonce for the first message. */
-const keySchedule = (kemSecret: Uint8Array, { info, aead = 'aes-256-gcm' }: SealContext) => {
+/** The key schedule (RFC 9180 §5.1). Returns the key and nonce for the first message. */
+const keySchedule = (kemSecret: Uint8Array, { info, psk, aead = 'aes-256-gcm' }: SealContext) => {
   const { id, keyBytes } = cipherSuites[aead];
   const { extract, expand } = labeledKdf(concatBytes(utf8('HPKE'), Uint8Array.of(...kemId, ...kdfId, ...id)));
   const context = concatBytes(
-    Uint8Array.of(0),
-    extract(emptyBytes, 'psk_id_hash', emptyBytes),
+    Uint8Array.of(psk === undefined ? modes.base : modes.psk),
+    extract(emptyBytes, 'psk_id_hash', psk?.id ?? emptyBytes),
     extract(emptyBytes, 'info_hash', info),
   );
-  const secret = extract(kemSecret, 'secret', emptyBytes);
+  const secret = extract(kemSecret, 'secret', psk?.key ?? emptyBytes);
   return { key: expand(secret, 'key', context, keyBytes), nonce: expand(secret, 'base_nonce', context, nonceBytes) };
 };
 
@@ -107,7 +110,7 @@ const computeDhSecret = (agree: SealRecipient['agree'], ephemeralKey: Uint8Array
   }
 };
 
-// ── Device keys ──
+// ── Device keys in the old form, for versions up to 0.7 (see keyTransport.ts) ──
 
 /** The two keys of a device that are transmitted between nodes. The receiver derives the remaining keys from them. */
 export type TransferredKeys = Pick<FeatureKeys, 'featureKey' | 'sessionKey'>;
@@ -133,16 +136,6 @@ export const openKeys = (sealed: Uint8Array, recipient: SealRecipient): Transfer
 };
 
 const batchContext = { info: utf8('isochron/key-batch/v1') };
-
-/** Encrypts the keys of several devices for one validator, with a single key agreement. */
-export const sealKeyBatch = (
-  publicKey: Uint8Array,
-  batch: readonly TransferredKeys[],
-  random: RandomBytes,
-): Uint8Array => {
-  const plaintext = concatBytes(...batch.flatMap(({ featureKey, sessionKey }) => [featureKey, sessionKey]));
-  return sealFor(publicKey, plaintext, batchContext, random);
-};
 
 /** @throws DecryptionError if the batch was sealed for another member, was modified, or has another size */
 export const openKeyBatch = (sealed: Uint8Array, count: number, recipient: SealRecipient): TransferredKeys[] => {

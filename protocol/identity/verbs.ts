@@ -24,6 +24,12 @@ import { subcarriersMax } from '../time/featureConfig.ts';
 /** Maximum size of the channel bits in a request, in bytes: 16 antenna pairs with 512 subcarriers each. */
 const featureBytesMax = 1_024;
 
+const replyKeySchema = hex(32)
+  .optional()
+  .describe(
+    'A new X25519 public key, for which the reply is sealed. Without it, the reply has the old form, which lacks forward secrecy (docs/wire.md). Versions up to 0.7 ignore it.',
+  );
+
 const keyRequestSchema = z.object({
   deviceMac: hex(6).describe("The device's MAC address: 6 bytes, lower-case hex."),
   epoch: epochSchema,
@@ -33,6 +39,7 @@ const keyRequestSchema = z.object({
     .describe(
       "Set by validators to query only the receiver's local keys. By default, the receiver may query other validators.",
     ),
+  replyKey: replyKeySchema,
 });
 export type KeyRequest = z.infer<typeof keyRequestSchema>;
 
@@ -54,6 +61,10 @@ const getRequestSchema = keyRequestSchema
       .describe(
         'Selects the keys with this pseudonym, even if they have been replaced. Without it, `deviceMac` and `epoch` are required.',
       ),
+    announce: z
+      .literal(true)
+      .optional()
+      .describe('Set by nodes that only want the receiver to fetch the keys. The reply then contains none.'),
   })
   .superRefine(requireKeySelector);
 export type GetRequest = z.infer<typeof getRequestSchema>;
@@ -67,7 +78,11 @@ const prefetchSchema = z
 
 const deriveRequestSchema = keyRequestSchema.extend({
   prefetch: prefetchSchema,
-  nonce: hex(16).optional().describe('Must be unique for each derivation. Default: the validator generates one.'),
+  nonce: hex(16)
+    .optional()
+    .describe(
+      "Must be unique for each derivation. Default: the validator generates one. For a member's keys, a request with `replyKey` always gets a secret nonce, and this one only detects replays.",
+    ),
   features: z
     .object({
       count: z
@@ -117,7 +132,7 @@ export const keyMaterialReplySchema = z.object({
   epoch: epochSchema,
   deviceMac: hex(6),
   validator: nodeName.describe('The validator that derived the keys. Its MAC address is an input to the derivation.'),
-  nonce: hex(16),
+  nonce: hex(16).optional().describe('Present only in the old form. Otherwise, it is sealed with the keys.'),
   counter: epochSchema.describe('Ci: the number of times keys were already derived for the device in this epoch.'),
   planDigest: hex(32).describe('Digest of the feature configuration that was used in the derivation.'),
   pseudonym: hex(12),
@@ -142,9 +157,27 @@ export const keyMaterialReplySchema = z.object({
   deviceKey: hex(32)
     .optional()
     .describe("The device's public X25519 key, if the sender knows it. Absent up to version 0.6."),
-  sealed: base64.describe('K and Ks, 32 bytes each, sealed for the sender of the request (docs/wire.md).'),
+  sealerKey: hex(32)
+    .optional()
+    .describe('The `kex_key` of the validator that sealed the reply. Absent in the old form.'),
+  sealed: base64.describe(
+    "K, Ks and the nonce, sealed for the request's `replyKey` (docs/wire.md). In the old form, K and Ks, sealed for the requester's `kex_key`.",
+  ),
 });
 export type KeyMaterialReply = z.infer<typeof keyMaterialReplySchema>;
+
+/** The forms of a reply. A request without `replyKey` or `announce` always gets the old form, with its `nonce`. */
+const keyReplyFormsSchema: z.ZodType<KeyMaterialReply> = z.union([
+  keyMaterialReplySchema
+    .omit({ nonce: true })
+    .required({ sealerKey: true })
+    .describe('The reply to a request with `replyKey`.'),
+  keyMaterialReplySchema.omit({ sealerKey: true }).required({ nonce: true }).describe('The old form.'),
+  keyMaterialReplySchema
+    .omit({ nonce: true, sealerKey: true })
+    .extend({ sealed: z.literal('') })
+    .describe('The reply to an announcement.'),
+]);
 
 /** The public part of a device's keys. */
 const keyDescriptionSchema = keyMaterialReplySchema.pick({
@@ -189,14 +222,14 @@ export const identityMethods = {
   'keys.derive': {
     summary: "Returns a device's keys for an epoch, deriving them if they do not exist.",
     request: deriveRequestSchema,
-    reply: keyMaterialReplySchema,
+    reply: keyReplyFormsSchema,
     ...memberMethodOptions,
     repeats: true,
   },
   'keys.get': {
     summary: 'Returns existing keys, selected by device and epoch or by pseudonym.',
     request: getRequestSchema,
-    reply: keyMaterialReplySchema,
+    reply: keyReplyFormsSchema,
     ...memberMethodOptions,
     reads: true,
   },
@@ -204,9 +237,17 @@ export const identityMethods = {
     summary: 'Copies keys that applications are using to another validator, so that they outlive the sender.',
     request: z.object({
       keys: z.array(keyDescriptionSchema).min(1).max(keysPerBatchMax),
-      sealed: base64.describe('K and Ks of each entry, sealed together for the receiver (docs/wire.md).'),
+      replyKey: hex(32).optional().describe("The receiver's key for this epoch. Absent in the old form."),
+      sealed: base64
+        .optional()
+        .describe(
+          "The secrets of all entries, sealed together (docs/wire.md). Absent while the receiver's key is unknown.",
+        ),
     }),
-    reply: z.object({ accepted: z.int().describe('The number of entries that no known revocation contradicts.') }),
+    reply: z.object({
+      accepted: z.int().describe('The number of entries that no known revocation contradicts.'),
+      replyKey: hex(32).optional().describe('Present if the batch must be sealed for this key and sent again.'),
+    }),
     askedBy: ['validator'],
     answeredBy: ['validator'],
     any: false,
@@ -280,8 +321,8 @@ export const identityMethods = {
   },
   'keys.confirm': {
     summary: 'Derives new keys for a device from the radio channel bits shared by the device and this validator.',
-    request: confirmRequestSchema.extend({ prefetch: prefetchSchema }),
-    reply: keyMaterialReplySchema,
+    request: confirmRequestSchema.extend({ prefetch: prefetchSchema, replyKey: replyKeySchema }),
+    reply: keyReplyFormsSchema,
     ...homeValidatorMethodOptions,
   },
 } as const satisfies RpcMethodTable;

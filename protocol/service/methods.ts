@@ -31,7 +31,7 @@ const getKeysRequestSchema = z
   .partial()
   .superRefine(requireKeySelector);
 const deriveKeysRequestSchema = verbs['keys.derive'].request
-  .omit({ channel: true, prefetch: true })
+  .omit({ channel: true, prefetch: true, replyKey: true })
   .extend({ deviceMac: deviceMacSchema });
 const issueTokenRequestSchema = z
   .object({
@@ -41,7 +41,7 @@ const issueTokenRequestSchema = z
   })
   .describe('A reply that contains keys can be passed back unchanged.');
 
-const keysReplySchema = keyMaterialReplySchema.omit({ sealed: true, planDigest: true }).extend({
+const keysReplySchema = keyMaterialReplySchema.omit({ sealed: true, sealerKey: true, planDigest: true }).extend({
   ...mapKeySecrets(({ bytes, description }) => hex(bytes).describe(description)),
   channel: keyMaterialReplySchema.shape.channel
     .optional()

@@ -4,6 +4,13 @@ import { devicesAreServed, timeIsNeverReused } from './field.ts';
 import type { Invariant } from './invariant.ts';
 import { keysAgree } from './keys.ts';
 import { everyoneIsBack, oneHeadASide, oneHeadATerm } from './leaders.ts';
+import {
+  laterKeysStaySecret,
+  noClearSecrets,
+  noSilentDowngrade,
+  pastKeysStaySecret,
+  secretsAreErased,
+} from './secrecy.ts';
 import { revocationEndsTheft } from './theft.ts';
 import {
   acceptedBeacons,
@@ -21,6 +28,7 @@ export * from './invariant.ts';
 export { keysAgree } from './keys.ts';
 export * from './leaders.ts';
 export * from './liveness.ts';
+export * from './secrecy.ts';
 export * from './theft.ts';
 export * from './time.ts';
 export * from './tokens.ts';
@@ -47,4 +55,9 @@ export const invariants: readonly Invariant[] = [
   timeIsNeverReused,
   devicesAreServed,
   revocationEndsTheft,
+  pastKeysStaySecret,
+  laterKeysStaySecret,
+  noClearSecrets,
+  noSilentDowngrade,
+  secretsAreErased,
 ];

@@ -12,7 +12,9 @@ import type { BusCore } from '../../bus/core.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { errorText } from '../../protocol/errors.ts';
 import type { KeyMaterialReply, KeyRequest } from '../../protocol/identity/verbs.ts';
+import { createSeededRandom } from '../../runtime/world/random.ts';
 import type { SimulatedCluster } from '../cluster.ts';
+import { deriveKeysAs } from '../keyRequests.ts';
 import { endOf } from '../scenario.ts';
 import { type Invariant, lookEveryMs } from './invariant.ts';
 
@@ -58,7 +60,7 @@ interface KeyRequestRound {
 /**
  * Requests keys as the client library does. Successive rounds send quantised bits, a feature vector or no measurement.
  */
-const deriveOverNats = async (
+const deriveOverNats = (
   { cluster, device, roundNumber }: KeyRequestRound,
   keyRequest: KeyRequest,
 ): Promise<KeyMaterialReply> => {
@@ -67,7 +69,7 @@ const deriveOverNats = async (
   );
   const measurements = [{ features: { count: 8, bits: 'Wg==' } }, { featureVector }, {}];
   const request = { ...keyRequest, ...measurements[roundNumber % measurements.length] };
-  return (await cluster.ask('any', 'keys.derive', request, device)) as KeyMaterialReply;
+  return deriveKeysAs(cluster, cluster.member(device), 'any', request, createSeededRandom(roundNumber));
 };
 
 /** Returns a description of the first disagreement, if any. */

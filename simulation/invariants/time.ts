@@ -133,7 +133,7 @@ class StateLossTracker {
       this.#nodesWithUnsavedState.add(node);
     }
     if (fault.type === 'diskLoss') return true;
-    if (fault.type === 'powerCut') return this.#nodesWithUnsavedState.has(node);
+    if (fault.type === 'powerCut' || fault.type === 'keyRestore') return this.#nodesWithUnsavedState.has(node);
     return (
       (fault.type === 'crash' || fault.type === 'keyLoss' || fault.type === 'theft') &&
       (fault.disk !== 'keep' || this.#nodesWithUnsavedState.has(node))

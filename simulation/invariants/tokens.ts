@@ -4,7 +4,8 @@
  * `look` callback is its periodic check, and `cluster.judge` validates a token as a validator would.
  */
 import { clockFact } from '../../actors/facts.ts';
-import { keyring, storedEpochs } from '../../actors/identity/keyring.ts';
+import { keyring } from '../../actors/identity/keyring.ts';
+import { storedEpochs } from '../../actors/identity/keyStorage.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import type { Mat } from '../../protocol/messages.ts';
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';

@@ -26,6 +26,8 @@ export interface MemoryStoreOptions {
   readonly valueBytesMax?: number | undefined;
   /** Called during every write, after its bytes are written. A crash at that moment may lose or tear the write. */
   readonly onWrite?: (keys: readonly string[]) => void;
+  /** @internal Called before `onWrite` with the encoded entries. A deleted entry is undefined. */
+  readonly onEntries?: (changes: ReadonlyMap<string, Uint8Array | undefined>) => void;
 }
 
 export interface MemoryStore extends Store {
@@ -41,6 +43,7 @@ class MapStore implements MemoryStore {
   readonly #name: string;
   readonly #onCorruption: CorruptionHandler;
   readonly #onWrite: (keys: readonly string[]) => void;
+  readonly #onEntries: MemoryStoreOptions['onEntries'];
   readonly #valueBytesMax: number | undefined;
   readonly #entries: Map<string, Uint8Array>;
   /** The entries that the last write replaced, by key. The value is undefined for a new key. */
@@ -56,6 +59,7 @@ class MapStore implements MemoryStore {
     this.#onCorruption = options.onDamage ?? (() => {});
     this.#bytesMax = options.bytesMax ?? Number.POSITIVE_INFINITY;
     this.#onWrite = options.onWrite ?? (() => {});
+    this.#onEntries = options.onEntries;
     this.#valueBytesMax = options.valueBytesMax;
     this.#entries = new Map(options.image);
     for (const [key, entry] of this.#entries) this.#bytes += key.length + entry.length;
@@ -138,6 +142,7 @@ class MapStore implements MemoryStore {
     for (const [key, entry] of changes) setOrDelete(this.#entries, key, entry);
     this.#bytes = bytes;
     this.#lastReplacedEntries = previousEntries;
+    this.#onEntries?.(changes);
     this.#onWrite([...changes.keys()]);
   }
 

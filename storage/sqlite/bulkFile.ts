@@ -1,5 +1,5 @@
 /** Crash-safe file operations outside SQLite: writing bulk data and syncing a folder. */
-import { closeSync, fdatasyncSync, fsyncSync, openSync, readSync, writevSync } from 'node:fs';
+import { closeSync, existsSync, fdatasyncSync, fsyncSync, openSync, readSync, writevSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { StoreError } from '../errors.ts';
 import type { BulkStorage } from '../store.ts';
@@ -10,7 +10,7 @@ export class BulkFile implements BulkStorage {
   #descriptor: number | undefined;
   #isFolderSynced = false;
 
-  /** The file is created on first use. */
+  /** The file is created by the first write. */
   constructor(path: string) {
     this.#path = path;
   }
@@ -34,6 +34,7 @@ export class BulkFile implements BulkStorage {
   }
 
   read(offset: number, length: number): Uint8Array {
+    if (this.#descriptor === undefined && !existsSync(this.#path)) return new Uint8Array();
     const bytes = new Uint8Array(length);
     const readBytes = this.#withFile((file) => readSync(file, bytes, 0, length, offset));
     return bytes.subarray(0, readBytes);

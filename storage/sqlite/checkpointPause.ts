@@ -18,6 +18,8 @@ const retainedWalBytes = 16_000_000;
 
 export const pauseRequestPath = (file: string): string => `${realpathSync(file)}-copying`;
 
+export const isPauseRequested = (file: string): boolean => existsSync(pauseRequestPath(file));
+
 /**
  * Whether the write-ahead log has grown so large that the pause must end, for example because the backup was killed.
  * The next checkpoint may need as much free disk space as the log occupies.

@@ -16,7 +16,7 @@ import { StoreError } from '../errors.ts';
 import { shortLivedSlabs } from '../slabs.ts';
 import type { DueIndex, Store, StoreEntry, StoreValue } from '../store.ts';
 import { BulkFile } from './bulkFile.ts';
-import { followPauseRequests } from './checkpointPause.ts';
+import { followPauseRequests, isPauseRequested } from './checkpointPause.ts';
 import {
   closeDatabase,
   closedError,
@@ -25,9 +25,11 @@ import {
   queryValues,
   type SchemaHooks,
   toStoreError,
+  truncateWal,
 } from './database.ts';
 import { openDueIndex } from './dueIndex.ts';
 import { checkFileClaim, findFileOwnershipError } from './fileClaim.ts';
+import { SecretFile } from './secretFile.ts';
 import { applicationSchema, inTransaction, integrityCheckingSchema, schemaVersions } from './storeSchema.ts';
 
 /** The smallest size limit that can hold the empty tables. */
@@ -92,6 +94,7 @@ class SqliteStore implements Store {
   readonly #statements: Statements;
   readonly #onCorruption: CorruptionHandler;
   readonly bulk: BulkFile;
+  readonly secrets?: SecretFile;
   readonly dueIndex: DueIndex | undefined;
   /** Pauses or resumes SQLite's checkpoints, depending on whether a backup is copying the file. */
   readonly #followPauseRequests: () => void;
@@ -106,6 +109,7 @@ class SqliteStore implements Store {
     this.#onCorruption = onDamage;
     this.#followPauseRequests = followPauseRequests(file, db);
     this.bulk = new BulkFile(`${file}-bulk`);
+    if (file !== ':memory:') this.secrets = new SecretFile(`${file}-secrets`);
     this.dueIndex = openDueIndex(db, (query) => this.#withDatabase(query));
   }
 
@@ -181,6 +185,23 @@ class SqliteStore implements Store {
     this.#isMarkedAsPaged = true;
   }
 
+  /** It needs free disk space of up to twice the size of the database. */
+  purgeDeleted(): void {
+    if (this.#file === ':memory:') return;
+    if (isPauseRequested(this.#file)) throw new StoreError('STORE_LOCKED', this.#file, 'a backup is copying the file');
+    checkFileClaim(this.#db);
+    this.#withDatabase(() => {
+      try {
+        // Use a temporary file, because libsql would otherwise build the whole copy in memory.
+        this.#db.exec('PRAGMA temp_store = FILE; VACUUM');
+      } finally {
+        this.#db.exec('PRAGMA temp_store = DEFAULT');
+        // After a failure, this gives back the space that the incomplete copy has taken.
+        truncateWal(this.#file, this.#db);
+      }
+    });
+  }
+
   keys(prefix: string): readonly string[] {
     return this.nextKeys(prefix, '', noLimit);
   }
@@ -217,6 +238,7 @@ class SqliteStore implements Store {
     if (!this.#isOpen) return;
     this.#isOpen = false;
     this.bulk.close();
+    this.secrets?.close();
     closeDatabase(this.#db);
   }
 

@@ -1,7 +1,7 @@
 /** Tests the bounds of the cluster parameters and the behaviour that depends on them. */
 import { expect, test } from 'vitest';
-import { epochOfShard } from '../../actors/identity/epochKeys.ts';
-import { Keyring, keyring, storedEpochs } from '../../actors/identity/keyring.ts';
+import { Keyring, keyring } from '../../actors/identity/keyring.ts';
+import { storedEpochs } from '../../actors/identity/keyStorage.ts';
 import { parameterChanges } from '../../cli/commands/cluster/parameterChanges.ts';
 import { defaultTemporaryCluster } from '../../cli/manifest/defaults.ts';
 import { makeTemporaryCluster, removeTemporaryCluster } from '../../cluster/files/makeCluster.ts';
@@ -11,6 +11,7 @@ import { toHex } from '../../protocol/bytes.ts';
 import { type ParameterError, parametersSchema, parseParameters } from '../../protocol/parameters.ts';
 import { createSeededRandom } from '../../runtime/world/random.ts';
 import { SimulatedCluster, Watch } from '../../simulation/index.ts';
+import { createMemoryStore } from '../../storage/memory/store.ts';
 import { ask, grant, startSimulatedCluster, verdict } from '../support/cluster/tokens.ts';
 
 const node = 'validator-2';
@@ -90,15 +91,13 @@ test('a cluster with 10 s epochs and a tolerance of 2 satisfies its invariants f
 
 test('keys stored with another tolerance survive a restart', async () => {
   const cluster = await startSimulatedCluster({ seed: 4 }, 12_500);
-  const { store } = cluster.world(node);
   const before = keyring.of(cluster.world(node));
   const mac = toHex(cluster.material.nodes.find(({ role }) => role === 'device')?.mac ?? new Uint8Array());
   // Version 0.1 stored each epoch in slot `epoch % 3`.
-  const stored = store.keys('keys.').map((key) => store.get(key));
-  for (const key of store.keys('keys.')) store.put(key, null);
-  for (const shard of stored)
-    if (shard instanceof Uint8Array) store.put(`keys.${(epochOfShard(shard) ?? 0) % 3}.0`, shard);
-  const after = new Keyring(store);
+  const store = createMemoryStore();
+  for (const epoch of before.epochs())
+    store.put(`keys.${epoch % 3}.0`, before.keysForEpoch(epoch).shards[0]?.toStoredBytes() ?? null);
+  const after = new Keyring({ ...cluster.world(node), store });
   expect(after.load()).toEqual([]);
   for (const epoch of before.epochs())
     expect(after.findDerivedKeys(epoch, mac)).toEqual(before.findDerivedKeys(epoch, mac));

@@ -3,14 +3,22 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { publicKeyToLine } from '../../client/delivery/index.ts';
-import { concatBytes, fromBase64, fromHex, toHex } from '../../protocol/bytes.ts';
-import { createSigner, ed25519Public, sha256, x25519Agree, x25519Public } from '../../protocol/crypto.ts';
+import { concatBytes, fromBase64, fromHex, toHex, utf8 } from '../../protocol/bytes.ts';
+import {
+  createKeyAgreement,
+  createSigner,
+  ed25519Public,
+  sha256,
+  x25519Agree,
+  x25519Public,
+} from '../../protocol/crypto.ts';
 import { nodeCurve, openCurve } from '../../protocol/delivery/curve.ts';
 import { confirmationProof, openShare, requestSigningInput, sealShare } from '../../protocol/delivery/seal.ts';
 import { combineShares, readShare, shareFromText, shareToWords } from '../../protocol/delivery/share.ts';
 import { computeTokenRequestProof, deriveFeatureKeys, pseudonymOf } from '../../protocol/identity/featureKeys.ts';
 import { nkeyOf } from '../../protocol/identity/identity.ts';
-import { openKeys, sealKeys } from '../../protocol/identity/seal.ts';
+import { openSecrets, sealSecrets } from '../../protocol/identity/keyTransport.ts';
+import { openKeys, openSealed, sealKeys } from '../../protocol/identity/seal.ts';
 import { envelopeSchema, preAuthEncoding, signEnvelope } from '../../protocol/membership/envelope.ts';
 import { adminProofSchema, membershipPayloadType } from '../../protocol/membership/types.ts';
 import { verifyAdminProof, verifySnapshot } from '../../protocol/membership/verify.ts';
@@ -185,6 +193,22 @@ describe('docs/vectors.json', () => {
   check('mat_id', { cluster_id: z.string(), genesis_ms: u, random: hex, mat_id: z.string() })((vector) => {
     const cluster = { clusterId: vector.cluster_id, genesisMs: vector.genesis_ms };
     expect(toHex(generateTokenId(cluster, () => vector.random))).toBe(vector.mat_id);
+  });
+
+  check('sealed_keys_v2', {
+    ...{ reply_secret: hex, ephemeral_secret: hex, link_secret: hex, K: hex, Ks: hex, nonce: hex },
+    ...{ epoch: u, device_mac: z.string(), validator: z.string(), counter: u, channel: z.literal('test') },
+    ...{ psk: hex, aad: hex, sealed: z.string() },
+  })((vector) => {
+    const replyKey = createKeyAgreement(vector.reply_secret);
+    const secrets = [{ featureKey: vector.K, sessionKey: vector.Ks, nonce: vector.nonce }];
+    const binding = { linkSecret: vector.link_secret, descriptions: [{ ...vector, deviceMac: vector.device_mac }] };
+    const sealed = sealSecrets(toHex(replyKey.publicKey), secrets, binding, () => vector.ephemeral_secret);
+    expect(toHex(fromBase64(sealed))).toBe(vector.sealed);
+    expect(openSecrets(replyKey, sealed, binding)).toEqual(secrets);
+    const info = utf8('isochron/keys/v2');
+    const context = { info, aad: vector.aad, psk: { id: info, key: vector.psk } };
+    expect(openSealed(fromBase64(sealed), replyKey, context)).toEqual(concatBytes(vector.K, vector.Ks, vector.nonce));
   });
 
   check('sealed_keys', { recipient_secret: hex, ephemeral_secret: hex, K: hex, Ks: hex, sealed: z.string() })(

@@ -58,6 +58,16 @@ export const rfc9180 = {
   sealed: 'f938558b5d72f1a23810b4be2ab4f84331acc02fc97babc53a52ae8218a355a96d8770ac83d07bea87e13c512a',
 } as const;
 
+/** The same suite in PSK mode, RFC 9180, Appendix A.1.2. The info, the AAD and the plaintext are those above. */
+export const rfc9180Psk = {
+  ephemeralSecret: '463426a9ffb42bb17dbe6044b9abd1d4e4d95f9041cef0e99d7824eef2b6f588',
+  recipientSecret: 'c5eb01eb457fe6c6f57577c5413b931550a162c71a03ac8d196babbd4e5ce0fd',
+  recipient: '9fed7e8c17387560e92cc6462a68049657246a09bfa8ade7aefe589672016366',
+  psk: '0247fd33b913760fa1fa51e1892d9f307fbe65eb171e8132c2af18555a738b82',
+  pskId: '456e6e796e20447572696e206172616e204d6f726961',
+  sealed: 'e52c6fed7f758d0cf7145689f21bc1be6ec9ea097fef4e959440012f4feb73fb611b946199e681f4cfc34db8ea',
+} as const;
+
 const ascending = (first: number, length: number): string =>
   Buffer.from(Array.from({ length }, (_, i) => first + i)).toString('hex');
 const ascii = (text: string): string => Buffer.from(text).toString('hex');

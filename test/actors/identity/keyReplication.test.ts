@@ -1,14 +1,15 @@
 /** Tests that keys reach the other validators in batches, and that revocations apply to every entry of a batch. */
 import { expect, test } from 'vitest';
-import { describeKeys, replicateKeys } from '../../../actors/identity/keyReplication.ts';
+import { describeKeys, receiveKeyBatch, replicateKeys } from '../../../actors/identity/keyReplication.ts';
 import { keyRotation } from '../../../actors/identity/keyRotation.ts';
 import { type KeyMaterial, keyring } from '../../../actors/identity/keyring.ts';
 import { revocations } from '../../../actors/tokens/revocations.ts';
-import { fromHex, toBase64 } from '../../../protocol/bytes.ts';
-import { sealKeyBatch } from '../../../protocol/identity/seal.ts';
+import { fromHex } from '../../../protocol/bytes.ts';
+import { sealSecrets } from '../../../protocol/identity/keyTransport.ts';
 import type { KeyDescription } from '../../../protocol/identity/verbs.ts';
 import { getMemberByName } from '../../../protocol/membership/successor.ts';
 import { banId } from '../../../protocol/tokens/mats.ts';
+import { linkSecretOf } from '../../support/cluster/keyExchange.ts';
 import { filled, firstSnapshot, macOf, TestNode } from '../../support/cluster/testNode.ts';
 import { keysOf, settled } from '../../support/cluster/tokens.ts';
 
@@ -32,13 +33,27 @@ const replicating = (method: 'keys.replicate' | 'keys.get') => {
   return { sender, requests, sent };
 };
 
-test('the keys of one event loop turn reach a validator in one request', async () => {
-  const { sender, requests, sent } = replicating('keys.replicate');
-  await settled(sender, sent);
-  expect(requests).toHaveLength(1);
-  const receiver = new TestNode('validator-1');
-  await receiver.load(keyRotation).request('validator-2', 'keys.replicate', requests[0] as never);
-  expect(fleetKeys.map(({ pseudonym }) => keyring.of(receiver.world).find(10, pseudonym))).toEqual(fleetKeys);
+test("the keys of one event loop turn reach a validator in one request, once the receiver's key is known", async () => {
+  const sender = new TestNode('validator-2');
+  let receiver = new TestNode('validator-1');
+  let requestCount = 0;
+  sender.connect('validator-1').answer('keys.replicate', ({ from, payload }) => {
+    requestCount++;
+    return receiveKeyBatch(receiver.world, getMemberByName(firstSnapshot, from), payload as never);
+  });
+  const countRequests = async (batch: readonly KeyMaterial[]): Promise<number> => {
+    requestCount = 0;
+    for (const keys of batch) keyring.of(sender.world).put(keys);
+    await settled(sender, Promise.all(batch.map((keys) => replicateKeys(sender.world, keys))));
+    expect(batch.map(({ pseudonym }) => keyring.of(receiver.world).find(10, pseudonym))).toEqual(batch);
+    return requestCount;
+  };
+  expect(await countRequests(fleetKeys.slice(0, 5))).toBe(2);
+  expect(await countRequests(fleetKeys.slice(5, 10))).toBe(1);
+  receiver.setClock({ epoch: 11 });
+  expect(await countRequests(fleetKeys.slice(10, 15))).toBe(2);
+  receiver = receiver.restart();
+  expect(await countRequests(fleetKeys.slice(15))).toBe(2);
 });
 
 test('a validator that knows no batches is told of each key', async () => {
@@ -54,16 +69,19 @@ test('keys that are erased while they wait for their batch are not sent', async 
   expect(requests).toEqual([]);
 });
 
-const sendBatch = (
+const sendBatch = async (
   receiver: TestNode,
   from: string,
   batch: readonly KeyMaterial[],
   change: Partial<KeyDescription>,
+  sealer = from,
 ) => {
-  const { kexKey } = getMemberByName(firstSnapshot, 'validator-1');
+  const { request } = receiver.load(keyRotation);
   const keys = batch.map((one, index) => ({ ...describeKeys(receiver.world, one), ...(index === 0 && change) }));
-  const sealed = toBase64(sealKeyBatch(kexKey, batch, (length) => filled(length, 9)));
-  return receiver.load(keyRotation).request(from, 'keys.replicate', { keys, sealed });
+  const { replyKey = '' } = await request(from, 'keys.replicate', { keys });
+  const binding = { linkSecret: linkSecretOf(sealer, 'validator-1'), descriptions: keys };
+  const sealed = sealSecrets(replyKey, batch, binding, (length) => filled(length, 9));
+  return request(from, 'keys.replicate', { keys, replyKey, sealed });
 };
 
 test.each<[string, KeyMaterial, Partial<KeyDescription>]>([
@@ -86,4 +104,9 @@ test.each<[string, KeyMaterial, Partial<KeyDescription>]>([
 test('only a current validator may send a batch', async () => {
   const reply = sendBatch(new TestNode('validator-1'), 'device-1', [keysFor(1)], {});
   await expect(reply).rejects.toMatchObject({ code: 'KEYS_DENIED' });
+});
+
+test("a batch is rejected unless it was sealed with the sender's link secret", async () => {
+  const reply = sendBatch(new TestNode('validator-1'), 'validator-2', [keysFor(1)], {}, 'device-1');
+  await expect(reply).rejects.toMatchObject({ code: 'DECRYPTION_FAILED' });
 });

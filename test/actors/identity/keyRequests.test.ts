@@ -186,6 +186,10 @@ test('nobody is authorised before the membership is known', async () => {
 });
 
 describe('nonces', () => {
+  // Only requests in the old form supply the nonce of a member's keys.
+  const countsOf = ({ mock }: ReturnType<typeof load>['counted']) =>
+    mock.calls.filter(([name]) => name !== 'keys_without_forward_secrecy_total');
+
   const exhaustNonces = ({ world }: TestNode): void => {
     for (let byte = 128; byte < 256; byte++)
       checkNonceReplay(world, { topic: 'keys', from: deviceMac, nonce: filled(16, byte) });
@@ -195,7 +199,7 @@ describe('nonces', () => {
     const { derive, counted } = load();
     await derive({ nonce: nonceOf(1) });
     expect(await derive({ epoch: 11, nonce: nonceOf(2) })).toMatchObject({ nonce: nonceOf(2) });
-    expect(counted.mock.calls).toEqual([['keys_made_total'], ['keys_made_total']]);
+    expect(countsOf(counted)).toEqual([['keys_made_total'], ['keys_made_total']]);
   });
 
   test('a flood is refused as such, but a stored nonce still counts as a replay', async () => {
@@ -211,7 +215,7 @@ describe('nonces', () => {
     });
     await expect(derive({ epoch: 11, nonce: nonceOf(2) })).rejects.toMatchObject(refusal('TOO_MANY_NONCES', 'omit'));
     await expect(derive({ epoch: 11, nonce: nonceOf(1) })).rejects.toMatchObject(refusal('NONCE_REPLAYED', 'used'));
-    expect(counted.mock.calls).toEqual([['nonces_replayed_total', { verb: 'keys.derive' }]]);
+    expect(countsOf(counted)).toEqual([['nonces_replayed_total', { verb: 'keys.derive' }]]);
   });
 });
 

@@ -28,7 +28,7 @@ test('a key engine loaded from a file derives the keys at both ends of a link', 
   const context = {
     domain: 'sim',
     epoch,
-    nonce: fromHex(reply.nonce),
+    nonce: fromHex(reply.nonce!),
     counter: reply.counter,
     deviceMac: device.mac,
     validatorMac: validator.mac,

@@ -4,20 +4,23 @@ import { describe, expect, test } from 'vitest';
 import { isResyncForcedFact } from '../../../actors/facts.ts';
 import { deriveDeviceKeys } from '../../../actors/identity/deviceKeys.ts';
 import { findEnrolled } from '../../../actors/identity/enrolled.ts';
+import { readEpochSecrets } from '../../../actors/identity/epochSecrets.ts';
 import { linkSecret } from '../../../actors/identity/fleet.ts';
 import { keyRotation } from '../../../actors/identity/keyRotation.ts';
-import { Keyring, keyring, storedEpochs, unsealOwnKeys } from '../../../actors/identity/keyring.ts';
+import { Keyring, keyring } from '../../../actors/identity/keyring.ts';
+import { decryptKeyEntry, keyEntryPrefix, storedEpochs } from '../../../actors/identity/keyStorage.ts';
 import { replicateFleet } from '../../../actors/identity/sharedFleet.ts';
 import { resync } from '../../../actors/time/resync.ts';
-import { decryptKeyReply, UnknownPseudonymError } from '../../../actors/tokens/keys.ts';
+import { checkKeyReply, UnknownPseudonymError } from '../../../actors/tokens/keys.ts';
 import { resyncMachine } from '../../../machines/resync.ts';
-import { toBase64, toHex } from '../../../protocol/bytes.ts';
+import { toHex } from '../../../protocol/bytes.ts';
 import { x25519Public } from '../../../protocol/crypto.ts';
 import { DecryptionError } from '../../../protocol/cryptoTypes.ts';
-import { sealKeys } from '../../../protocol/identity/seal.ts';
+import { sealSecrets } from '../../../protocol/identity/keyTransport.ts';
+import type { DeriveRequest } from '../../../protocol/identity/verbs.ts';
 import { getMemberByName, withoutMember, withUpdatedMember } from '../../../protocol/membership/successor.ts';
 import type { Verb } from '../../../protocol/verbs.ts';
-import { createMemoryStore } from '../../../storage/memory/store.ts';
+import { linkSecretOf, openReply, replyKey } from '../../support/cluster/keyExchange.ts';
 import { filled, firstSnapshot, macOf, startMs, TestNode } from '../../support/cluster/testNode.ts';
 import { keysOf, settled } from '../../support/cluster/tokens.ts';
 import { drive } from '../../support/runtime/machine.ts';
@@ -66,9 +69,9 @@ test('a device cannot obtain the keys of another device through their pseudonym'
 });
 
 test('fetched keys open only for the requester, and must match the pseudonym', async () => {
-  const reply = await load().request('validator-1', 'keys.derive', wanted);
-  const open = (name: string, devicePseudonym: string) =>
-    decryptKeyReply(new TestNode(name).world, { epoch: 10, devicePseudonym }, reply);
+  const reply = await load().request('validator-1', 'keys.derive', { ...wanted, replyKey });
+  const open = (name: string, pseudonym: string) =>
+    checkKeyReply(new TestNode(name).world, { ...reply, pseudonym, secrets: openReply(reply, name) });
   expect(toHex(open('validator-1', reply.pseudonym).deviceMac)).toBe(deviceMac);
   expect(() => open('validator-3', reply.pseudonym)).toThrow(DecryptionError);
   expect(() => open('validator-1', '00'.repeat(12))).toThrow(UnknownPseudonymError);
@@ -101,22 +104,22 @@ test('the link secret changes when a member gets a new key', () => {
   expect(linkSecret(world, device)).not.toEqual(linkSecret(world, { ...device, kexKey: x25519Public(filled(32, 1)) }));
 });
 
-test.each(['epoch', 'digest', 'featureKey', 'sessionKey'] as const)(
+test.each(['validator', 'digest', 'featureKey', 'sessionKey', 'nonce'] as const)(
   'a device rejects keys with a wrong %s',
   async (field) => {
     const device = new TestNode('device-1');
-    const reply = await load().request('device-1', 'keys.derive', wanted);
-    const wrongKeys = { ...unsealOwnKeys(device.world, reply.sealed), [field]: filled(32, 0) };
-    const sealed = toBase64(
-      sealKeys(getMemberByName(firstSnapshot, 'device-1').kexKey, wrongKeys, (length) => filled(length, 1)),
-    );
-    const changes = {
-      epoch: { epoch: 11 },
+    const correctReply = await load().request('device-1', 'keys.derive', { ...wanted, replyKey });
+    const changes: Record<string, object> = {
+      validator: { validator: 'validator-1' },
       digest: { digest: '00'.repeat(32) },
-      featureKey: { sealed },
-      sessionKey: { sealed },
     };
-    device.connect('validator-2').answer('keys.derive', () => ({ ...reply, ...changes[field] }));
+    const reply = { ...correctReply, ...changes[field] };
+    const secrets = { ...openReply(correctReply), [field]: filled(field === 'nonce' ? 16 : 32, 0) };
+    const binding = { linkSecret: linkSecretOf('validator-2', 'device-1'), descriptions: [reply] };
+    device.connect('validator-2').answer('keys.derive', ({ payload }) => ({
+      ...reply,
+      sealed: sealSecrets((payload as DeriveRequest).replyKey!, [secrets], binding, (length) => filled(length, 1)),
+    }));
     await expect(
       settled(device, deriveDeviceKeys(device.world, { epoch: 10, home: 'validator-2' }, signal)),
     ).rejects.toMatchObject({ code: 'KEYS_DIFFER' });
@@ -136,10 +139,13 @@ describe('erasure', () => {
     ring.put(received);
     ring.save();
     const isOnDisk = (secret: Uint8Array): boolean =>
-      node.store.keys('keys.').some((key) => {
-        const record = node.store.get(key);
-        return record instanceof Uint8Array && toHex(record).includes(toHex(secret));
-      });
+      node.store
+        .keys(keyEntryPrefix)
+        .some((name) =>
+          readEpochSecrets(node.store).some((epochSecret) =>
+            toHex(decryptKeyEntry(name, node.store.get(name), epochSecret) ?? new Uint8Array()).includes(toHex(secret)),
+          ),
+        );
     const remaining = () => ({
       inMemory: [superseded, current, received].filter(({ pseudonym }) => ring.find(10, pseudonym)).length,
       onDisk: [current.featureKey, current.sessionKey].filter(isOnDisk).length,
@@ -172,7 +178,7 @@ describe('erasure', () => {
     expect(actor.eventForFact(isResyncForcedFact, true)).toEqual({ type: 'resync.forced' });
     actor.effects.clearKeys(undefined);
     expect(remaining()).toEqual({ inMemory: 0, onDisk: 0 });
-    const reloaded = new Keyring(node.store);
+    const reloaded = new Keyring(node.world);
     reloaded.load();
     expect(reloaded.keysForEpoch(10).derivationCount(toHex(received.deviceMac))).toBe(2);
   });
@@ -212,7 +218,7 @@ test('no keys are derived for an epoch that expired while the request was waitin
 });
 
 test('the keyring never returns keys of another device, validator or pseudonym', () => {
-  const ring = new Keyring(createMemoryStore());
+  const ring = new Keyring(new TestNode().world);
   const keys = { ...keysOf(10), deviceMac: macOf('device-1'), validatorMac: macOf('validator-3') };
   ring.put(keys);
   expect(ring.findReceivedKeys(10, deviceMac, macOf('validator-3'))).toBe(keys);

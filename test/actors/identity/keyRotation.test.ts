@@ -2,7 +2,8 @@
 import { expect, test } from 'vitest';
 import { clockFact, isResyncForcedFact } from '../../../actors/facts.ts';
 import { enrol } from '../../../actors/identity/enrolled.ts';
-import { type KeyMaterial, keyring, storedEpochs } from '../../../actors/identity/keyring.ts';
+import { type KeyMaterial, keyring } from '../../../actors/identity/keyring.ts';
+import { storedEpochs } from '../../../actors/identity/keyStorage.ts';
 import { testChannel } from '../../../actors/radio/links.ts';
 import { fromBase64, fromHex, toHex, utf8 } from '../../../protocol/bytes.ts';
 import { x25519Agree, x25519Public } from '../../../protocol/crypto.ts';
@@ -169,7 +170,7 @@ test('channel bits produce new keys with the next Ci, which both ends can derive
     {
       domain: 'sim',
       epoch,
-      nonce: fromHex(reply.nonce),
+      nonce: fromHex(reply.nonce!),
       counter: 1,
       deviceMac: device.mac,
       validatorMac: validator.mac,
@@ -308,7 +309,7 @@ test('devices enrolled by public key derive the same keys from their private key
   const context = {
     domain: 'sim',
     epoch,
-    nonce: fromHex(reply.nonce),
+    nonce: fromHex(reply.nonce!),
     counter: reply.counter,
     deviceMac: fromHex(deviceMac),
     validatorMac: validator.mac,
@@ -331,7 +332,12 @@ test('devices enrolled by public key derive the same keys from their private key
 test('keys corrupted by a torn write are reported and derived again', async () => {
   const cluster = await started();
   const request = { deviceMac: macOf(cluster, 'device-1'), epoch: cluster.epochNow('validator-1') + 1 };
-  cluster.crashInWrite('validator-1', 'tear');
+  // The first write stores the epoch's secret, and the second one the keys.
+  let writeCount = 0;
+  cluster.onStep(({ from, name }) => {
+    if (from === 'validator-1' && name === 'write:keys' && ++writeCount === 2) cluster.crashInWrite(from, 'tear');
+    return false;
+  });
   const unanswered = cluster.ask('validator-1', 'keys.derive', request, 'device-1').catch(() => undefined);
   await cluster.clock.advance(100);
   expect(cluster.isRunning('validator-1')).toBe(false);

@@ -52,7 +52,12 @@ test('a restore recreates the cluster files but not the node stores or logs', as
   const before = filesIn(dir);
   const node = clusterPaths(dir).node('validator-1');
   writeFileSync(join(dir, 'fleet.txt'), '02:00:5e:10:00:01 aa\n');
-  for (const state of [join(node, 'data.sqlite'), join(node, 'data.sqlite-wal'), join(node, 'nats.conf')])
+  for (const state of [
+    join(node, 'data.sqlite'),
+    join(node, 'data.sqlite-wal'),
+    join(node, 'data.sqlite-secrets'),
+    join(node, 'nats.conf'),
+  ])
     writeFileSync(state, 'state');
   mkdirSync(join(dir, 'logs'));
   writeFileSync(join(dir, 'logs', 'host.ndjson'), '{}\n');

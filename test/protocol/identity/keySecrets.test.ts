@@ -3,8 +3,8 @@ import { inspect } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { toHex } from '../../../protocol/bytes.ts';
 import { keySecretFields, mapKeySecrets } from '../../../protocol/identity/keySecrets.ts';
+import { keyMaterialReplySchema } from '../../../protocol/identity/verbs.ts';
 import { serviceMethods } from '../../../protocol/service/methods.ts';
-import { verbs } from '../../../protocol/verbs.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { createLog } from '../../../runtime/observability/log/log.ts';
 import { withoutSecrets } from '../../../runtime/observability/log/redact.ts';
@@ -13,7 +13,7 @@ import { toBoundedPlainData, toPlainData } from '../../../runtime/observability/
 test.each(['get_key_material', 'generate_or_get_key_material'] as const)(
   'every field of %s either crosses the network in the clear or is declared secret',
   (method) => {
-    const knownFields = [...Object.keys(verbs['keys.get'].reply.shape), ...Object.keys(keySecretFields)];
+    const knownFields = [...Object.keys(keyMaterialReplySchema.shape), ...Object.keys(keySecretFields)];
     expect(knownFields).toEqual(expect.arrayContaining(Object.keys(serviceMethods[method].reply.shape)));
   },
 );

@@ -5,7 +5,7 @@ import { fromHex, toHex, utf8 } from '../../../protocol/bytes.ts';
 import { x25519Agree, x25519Public } from '../../../protocol/crypto.ts';
 import { DecryptionError, KeyAgreementError } from '../../../protocol/cryptoTypes.ts';
 import { openSealed, sealFor } from '../../../protocol/identity/seal.ts';
-import { rfc9180 } from '../../vectors/rfc.ts';
+import { rfc9180, rfc9180Psk } from '../../vectors/rfc.ts';
 
 const holder = (secret: Uint8Array) => ({
   publicKey: x25519Public(secret),
@@ -23,6 +23,17 @@ describe('HPKE sealing', () => {
     const sealed = sealFor(fromHex(rfc9180.recipient), text, context, () => fromHex(rfc9180.ephemeralSecret));
     expect(toHex(sealed)).toBe(rfc9180.ephemeral + rfc9180.sealed);
     expect(openSealed(sealed, holder(fromHex(rfc9180.recipientSecret)), context)).toEqual(text);
+  });
+
+  it('matches RFC 9180, Appendix A.1.2, and does not open without the pre-shared key', () => {
+    const baseContext = { info: fromHex(rfc9180.info), aad: fromHex(rfc9180.aad), aead: 'aes-128-gcm' } as const;
+    const context = { ...baseContext, psk: { id: fromHex(rfc9180Psk.pskId), key: fromHex(rfc9180Psk.psk) } };
+    const text = fromHex(rfc9180.text);
+    const recipient = holder(fromHex(rfc9180Psk.recipientSecret));
+    const sealed = sealFor(fromHex(rfc9180Psk.recipient), text, context, () => fromHex(rfc9180Psk.ephemeralSecret));
+    expect(toHex(sealed.subarray(32))).toBe(rfc9180Psk.sealed);
+    expect(openSealed(sealed, recipient, context)).toEqual(text);
+    expect(() => openSealed(sealed, recipient, baseContext)).toThrow(DecryptionError);
   });
 
   it('round-trips for the recipient only', () => {

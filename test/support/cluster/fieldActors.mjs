@@ -51,4 +51,16 @@ const badge = repeating('badge', async ({ bus, facts, log }) => {
   });
 });
 
-export const children = ({ role }) => (role === 'validator' ? [keyed(meter), actor(feeder)] : [actor(badge)]);
+/** Requests the keys of the devices in `KEY_DEVICES` for every epoch that is accepted, starting with the latest. */
+const keyReader = repeating('keyReader', async ({ bus, log }) => {
+  const { toleratedEpochs } = await askNode(bus, 'get_current_epoch', {});
+  for (const epoch of toleratedEpochs.toReversed())
+    for (const deviceMac of process.env.KEY_DEVICES.split(',')) {
+      const { digest } = await askNode(bus, 'generate_or_get_key_material', { deviceMac, epoch });
+      log.info('keys_read', { deviceMac, epoch, digest });
+    }
+});
+
+const validatorChildren = [keyed(meter), actor(feeder), ...(process.env.KEY_DEVICES ? [actor(keyReader)] : [])];
+
+export const children = ({ role }) => (role === 'validator' ? validatorChildren : [actor(badge)]);

@@ -75,6 +75,10 @@ export const identityEvents = {
   keys_rotated: info('the keys of <devices> devices were derived for the epoch <epoch>', { fields: ['home'] }),
   keys_not_derived: warn('keys could not be derived (<reason>): <error>'),
   keys_damaged: error('the stored keys in <key> are damaged, and are ignored'),
+  keys_without_forward_secrecy: warn('<peer> exchanges device keys without forward secrecy, which was <outcome>'),
+  old_keys_not_removed: warn(
+    'the store may still hold keys that an earlier version wrote in the clear; the next start retries: <error>',
+  ),
   fleet_learned: info('missing or newer keys for <devices> enrolled devices were fetched from <from>'),
   radio_opened: info('the radio source <source> is open', { fields: ['format'] }),
   radio_trouble: warn('the radio has the fault <trouble>: <reason>'),

@@ -1,0 +1,134 @@
+/**
+ * Both ends of a key request on a node (`protocol/identity/keyTransport.ts`), and the one rule for exchanges in the old
+ * form, which has no forward secrecy: each is reported with its peer, and `onlyForwardSecretKeys` refuses
+ * it.
+ */
+import { toBase64, toHex } from '../../protocol/bytes.ts';
+import { IsochronError } from '../../protocol/errors.ts';
+import {
+  OldFormRefusedError,
+  type OpenedKeyReply,
+  requestKeys,
+  sealSecrets,
+} from '../../protocol/identity/keyTransport.ts';
+import { type SealRecipient, sealKeys } from '../../protocol/identity/seal.ts';
+import type { GetRequest, KeyDescription, KeyMaterialReply } from '../../protocol/identity/verbs.ts';
+import type { Member } from '../../protocol/membership/types.ts';
+import { memo } from '../../runtime/world/memory.ts';
+import { membersFact } from '../facts.ts';
+import type { NodeActorWorld } from '../world.ts';
+import type { KeyMaterial } from './epochKeys.ts';
+import { linkSecret } from './fleet.ts';
+
+export type KeyExchangeWorld = Pick<
+  NodeActorWorld,
+  'clock' | 'config' | 'identity' | 'log' | 'memory' | 'metrics' | 'random'
+> & { readonly facts: Pick<NodeActorWorld['facts'], 'get'> };
+
+/** Returns this node's long-term key-exchange key, in the form that decrypts data that was sealed for it. */
+export const ownRecipient = ({ facts, identity }: Pick<KeyExchangeWorld, 'facts' | 'identity'>): SealRecipient => ({
+  publicKey: facts.get(membersFact)?.byName(identity.name)?.kexKey ?? new Uint8Array(),
+  agree: (key) => identity.agree(key),
+});
+
+// ── The old form ──
+
+/** When each peer last used the old form, on the monotonic clock. */
+const oldFormUses = memo('keys.oldFormUses', () => new Map<string, number>());
+/** A peer is reported for this long after its last exchange in the old form, and for at least two epochs. */
+const reportedMsMin = 600_000;
+
+type ReportWorld = Pick<KeyExchangeWorld, 'clock' | 'config' | 'memory'>;
+
+const isRecent = ({ clock, config }: ReportWorld, usedAtMs = Number.NEGATIVE_INFINITY): boolean =>
+  clock.elapsed() - usedAtMs < Math.max(reportedMsMin, 2 * config.parameters.epochDurationMs);
+
+/** Returns the peers that have recently exchanged keys with this node in the old form, or have tried to. */
+export const oldFormPeers = (world: ReportWorld): readonly string[] =>
+  [...oldFormUses.of(world)].flatMap(([peer, usedAtMs]) => (isRecent(world, usedAtMs) ? [peer] : [])).sort();
+
+export const refusesOldForm = ({ config }: Pick<KeyExchangeWorld, 'config'>): boolean =>
+  config.parameters.onlyForwardSecretKeys === true;
+
+/** Records an exchange in the old form, and logs the peer's first one. */
+export const reportOldForm = (world: KeyExchangeWorld, peer: string): void => {
+  const outcome = refusesOldForm(world) ? 'refused' : 'accepted';
+  if (!isRecent(world, oldFormUses.of(world).get(peer)))
+    world.log.warn('keys_without_forward_secrecy', { peer, outcome });
+  oldFormUses.of(world).set(peer, world.clock.elapsed());
+};
+
+/** @throws OldFormRefusedError */
+export const admitOldForm = (world: KeyExchangeWorld, peer: string): void => {
+  reportOldForm(world, peer);
+  if (refusesOldForm(world)) throw new OldFormRefusedError(peer);
+};
+
+// ── Requests and replies ──
+
+/** The error is retryable, because this node or the sender soon learns of the membership change. */
+const linkSecretWithValidator = (world: KeyExchangeWorld, sealerKey: string): Uint8Array => {
+  const sealer = world.facts.get(membersFact)?.validators.find(({ kexKey }) => toHex(kexKey) === sealerKey);
+  if (sealer !== undefined) return linkSecret(world, sealer);
+  const message =
+    "the keys were rejected, because their sender is not a validator in this node's membership; retry in a moment";
+  throw new IsochronError('KEYS_OUTDATED', 503, message);
+};
+
+/**
+ * Sends a key request with a one-time reply key, and opens the reply. Every key request of a node passes through here.
+ * @param to the validator that `send` addresses, or `any`
+ * @throws KEYS_OUTDATED, OldFormRefusedError, and the errors of `requestKeys`
+ */
+export const askForKeys = <Request extends Pick<GetRequest, 'deviceMac' | 'epoch' | 'pseudonym'>>(
+  world: KeyExchangeWorld,
+  to: string,
+  request: Request,
+  send: (request: Request & { readonly replyKey: string }) => Promise<KeyMaterialReply>,
+): Promise<OpenedKeyReply> =>
+  requestKeys(
+    {
+      random: (length) => world.random.bytes(length),
+      linkSecretWith: (sealerKey) => linkSecretWithValidator(world, sealerKey),
+      acceptOldForm: () => {
+        // A reply in the old form does not name its sender.
+        admitOldForm(world, to === 'any' ? 'an unidentified validator' : to);
+        return ownRecipient(world);
+      },
+    },
+    request,
+    send,
+  );
+
+/** The member that receives a reply, and the fields of its request that select the reply's form. */
+export interface KeyRecipient extends Pick<GetRequest, 'announce' | 'replyKey'> {
+  readonly member: Member;
+}
+
+/**
+ * Returns the recipient of a key request, before any keys are derived for it.
+ * @throws OldFormRefusedError
+ */
+export const admitRecipient = (
+  world: KeyExchangeWorld,
+  member: Member,
+  { announce, replyKey }: Omit<KeyRecipient, 'member'>,
+): KeyRecipient => {
+  if (replyKey === undefined && !announce) admitOldForm(world, member.name);
+  return { member, announce, replyKey };
+};
+
+/** Returns the fields of a reply that carry the keys. */
+export const sealForRecipient = (
+  world: KeyExchangeWorld,
+  { announce, member, replyKey }: KeyRecipient,
+  keys: KeyMaterial,
+  description: KeyDescription,
+): Pick<KeyMaterialReply, 'nonce' | 'sealed' | 'sealerKey'> => {
+  const random = (length: number): Uint8Array => world.random.bytes(length);
+  if (announce) return { sealed: '' };
+  if (replyKey === undefined)
+    return { nonce: toHex(keys.nonce), sealed: toBase64(sealKeys(member.kexKey, keys, random)) };
+  const binding = { linkSecret: linkSecret(world, member), descriptions: [description] };
+  return { sealerKey: toHex(ownRecipient(world).publicKey), sealed: sealSecrets(replyKey, [keys], binding, random) };
+};
