@@ -116,11 +116,19 @@ export class LocalDeadLetterLog implements DeadLetterLog {
   }
 
   async next(after: number, token?: string) {
-    for (const key of this.#listKeys(token)) {
-      const number = this.#parseNumber(key);
+    const keys = this.#listKeys(token);
+    // The keys are sorted by number. A binary search keeps the listing of all letters from taking quadratic time.
+    let start = 0;
+    for (let end = keys.length; start < end; ) {
+      const middle = (start + end) >> 1;
+      if (this.#parseNumber(keys[middle] ?? '') > after) end = middle;
+      else start = middle + 1;
+    }
+    for (let index = start; index < keys.length; index++) {
+      const key = keys[index] ?? '';
       // A damaged entry reads as undefined, and must not hide the entries after it.
-      const data = number > after ? this.#store.get(key) : undefined;
-      if (data !== undefined) return { number, data: data as Uint8Array };
+      const data = this.#store.get(key);
+      if (data !== undefined) return { number: this.#parseNumber(key), data: data as Uint8Array };
     }
     return undefined;
   }
