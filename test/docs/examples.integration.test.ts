@@ -43,7 +43,7 @@ test('the counter continues after a crash and reports the dead letter', async ()
   const { code, out, err } = await run('counter');
   expect({ code, err }).toEqual({
     code: 0,
-    err: expect.stringMatching(/^isochron: local\/counter failed: .*four.*\n$/),
+    err: expect.stringMatching(/^isochron: local\/counter failed: .*four.*\n.*Error: .*\n.*counter\.mjs:\d+.*\n$/),
   });
   expect(out).toBe(
     [
