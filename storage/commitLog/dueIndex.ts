@@ -126,8 +126,8 @@ export class DueIndex {
     return this.#withPages(findPages, () => {
       if (this.#state !== 'valid') return undefined;
       const dueTimes = new Map<string, number>();
+      // A former owner's late write can leave a token in two pages. The earlier time ensures that no timer is missed.
       for (const page of this.#pages)
-        // A former owner's late write can leave a token in two pages. The earlier time ensures that no timer is missed.
         for (const [token, dueMs] of page.dueTimes ?? [])
           if (isInRange(dueMs, range)) dueTimes.set(token, Math.min(dueMs, dueTimes.get(token) ?? dueMs));
       for (const [token, dueMs] of getNewerChanges()) {
