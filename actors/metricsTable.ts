@@ -39,6 +39,10 @@ export const nodeMetrics = {
     code: 'error code',
   }),
   keys_damaged_total: counter('Stored keys and enrolments that were found to be corrupt.'),
+  keys_without_forward_secrecy_total: counter(
+    'Exchanges of device keys in the form of versions up to 0.7, which has no forward secrecy.',
+    { outcome: '`accepted`, or `refused` because of `onlyForwardSecretKeys`' },
+  ),
   leads: gauge('1 while this node is the leader, otherwise 0.'),
   members_away: gauge('Other members that this node cannot reach.'),
   members_connected: gauge('Other members that this node can reach.'),

@@ -1,6 +1,6 @@
 /**
  * Both ends of a key request on a node (`protocol/identity/keyTransport.ts`), and the one rule for exchanges in the old
- * form, which has no forward secrecy: each is reported with its peer, and `onlyForwardSecretKeys` refuses
+ * form, which has no forward secrecy: each is counted and reported with its peer, and `onlyForwardSecretKeys` refuses
  * it.
  */
 import { toBase64, toHex } from '../../protocol/bytes.ts';
@@ -50,9 +50,10 @@ export const oldFormPeers = (world: ReportWorld): readonly string[] =>
 export const refusesOldForm = ({ config }: Pick<KeyExchangeWorld, 'config'>): boolean =>
   config.parameters.onlyForwardSecretKeys === true;
 
-/** Records an exchange in the old form, and logs the peer's first one. */
+/** Counts an exchange in the old form, and logs the peer's first one. */
 export const reportOldForm = (world: KeyExchangeWorld, peer: string): void => {
   const outcome = refusesOldForm(world) ? 'refused' : 'accepted';
+  world.metrics.count('keys_without_forward_secrecy_total', { outcome });
   if (!isRecent(world, oldFormUses.of(world).get(peer)))
     world.log.warn('keys_without_forward_secrecy', { peer, outcome });
   oldFormUses.of(world).set(peer, world.clock.elapsed());

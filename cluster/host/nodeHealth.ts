@@ -3,6 +3,7 @@
  * `ready: false` fails the readiness probe, and a ready check with a `reason` is a warning.
  */
 import { clockFact, membersFact, presenceFact } from '../../actors/facts.ts';
+import { oldFormPeers, refusesOldForm } from '../../actors/identity/keyExchange.ts';
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
 import { duplicateDetector, duplicateNodeText, duplicateStopReason } from '../../actors/membership/duplicateNodes.ts';
 import { findLostRevocations } from '../../actors/membership/lostRevocations.ts';
@@ -83,7 +84,7 @@ export const serveNodeHealth = async (
 
 // ── The health checks of a node ─────────────────────────────────────────────
 
-type HealthCheckWorld = Pick<NodeWorld, 'bus' | 'identity' | 'store'>;
+type HealthCheckWorld = Pick<NodeWorld, 'bus' | 'clock' | 'config' | 'identity' | 'store'>;
 type NodeSystem = Pick<System, 'facts' | 'memory' | 'tree'>;
 
 /** The resources that a node uses on its machine. */
@@ -117,7 +118,7 @@ export const runNodeChecks = (
   // A node that is not a member skips the remaining checks, which would all fail for that same reason.
   if (members === null) return commonChecks;
   const epoch = checkEpoch(system.facts.get(clockFact)?.synchronized);
-  if (world.identity.role !== 'validator') return [...commonChecks, epoch];
+  if (world.identity.role !== 'validator') return [...commonChecks, epoch, ...checkForwardSecrecy(world, system)];
   // Only validators need a server, because a device can receive the time over UDP.
   return [
     ...commonChecks,
@@ -128,7 +129,17 @@ export const runNodeChecks = (
     ...checkLostRevocations(system),
     // Keys cannot be late any more, but monitoring systems may expect the check.
     checkResult('keys', undefined),
+    ...checkForwardSecrecy(world, system),
   ];
+};
+
+/** Names the peers that exchange keys without forward secrecy. The check passes, so as not to block upgrades. */
+const checkForwardSecrecy = (world: HealthCheckWorld, { memory }: NodeSystem): readonly HealthCheck[] => {
+  const peers = oldFormPeers({ ...world, memory });
+  if (peers.length === 0) return [];
+  const action = refusesOldForm(world) ? 'refused to exchange' : 'exchanged';
+  const warning = `${world.identity.name} ${action} device keys without forward secrecy with ${formatNameList(peers)}; upgrade those nodes, and the clients that use their credentials`;
+  return [{ name: 'forward secrecy', ready: true, warning }];
 };
 
 /** Builds a check that fails if there is a reason, and otherwise passes. */

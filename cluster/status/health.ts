@@ -49,6 +49,7 @@ const componentByCheckName = new Map<string, ComponentName>([
   ['routes', 'routes'],
   ['signing', 'tokens'],
   ['revocations', 'tokens'],
+  ['forward secrecy', 'tokens'],
   ['radio', 'radios'],
   ['application', 'application'],
   ['ledger', 'ledger'],

@@ -94,6 +94,9 @@ test.each(versions)('all versions get equal keys from a leader on %s', { timeout
       expect([new Set(member).size, new Set(enrolled).size], combination).toEqual([1, 1]);
     }
   }
+  const { stdout } = await site.cli.run('status', '--dir', site.dir);
+  expect(stdout).toMatch(/without forward secrecy with .*device-1/);
+  if (leaderVersion !== 'current') expect(stdout).toMatch(/device-1 exchanged .* with .*validator-2/);
 });
 
 test.each(['0.6', '0.7'] as const)(

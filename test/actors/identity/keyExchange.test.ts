@@ -6,6 +6,7 @@ import { describeKeys, replicateKeys } from '../../../actors/identity/keyReplica
 import { keyRotation } from '../../../actors/identity/keyRotation.ts';
 import { keyring } from '../../../actors/identity/keyring.ts';
 import { announceKeysTo } from '../../../actors/identity/peerKeys.ts';
+import { runNodeChecks } from '../../../cluster/host/nodeHealth.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import { x25519Public } from '../../../protocol/crypto.ts';
 import { DecryptionError } from '../../../protocol/cryptoTypes.ts';
@@ -13,6 +14,7 @@ import { IsochronError } from '../../../protocol/errors.ts';
 import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
 import { getMemberByName } from '../../../protocol/membership/successor.ts';
 import { labParameters } from '../../../protocol/parameters.ts';
+import { treeOf } from '../../support/cluster/clusterViews.ts';
 import { openReply, replyKey, sealOldFormBatch } from '../../support/cluster/keyExchange.ts';
 import { filled, firstSnapshot, macOf, TestNode } from '../../support/cluster/testNode.ts';
 import { keysOf, settled } from '../../support/cluster/tokens.ts';
@@ -25,6 +27,11 @@ const strict = (name: string): TestNode => {
   Object.assign(node.world.config, { parameters: { ...labParameters, onlyForwardSecretKeys: true } });
   return node;
 };
+const counted = ({ world }: TestNode) =>
+  world.metrics
+    .read()
+    .filter(({ name }) => name === 'keys_without_forward_secrecy_total')
+    .map(({ labels, value }) => `${value} ${labels.outcome}`);
 const kexKeyOf = (name: string) => toHex(getMemberByName(firstSnapshot, name).kexKey);
 
 describe('a reply to a request with a reply key', () => {
@@ -34,7 +41,7 @@ describe('a reply to a request with a reply key', () => {
     expect(reply).not.toHaveProperty('nonce');
     expect(keyring.of(node.world).findDerivedKeys(10, wanted.deviceMac)).toMatchObject(openReply(reply));
     expect(() => openReply(reply, 'device-2')).toThrow(DecryptionError);
-    expect(oldFormPeers(node.world)).toEqual([]);
+    expect(counted(node)).toEqual([]);
   });
 
   test.each<Partial<KeyMaterialReply>>([
@@ -102,17 +109,25 @@ test('the reply to an announcement has no keys, and is not in the old form', asy
   const node = strict('validator-2');
   const { pseudonym } = await load(node).request('device-1', 'keys.derive', { ...wanted, replyKey });
   const reply = await load(node).request('device-1', 'keys.get', { ...wanted, pseudonym, announce: true });
-  expect([reply.sealed, reply.nonce, oldFormPeers(node.world)]).toEqual(['', undefined, []]);
+  expect([reply.sealed, reply.nonce, counted(node)]).toEqual(['', undefined, []]);
 });
 
 describe('the old form', () => {
-  test('is served, and its peer is reported until it has stopped', async () => {
+  const warningOf = (node: TestNode) => {
+    const { name } = node.world.identity;
+    const system = { facts: node.facts, memory: node.world.memory, tree: () => treeOf(name) };
+    const checks = runNodeChecks({ ...node.world, bus: node.connect(name) }, system, {});
+    return checks.find((check) => check.name === 'forward secrecy')?.warning;
+  };
+
+  test('is served and counted, and the health check names the peer until it has stopped', async () => {
     const node = new TestNode();
     expect(await load(node).request('device-1', 'keys.derive', wanted)).toHaveProperty('nonce');
     await load(node).request('device-1', 'keys.get', wanted);
-    expect(oldFormPeers(node.world)).toEqual(['device-1']);
+    expect(counted(node)).toEqual(['2 accepted']);
+    expect(warningOf(node)).toContain('without forward secrecy with device-1');
     await node.clock.advance(600_000);
-    expect(oldFormPeers(node.world)).toEqual([]);
+    expect(warningOf(node)).toBeUndefined();
   });
 
   test.each(['keys.get', 'keys.derive', 'keys.confirm'] as const)('of %s is refused on request', async (verb) => {
@@ -120,7 +135,8 @@ describe('the old form', () => {
     await expect(load(node).request('device-1', verb, wanted)).rejects.toMatchObject({
       code: 'FORWARD_SECRECY_REQUIRED',
     });
-    expect([oldFormPeers(node.world), keyring.of(node.world).epochs()]).toEqual([['device-1'], []]);
+    expect([counted(node), keyring.of(node.world).epochs()]).toEqual([['1 refused'], []]);
+    expect(warningOf(node)).toContain('refused');
   });
 
   /** Lets a device request its keys from a validator that ignores the reply key. */
@@ -133,7 +149,8 @@ describe('the old form', () => {
   test('of a reply is accepted and reported by a device', async () => {
     const device = new TestNode('device-1');
     await deriveWithOldValidator(device);
-    expect([oldFormPeers(device.world), keyring.of(device.world).epochs()]).toEqual([['validator-2'], [10]]);
+    expect([counted(device), keyring.of(device.world).epochs()]).toEqual([['1 accepted'], [10]]);
+    expect(warningOf(device)).toContain('with validator-2');
   });
 
   test('of a reply is refused on request', async () => {
