@@ -41,9 +41,6 @@ export interface ResourceCounts {
 const stateExitedReason = new DOMException('the actor has left the state that started this effect', 'AbortError');
 const actorExitedReason = new DOMException('the actor has exited', 'AbortError');
 
-/** Returns whether an effect was aborted because its actor exited, rather than because the actor left a state. */
-export const isAbortedByActorExit = ({ reason }: AbortSignal): boolean => reason === actorExitedReason;
-
 const noTimers: readonly OverdueTimer[] = [];
 const isDeadline = (timer: Timer): timer is Deadline => 'dueElapsedMs' in timer;
 

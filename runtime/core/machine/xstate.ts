@@ -17,7 +17,6 @@ export const requireXStateParts = (missingNames: readonly string[]): void => {
 
 const functions = {
   and: xstate.and,
-  assign: xstate.assign,
   createActor: xstate.createActor,
   createMachine: xstate.createMachine,
   fromCallback: xstate.fromCallback,
@@ -32,7 +31,6 @@ requireXStateParts(Object.entries(functions).flatMap(([name, value]) => (typeof 
 
 export const {
   and,
-  assign,
   createActor,
   createMachine,
   fromCallback,

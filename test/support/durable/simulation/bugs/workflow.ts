@@ -143,7 +143,7 @@ const defineWorkflow = (name: string, host: Host) => {
 };
 
 export const singletonName = 'desk';
-export const keyedName = 'flow';
+const keyedName = 'flow';
 
 /** Passes events on through its outbox. */
 export const courier = defineActor({
