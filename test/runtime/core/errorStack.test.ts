@@ -2,8 +2,16 @@ import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { errorStack } from '../../../runtime/core/errorStack.ts';
 import { toExitReason, UnitStateError } from '../../../runtime/core/errors.ts';
+import { tokenOf } from '../../../runtime/durable/record.ts';
 
-const runtimeFile = new URL('../../../runtime/core/instance/instance.ts', import.meta.url).href;
+/** A file of the runtime, as stacks name it. That depends on whether the tests run the source or the build. */
+const runtimeFile = ((): string => {
+  try {
+    return tokenOf('order', '');
+  } catch (error) {
+    return /\((.+):\d+:\d+\)/.exec(String((error as Error).stack))?.[1] ?? '';
+  }
+})();
 
 const withFrames = <T extends Error>(error: T, ...frames: string[]): T =>
   Object.assign(error, {

@@ -49,7 +49,7 @@ export const fieldRows = {
   },
   answers: { works: [() => ({ 'subject.ping': async () => ({}) })], refused: [{}], refusedBy: liveOnly },
   serves: { works: [() => []], refused: [[]], refusedBy: liveOnly },
-  defers: { works: [['later']], refused: ['later', ['unknown']], refusedBy: liveOnly },
+  defers: { works: [['later']], refused: ['later', ['unknown']] },
   accepts: {
     works: [{ '~standard': { version: 1, vendor: 'test', validate: (value) => ({ value: { ...value } }) } }],
     refused: [{}],

@@ -105,7 +105,7 @@ it('a validator that joins later gets a server, which the others find through th
   const own = natsConfig(configOf(name, next));
   expect(routes(own)).toContain('v1.example.com:6222');
   // JetStream runs only on the initial servers.
-  expect([own.includes('jetstream'), natsConfig(configOf('validator-2', next)).includes('jetstream')]).toEqual([
+  expect([own.includes('store_dir'), natsConfig(configOf('validator-2', next)).includes('store_dir')]).toEqual([
     false,
     true,
   ]);
