@@ -1,7 +1,7 @@
 /** Removes stack traces from the errors and events in table cells, and formats them for display below a table. */
 import { toSingleLine } from '../../protocol/text.ts';
 import type { Paint } from '../output.ts';
-import { plain } from './text.ts';
+import { displayWidth, plain } from './text.ts';
 
 const stackFramePattern = /\n[ \t]+at [^\n]*/g;
 
@@ -11,6 +11,16 @@ export const withoutStackTrace = (message: string): string => toSingleLine(messa
 export const stackLines = (stack: string, indent: string): readonly string[] =>
   stack.split('\n').map((line) => indent + plain(line));
 
+/** Breaks a line at any character, because a file path has no spaces and must not be cut off. */
+const breakLine = (line: string, width: number): readonly string[] => {
+  const lines = [''];
+  for (const character of line) {
+    const last = lines.pop() ?? '';
+    lines.push(...(displayWidth(last + character) <= width ? [last + character] : [last, `      ${character}`]));
+  }
+  return lines;
+};
+
 /** The number of dead letters that are named above their stack. */
 const labelsMax = 5;
 
@@ -19,6 +29,7 @@ export const distinctStackLines = <Letter extends { readonly stack?: string | un
   letters: readonly Letter[],
   labelOf: (letter: Letter) => string,
   paint: Paint,
+  width = Number.POSITIVE_INFINITY,
 ): readonly string[] => {
   const labelsByStack = new Map<string, Set<string>>();
   for (const letter of letters)
@@ -27,7 +38,7 @@ export const distinctStackLines = <Letter extends { readonly stack?: string | un
   return [...labelsByStack].flatMap(([stack, labels]) => {
     const omittedText = labels.size > labelsMax ? ` and ${labels.size - labelsMax} more` : '';
     const heading = `Error of ${[...labels].slice(0, labelsMax).join(', ')}${omittedText}:`;
-    return ['', paint('bold', plain(heading)), ...stackLines(stack, '  ')];
+    return ['', paint('bold', plain(heading)), ...stackLines(stack, '  ').flatMap((line) => breakLine(line, width))];
   });
 };
 

@@ -36,7 +36,7 @@ export const run = async (context: Context, args: Arguments<'dead-letters'>): Pr
       ? 'no dead letters'
       : [
           ...tableLines(deadLetterColumns(clock.now()), deadLetters.letters, output),
-          ...distinctStackLines(deadLetters.letters, ({ to }) => to, paint),
+          ...distinctStackLines(deadLetters.letters, ({ to }) => to, paint, output.width),
         ].join('\n'),
   );
   if (!output.json) for (const line of truncationNotes(deadLetters)) output.message(line);

@@ -105,7 +105,7 @@ const printPage = ({ output }: Context, page: DeadLetterPage): ExitCode => {
       ? 'no stored dead letters'
       : [
           ...tableLines(columns, page.letters, output),
-          ...distinctStackLines(page.letters, ({ number }) => `#${number}`, paint),
+          ...distinctStackLines(page.letters, ({ number }) => `#${number}`, paint, output.width),
         ].join('\n'),
   );
   const omittedCount = page.total - page.letters.length;
