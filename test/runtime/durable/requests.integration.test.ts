@@ -134,6 +134,7 @@ describe.each(['SQLite', 'NATS'] as const)('on %s', (kind) => {
           reason: 'crashed',
           event: { type: 'book', seats: -2, note },
           error: 'no -2 seats',
+          stack: expect.stringContaining('no -2 seats'),
         },
       ],
     ]);
@@ -182,7 +183,14 @@ describe.each(['SQLite', 'NATS'] as const)('on %s', (kind) => {
   test('an event that is too large fails as unsendable', async () => {
     const { ask } = await open();
     const large = { type: 'book', seats: 1, note: 'x'.repeat(1_200_000) } as const;
-    expect(await ask('large').request(large)).toEqual({ outcome: 'failed', reason: 'unsendable' });
+    expect(await ask('large').request(large)).toEqual({
+      outcome: 'failed',
+      reason: 'unsendable',
+      error: expect.objectContaining({
+        code: 'RECORD_TOO_LARGE',
+        message: expect.stringContaining('limit of 1000000'),
+      }),
+    });
   });
 });
 

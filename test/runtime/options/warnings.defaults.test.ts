@@ -35,7 +35,7 @@ test.each([
   ['unknown', 'reopen', 1],
   ['known', 'close', 0],
 ])(
-  'an outbox event that the receiver ignores is reported if it becomes a dead letter: %s',
+  'an outbox event that the receiver ignores becomes a dead letter, with a warning if its type is unknown: %s',
   async (name, type, count) => {
     const warnings = captureWarnings();
     const { clock, settle, start } = createDeployment('a local store');
@@ -49,7 +49,7 @@ test.each([
     const { system } = await start([keyed(receiver), keyed(sender)]);
     for (const _ of ['first', 'second']) await settle(system.actor(sender, 'a').send({ type: 'go' }));
     await clock.advance(1_000);
-    expect((await settle(system.deadLettersOf(receiver).list())).letters).toHaveLength(2 * count);
+    expect((await settle(system.deadLettersOf(receiver).list())).letters).toHaveLength(2);
     expect(warnings).toEqual(Array(count).fill(expect.stringContaining(`An outbox event for '${name}' became a dead`)));
   },
 );

@@ -1,5 +1,6 @@
 /** Tests that the invariants of forward secrecy hold, and that each one fails when its measure is removed. */
 // @module-tag slow
+// @spies-on-modules
 import { afterEach, expect, test, vi } from 'vitest';
 import { assign, setup } from 'xstate';
 import { askNode } from '../../../actors/application/api.ts';

@@ -11,8 +11,9 @@ const root = join(import.meta.dirname, '../../..');
 const dist = join(root, 'dist/');
 const isTest = (path: string): boolean => /(^|\/)test\//.test(relative(root, path));
 
-/** Vitest can mock a module only in code that it loads itself. */
-const replacesModules = (path: string): boolean => /^vi\.mock\(/m.test(readFileSync(path, 'utf8'));
+/** Vitest can mock a module, or spy on its exports (`// @spies-on-modules`), only in code that it loads itself. */
+const replacesModules = (path: string): boolean =>
+  /^(?:vi\.mock\(|\/\/ @spies-on-modules)/m.test(readFileSync(path, 'utf8'));
 
 const resolveBuiltFile = (id: string, importer: string): string | undefined => {
   // Tests pass connections and errors to the product, so they use the copy of nats.js that is compiled into it.
