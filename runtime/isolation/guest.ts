@@ -95,6 +95,8 @@ class Guest {
       this.#updateObserver();
       instance.start();
       this.#port.send({ type: 'state', state: instance.view().state });
+      // A singleton replays its stored deferred events after its start, and must not wait for a further event to do so.
+      if (transaction !== undefined && instance.hasDeferredEvents) instance.fireOverdue();
       for (const event of this.#eventsBeforeStart.splice(0)) this.#deliver(event);
     } catch (error) {
       if (error instanceof StartDeclinedError) this.#exit(() => this.#port.send({ type: 'ignored' }));

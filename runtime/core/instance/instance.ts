@@ -487,6 +487,10 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     return !isBusy && timers <= timersMax;
   }
 
+  get hasDeferredEvents(): boolean {
+    return Boolean(this.#deferredEvents?.size);
+  }
+
   get hasTask(): boolean {
     return this.#parts.engine.hasTask;
   }
