@@ -49,7 +49,8 @@ test.each([
     const { system } = await start([keyed(receiver), keyed(sender)]);
     for (const _ of ['first', 'second']) await settle(system.actor(sender, 'a').send({ type: 'go' }));
     await clock.advance(1_000);
-    expect((await settle(system.deadLettersOf(receiver).list())).letters).toHaveLength(2);
+    // The receiver handles the first `close`, and ignores only the second.
+    expect((await settle(system.deadLettersOf(receiver).list())).letters).toHaveLength(1 + count);
     expect(warnings).toEqual(Array(count).fill(expect.stringContaining(`An outbox event for '${name}' became a dead`)));
   },
 );
