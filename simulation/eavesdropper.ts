@@ -135,7 +135,8 @@ export class Eavesdropper {
     const pseudonym = toHex(pseudonymOf(featureKey, epoch, counter));
     if (this.#byPseudonym.has(pseudonym)) return;
     const nonce = toHex(context.nonce);
-    const [deviceMac, validatorMac] = [toHex(context.deviceMac), toHex(context.validatorMac)];
+    const deviceMac = toHex(context.deviceMac);
+    const validatorMac = toHex(context.validatorMac);
     const earlierKeys = this.#byNonce.get(nonce);
     const isExempt = this.#sentNonces.get(nonce) === true || earlierKeys?.isExempt === true;
     const keys = { epoch, deviceMac, pseudonym, validatorMac, atMs: this.#cluster.clock.elapsed(), isExempt };

@@ -14,7 +14,7 @@ import type { SecretRecords, Store } from '../../storage/store.ts';
 const secretBytes = 32;
 const checkedBytes = 4 + secretBytes;
 const recordBytes = checkedBytes + 8;
-/** Records are added in groups of this size, so that a disk that fills up later still has room for new secrets. */
+/** Records are added in groups of this size, so that a disk that fills up later still has space for new secrets. */
 const recordsPerAllocation = 8;
 
 export interface EpochSecret {

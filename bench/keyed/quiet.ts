@@ -21,7 +21,8 @@ const measureBusyMs = async (quietMs: number): Promise<number> => {
   const startMs = performance.now();
   let busyMs = 0;
   for (let lastBusyAtMs = startMs; performance.now() - lastBusyAtMs < quietMs; ) {
-    const [sampledAtMs, idleMs] = [performance.now(), readIdleMs()];
+    const sampledAtMs = performance.now();
+    const idleMs = readIdleMs();
     if (sampledAtMs - startMs > periodsMax * quietMs)
       throw new BenchError('the system did not become quiet; run the benchmark on an idle machine');
     await sleep(sampleMs);

@@ -35,7 +35,8 @@ export const loginsCheck = async (servers: readonly ServerListeners[], clock: Cl
     verdicts[index] === 'closed' && ports[index]?.kind === 'client' ? 'unknown' : verdicts[index];
   const portsWith = (verdict: LoginVerdict): readonly string[] =>
     ports.flatMap(({ host, kind, port }, index) => (verdictAt(index) === verdict ? `${host}:${port} (${kind})` : []));
-  const [openPorts, untestedPorts] = [portsWith('admits'), portsWith('unknown')];
+  const openPorts = portsWith('admits');
+  const untestedPorts = portsWith('unknown');
   if (openPorts.length > 0)
     return warn(
       'logins',

@@ -142,7 +142,8 @@ export const noSilentDowngrade: Invariant = {
     return {
       look: () => {
         const { deviceMac, pseudonym, validatorMac } = eavesdropper.latestKeys ?? {};
-        const [device, validator] = [nodeWithMac(deviceMac), nodeWithMac(validatorMac)];
+        const device = nodeWithMac(deviceMac);
+        const validator = nodeWithMac(validatorMac);
         if (++checkCount % checksPerOldFormRequest !== 0 || device === undefined || validator === undefined) return;
         void cluster.ask(validator, 'keys.get', { pseudonym, own: true }, device).catch(ignoreIsochronError);
       },

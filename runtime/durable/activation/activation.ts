@@ -275,7 +275,7 @@ export class Activation<R extends Runner> {
     return outcomes;
   }
 
-  /** Like `execute`, but does nothing if the record has no space left at all, because the actor would stall for ever. */
+  /** Like `execute`, but does nothing if the record has no space left at all, because the actor would stall forever. */
   async #executeIfSpace(run: (runner: R) => void): Promise<void> {
     const runWithRequests = (runner: R) => andThen(runner.record.requests.load(), () => run(runner));
     await new Promise((resolve, reject) => {

@@ -83,7 +83,7 @@ export class DeadLetterStore implements StoredDeadLetters {
     // asynchronous, so its result appears in the following scrape.
     const failures = new FailureCount(storage);
     this.#stopUpdatingGauge = world.metrics.beforeRead(() => void this.#updateGauge(failures.count()));
-    // A process whose metrics nobody reads must not read a long queue.
+    // A long queue is counted only when the metrics are requested, because that reads every letter.
     void this.#updateGauge(
       storage.count().then((total) => (total > eagerCountMax ? undefined : total && failures.count())),
     );

@@ -227,7 +227,7 @@ describe('on SQLite', { tags: 'slow' }, () => {
     return node;
   };
 
-  test('an upgrade keeps the valid keys and leaves no key in any file, also after a rollback', () => {
+  test('an upgrade keeps the valid keys and leaves no key in any file, even after a rollback', () => {
     const { reopen, filesWith } = setUp();
     const store = reopen();
     for (let upgrade = 0; upgrade < 2; upgrade++) {

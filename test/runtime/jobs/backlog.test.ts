@@ -172,7 +172,7 @@ describe('during an outage', { tags: 'slow' }, () => {
     expect([started, process.logged('job_unconfirmed')]).toEqual([[1], []]);
   });
 
-  test('a submission that is given up is logged', async () => {
+  test('a submission that is abandoned is logged', async () => {
     const { process, clock } = await timeOut();
     await clock.advance(660_000);
     expect(process.logged('job_unconfirmed')).toHaveLength(1);
