@@ -17,7 +17,7 @@ import type { FeatureConfig } from '../../protocol/messages.ts';
 import { BandwidthCheck, tooLittleBandwidthMessage } from '../../protocol/radio/bandwidth.ts';
 import { pilotTimes } from '../../protocol/time/featureConfig.ts';
 import { delay } from '../../timing/waiting.ts';
-import { clusterNow, configFact, epochTiming, membersFact } from '../facts.ts';
+import { clockFact, clusterNow, configFact, epochTiming, membersFact } from '../facts.ts';
 import { tryStore } from '../tryStore.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { deliveryDelayMaxMs, type Interval, type LoggedFrame } from './frameLog.ts';
@@ -272,7 +272,8 @@ export class SamplingSession {
    * because after a fault it may measure a window that is already over.
    */
   #isNearWindow({ endMs, startMs }: Interval): boolean {
-    const offsetMs = this.#now() - this.#world.clock.elapsed();
+    const { clock, facts } = this.#world;
+    const offsetMs = facts.get(clockFact)?.baseMs ?? clock.now() - clock.elapsed();
     const window = this.#nextWindowFrom(startMs + offsetMs - decodingMarginMs - this.#config().measurementWindowMs);
     return window.startMs - decodingMarginMs <= endMs + offsetMs;
   }
@@ -313,7 +314,11 @@ export class SamplingSession {
   #needsReopen(): boolean {
     if (this.receiver.format !== 'iq' || this.#trainingPattern === undefined) return false;
     const { trainingPattern } = this.#config().pilotPlan;
-    return trainingPattern !== this.#trainingPattern && !equalBytes(trainingPattern, this.#trainingPattern);
+    if (trainingPattern === this.#trainingPattern) return false;
+    if (!equalBytes(trainingPattern, this.#trainingPattern)) return true;
+    // This runs for every block of samples, so an equal copy is compared only once.
+    this.#trainingPattern = trainingPattern;
+    return false;
   }
 
   async #openSource(signal: AbortSignal, gate: SampleGate): Promise<CsiSource> {

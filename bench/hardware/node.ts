@@ -57,7 +57,8 @@ const createCluster = (folder: string): string => {
 const feedPipe = async (path: string, frame: Uint8Array, { clock }: RealCluster, signal: AbortSignal) => {
   const pipe = new Socket({ fd: openSync(path, constants.O_RDWR | constants.O_NONBLOCK), readable: false });
   for (let dueMs = clock.elapsed(); !signal.aborted; dueMs += frameMs) {
-    if (dueMs > clock.elapsed()) await sleepUnlessAborted(clock, dueMs - clock.elapsed(), signal);
+    const waitMs = dueMs - clock.elapsed();
+    if (waitMs > 0) await sleepUnlessAborted(clock, waitMs, signal);
     if (pipe.writableLength < bytesPerSecond) pipe.write(frame);
   }
   pipe.destroy();

@@ -36,7 +36,7 @@ const measureBusyMs = async (quietMs: number): Promise<number> => {
 };
 
 /**
- * Runs a load on a quiet system,. In the result, `perSecond` includes the deferred work, but not the pauses before it.
+ * Runs a load on a quiet system. In the result, `perSecond` includes the deferred work, but not the pauses before it.
  */
 export const measureUntilQuiet = async (
   run: () => Promise<LoadResult>,

@@ -59,11 +59,13 @@ export class BlockAutocorrelator {
       let sumQ = 0;
       // The first block has no predecessor. It is compared with itself, and no window begins there.
       const lag = block === 0 ? 0 : 2 * samplesPerBlock;
-      for (let index = from; index < from + 2 * samplesPerBlock; index += 2) {
+      const end = from + 2 * samplesPerBlock;
+      // This loop runs for every sample. With `| 0`, V8 omits the overflow check of each index.
+      for (let index = from; index < end; index = (index + 2) | 0) {
         const i = iq[index] as number;
-        const q = iq[index + 1] as number;
-        const previousI = iq[index - lag] as number;
-        const previousQ = iq[index - lag + 1] as number;
+        const q = iq[(index + 1) | 0] as number;
+        const previousI = iq[(index - lag) | 0] as number;
+        const previousQ = iq[(index - lag + 1) | 0] as number;
         re += previousI * i + previousQ * q;
         im += previousI * q - previousQ * i;
         power += i * i + q * q;

@@ -25,6 +25,13 @@ const sliceSamples = 8192;
  */
 const squaredCorrelationMin = 0.16;
 /**
+ * Neighbouring windows share most of their samples, so one probe can rule out this many windows on each side. Two
+ * blocks away, a preamble keeps about three quarters of its correlation, and the probe asks for less than half.
+ */
+const probeOffset = 2;
+const windowsPerProbe = 2 * probeOffset + 1;
+const probeCorrelationMin = squaredCorrelationMin / 5;
+/**
  * Number of blocks between the first window above the threshold and the window that lies entirely in the short field.
  */
 const risingEdgeBlocks = 10;
@@ -87,6 +94,7 @@ export class PreambleDetector {
 
   *#findPreambles(isEndOfStream: boolean): Generator<Preamble, void> {
     for (; this.#nextBlock < this.#autocorrelator.count; this.#nextBlock++) {
+      this.#skipNoise();
       if (!(this.#autocorrelator.squaredCorrelation(this.#nextBlock) >= squaredCorrelationMin)) continue;
       if (
         !isEndOfStream &&
@@ -103,6 +111,16 @@ export class PreambleDetector {
       const preamble = this.#examineCandidate(peakBlock);
       if (preamble !== undefined) yield preamble;
     }
+  }
+
+  /** Skips groups of windows whose middle one shows no trace of a short training field. */
+  #skipNoise(): void {
+    const autocorrelator = this.#autocorrelator;
+    const end = autocorrelator.count - windowsPerProbe;
+    let block = this.#nextBlock;
+    while (block < end && autocorrelator.squaredCorrelation(block + probeOffset) < probeCorrelationMin)
+      block += windowsPerProbe;
+    this.#nextBlock = block;
   }
 
   /**
