@@ -123,6 +123,11 @@ export interface Partition extends Ownership {
   readonly hasDueIndex?: boolean;
   /** Whether there may be due times beyond the range that `dueTimes` last read. */
   readonly hasUnreadDueTimes?: boolean;
+  /**
+   * Returns a time that divides a range after about `dueBatchSize` due times, or undefined if the range is small enough
+   * to be read at once. The result is an estimate, which affects only how much memory a scan needs.
+   */
+  findDueBatchEnd?(afterMs: number, untilMs: number): number | undefined;
   /** Called before a passivated actor's stored due time is left to a later scan. Returns false if no scan would find it. */
   leaveToScan?(token: string, dueMs: number): boolean;
   /** When an earlier owner began to apply `JoinOptions.deployment`, if it did not finish (rollout.ts). */

@@ -19,6 +19,9 @@ export const dueScanIntervalMs = 30_000;
 /** How far ahead a scan reads. Two intervals ensure that no due time is missed if the next scan is late. */
 export const dueLookAheadMs = 2 * dueScanIntervalMs;
 
+/** After a long downtime, overdue times are read in batches of about this size. */
+export const dueBatchSize = 1_000;
+
 export const queuePositions = { min: 5e10, max: 3e11 } as const;
 
 export const isQueuePosition = (dueMs: number): boolean => dueMs >= queuePositions.min && dueMs <= queuePositions.max;

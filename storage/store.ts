@@ -49,6 +49,8 @@ export interface DueIndex {
    * too.
    */
   keysBetween(prefix: string, afterMs: number | undefined, untilMs: number): readonly string[];
+  /** Returns the key with this zero-based index among those that are due in a range, in the order of their times. */
+  keyAt?(prefix: string, afterMs: number, untilMs: number, index: number): string | undefined;
   hasAfter(prefix: string, afterMs: number): boolean;
 }
 

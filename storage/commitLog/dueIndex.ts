@@ -19,7 +19,7 @@ import type { Clock } from '../../timing/clock.ts';
 import { coalesced } from '../../timing/promises.ts';
 import { inParallel } from '../distributed/readAll.ts';
 import type { ClockSkewCorrector } from '../distributed/recordTime.ts';
-import { correctDueMs, type DueRange, dueLookAheadMs, isInRange } from '../dueTimes.ts';
+import { correctDueMs, type DueRange, dueBatchSize, dueLookAheadMs, isInRange } from '../dueTimes.ts';
 import { DuePage, decodePage, type StoredPage } from './duePage.ts';
 import type { LogEntry } from './logEntry.ts';
 import { PageLocator } from './pageLocator.ts';
@@ -32,6 +32,8 @@ export type DueChange = readonly [token: string, dueMs: number | undefined];
 
 const pageBytesMax = 4_000;
 const concurrentReads = 16;
+/** One batch of overdue times loads at most about this many pages. */
+const pagesPerBatch = 16;
 const clockJumpMinMs = 1_000;
 
 interface DueIndexOptions {
@@ -138,6 +140,18 @@ export class DueIndex {
     });
   }
 
+  /** See `Partition.findDueBatchEnd`. */
+  findBatchEnd(afterMs: number, untilMs: number): number | undefined {
+    // The times are unknown until a scan has read the pages, so a large index begins with an empty batch.
+    if (this.#state === 'unread') return (this.#options.stamp?.pageCount ?? 0) > pagesPerBatch ? afterMs : undefined;
+    const findNth = (times: readonly number[], count: number): number =>
+      times.filter((dueMs) => isInRange(dueMs, { afterMs, untilMs })).sort((a, b) => a - b)[count - 1] ?? untilMs;
+    const loadedTimes = this.#pages.flatMap(({ dueTimes }) => [...(dueTimes?.values() ?? [])]);
+    const pageStarts = this.#pages.filter((page) => !isLoaded(page)).map(({ earliestMs }) => earliestMs);
+    const endMs = Math.min(findNth(loadedTimes, dueBatchSize), findNth(pageStarts, pagesPerBatch));
+    return endMs < untilMs ? endMs : undefined;
+  }
+
   /**
    * Applies the changes of a checkpoint, and returns the pages to write. Calls must not overlap, up to `onSaved`.
    * @param hasSpace false if the store is full, which marks the stored index as invalid until a later checkpoint
@@ -240,7 +254,9 @@ export class DueIndex {
   }
 
   #unloadIfDistant(page: DuePage): void {
-    page.unloadIfDistant(Math.max(this.#scannedUntilMs, this.#options.clock.now() + dueLookAheadMs));
+    const nowMs = this.#options.clock.now();
+    const isCatchingUp = this.#pages.length > pagesPerBatch && this.#scannedUntilMs < nowMs;
+    page.unloadIfDistant(isCatchingUp ? this.#scannedUntilMs : Math.max(this.#scannedUntilMs, nowMs + dueLookAheadMs));
   }
 
   /** Returns false if the stored pages do not match the stamp, or if there is no valid stamp. */

@@ -341,6 +341,10 @@ export class LogShard implements ShardStore {
     return dueTimes;
   }
 
+  findDueBatchEnd(afterMs: number, untilMs: number): number | undefined {
+    return this.#records.dueIndex.findBatchEnd(afterMs, untilMs);
+  }
+
   /** Rebuilds the index of activation times and the tombstone count from a scan of all records. */
   readonly #rebuildHints = coalesced(async (): Promise<void> => {
     if (await this.#records.dueIndex.load()) return;

@@ -78,6 +78,8 @@ export interface ShardStore {
   readonly hasDueIndex?: boolean;
   /** Returns the time of each actor's next activation, by token. */
   dueTimes(range: DueRange): Promise<ReadonlyMap<string, number>>;
+  /** See `Partition.findDueBatchEnd`. */
+  findDueBatchEnd?(afterMs: number, untilMs: number): number | undefined;
   /** Whether this process's retention period has been applied to all finished actors in the shard. */
   readonly isRetentionApplied?: boolean;
   markRetentionApplied?(): Promise<void>;

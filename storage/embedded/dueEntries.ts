@@ -6,7 +6,7 @@
  * has been set back since a due time was written.
  */
 import type { Clock } from '../../timing/clock.ts';
-import { type DueRange, queuePositions } from '../dueTimes.ts';
+import { type DueRange, dueBatchSize, queuePositions } from '../dueTimes.ts';
 import { isStoreError } from '../errors.ts';
 import { duePrefix, type Store, type StoreEntry } from '../store.ts';
 import { getOr, readEntries, readKeyBatches } from './storeAccess.ts';
@@ -91,6 +91,13 @@ export class DueEntries {
     this.#tokensWithDueTime ??= new Set();
     for (const token of dueTimes.keys()) this.#tokensWithDueTime.add(token);
     return dueTimes;
+  }
+
+  findBatchEnd(afterMs: number, untilMs: number): number | undefined {
+    const key = this.#store.dueIndex?.keyAt?.(this.#prefix, afterMs, untilMs, dueBatchSize - 1);
+    const endMs = key === undefined ? undefined : Number(this.#read(key));
+    // A damaged entry is read as 0, at which the scan would make no progress.
+    return endMs !== undefined && endMs > afterMs ? endMs : undefined;
   }
 
   #readRange({ afterMs, untilMs }: DueRange): Iterable<StoreEntry> {

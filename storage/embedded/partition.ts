@@ -183,6 +183,10 @@ export class LocalPartition implements Partition, Placement {
     return this.#dueEntries.scan(range);
   }
 
+  findDueBatchEnd(afterMs: number, untilMs: number): number | undefined {
+    return this.#dueEntries.findBatchEnd(afterMs, untilMs);
+  }
+
   /** A local store keeps no earlier versions of a record, so there is no background erasure to wait for. */
   async erased(): Promise<void> {}
 

@@ -36,6 +36,9 @@ const encodeFloat = (value: number): Buffer => {
 export const openDueIndex = (db: Database.Database, runQuery: <T>(query: () => T) => T): DueIndex | undefined => {
   if (queryValues(db, "SELECT 1 FROM sqlite_schema WHERE name = 'entry_due'").length === 0) return undefined;
   const selectBetween = db.prepare(`SELECT key ${dueAfterClauseSql} AND ${timeSql} <= ?`).raw();
+  const selectAt = db
+    .prepare(`SELECT key ${dueAfterClauseSql} AND ${timeSql} <= ? ORDER BY ${timeSql} LIMIT 1 OFFSET ?`)
+    .raw();
   const selectAnyDueAfter = db.prepare(`SELECT 1 ${dueAfterClauseSql} LIMIT 1`).raw();
   return {
     keysBetween: (prefix, afterMs, untilMs) => {
@@ -44,6 +47,10 @@ export const openDueIndex = (db: Database.Database, runQuery: <T>(query: () => T
         .flat()
         .map(String);
     },
+    keyAt: (prefix, afterMs, untilMs, index) =>
+      runQuery(() => selectAt.all([prefix, encodeFloat(afterMs), encodeFloat(untilMs), index]))
+        .flat()
+        .map(String)[0],
     hasAfter: (prefix, afterMs) => runQuery(() => selectAnyDueAfter.all([prefix, encodeFloat(afterMs)])).length > 0,
   };
 };

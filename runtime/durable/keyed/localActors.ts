@@ -30,6 +30,9 @@ const concurrentWakesMax = 128;
 /** An actor that is due while its partition is paused or being drained is checked again after this delay. */
 const pausedRetryMs = 1_000;
 
+/** One step of the wake-up queue. It never rejects. */
+type WakeStep = () => Promise<void> | void;
+
 interface OwnedActors {
   readonly active: Map<string, KeyedActor>;
   readonly dueTimes: DueTimes;
@@ -50,7 +53,7 @@ export class LocalActors implements PlacementListener {
   readonly #host: KeyedHost;
   readonly #reporter: FailureReporter;
   readonly #partitions = new Map<Partition, OwnedActors>();
-  readonly #wakeQueue = new Fifo<{ readonly partition: Partition; readonly token: string }>();
+  readonly #wakeQueue = new Fifo<WakeStep>();
   /** Whether an event of this type may start a task. */
   readonly #mayStartTask: (type: string) => boolean;
   /** When this process has to be done with all tasks, because it is stopping. */
@@ -199,13 +202,11 @@ export class LocalActors implements PlacementListener {
     this.#retentionSweep?.scheduleScan();
     // Start the clock that ages deduplication entries now, because it counts only the time since its first use.
     evidenceClockOf(partition);
-    const dueTimes = new DueTimes(partition.clock, (token) => {
-      this.#wakeQueue.put({ partition, token });
-      if (this.#runningWakeCount < concurrentWakesMax) void this.#drainWakeQueue();
+    const dueTimes = new DueTimes(partition.clock, (token) => this.#enqueue(() => this.#wake(partition, token)));
+    const scanner = new DueScanner(partition, this.#reporter, {
+      onDue: (token, dueMs) => this.#onScanned(partition, token, dueMs),
+      afterDueActors: (callback) => this.#enqueue(callback),
     });
-    const scanner = new DueScanner(partition, this.#reporter, (token, dueMs) =>
-      this.#onScanned(partition, token, dueMs),
-    );
     this.#partitions.set(partition, { active: new Map(), dueTimes, loader: new RecordLoader(partition), scanner });
     this.#host.settings.runner?.backlog.open(partition, {
       mayStart: () => partition.isHeld && this.#partitions.get(partition)?.drainer === undefined,
@@ -310,15 +311,21 @@ export class LocalActors implements PlacementListener {
     return actors;
   }
 
+  #enqueue(step: WakeStep): void {
+    this.#wakeQueue.put(step);
+    if (this.#runningWakeCount < concurrentWakesMax) void this.#drainWakeQueue();
+  }
+
   async #drainWakeQueue(): Promise<void> {
     this.#runningWakeCount++;
-    for (let next = this.#wakeQueue.take(); next !== undefined; next = this.#wakeQueue.take()) {
-      const { partition, token } = next;
-      if (partition.isHeld && !this.#rejectsNewTasks(partition))
-        await this.#activate(partition, token, keyOf(token))?.wake();
-      else this.#partitions.get(partition)?.dueTimes.set(token, partition.clock.now() + pausedRetryMs);
-    }
+    for (let step = this.#wakeQueue.take(); step !== undefined; step = this.#wakeQueue.take()) await step();
     this.#runningWakeCount--;
+  }
+
+  async #wake(partition: Partition, token: string): Promise<void> {
+    if (partition.isHeld && !this.#rejectsNewTasks(partition))
+      await this.#activate(partition, token, keyOf(token))?.wake();
+    else this.#partitions.get(partition)?.dueTimes.set(token, partition.clock.now() + pausedRetryMs);
   }
 
   /** Returns the actor in memory, and creates it if necessary. Returns undefined if the partition is not owned. */

@@ -273,6 +273,10 @@ export class Shard implements Partition {
     return this.#store.dueTimes(range);
   }
 
+  findDueBatchEnd(afterMs: number, untilMs: number): number | undefined {
+    return this.#store.findDueBatchEnd?.(afterMs, untilMs);
+  }
+
   get hasDueIndex(): boolean {
     return this.#store.hasDueIndex === true;
   }

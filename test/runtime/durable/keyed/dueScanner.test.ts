@@ -4,8 +4,10 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { assign, setup } from 'xstate';
 import { action, defineActor, keyed } from '../../../../index.ts';
 import { DueTimes } from '../../../../runtime/durable/keyed/dueTimes.ts';
+import { KeyedActor } from '../../../../runtime/durable/keyed/keyedActor.ts';
 import { createSeededRandom } from '../../../../runtime/world/random.ts';
 import { shardNames } from '../../../../storage/commitLog/names.ts';
+import { dueBatchSize } from '../../../../storage/dueTimes.ts';
 import { openApplicationStore } from '../../../../storage/sqlite/store.ts';
 import { createDeployment, takeoverMs } from '../../../support/durable/deployment.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
@@ -85,6 +87,35 @@ describe.each(['SQLite', 'a broker'] as const)('on %s', { tags: 'slow' }, (stora
   test.each(Array.from({ length: seedCount }, (_, index) => index + 1))('each timer fires on time (seed %i)', (seed) =>
     simulate(storage, seed),
   );
+
+  test('timers that became overdue during a downtime are read in batches, and all of them fire', async () => {
+    const { start, settle, clock, firedAtMs } = deploy(storage);
+    const random = createSeededRandom(1);
+    const count = 3.5 * dueBatchSize;
+    // Only a clock that has been set can show that a time is overdue.
+    await clock.advance(1.8e12);
+    const first = await start(0);
+    // Whole minutes make many timers due at the same time, also at the end of a batch.
+    const set = (number: number) =>
+      first
+        .alarm(`${number}`.padEnd(30, '-'))
+        .send({ type: 'set', delayMs: Math.ceil(5 + 60 * random.fraction()) * minuteMs });
+    await settle(Promise.all(Array.from({ length: count }, (_, number) => set(number))));
+    // A checkpoint moves the due times from the log to the index.
+    await clock.advance(20_000);
+    await first.stop();
+    await clock.advance(60 * minuteMs);
+    const read = vi.spyOn(DueTimes.prototype, 'setIfEarlier');
+    const wake = vi.spyOn(KeyedActor.prototype, 'wake');
+    onTestFinished(() => void vi.restoreAllMocks());
+    await start(0);
+    await clock.advance(takeoverMs);
+    expect(firedAtMs.size).toBeGreaterThan(0.85 * count);
+    const [laterWake = 0] = wake.mock.invocationCallOrder.slice(dueBatchSize / 2);
+    expect(read.mock.invocationCallOrder.filter((order) => order < laterWake).length).toBeLessThan(2.8 * dueBatchSize);
+    await clock.advance(6 * minuteMs);
+    expect(firedAtMs.size).toBe(count);
+  }, 120_000);
 
   test.each([0, 3_600_000, -3_600_000, -20_000])(
     'a distant timer needs no memory, and keeps its duration if the clock jumps by %i ms',
