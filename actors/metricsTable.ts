@@ -1,18 +1,21 @@
 /** The metrics of a node: those of the runtime, plus those of the node's own actors. */
 
 import { componentNames } from '../protocol/health.ts';
+import { authorisationExpiryMs } from '../protocol/membership/expiry.ts';
 import type { FactReader } from '../runtime/core/messaging/facts.ts';
 import { counter, gauge, type MetricTable, runtimeMetrics } from '../runtime/observability/metrics/metricsTable.ts';
 import type { Sample } from '../runtime/world/world.ts';
 import { deliveryMetrics } from './delivery/metrics.ts';
 import { clockFact, holdoverEpochsFact, leaderFact, skewFact } from './facts.ts';
 import { ledgerMetrics } from './ledger/sync/monitor.ts';
-import type { NodeWorld } from './world.ts';
+import { currentSnapshot } from './membership/currentSnapshot.ts';
+import type { NodeActorWorld, NodeWorld } from './world.ts';
 
 export const nodeMetrics = {
   ...runtimeMetrics,
   ...deliveryMetrics,
   ...ledgerMetrics,
+  admin_authorisation_expiry_timestamp_seconds: gauge("Unix time at which the administrator's authorisation expires."),
   air_beacons_total: counter('Beacons sent and received as UDP datagrams.', {
     way: '`said` (sent) or `caught` (received)',
   }),
@@ -86,6 +89,14 @@ const singleSeries = (value: number | null | undefined): readonly Omit<Sample, '
 
 const inSeconds = (ms: number | null | undefined): number | undefined =>
   ms === null || ms === undefined ? undefined : ms * secondsPerMs;
+
+export const registerAuthorisationMetric = (world: Pick<NodeActorWorld, 'memory' | 'metrics'>): void => {
+  world.metrics.beforeRead(() => {
+    const snapshot = currentSnapshot(world)?.snapshot;
+    const expiresAtMs = snapshot && authorisationExpiryMs(snapshot);
+    world.metrics.gauges('admin_authorisation_expiry_timestamp_seconds', singleSeries(inSeconds(expiresAtMs)));
+  });
+};
 
 /** Updates the epoch, term, leader and clock gauges from the node's facts whenever the metrics are read. */
 export const registerTimeMetrics = ({ clock, config, metrics }: NodeWorld, facts: FactReader): void => {

@@ -14,7 +14,7 @@ import { recordConnection } from './membership/duplicateNodes.ts';
 import { enforceRevocations } from './membership/enforcement.ts';
 import { membership } from './membership/membership.ts';
 import { presence } from './membership/presence.ts';
-import { registerTimeMetrics } from './metricsTable.ts';
+import { registerAuthorisationMetric, registerTimeMetrics } from './metricsTable.ts';
 import { childrenOf, type NodeParts } from './nodeChildren.ts';
 
 export interface NodeOptions extends Omit<SystemOptions, 'tree' | 'world'>, NodeParts {
@@ -39,6 +39,7 @@ export const createNode = (options: NodeOptions): System => {
   enforceRevocations({ ...world, facts: system.facts, memory: system.memory });
   system.facts.hear(clockFact, ({ synchronized }) => world.bus.setReady(synchronized));
   registerTimeMetrics(world, system.facts);
+  registerAuthorisationMetric({ metrics: world.metrics, memory: system.memory });
   publishActorEvents(world, system.notices);
   if (role === 'validator') publishClusterEvents(world, system.facts);
   if (role === 'validator') liveDeliveries.set(system, new LiveDeliveries(system, world.identity.name));

@@ -33,6 +33,21 @@ tests:
             exp_annotations:
               summary: "epoch on v1 keeps restarting; isochron tree shows its last exit reason"
 
+  # The authorisation expires 30 days and 5 minutes after the start, and is renewed after 10 minutes.
+  - interval: 1m
+    input_series:
+      - series: 'isochron_admin_authorisation_expiry_timestamp_seconds{cluster="site", instance="v1"}'
+        values: "2592300x9 31536000x5"
+    alert_rule_test:
+      - { eval_time: 4m, alertname: IsochronAuthorisationExpires, exp_alerts: [] }
+      - eval_time: 6m
+        alertname: IsochronAuthorisationExpires
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: site }
+            exp_annotations:
+              summary: "The administrator's authorisation for site expires within 30 days, or has expired; run: isochron membership renew"
+      - { eval_time: 11m, alertname: IsochronAuthorisationExpires, exp_alerts: [] }
+
   # The first failure fires an alert, whether its counter started at 0 or was created by that failure.
   - interval: 15s
     input_series:

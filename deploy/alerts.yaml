@@ -114,6 +114,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is running but is not a cluster member; stop it or add it again"
 
+      - alert: IsochronAuthorisationExpires
+        expr: max by (cluster) (isochron_admin_authorisation_expiry_timestamp_seconds) - time() < 30 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The administrator's authorisation for {{ $labels.cluster }} expires within 30 days, or has expired; run: isochron membership renew"
+
       - alert: IsochronTwoMachines
         expr: max by (cluster, member, machine) (isochron_namesakes) >= 0
         labels: { severity: critical }

@@ -28,6 +28,7 @@ import { socketPathProblem } from '../../cluster/service/listen.ts';
 import { isNodeRunning } from '../../cluster/status/localNode.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
+import { isRenewalDue } from '../../protocol/membership/expiry.ts';
 import { MembershipError, revokedKeysMax, type Snapshot } from '../../protocol/membership/types.ts';
 import { readShareHeader } from '../../protocol/tokens/groupKey.ts';
 import { openStore } from '../../storage/sqlite/store.ts';
@@ -36,9 +37,6 @@ import type { Clock } from '../../timing/clock.ts';
 import { nodeCommandFormatter } from '../healthReport.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 
-const dayMs = 24 * 3_600_000;
-/** `doctor` warns if the membership expires within this time. */
-const expiryWarningMs = 30 * dayMs;
 /** Minimum free space for a node's store and logs. */
 const freeBytesMin = 256 * 1_048_576;
 
@@ -111,7 +109,7 @@ const expiryCheck = (snapshot: Snapshot, nowMs: number, dir: string): CheckResul
   );
   const expiresAtMs = Math.min(...expiryTimesMs);
   const detail = `version ${seq}, ${members.length} members, valid until ${new Date(expiresAtMs).toISOString()}`;
-  return expiresAtMs - nowMs < expiryWarningMs
+  return isRenewalDue(expiresAtMs, nowMs)
     ? warn('membership', `${detail}${renewalHint(dir)}`)
     : ok('membership', detail);
 };

@@ -2,7 +2,7 @@
  * The health checks of a node process, and the HTTP probes that serve them (docs/health.md). A check with
  * `ready: false` fails the readiness probe, and a ready check with a `reason` is a warning.
  */
-import { clockFact, membersFact, presenceFact } from '../../actors/facts.ts';
+import { clockFact, clusterNow, membersFact, presenceFact } from '../../actors/facts.ts';
 import { oldFormPeers, refusesOldForm } from '../../actors/identity/keyExchange.ts';
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
 import { duplicateDetector, duplicateNodeText, duplicateStopReason } from '../../actors/membership/duplicateNodes.ts';
@@ -11,6 +11,7 @@ import { isCurrentGroupKeyRevoked } from '../../actors/tokens/groupKeys.ts';
 import type { NodeWorld } from '../../actors/world.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { type ComponentHealth, componentStatuses, type Fix, type HealthCheck } from '../../protocol/health.ts';
+import { describeDueRenewal } from '../../protocol/membership/expiry.ts';
 import type { Members } from '../../protocol/membership/types.ts';
 import { defaultThreshold, readShareHeader } from '../../protocol/tokens/groupKey.ts';
 import {
@@ -127,10 +128,19 @@ export const runNodeChecks = (
     checkSigning(world, system, members),
     ...checkRevocations(world, system),
     ...checkLostRevocations(system),
+    ...checkAuthorisation(world, system),
     // Keys cannot be late any more, but monitoring systems may expect the check.
     checkResult('keys', undefined),
     ...checkForwardSecrecy(world, system),
   ];
+};
+
+const checkAuthorisation = ({ clock }: HealthCheckWorld, system: NodeSystem): readonly HealthCheck[] => {
+  const snapshot = currentSnapshot(system)?.snapshot;
+  const dueRenewal = snapshot && describeDueRenewal(snapshot, clusterNow({ clock, facts: system.facts }));
+  if (dueRenewal === undefined) return [];
+  const fix = { advice: 'renew it on the admin workstation, with keys/system.nk', command: ['membership', 'renew'] };
+  return [{ name: 'authorisation', ready: true, reason: `the ${dueRenewal}`, fix }];
 };
 
 /** Names the peers that exchange keys without forward secrecy. The check passes, so as not to block upgrades. */

@@ -16,6 +16,7 @@ import { gatherPresence, type MemberPresence } from '../../../cluster/status/pre
 import { IsochronError } from '../../../protocol/errors.ts';
 import { macText } from '../../../protocol/identity/identity.ts';
 import { formatRfc3339Nano } from '../../../protocol/membership/envelope.ts';
+import { describeDueRenewal } from '../../../protocol/membership/expiry.ts';
 import type { Member, Snapshot } from '../../../protocol/membership/types.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments, Handler } from '../../arguments.ts';
@@ -103,7 +104,7 @@ const showMembership = async ({ output, ...caller }: Context): Promise<undefined
     [
       `Membership version ${seq} of cluster ${clusterId}, issued ${document.issuedAt}: ${formatCount(members.length, 'member')}, ${formatCount(revoked.length, 'revoked key')}.`,
       `The administrator authorisation is valid until ${document.adminUntil}.`,
-      ...renewHint(adminProof.validToNs, caller.clock.now()),
+      ...renewHint(snapshot, caller.clock.now()),
       '',
       ...tableLines(memberColumns, members, output),
     ].join('\n'),
@@ -118,17 +119,10 @@ const memberColumns: readonly TableColumn<Member>[] = [
   { title: 'KEY', text: ({ peerId }) => peerId, dropPriority: 1 },
 ];
 
-const nsPerDay = 86_400_000_000_000n;
-
-const expiryWarningDays = 30n;
-
-const renewHint = (expiresAtNs: bigint, nowMs: number): readonly string[] => {
-  const remainingNs = expiresAtNs - BigInt(Math.floor(nowMs)) * 1_000_000n;
-  if (remainingNs >= expiryWarningDays * nsPerDay) return [];
-  const expiryText = remainingNs > 0n ? 'expires soon' : 'has expired';
-  return [
-    `The administrator authorisation ${expiryText}; renew it with keys/system.nk: ${commandText(['membership', 'renew'])}`,
-  ];
+const renewHint = (snapshot: Snapshot, nowMs: number): readonly string[] => {
+  const dueRenewal = describeDueRenewal(snapshot, nowMs);
+  if (dueRenewal === undefined) return [];
+  return [`The ${dueRenewal}; renew it with keys/system.nk: ${commandText(['membership', 'renew'])}`];
 };
 
 // ── Status ──────────────────────────────────────────────────────────────────
@@ -144,8 +138,7 @@ const showStatus = async ({ output, ...caller }: Context): Promise<ExitCode> => 
   const rows = statuses.map(
     (ownStatus, index): MemberRow => ({ name: members[index]?.name ?? '', ...ownStatus, seen: view?.members[index] }),
   );
-  for (const hint of renewHint(currentMembership.snapshot.adminProof.validToNs, caller.clock.now()))
-    output.message(hint);
+  for (const hint of renewHint(currentMembership.snapshot, caller.clock.now())) output.message(hint);
   const removedNodes = listRemovedNodes(files.dir, currentMembership.snapshot);
   const names = removedNodes.map(({ name }) => name).join(', ');
   output.result({ cluster: files.config.cluster, nodes: [...rows, ...removedNodes] }, () =>

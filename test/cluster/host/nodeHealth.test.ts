@@ -1,7 +1,9 @@
-/** The token warnings that `isochron status` shows. */
+/** The warnings about tokens and keys that `isochron status` shows. */
 import { expect, test } from 'vitest';
 import { presenceFact } from '../../../actors/facts.ts';
+import { loadSnapshot } from '../../../actors/membership/currentSnapshot.ts';
 import { enforceRevocations } from '../../../actors/membership/enforcement.ts';
+import { registerAuthorisationMetric } from '../../../actors/metricsTable.ts';
 import { runNodeChecks } from '../../../cluster/host/nodeHealth.ts';
 import { withoutMember, withRevokedGroupKey, withRevokedMember } from '../../../protocol/membership/successor.ts';
 import type { SnapshotFields } from '../../../protocol/membership/types.ts';
@@ -34,6 +36,23 @@ test.each([
   [['mat', 'redeal'], [withRevokedMember(firstSnapshot, 'validator-1')]],
 ])('an incomplete revocation asks for %j', (command, changes) => {
   expect(checksAfter(...changes).map(({ fix }) => fix?.command)).toContainEqual(command);
+});
+
+test.each([
+  [31, undefined],
+  [29, expect.stringContaining('authorisation expires on')],
+  [-1, expect.stringContaining('authorisation expired on')],
+])('a renewal is asked for from a month before the expiry (%i days left)', (daysLeft, reason) => {
+  const node = new TestNode();
+  const { facts, world } = node;
+  const expiresAtMs = Number(loadSnapshot(world).snapshot.adminProof.validToNs / 1_000_000n);
+  node.setClock({ baseMs: expiresAtMs - daysLeft * 86_400_000 });
+  const system = { facts, memory: world.memory, tree: () => treeOf('validator-2') };
+  const checks = runNodeChecks({ ...world, bus: node.connect('validator-2') }, system, {});
+  expect(checks.find(({ fix }) => fix?.command?.includes('renew'))?.reason).toEqual(reason);
+  registerAuthorisationMetric(world);
+  const gauge = world.metrics.read().find(({ name }) => name === 'admin_authorisation_expiry_timestamp_seconds');
+  expect(gauge?.value).toBeCloseTo(expiresAtMs / 1_000);
 });
 
 const keyOf = (byte: number): string => encodeNkeyPublic(filled(32, byte));
