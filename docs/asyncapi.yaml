@@ -10484,6 +10484,9 @@ components:
         overdue:
           description: Lists only deliveries with an outstanding proof request.
           type: boolean
+        usability:
+          description: Also counts the usable shares, of one backup if `id` is given.
+          type: boolean
         before:
           description: The `next` value from the previous reply.
           type: integer
@@ -10519,6 +10522,53 @@ components:
           description: Number of shares with an outstanding proof request.
           type: integer
           minimum: 0
+        usable:
+          type: integer
+          minimum: 0
+          description: Number of confirmed shares of current backups that their holders can still use.
+        reshare_due:
+          type: array
+          items:
+            type: object
+            properties:
+              backup_id:
+                type: string
+                pattern: ^[0-9a-f]{32}$
+                description: 16 bytes, lower-case hex
+              threshold:
+                type: integer
+                minimum: 0
+              total:
+                type: integer
+                minimum: 0
+              usable:
+                type: integer
+                minimum: 0
+              lost:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    client_id:
+                      type: string
+                      pattern: ^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$
+                      description: Client name, such as alice.
+                    reason:
+                      type: string
+                      enum:
+                        - removed
+                        - key_replaced
+                        - proof_overdue
+                  required:
+                    - client_id
+                    - reason
+            required:
+              - backup_id
+              - threshold
+              - total
+              - usable
+              - lost
+          description: The backups that have lost a share, the most endangered first.
         deliveries:
           type: array
           items:

@@ -22,6 +22,7 @@ import { backUpIfDue, restoreDeliveries } from './storage/backups.ts';
 import { type Delivery, type DeliveryFilter, toDeliveryRecord } from './storage/records.ts';
 import { repair } from './storage/repair.ts';
 import { listExposedSecrets } from './storage/upgrade.ts';
+import { countUsableShares } from './usableShares.ts';
 
 type ServedMethod = Exclude<keyof typeof deliveryMethods, 'delivery.follow' | 'delivery.ready' | 'delivery.upgrade'>;
 
@@ -71,10 +72,12 @@ const listDeliveries = (server: ServerContext, request: VerbRequest<'delivery.li
   const counts = records.counts();
   const toEntry = (delivery: Delivery): DeliveryRecord => toListEntry(server, delivery);
   const requestedDelivery = id === undefined ? undefined : records.findDelivery(id);
+  const usability = request.usability ? countUsableShares(server, requestedDelivery?.backupId ?? id) : undefined;
   if (requestedDelivery !== undefined) {
     const displayNameFields = records.displayNames([requestedDelivery.backupId]);
     return {
       counts,
+      ...usability,
       deliveries: [toEntry(requestedDelivery)],
       ...displayNameFields,
       history: [...records.history(requestedDelivery)],
@@ -92,8 +95,12 @@ const listDeliveries = (server: ServerContext, request: VerbRequest<'delivery.li
   const page = {
     counts,
     overdue: countOverdueProofs(server),
+    ...usability,
     deliveries: deliveries.map(toEntry),
-    ...records.displayNames(deliveries.map(({ backupId }) => backupId)),
+    ...records.displayNames([
+      ...deliveries.map(({ backupId }) => backupId),
+      ...(usability?.reshare_due ?? []).map(({ backup_id }) => backup_id),
+    ]),
     ...(nextCursor === undefined ? {} : { next: nextCursor }),
   };
   if (clientId === undefined) return page;

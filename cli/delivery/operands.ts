@@ -24,9 +24,9 @@ export const parseClientName = (text: string): string => {
   return data;
 };
 
-/** Returns the clients listed in `--to`. */
-export const parseRecipients = (args: Arguments<'delivery'>): readonly string[] =>
-  (args.to?.split(',') ?? []).filter((name) => name.trim() !== '').map(parseClientName);
+/** Returns the clients listed in `--to`. Spaces do not separate names, so that `mary ann` is not two holders. */
+export const parseRecipients = (args: Pick<Arguments<'delivery'>, 'to'>): readonly string[] =>
+  (args.to?.split(/[,;\r\n]/) ?? []).filter((name) => name.trim() !== '').map(parseClientName);
 
 /** Formats a backup id with its name, if it has one. */
 export const formatBackupId = (id: string, names: Readonly<Record<string, string>> = {}): string =>

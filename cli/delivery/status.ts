@@ -8,10 +8,10 @@ import type { Context } from '../context.ts';
 import { exitCodes } from '../exitCodes.ts';
 import type { Colour } from '../output.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
-import { plain } from '../render/text.ts';
+import { formatCount, plain } from '../render/text.ts';
 import { dateTimeText } from '../times.ts';
 import { connectDeliveryService, type DeliveryConnection } from './connection.ts';
-import { parseBackupId, parseClientName, requireSingleOperand } from './operands.ts';
+import { formatBackupId, parseBackupId, parseClientName, requireSingleOperand } from './operands.ts';
 
 type Filter = Pick<VerbRequest<'delivery.list'>, 'status' | 'overdue'>;
 
@@ -43,7 +43,12 @@ export const status: Handler<'delivery'> = async (context, args) => {
         ...(cursor === undefined ? {} : { before: cursor }),
         ...(args.all ? { limit: deliveriesPerReplyMax } : {}),
       };
-      const page = await ask('delivery.list', () => ({ ...selection, ...filter, ...paging }));
+      const page = await ask('delivery.list', () => ({
+        ...selection,
+        ...filter,
+        ...paging,
+        usability: pages.length === 0,
+      }));
       pages.push(page);
       cursor = args.all ? page.next : undefined;
     } while (cursor !== undefined);
@@ -53,9 +58,10 @@ export const status: Handler<'delivery'> = async (context, args) => {
   const isComplete = args.all || pages.every(({ next }) => next === undefined);
   const { output } = context;
   const names = Object.assign({}, ...pages.map((page) => page.names));
-  output.result({ ...lastPage, deliveries, names }, () => {
+  const { reshare_due: resharesDue, usable } = pages[0] ?? {};
+  output.result({ ...lastPage, usable, reshare_due: resharesDue, deliveries, names }, () => {
     if (deliveries.length === 0) return 'no deliveries';
-    const columns = deliveryColumns(names);
+    const columns = deliveryColumns(names, resharesDue ?? []);
     const hasProofs = deliveries.some(({ asked_at, proven_at }) => (asked_at ?? proven_at) !== undefined);
     const lines = tableLines(hasProofs ? [...columns, proofColumn] : columns, deliveries, output);
     return [...lines, ...(lastPage?.history ? ['', ...tableLines(historyColumns, lastPage.history, output)] : [])].join(
@@ -63,15 +69,41 @@ export const status: Handler<'delivery'> = async (context, args) => {
     );
   });
   if (!isComplete) output.message(`showing the newest ${deliveries.length}; use --all for the full list`);
-  if (id === undefined && lastPage !== undefined) output.message(totalsText(lastPage));
+  if (id === undefined && lastPage !== undefined) output.message(totalsText({ ...lastPage, usable }));
+  for (const backup of resharesDue ?? []) output.warn(reshareWarning(backup, names));
   return exitCodes.ok;
 };
 
 const totalsText = ({
   counts: { PENDING, DELIVERED, CONFIRMED, FAILED },
   overdue: overdueCount = 0,
+  usable,
 }: DeliveryPage): string =>
-  `total: ${PENDING + DELIVERED} waiting, ${CONFIRMED} confirmed, ${FAILED} failed; ${overdueCount} proofs overdue`;
+  `total: ${PENDING + DELIVERED} waiting, ${CONFIRMED} confirmed, ${FAILED} failed; ${overdueCount} proofs overdue${usable === undefined ? '' : `; ${formatCount(usable, 'usable share')}`}`;
+
+type ReshareDue = NonNullable<DeliveryPage['reshare_due']>[number];
+
+const lossTexts: Readonly<Record<ReshareDue['lost'][number]['reason'], string>> = {
+  removed: 'was removed',
+  key_replaced: 'has a new key and has not confirmed the share since',
+  proof_overdue: 'has not answered a proof request',
+};
+
+const reshareWarning = (backup: ReshareDue, names: Readonly<Record<string, string>>): string => {
+  const { backup_id: backupId, lost, threshold, total, usable } = backup;
+  const causes = lost.map(({ client_id, reason }) => `${client_id} ${lossTexts[reason]}`).join('; ');
+  const advice =
+    usable < threshold
+      ? 'Too few remain for a reshare: have holders confirm any shares that they still have, or share the secret again'
+      : `A reshare is due: isochron delivery reshare ${backupId} --threshold ${threshold} --to <holders>`;
+  return `backup ${formatBackupId(backupId, names)} has ${usable} of ${total} shares usable, and needs ${threshold} (${causes}). ${advice}`;
+};
+
+const isUnusable = ({ backup_id, client_id, status }: ListedDelivery, resharesDue: readonly ReshareDue[]): boolean =>
+  status === 'CONFIRMED' &&
+  resharesDue.some(
+    (backup) => backup.backup_id === backup_id && backup.lost.some((share) => share.client_id === client_id),
+  );
 
 type DeliveryPage = VerbReply<'delivery.list'>;
 type ListedDelivery = DeliveryPage['deliveries'][number];
@@ -84,7 +116,10 @@ const colours: Readonly<Record<ListedDelivery['status'], Colour | undefined>> = 
 };
 
 /** Returns the columns. The NAME column appears only if a backup has a name. */
-const deliveryColumns = (names: Readonly<Record<string, string>>): readonly TableColumn<ListedDelivery>[] => [
+const deliveryColumns = (
+  names: Readonly<Record<string, string>>,
+  resharesDue: readonly ReshareDue[],
+): readonly TableColumn<ListedDelivery>[] => [
   { title: 'DELIVERY', text: ({ delivery_id }) => delivery_id },
   { title: 'CLIENT', text: ({ client_id }) => client_id },
   { title: 'BACKUP', text: ({ backup_id }) => backup_id, minWidth: 8, dropPriority: 2 },
@@ -93,8 +128,14 @@ const deliveryColumns = (names: Readonly<Record<string, string>>): readonly Tabl
     : [{ title: 'NAME', text: ({ backup_id }: ListedDelivery) => plain(names[backup_id] ?? '-'), minWidth: 8 }]),
   {
     title: 'STATE',
-    text: ({ is_replaced, status }) => (is_replaced ? 'REPLACED' : status),
-    colour: ({ is_replaced, status }) => (is_replaced ? undefined : colours[status]),
+    text: (delivery) => {
+      if (delivery.is_replaced) return 'REPLACED';
+      return isUnusable(delivery, resharesDue) ? 'UNUSABLE' : delivery.status;
+    },
+    colour: (delivery) => {
+      if (delivery.is_replaced) return undefined;
+      return isUnusable(delivery, resharesDue) ? 'red' : colours[delivery.status];
+    },
   },
   { title: 'RETRIES', text: ({ retry_count }) => String(retry_count), align: 'right' },
   {

@@ -44,7 +44,7 @@ const splitOptions = [
     summary: 'number of shares required to recover the secret',
     value: integerInRange(sharesMin, sharesMax),
   },
-  { name: 'to', summary: 'comma-separated list of holders', value: text('clients') },
+  { name: 'to', summary: 'the holders, separated by commas or with one name per line', value: text('clients') },
 ] as const satisfies readonly OptionSpec[];
 
 const holderOptions = [
@@ -206,8 +206,9 @@ const subcommands = [
     name: 'status',
     alias: 'list',
     summary: 'list deliveries',
-    description: 'Lists deliveries, newest first. Given a delivery id, it also shows the history of that delivery.',
-    json: '{counts, overdue, deliveries, names, history, next}',
+    description:
+      'Lists deliveries, newest first, counts the usable shares, and warns if a secret needs a reshare. Given a delivery id, it also shows the history of that delivery.',
+    json: '{counts, overdue, usable, reshare_due, deliveries, names, history, next}',
     args: [{ name: 'id', summary: 'a delivery id or backup id' }],
     options: [
       {

@@ -215,6 +215,24 @@ const deliveryCountsSchema = z.object({
 });
 export type DeliveryCounts = z.infer<typeof deliveryCountsSchema>;
 
+const shareUsabilitySchema = z.object({
+  usable: z.int().min(0).describe('Number of confirmed shares of current backups that their holders can still use.'),
+  reshare_due: z
+    .array(
+      z.object({
+        backup_id: backupId,
+        threshold: z.int().min(0),
+        total: z.int().min(0),
+        usable: z.int().min(0),
+        lost: z.array(
+          z.object({ client_id: clientNameSchema, reason: z.enum(['removed', 'key_replaced', 'proof_overdue']) }),
+        ),
+      }),
+    )
+    .describe('The backups that have lost a share, the most endangered first.'),
+});
+export type ShareUsability = z.infer<typeof shareUsabilitySchema>;
+
 const secondsSchema = z.number().min(0);
 
 const approvalSchema = z.object({
@@ -388,12 +406,14 @@ export const deliveryMethods = {
       client_id: clientNameSchema.optional(),
       status: statusSchema.optional(),
       overdue: z.boolean().optional().describe('Lists only deliveries with an outstanding proof request.'),
+      usability: z.boolean().optional().describe('Also counts the usable shares, of one backup if `id` is given.'),
       before: z.int().min(0).optional().describe('The `next` value from the previous reply.'),
       limit: z.int().min(1).max(deliveriesPerReplyMax).optional(),
     }),
     reply: z.object({
       counts: deliveryCountsSchema,
       overdue: z.int().min(0).optional().describe('Number of shares with an outstanding proof request.'),
+      ...shareUsabilitySchema.partial().shape,
       deliveries: z.array(deliveryRecordSchema),
       names: backupNamesSchema,
       history: z.array(deliveryStepSchema).optional(),

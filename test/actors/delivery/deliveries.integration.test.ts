@@ -360,3 +360,15 @@ test('combine appends the secret to stdout when that is redirected to a file', a
   const { stdout } = await promisify(execFile)('sh', ['-c', script, 'sh', ...command], { cwd: cli.root });
   expect(stdout).toBe('before\nthe secret');
 });
+
+test('status counts the usable shares, and warns that a reshare is due', async () => {
+  const { backup_id: backup } = await run('create', 'secret', '--threshold', '3', '--to', names.join('\r\n'));
+  for (const name of names)
+    await new DeliveryClient({ key: keyOf(name), transport: transports.NATS }).receive(backup, () => undefined);
+  await run('register', 'dave', '-o', 'new-dave.key', '--replace');
+  await run('remove', 'erin', '--yes');
+  expect(await run('status', backup)).toMatchObject({ usable: 3, reshare_due: [{ backup_id: backup }] });
+  const { stderr, stdout } = await cli.call('--dir', dir, 'delivery', 'status', backup);
+  expect(stdout.match(/UNUSABLE/g)).toHaveLength(2);
+  expect(stderr).toMatch(/3 of 5 shares usable.*dave has a new key.*A reshare is due/);
+});
