@@ -161,6 +161,15 @@ const replicateSubcommands = [
     examples: { 'isochron replicate remove ~/work --region us': 'lock out a lost laptop' },
   },
   {
+    name: 'rotate-key',
+    summary: 'replace the key of an encrypted sync group',
+    description:
+      'Generates a new key, gives it to the members, and revokes open invitations. Data that is already on the server keeps its old key.',
+    json: '{recipients, notes}',
+    args: [syncedFolderArgument],
+    examples: { 'isochron replicate rotate-key ~/work': 'replace a key that the server may know' },
+  },
+  {
     name: 'versions',
     summary: 'list old versions of files',
     description: 'Lists the earlier versions of files or folders that can be restored.',
@@ -172,8 +181,8 @@ const replicateSubcommands = [
     name: 'restore',
     summary: 'restore files to an earlier time',
     description:
-      'Restores files or folders to their state at a given time. The current content is kept as an old version.',
-    json: '{restored}, {coming} or {removed}',
+      'Restores files or folders to their state at a given time. The current content is kept as an old version. If the history is incomplete, the command first says so, and asks for confirmation on a terminal. It exits 1 if a version is missing or a file could not be restored.',
+    json: '{gap, text, paths} for each gap in the history, then {restored}, {coming} or {removed}',
     args: [pathsArgument],
     options: [
       {

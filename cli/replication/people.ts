@@ -1,9 +1,11 @@
-/** `isochron replicate people` lists the replicas of a sync group, and `replicate remove` removes one. */
+/** `isochron replicate people|remove|rotate-key` list the replicas of a sync group and control their access. */
+
 import { resolve } from 'node:path';
 import { UsageError } from '../../cluster/errors.ts';
 import { createShareCoordinator } from '../../replication/process/credentials.ts';
 import { fetchMembers, removeRegion, type ShareMembers } from '../../replication/process/members.ts';
 import { readReplicaConfig, saveShareKeys } from '../../replication/process/regionFile.ts';
+import { rotateGroupKey } from '../../replication/process/rotation.ts';
 import type { Arguments } from '../arguments.ts';
 import { confirm } from '../confirm.ts';
 import type { Context } from '../context.ts';
@@ -32,11 +34,12 @@ const replicaColumns = (nowMs: number): readonly TableColumn<ShareMembers['peopl
   { title: 'access', text: ({ may: access }) => (access === 'read' ? 'read' : 'read and write') },
   {
     title: 'state',
-    text: ({ atMs, isRunning }) => {
+    text: ({ atMs, isRunning, outage }) => {
+      if (outage !== undefined) return 'not syncing';
       if (isRunning) return 'running';
       return atMs === undefined ? 'never seen' : `last seen ${formatDuration(nowMs - atMs)} ago`;
     },
-    colour: ({ isRunning }) => (isRunning ? 'green' : 'yellow'),
+    colour: ({ isRunning, outage }) => (isRunning && outage === undefined ? 'green' : 'yellow'),
   },
 ];
 
@@ -70,4 +73,16 @@ export const removeReplica = async (context: Context, args: Arguments<'replicate
   output.result(removal, () => `'${replicaName}' ${effects.join(', and ')}`);
   for (const note of removal.notes) output.message(note);
   return exitCodes.ok;
+};
+
+export const rotateKey = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
+  const { clock, output } = context;
+  const { coordinator, replicaConfig } = openCoordinator(context, args);
+  const rotation = await rotateGroupKey(coordinator, replicaConfig, clock);
+  output.result(
+    rotation,
+    () => `'${replicaConfig.share}' has a new key, which was given to: ${rotation.recipients.join(', ')}`,
+  );
+  output.message('remove any of these replicas that you do not recognise; data stored earlier keeps its old key');
+  for (const note of rotation.notes) output.warn(note);
 };

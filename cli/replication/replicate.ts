@@ -12,6 +12,7 @@ import { startReplica } from '../../replication/process/region.ts';
 import {
   ensureReplicaConfig,
   isReplicated,
+  needsKeyRotation,
   type ReplicaConfig,
   type ReplicaSettings,
   readOrBuildReplicaConfig,
@@ -30,7 +31,7 @@ import { loginArguments } from '../loginOptions.ts';
 import { formatCount, plain } from '../render/text.ts';
 import { createReplicaInspector } from './inspector.ts';
 import { SyncReporter } from './reporter.ts';
-import { statusLines } from './statusText.ts';
+import { keyRotationWarning, statusLines } from './statusText.ts';
 import { listVersions, restorePaths } from './versions.ts';
 
 export const run = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> => {
@@ -204,6 +205,7 @@ const replicate = async (
     const subfolderNote = subfolders === undefined ? '' : `, limited to ${subfolders}`;
     const groupText = `'${syncGroup}'${isEncrypted ? ' (encrypted)' : ''}${subfolderNote}`;
     output.message(`syncing ${plain(folder)} as replica '${replicaName}' in the sync group ${plain(groupText)}`);
+    if (needsKeyRotation(readReplicaConfig(folder))) output.warn(plain(keyRotationWarning(folder)));
     if (healthUrl !== undefined)
       output.result(
         { region: replicaName, share: syncGroup, health: healthUrl },
@@ -275,6 +277,9 @@ const listReplicas = async (context: Context, args: Arguments<'replicate'>): Pro
 const remove = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode> =>
   (await import('./people.ts')).removeReplica(context, args);
 
+const rotateKey = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> =>
+  (await import('./people.ts')).rotateKey(context, args);
+
 const invite = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> =>
   (await import('./joining.ts')).printInvitation(context, args);
 
@@ -288,6 +293,7 @@ const subcommands: ReadonlyMap<string, typeof run> = new Map(
     people: listReplicas,
     list: listReplicas,
     remove,
+    'rotate-key': rotateKey,
     versions: listVersions,
     restore: restorePaths,
     'allow-deletions': allowDeletions,

@@ -21,12 +21,7 @@ import {
 } from '../../replication/host/hostFile.ts';
 import { invitationCredentials } from '../../replication/messages/hosting.ts';
 import { serverFolder } from '../../replication/messages/paths.ts';
-import {
-  encodeInvitation,
-  generateSealedKeys,
-  joinCommand,
-  secretBytes,
-} from '../../replication/process/invitation.ts';
+import { encodeInvitation, joinCommand, secretBytes } from '../../replication/process/invitation.ts';
 import { checkNameOption, findReplicatedFolder, syncGroupNameDefault } from '../../replication/process/regionFile.ts';
 import { runAsService } from '../../replication/process/service.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -166,6 +161,10 @@ const printServerInfo = (
     { share: syncGroup, line: invitationLine, command, untilMs: expiresAtMs, addresses: serverAddresses },
     () => command,
   );
+  if (ownValue(file.shares, syncGroup)?.isEncrypted)
+    output.message(
+      "\nThis invitation unlocks the group's first key. If others can read this machine's output, join with empty folders, and then run: isochron replicate rotate-key <folder>",
+    );
 };
 
 const applyHostOptions = (file: HostFile, args: Arguments<'replicate'>): HostFile => {
@@ -209,12 +208,12 @@ const ensureFirstInvitation = (
   const secret = random.bytes(secretBytes);
   const invitation = { key: invitationCredentials(secret).publicKey, may: 'write', isForAll: true } as const;
   const usesEncryption = isEncrypted || existingGroup?.isEncrypted === true;
-  const syncGroupKeys = usesEncryption ? generateSealedKeys(secret, syncGroup, random) : undefined;
+  // The first member seals the group key with this secret, so the server of an encrypted group must not keep it.
   const { untilMs: expiresAtMs } = handleInvite(
     host,
     syncGroup,
-    { ...invitation, ...(syncGroupKeys && { shareKey: syncGroupKeys }) },
+    invitation,
     usesEncryption ? { isEncrypted: true } : { secret: toHex(secret) },
   );
-  return { line: encodeInvitation({ ...invitationFields, secret }), untilMs: expiresAtMs };
+  return { line: encodeInvitation({ ...invitationFields, secret, isEncrypted: usesEncryption }), untilMs: expiresAtMs };
 };

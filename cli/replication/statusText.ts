@@ -44,11 +44,12 @@ const replicaColumns = (localStatus: RegionStatus, nowMs: number): readonly Tabl
   {
     title: 'state',
     text: (replica) => {
+      if (replica.isRunning && replica.outage !== undefined) return 'not syncing';
       if (replica.isRunning) return replica === localStatus ? 'this computer' : 'connected';
       if (replica === localStatus) return 'not running';
       return `${replica.isStopped ? 'stopped' : 'offline'} for ${formatDuration(Math.max(0, nowMs - replica.atMs))}`;
     },
-    colour: ({ isRunning }) => (isRunning ? 'green' : 'yellow'),
+    colour: ({ isRunning, outage }) => (isRunning && outage === undefined ? 'green' : 'yellow'),
   },
   {
     title: 'behind',
@@ -86,6 +87,9 @@ const formatOpenFile = ({
 const lowStorageWarning = (freeBytes: number): string =>
   `the server has only ${bytesText(freeBytes)} of storage left; free some disk space, or raise its limit with ${commandText(['replicate', 'serve', '--room'])}`;
 
+export const keyRotationWarning = (folder: string): string =>
+  `the server may know this group's key, because isochron 0.7 or earlier created it; a member with write access should run: ${commandText(['replicate', 'rotate-key', folder])}`;
+
 interface StatusLayout extends TableOptions {
   readonly nowMs: number;
   readonly folder: string;
@@ -106,6 +110,10 @@ export const statusLines = (status: RegionStatus, { folder, nowMs, ...options }:
   } = status;
   const warnings = [
     ...failures,
+    ...otherReplicas.flatMap(({ outage, region }) =>
+      outage === undefined ? [] : [`${region} cannot sync: ${outage}`],
+    ),
+    ...(status.needsKeyRotation ? [keyRotationWarning(folder)] : []),
     ...(access === 'read' ? [`this folder has read-only access to '${syncGroup}', so local changes are not sent`] : []),
     ...(server?.isNearlyFull ? [lowStorageWarning(server.freeBytes)] : []),
     ...status.unstoredFiles.map(

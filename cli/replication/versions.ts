@@ -1,13 +1,14 @@
 /** `isochron replicate versions` lists old versions of files, and `replicate restore` restores them. */
 
 import { existsSync } from 'node:fs';
-import { dirname, resolve } from 'node:path';
+import { dirname, isAbsolute, resolve } from 'node:path';
 import { shellQuote } from '../../cluster/commandText.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { type ControlReplies, callReplica } from '../../replication/process/controlApi.ts';
 import { findReplicatedFolder, toReplicatedPath } from '../../replication/process/regionFile.ts';
 import type { VersionView } from '../../replication/replica/status.ts';
 import type { Arguments } from '../arguments.ts';
+import { confirm } from '../confirm.ts';
 import type { Context } from '../context.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
@@ -30,21 +31,8 @@ export const locateFile = (cwd: string, path: string, folder?: string): FileInFo
   return { folder: root, path: toReplicatedPath(root, file) };
 };
 
-const toWholeSeconds = (atMs: number): number => Math.floor(atMs / 1_000);
-
-/**
- * Formats a time as `--at` accepts it. Milliseconds are included if another version was replaced in the same second.
- */
-const formatReplacedAt = (
-  { path, untilMs: replacedAtMs }: VersionView,
-  allVersions: readonly VersionView[],
-): string => {
-  const versionsInSameSecond = allVersions.filter(
-    (version) => version.path === path && toWholeSeconds(version.untilMs) === toWholeSeconds(replacedAtMs),
-  );
-  const time = timeText(replacedAtMs);
-  return `${localDate(replacedAtMs)} ${versionsInSameSecond.length > 1 ? time : time.slice(0, 'HH:MM:SS'.length)}`;
-};
+/** Formats a time as `--at` accepts it. With its milliseconds, the time selects exactly this version. */
+const formatReplacedAt = ({ untilMs }: VersionView): string => `${localDate(untilMs)} ${timeText(untilMs)}`;
 
 const changeText = ({ region: replicaName, type }: VersionView): string => {
   if (replicaName === '') return '';
@@ -52,7 +40,7 @@ const changeText = ({ region: replicaName, type }: VersionView): string => {
 };
 
 const versionColumns = (allVersions: readonly VersionView[], path: string): readonly TableColumn<VersionView>[] => [
-  { title: 'current until', text: (version) => formatReplacedAt(version, allVersions) },
+  { title: 'current until', text: formatReplacedAt },
   { title: 'replaced', text: changeText },
   { title: 'size', text: ({ size }) => bytesText(size), align: 'right' },
   { title: 'modified', text: ({ modifiedMs }) => dateMinuteText(modifiedMs) },
@@ -103,49 +91,67 @@ export const restorePaths = async (context: Context, args: Arguments<'replicate'
     throw new UsageError(`restore needs --at and a time, such as ${timeFormats}; see: isochron replicate versions`);
   const atMs = parsePastTime(timeOption, clock.now());
   if (atMs === undefined) throw new UsageError(`--at: expected a time such as ${timeFormats}, got '${timeOption}'`);
-  let isComplete = true;
   const { removeLater } = args;
-  for (const pathArgument of paths) {
+  const targets = paths.map((pathArgument) => {
     const { folder, path } = locateFile(cwd, pathArgument);
     const destination = resolveDestination(context, args, folder);
-    const target = { path, atMs, ...(destination === undefined ? {} : { to: destination }) };
-    if (args.dryRun) {
-      showPreview(
-        context,
-        pathArgument,
-        await callReplica(folder, { ask: 'preview', ...target }, context),
-        removeLater,
-      );
-      continue;
-    }
+    return { folder, pathArgument, request: { path, atMs, ...(destination === undefined ? {} : { to: destination }) } };
+  });
+  let hasGaps = false;
+  for (const { folder, pathArgument, request } of targets) {
+    const preview = await callReplica(folder, { ask: 'preview', ...request }, context);
+    showGaps(context, preview);
+    hasGaps ||= preview.gaps?.length !== 0;
+    if (args.dryRun) showPreview(context, pathArgument, preview, removeLater && preview.isPartial !== true);
+  }
+  if (args.dryRun) return exitCodes.ok;
+  // A restore outside the synced folder overwrites nothing, so it needs no confirmation.
+  const changesFolder = targets.some(({ request }) => !isAbsolute(request.to ?? ''));
+  if (hasGaps && changesFolder && !(await confirm(context, 'Restore anyway?'))) {
+    output.message('cancelled; nothing was changed');
+    return exitCodes.failure;
+  }
+  let isComplete = true;
+  for (const { folder, request } of targets) {
     const timer = clock.after(progressNoticeDelayMs, () =>
       output.message('waiting for file contents from other replicas'),
     );
-    const request = callReplica(
-      folder,
-      { ask: 'restore', ...target, ...(removeLater ? { removeLater } : {}) },
-      context,
-    );
-    const result = await request.finally(() => clock.cancel(timer));
-    for (const filePath of result.restored) output.result({ restored: filePath }, () => plain(filePath));
-    for (const filePath of result.coming)
-      output.result({ coming: filePath }, () => `${plain(filePath)}  (downloading from the server)`);
-    for (const failure of result.failed) output.warn(`${plain(failure.path)}: not restored: ${failure.reason}`);
-    for (const filePath of result.removed)
-      output.result(
-        { removed: filePath },
-        () => `${plain(filePath)}  (added later; removed and kept as an old version)`,
-      );
-    if (result.newer.length > 0)
-      output.message(
-        `${formatCount(result.newer.length, 'file')} written later and left unchanged: ${abbreviatedList(result.newer)}`,
-      );
-    if (result.isNewer)
-      output.message(`${plain(pathArgument)}: no version is that old, so the oldest known version was used`);
-    if (result.same > 0) output.message(`${formatCount(result.same, 'file')} unchanged since then`);
-    isComplete &&= result.failed.length === 0;
+    const reply = callReplica(folder, { ask: 'restore', ...request, ...(removeLater && { removeLater }) }, context);
+    const result = await reply.finally(() => clock.cancel(timer));
+    showResult(context, result);
+    const hasKeptLaterFiles = removeLater && result.newer.length > 0;
+    if (hasKeptLaterFiles) output.warn('files added later were kept, because the restore is incomplete');
+    if (hasKeptLaterFiles || result.failed.length > 0 || result.gaps?.some(({ cause }) => cause === 'missing'))
+      isComplete = false;
   }
   return isComplete ? exitCodes.ok : exitCodes.failure;
+};
+
+const showGaps = ({ output }: Context, { gaps }: ControlReplies['preview']): void => {
+  if (gaps === undefined)
+    output.warn(
+      'the history may be incomplete, because isochron 0.7 or earlier is syncing this folder; restart it first',
+    );
+  for (const { cause, paths, text } of gaps ?? []) {
+    const names = abbreviatedList(paths.map((path) => path || 'the whole folder'));
+    const countNote = paths.length > listedPathsMax ? ` (${formatCount(paths.length, 'path')})` : '';
+    output.warn(`the history of ${names}${countNote} is incomplete: ${text}`);
+    if (output.json) output.result({ gap: cause, text, paths }, () => '');
+  }
+};
+
+const showResult = ({ output }: Context, result: ControlReplies['restore']): void => {
+  for (const path of result.restored) output.result({ restored: path }, () => plain(path));
+  for (const path of result.coming)
+    output.result({ coming: path }, () => `${plain(path)}  (downloading from the server)`);
+  for (const { path, reason } of result.failed) output.warn(plain(`${path}: not restored: ${reason}`));
+  for (const path of result.removed)
+    output.result({ removed: path }, () => `${plain(path)}  (added later; removed and kept as an old version)`);
+  if (result.newer.length > 0)
+    output.message(
+      `${formatCount(result.newer.length, 'file')} written later and left unchanged: ${abbreviatedList(result.newer)}`,
+    );
+  if (result.same > 0) output.message(`${formatCount(result.same, 'file')} unchanged since then`);
 };
 
 /** Prints what a restore would do, without changing anything. */
@@ -171,7 +177,7 @@ const showPreview = (
   for (const [plannedAction, path] of lines)
     output.result({ would: plannedAction, path }, () => `${previewLabels[plannedAction]}  ${plain(path)}`);
   if (unchangedCount > 0) output.message(`${formatCount(unchangedCount, 'file')} unchanged since then`);
-  if (lines.length === 0) output.message(`${plain(pathArgument)} has not changed since then`);
+  if (lines.length === 0 && !preview.gaps?.length) output.message(`${plain(pathArgument)} has not changed since then`);
 };
 
 /** The text label for each planned action. The keys are the values of the `would` field in the JSON output. */

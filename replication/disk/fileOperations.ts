@@ -9,6 +9,7 @@ import {
   linkSync,
   lstatSync,
   openSync,
+  readlinkSync,
   readSync,
   renameSync,
   rmdirSync,
@@ -31,13 +32,25 @@ export const linkOrCopy = (file: string, target: string): void => {
   }
 };
 
-export const isNotFoundError = (error: unknown): boolean => ['ENOENT', 'ENOTDIR'].includes(systemCodeOf(error));
+/** Whether a path does not exist. An ancestor may have been replaced by a file, or by a link that forms a loop. */
+export const isNotFoundError = (error: unknown): boolean =>
+  ['ENOENT', 'ENOTDIR', 'ELOOP'].includes(systemCodeOf(error));
 
 /** Returns undefined if the path is missing or inaccessible. */
 export const tryLstat = (path: string): BigIntStats | undefined => {
   try {
     return lstatSync(path, { bigint: true, throwIfNoEntry: false });
   } catch {
+    return undefined;
+  }
+};
+
+/** Returns undefined if the path is missing, inaccessible or not a link. */
+export const tryReadLink = (path: string): string | undefined => {
+  try {
+    return tryLstat(path)?.isSymbolicLink() ? readlinkSync(path) : undefined;
+  } catch {
+    // The link was replaced between the two calls.
     return undefined;
   }
 };

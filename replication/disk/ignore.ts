@@ -188,6 +188,10 @@ export class EffectiveRules {
     return Math.max(1, this.#changedAtMs + gracePeriodMs - this.#clock.elapsed());
   }
 
+  get isUnreadable(): boolean {
+    return Object.values(this.#texts).some((text) => text instanceof FileError);
+  }
+
   get problems(): IgnoreRules['problems'] {
     return this.#rules.problems;
   }

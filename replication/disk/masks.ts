@@ -3,11 +3,11 @@
  * hides them is called a mask. There are three kinds: an unrelated disk mounted over a directory, one of the folder's
  * disks being unmounted, and a directory replaced by a symlink that points outside the folder.
  */
-import { existsSync, lstatSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
+import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, relative, resolve, sep } from 'node:path';
 import { isWithin } from '../messages/paths.ts';
 import type { Mask } from '../replica/disk.ts';
-import { tryLstat } from './fileOperations.ts';
+import { tryLstat, tryReadLink } from './fileOperations.ts';
 
 /** The Linux mount table. It also lists bind mounts within one device. */
 const mountTablePath = '/proc/self/mountinfo';
@@ -113,10 +113,7 @@ export class MaskTracker {
   }
 
   #readLinkTarget(path: string): string | undefined {
-    const absolutePath = this.#absolutePath(path);
-    return lstatSync(absolutePath, { throwIfNoEntry: false })?.isSymbolicLink() === true
-      ? readlinkSync(absolutePath)
-      : undefined;
+    return tryReadLink(this.#absolutePath(path));
   }
 
   /** Returns the ID of every disk mounted inside the folder, by path. */

@@ -19,7 +19,6 @@ import {
   mkdirSync,
   openSync,
   readdirSync,
-  readlinkSync,
   renameSync,
   rmSync,
   statSync,
@@ -38,7 +37,15 @@ import { isWithin, joinPath, parentOf, pathProblem, privateDirName } from '../me
 import { collisionError, type Disk, type DiskEntry, type Mask, type TargetFile } from '../replica/disk.ts';
 import type { VersionHistory } from '../replica/history/history.ts';
 import { VersionArchive } from './archive.ts';
-import { isNotFoundError, readPart, removeDirectoryIfEmpty, setMode, setTimes, tryLstat } from './fileOperations.ts';
+import {
+  isNotFoundError,
+  readPart,
+  removeDirectoryIfEmpty,
+  setMode,
+  setTimes,
+  tryLstat,
+  tryReadLink,
+} from './fileOperations.ts';
 import { EffectiveRules } from './ignore.ts';
 import { DiskLockFiles } from './lockFiles.ts';
 import { MaskTracker, readMountPoints } from './masks.ts';
@@ -131,6 +138,10 @@ export class NodeDisk implements Disk {
 
   get pendingRulesDelayMs(): number {
     return this.#ignoreRules.waitMs;
+  }
+
+  get hasUnreadableRules(): boolean {
+    return this.#ignoreRules.isUnreadable;
   }
 
   get knownDisks(): ReadonlyMap<string, string> {
@@ -237,6 +248,8 @@ export class NodeDisk implements Disk {
     )
       return undefined;
     const kind = entryKind(stats);
+    const target = kind === 'link' ? tryReadLink(absolutePath) : '';
+    if (target === undefined) return undefined;
     const isFile = kind === 'file';
     const isPrivate = kind !== 'link' && (Number(stats.mode) & groupAndOtherReadBits) === 0;
     if (kind === 'folder' && stats.dev !== this.#rootDevice) this.#masks.trackOtherDisk(path);
@@ -246,12 +259,25 @@ export class NodeDisk implements Disk {
       modifiedMs: isFile ? Number(stats.mtimeMs) : 0,
       isExecutable: isFile && (Number(stats.mode) & ownerExecuteBit) !== 0,
       isPrivate,
-      target: kind === 'link' ? readlinkSync(absolutePath) : '',
+      target,
       stamp:
         kind === 'folder'
           ? directoryFingerprint(isPrivate)
           : `${stats.ino}:${stats.size}:${stats.mtimeNs}:${stats.ctimeNs}`,
     };
+  }
+
+  changedAtMs(path: string): number | undefined {
+    const stats = tryLstat(this.#absolutePath(path));
+    return stats && Number(stats.ctimeMs);
+  }
+
+  checkAccessible(path: string): void {
+    try {
+      lstatSync(this.#absolutePath(path), { throwIfNoEntry: false });
+    } catch (error) {
+      if (!isNotFoundError(error)) throw error;
+    }
   }
 
   isIgnored(path: string, isFolder = this.stat(path)?.kind === 'folder'): boolean {
@@ -316,7 +342,8 @@ export class NodeDisk implements Disk {
     const stats = tryLstat(absolutePath);
     if (stats !== undefined && !isSyncableType(stats))
       throw new ReplicationError('PATH_INVALID', `${path}: a pipe, socket or device exists at this path`);
-    if (existsSync(dirname(absolutePath))) accessSync(dirname(absolutePath), constants.W_OK | constants.X_OK);
+    // The parent may still be the file that a directory is about to replace.
+    if (this.#hasOnlyDirectoryAncestors(path)) accessSync(dirname(absolutePath), constants.W_OK | constants.X_OK);
     try {
       accessSync(absolutePath, constants.W_OK);
     } catch (error) {
@@ -469,10 +496,7 @@ export class NodeDisk implements Disk {
   #hasOnlyDirectoryAncestors(path: string): boolean {
     const parent = parentOf(path);
     if (parent === '') return true;
-    return (
-      lstatSync(this.#absolutePath(parent), { throwIfNoEntry: false })?.isDirectory() === true &&
-      this.#hasOnlyDirectoryAncestors(parent)
-    );
+    return tryLstat(this.#absolutePath(parent))?.isDirectory() === true && this.#hasOnlyDirectoryAncestors(parent);
   }
 }
 

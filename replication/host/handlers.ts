@@ -56,6 +56,10 @@ export const handleMemberRequest = (
       'NOT_ALLOWED',
       `this folder has read-only access to '${share}': ask a member with write access`,
     );
+  if (request.ask === 'revokeInvitations') {
+    updateShare(host, share, { invitations: [], secret: undefined });
+    return {};
+  }
   return request.ask === 'invite'
     ? handleInvite(host, share, request.invitation)
     : handleRemove(host, share, request.region);
@@ -125,18 +129,24 @@ const replicaNameTakenError = (share: string, region: string): ReplicationError 
  * @param invitationKey the public key derived from the invitation secret
  */
 export const handleJoin = (host: Host, invitationKey: string, payload: unknown): HostReply<'join'> => {
-  const { isChosen: isNameExplicit, key, region: requestedName } = joinSchema.parse(payload);
+  const { firstKey, isChosen: isNameExplicit, key, region: requestedName } = joinSchema.parse(payload);
   const nowMs = host.clock.now();
-  for (const [share, { invitations, people: members }] of Object.entries(host.file.shares)) {
+  for (const [share, { invitations, isEncrypted, people: members }] of Object.entries(host.file.shares)) {
     const invitation = invitations.find((candidate) => candidate.key === invitationKey && candidate.untilMs > nowMs);
     if (invitation === undefined) continue;
-    const { isForAll: isReusable = false, shareKey, usedBy } = invitation;
+    const { isForAll: isReusable = false, usedBy } = invitation;
     if (usedBy !== undefined && usedBy !== key) break;
+    const shareKey = invitation.shareKey ?? (isEncrypted ? firstKey : undefined);
+    if (isEncrypted && shareKey === undefined)
+      throw new ReplicationError(
+        'REGIONS_OUTDATED',
+        `the first member of '${share}' generates its key, which this version of isochron cannot do: update it, or join from an updated computer first`,
+      );
     const region = assignMemberName(share, members, key, requestedName, isNameExplicit);
     // Never downgrade an existing member's access, because any invitee could send that member's public key as `key`.
     const member = ownValue(members, region);
     const accessLevel = member?.may === 'write' && !member.isRemoved ? 'write' : invitation.may;
-    const redeemedInvitation = { ...invitation, ...(isReusable ? {} : { usedBy: key }) };
+    const redeemedInvitation = { ...invitation, ...(shareKey && { shareKey }), ...(isReusable ? {} : { usedBy: key }) };
     updateShare(host, share, {
       people: { ...members, [region]: { key, may: accessLevel, sinceMs: nowMs } },
       invitations: invitations.map((candidate) => (candidate === invitation ? redeemedInvitation : candidate)),

@@ -14,6 +14,7 @@ import type { HybridTime, VectorClock } from './clocks.ts';
 import { counterOf } from './clocks.ts';
 import { hashOf, inlineBytesMax } from './content.ts';
 import { ReplicationError } from './errors.ts';
+import { encodeLifetimeMarkers, type Lifetime, parseLifetimeMarker } from './lifetime.ts';
 import { pathProblem } from './paths.ts';
 
 /** Change types in sending order, deletions first. */
@@ -69,6 +70,8 @@ export interface ChangeEvent {
    * remain in conflict with the change.
    */
   readonly spares?: readonly string[];
+  /** Absent if the version was made or stored by release 0.7 or earlier. */
+  readonly lifetime?: Lifetime;
 }
 
 export const changeIdOf = ({ region, clock }: Pick<ChangeEvent, 'region' | 'clock'>): string =>
@@ -80,6 +83,10 @@ export const changeIdOf = ({ region, clock }: Pick<ChangeEvent, 'region' | 'cloc
  */
 export const detectedAtMs = ({ clock, region }: Pick<ChangeEvent, 'region' | 'clock'>): number =>
   counterOf(clock, region);
+
+/** Returns when a version began, in Unix ms on its author's clock. Without a lifetime, this is an estimate. */
+export const startOf = (change: ChangeEvent): number =>
+  change.lifetime?.sinceMs ?? Math.max(detectedAtMs(change), change.updatedAt.ms);
 
 /** Whether two versions have the same content. */
 export const isSameContent = (
@@ -124,8 +131,8 @@ const wireChangeSchema = z.tuple([
   z.boolean(),
   /**
    * IDs of the versions that this change leaves in conflict (`ChangeEvent.spares`). The list ends with `#`-prefixed
-   * strings that encode the permissions (since 0.3) and `contentClock` (since 0.4). Earlier releases ignore those
-   * strings as unknown IDs.
+   * strings that encode the permissions (since 0.3), `contentClock` (since 0.4) and `lifetime` (since 0.8). Earlier
+   * releases ignore those strings as unknown IDs.
    */
   z.array(z.string()),
 ]);
@@ -181,7 +188,12 @@ export const toWire = (change: ChangeEvent): WireChange => {
     file.data ?? null,
     file.modifiedMs,
     file.isExecutable,
-    [...spares, ...encodePermissionMarkers(file), ...encodeContentClockMarkers(change)],
+    [
+      ...spares,
+      ...encodePermissionMarkers(file),
+      ...encodeContentClockMarkers(change),
+      ...encodeLifetimeMarkers(change.lifetime),
+    ],
   ];
 };
 
@@ -205,6 +217,7 @@ export const fromWire = (wire: WireChange): ChangeEvent => {
       ...parsePermissionMarkers(idsAndMarkers),
     },
     ...parseContentClockMarker(idsAndMarkers),
+    ...parseLifetimeMarker(idsAndMarkers),
     ...(spares.length === 0 ? {} : { spares }),
   };
 };

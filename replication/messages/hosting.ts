@@ -54,7 +54,7 @@ export const invitationSchema = z.object({
   /** Whether more than one folder may use the invitation. */
   isForAll: z.boolean().optional(),
   /** The key of an encrypted sync group, encrypted with the invitation secret. */
-  shareKey: z.string().max(1_000).optional(),
+  shareKey: z.string().max(100_000).optional(),
 });
 export type HostInvitation = z.infer<typeof invitationSchema>;
 
@@ -62,6 +62,7 @@ export const hostRequestSchema = z.discriminatedUnion('ask', [
   z.object({ ask: z.literal('state') }),
   z.object({ ask: z.literal('invite'), invitation: invitationSchema.omit({ untilMs: true }) }),
   z.object({ ask: z.literal('remove'), region: nameSchema }),
+  z.object({ ask: z.literal('revokeInvitations') }),
 ]);
 export type HostRequest = z.infer<typeof hostRequestSchema>;
 
@@ -71,6 +72,8 @@ export const joinSchema = z.object({
   isChosen: z.boolean(),
   /** The replica's public key, used both for signing changes and for authentication. */
   key: publicNkeySchema,
+  /** A new key, encrypted with the invitation secret. It is used if this is the first member of an encrypted group. */
+  firstKey: invitationSchema.shape.shareKey,
 });
 export type ReplicaJoinRequest = z.infer<typeof joinSchema>;
 
@@ -95,6 +98,7 @@ const replySchemas = {
   state: hostStateSchema,
   invite: z.object({ untilMs: z.number() }),
   remove: z.object({}),
+  revokeInvitations: z.object({}),
   join: joinReplySchema,
 };
 type RequestKind = keyof typeof replySchemas;

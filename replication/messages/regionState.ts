@@ -8,6 +8,9 @@ import { z } from 'zod';
 import { isLockForDocument, lockBytesMax } from './lockFiles.ts';
 import { pathProblem } from './paths.ts';
 
+/** Prefix of the entries that hold the replicas' states. */
+export const stateKeyPrefix = 'state.';
+
 const baseNameOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
 
 /** A document that is open in an application on the replica's machine. */
@@ -46,6 +49,10 @@ const replicaStateSchema = z.object({
   uploading: z.array(z.string()).optional(),
   /** Set when the replica's process has exited cleanly. */
   isStopped: z.boolean().optional(),
+  /** Why the replica cannot sync at all, although it can reach the server. */
+  outage: z.string().optional(),
+  /** The replica's public key. In an encrypted sync group, it proves the key of a reader, which cannot register. */
+  publicKey: z.string().optional(),
   lagSeconds: z.number(),
   /** The last stream sequence that the replica has read. */
   sequence: z.number().optional(),

@@ -18,16 +18,12 @@ import { pollUntil } from '../../timing/waiting.ts';
 import { NodeDisk } from '../disk/nodeDisk.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { privateDirName } from '../messages/paths.ts';
-import type { ReplicaContext } from '../replica/context.ts';
+import { createSharedState, type ReplicaContext } from '../replica/context.ts';
 import { type FolderActivity, recentActivity } from '../replica/history/activity.ts';
+import type { OperationContext, RestoreContext } from '../replica/history/restoreContext.ts';
 import { type RestoreResult, restoreVersions } from '../replica/history/restoring.ts';
 import { indexArchive } from '../replica/history/retention.ts';
-import {
-  type OperationContext,
-  previewRestore,
-  type RestoreContext,
-  type RestorePreview,
-} from '../replica/history/rewinding.ts';
+import { previewRestore, type RestorePreview } from '../replica/history/rewinding.ts';
 import { openReplica } from '../replica/replica.ts';
 import { buildReplicaStatus, type Conflict, type RegionStatus, type VersionView } from '../replica/status.ts';
 import {
@@ -42,7 +38,14 @@ import { listenOnSocket, requestOverSocket } from './controlSocket.ts';
 import { copyDatabaseToTemp } from './databaseCopy.ts';
 import type { IssuedInvitation } from './invitation.ts';
 import type { RemovalResult, ShareMembers } from './members.ts';
-import { databasePathIn, openExclusive, type ReplicaConfig, readReplicaConfig } from './regionFile.ts';
+import {
+  databasePathIn,
+  isReplicated,
+  needsKeyRotation,
+  openExclusive,
+  type ReplicaConfig,
+  readReplicaConfig,
+} from './regionFile.ts';
 import { previewExternalRestore, restoreToExternalPath } from './restoreOutside.ts';
 
 /** A request to a replica. The `ask` field holds the request type. */
@@ -135,7 +138,10 @@ const requireDisk = ({ disk, ...replicaContext }: HandlerContext): RestoreContex
 const isOutsideFolder = ({ to = '' }: { readonly to?: string | undefined }): boolean => isAbsolute(to);
 
 const handlers: { readonly [Q in ControlRequest['ask']]: Handler<Q> } = {
-  status: (replicaContext, _request, { clock }) => buildReplicaStatus(replicaContext, clock.now()),
+  status: (replicaContext, _request, { clock, folder }) => ({
+    ...buildReplicaStatus(replicaContext, clock.now()),
+    ...(isReplicated(folder) && needsKeyRotation(readReplicaConfig(folder)) && { needsKeyRotation: true }),
+  }),
   news: ({ replica }) => recentActivity(replica),
   conflicts: ({ replica }) => listConflicts(replica),
   conflict: (replicaContext, { path }) => loadConflict(requireDisk(replicaContext), path),
@@ -272,13 +278,21 @@ const queryDatabase = async (
   request: ControlRequest,
   clock: Clock,
 ): Promise<unknown> => {
-  const tempDir = readOnlyRequests.includes(request.ask) ? copyDatabaseToTemp(folder) : undefined;
+  const isReadOnly = readOnlyRequests.includes(request.ask) || (request.ask === 'restore' && isOutsideFolder(request));
+  const tempDir = isReadOnly ? copyDatabaseToTemp(folder) : undefined;
   const tables = new NodeTables(databasePathIn(tempDir ?? folder), clock);
   try {
     const replica = openExclusive(folder, () => openReplica(replicaConfig.region, tables.open, clock));
-    const disk = new NodeDisk(folder, { history: replica.history, isReadOnly: tempDir !== undefined });
+    const disk = new NodeDisk(folder, { history: replica.history, isReadOnly });
     const { signal } = new AbortController();
     await indexArchive({ disk, replica }, new Yielder(clock, signal));
+    if (request.ask === 'restore' || request.ask === 'preview') {
+      // The history must include the changes that were made since the replica stopped.
+      const { scanStoppedReplica } = await import('../replica/scanning.ts');
+      const { createLocalWorld } = await import('./localWorld.ts');
+      const options = { replica, disk, share: replicaConfig.share, strategy: 'lww' } as const;
+      await scanStoppedReplica(createLocalWorld(clock), { ...options, ...createSharedState() }, signal);
+    }
     const context = { clock, signal, folder, onChanged: () => undefined };
     return await dispatchRequest({ replica, disk, share: replicaConfig.share }, request, context);
   } finally {

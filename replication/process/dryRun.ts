@@ -1,9 +1,6 @@
 /** Computes what a sync would do, using a copy of the replica's database. Nothing is written or sent. */
 import { rmSync } from 'node:fs';
 import { resolve } from 'node:path';
-import type { ActorWorld } from '../../runtime/core/definition/define.ts';
-import { silentLog } from '../../runtime/observability/log/log.ts';
-import { createMetrics } from '../../runtime/observability/metrics/metrics.ts';
 import { NodeTables } from '../../storage/sqlite/tables.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { NodeDisk } from '../disk/nodeDisk.ts';
@@ -16,6 +13,7 @@ import { openReplica } from '../replica/replica.ts';
 import { scanAll } from '../replica/scanning.ts';
 import { checkJoinable, fetchMessages, mergeFetchedChanges } from '../replica/transfer/receiving.ts';
 import { copyDatabaseToTemp } from './databaseCopy.ts';
+import { createLocalWorld } from './localWorld.ts';
 import { databasePathIn } from './regionFile.ts';
 
 export interface PlannedAction {
@@ -53,9 +51,7 @@ export const planDryRun = async (options: DryRunOptions): Promise<readonly Plann
       ...createReplicaContext({ replica, coordinator, strategy, share }),
       disk: new NodeDisk(folder, { isReadOnly: true }),
     };
-    const noopActor = { id: 'nobody', send: () => false };
-    // A partial actor environment is enough, because the sync steps use only these dependencies.
-    const world = { clock, log: silentLog, metrics: createMetrics(), actor: () => noopActor } as unknown as ActorWorld;
+    const world = createLocalWorld(clock);
     await checkJoinable(context);
     await scanAll(world, context, signal);
     for (let hasMoreWork = true; hasMoreWork; ) {

@@ -25,6 +25,8 @@ interface JoinParameters {
   /** Whether the user chose the name. */
   readonly isNameExplicit: boolean;
   readonly secret: Uint8Array;
+  /** The sealed key that an encrypted sync group gets if this replica is its first member. */
+  readonly firstKey: string | undefined;
 }
 
 /** Returns the default replica name, which is derived from the host name. */
@@ -35,7 +37,7 @@ export const defaultReplicaName = (): string => toClusterName(hostname().split('
  * @throws ReplicationError `INVITATION_OVER`, `REGION_TAKEN`; BusUnavailableError
  */
 export const joinHost = async (
-  { replicaConfig, isNameExplicit, secret }: JoinParameters,
+  { replicaConfig, firstKey, isNameExplicit, secret }: JoinParameters,
   clock: Clock,
 ): Promise<HostReply<'join'>> => {
   const { authority: caKeyHex = '', key, nats = '', region } = replicaConfig;
@@ -44,7 +46,7 @@ export const joinHost = async (
     { servers: nats, seed: credentials.seed, tls: pinnedTls(fromHex(caKeyHex)), node: region, echo: false },
     () => retryMs,
   );
-  const request = { region, isChosen: isNameExplicit, key: nkeyOf(fromHex(key)).publicKey };
+  const request = { region, firstKey, isChosen: isNameExplicit, key: nkeyOf(fromHex(key)).publicKey };
   const join = async (): Promise<HostReply<'join'>> => {
     const connection = await connect();
     return requestJoin(connection, credentials.publicKey, request).finally(() => connection.close());

@@ -17,8 +17,9 @@ import { fromBase32, toBase32 } from '../../protocol/nkeys.ts';
 import type { Random } from '../../runtime/world/world.ts';
 import { replicaNamePattern } from '../messages/change.ts';
 import { ReplicationError } from '../messages/errors.ts';
+import { generateGroupKey } from '../messages/groupKey.ts';
 import { type AccessLevel, invitationCredentials, invitationLifetimeMs } from '../messages/hosting.ts';
-import { Sealer, shareKeyBytes } from '../messages/seal.ts';
+import { Sealer } from '../messages/seal.ts';
 import { replicaEntryKey } from '../replica/transfer/receiving.ts';
 import type { Coordinator, RequestHost } from '../server/coordinator.ts';
 import { invitationPrefix, removeOldInvitations } from '../server/coordinatorEncrypted.ts';
@@ -35,10 +36,13 @@ export interface Invitation {
   readonly secret?: Uint8Array | undefined;
   /** The pinned CA key (`extractCompressedPublicKey`) of a server run by `isochron replicate serve`. */
   readonly authority?: Uint8Array | undefined;
+  /** Stops such a server from passing off an encrypted group as unencrypted. Releases up to 0.7 ignore this field. */
+  readonly isEncrypted?: boolean;
 }
 
 export const secretBytes = 16;
 const checksumBytes = 4;
+const encryptedFlag = 'e';
 export const emptyBytes = new Uint8Array();
 const notAnInvitationMessage = 'this is not an invitation from isochron replicate invite';
 const retryHint = 'copy the whole line again, or create a new one with: isochron replicate invite';
@@ -47,12 +51,13 @@ const retryHint = 'copy the whole line again, or create a new one with: isochron
 
 export const encodeInvitation = ({
   authority: caKey,
+  isEncrypted = false,
   nats,
   region = '',
   secret = emptyBytes,
   share,
 }: Invitation): string => {
-  const fields = utf8([share, region, nats].join(' '));
+  const fields = utf8([share, region, nats, ...(isEncrypted ? [encryptedFlag] : [])].join(' '));
   const caKeyField = caKey === undefined ? emptyBytes : withLengthPrefix(caKey);
   const body = concatBytes(withLengthPrefix(secret), caKeyField, fields);
   const version = caKey === undefined ? 1 : 2;
@@ -84,7 +89,7 @@ export const parseInvitation = (text: string): Invitation => {
     throw new UsageError(`a character in the invitation is missing or wrong: ${retryHint}`);
   const { field: secret, rest } = readLengthPrefixed(body);
   const { field: caKey, rest: fields } = version === '1' ? { field: emptyBytes, rest } : readLengthPrefixed(rest);
-  const [share = '', region = '', nats = ''] = fromUtf8(fields).split(' ');
+  const [share = '', region = '', nats = '', flag] = fromUtf8(fields).split(' ');
   // Validate the sync group name and the servers, because they are untrusted input that is later printed in messages.
   if (!replicaNamePattern.test(share) || !/^[!-~]+$/.test(nats)) throw new UsageError(notAnInvitationMessage);
   const undefinedIfEmpty = (bytes: Uint8Array) => (bytes.length === 0 ? undefined : bytes);
@@ -94,6 +99,7 @@ export const parseInvitation = (text: string): Invitation => {
     region: region || undefined,
     secret: undefinedIfEmpty(secret),
     authority: undefinedIfEmpty(caKey),
+    ...(flag === encryptedFlag && { isEncrypted: true }),
   };
 };
 
@@ -121,7 +127,7 @@ const sealKeys = (sealer: Sealer, { oldKeys = [], shareKey }: ShareKeys): string
 
 /** Generates the key for a new encrypted sync group, sealed with the secret of its first invitation. */
 export const generateSealedKeys = (secret: Uint8Array, share: string, random: Random): string | undefined =>
-  sealKeys(createInvitationSealer(secret, share, random), { shareKey: toHex(random.bytes(shareKeyBytes)) });
+  sealKeys(createInvitationSealer(secret, share, random), { shareKey: generateGroupKey(random) });
 
 export const unsealKeys = (sealer: Sealer, text: string): ShareKeys => {
   const [shareKey, ...oldKeys] = toHex(sealer.open(keyPurpose, fromBase64(text))).match(/.{64}/g) ?? [];
@@ -214,7 +220,8 @@ export const createHostedInvitation = async (
     ask: 'invite',
     invitation: { ...invitation, ...(shareKey && { shareKey }) },
   });
-  return { line: encodeInvitation({ nats, region, share, secret, authority: fromHex(caKey) }), untilMs };
+  const isEncrypted = shareKey !== undefined;
+  return { line: encodeInvitation({ nats, region, share, secret, isEncrypted, authority: fromHex(caKey) }), untilMs };
 };
 
 /**

@@ -23,6 +23,7 @@ import {
   checkNameAvailable,
   createInvitationSealer,
   emptyBytes,
+  generateSealedKeys,
   type Invitation,
   invitationEntryKey,
   unsealKeys,
@@ -146,19 +147,30 @@ const prepareHostedJoin = (
   const { clock, coordinator, folder, invitation, random } = options;
   const { secret = emptyBytes, share } = invitation;
   const wasReplicated = isReplicated(folder);
+  const firstKey = invitation.isEncrypted ? generateSealedKeys(secret, share, random) : undefined;
+  const unseal = (sealedKeys: string | undefined) =>
+    sealedKeys === undefined ? {} : unsealKeys(createInvitationSealer(secret, share, random), sealedKeys);
+  const redeem = async () => {
+    const reply = await joinHost({ replicaConfig, firstKey, isNameExplicit, secret }, clock);
+    if (invitation.isEncrypted && reply.shareKey === undefined)
+      throw new ReplicationError(
+        'KEY_DIFFERS',
+        `'${share}' is encrypted, but its server supplied no key, so nothing was synced`,
+      );
+    return reply;
+  };
   const join = async (): Promise<void> => {
     // Persist the key first, so that the command can be retried if the reply is lost.
-    if (!wasMember) writeReplicaConfig(folder, replicaConfig);
-    const reply = await joinHost({ replicaConfig, isNameExplicit, secret }, clock).catch((error: unknown) => {
+    // The provisional group key keeps a folder from syncing unencrypted if the join is never completed.
+    if (!wasMember) writeReplicaConfig(folder, { ...unseal(firstKey), ...replicaConfig });
+    const reply = await redeem().catch((error: unknown) => {
       // If the folder has synced before, ignore the failure and continue with its existing credentials.
       if (wasMember) return undefined;
       if (!wasReplicated && error instanceof IsochronError && error.status < 500) removeReplicaConfig(folder);
       throw error;
     });
     if (reply === undefined) return;
-    const keys =
-      reply.shareKey === undefined ? {} : unsealKeys(createInvitationSealer(secret, share, random), reply.shareKey);
-    const joinedRegionFile = { ...replicaConfig, region: reply.region, ...keys };
+    const joinedRegionFile = { ...replicaConfig, region: reply.region, ...unseal(reply.shareKey) };
     writeReplicaConfig(folder, joinedRegionFile);
     const joinedCoordinator = coordinator(joinedRegionFile);
     await waitUntilAdmitted(joinedCoordinator, clock);

@@ -4,13 +4,12 @@
 import type { Clock } from '../../timing/clock.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import type { AccessLevel } from '../messages/hosting.ts';
-import { isOnline, parseReplicaState } from '../messages/regionState.ts';
-import { stateKeyPrefix } from '../replica/stateExchange.ts';
-import { inactiveAfterMsDefault } from '../replica/transfer/garbageCollection.ts';
+import { isOnline, parseReplicaState, stateKeyPrefix } from '../messages/regionState.ts';
 import { replicaEntryKey } from '../replica/transfer/receiving.ts';
 import type { Coordinator } from '../server/coordinator.ts';
 import { publishChanges, republishLateChanges } from './lateChanges.ts';
 import type { ReplicaConfig } from './regionFile.ts';
+import { distributeNewKey } from './rotation.ts';
 
 interface Member {
   readonly region: string;
@@ -18,6 +17,8 @@ interface Member {
   readonly may: AccessLevel;
   readonly isSelf: boolean;
   readonly isRunning: boolean;
+  /** Why the member cannot sync, although it is running. */
+  readonly outage?: string;
   /** When the member last published its state, in Unix ms. Absent if it never has. */
   readonly atMs?: number;
 }
@@ -60,12 +61,14 @@ export const fetchMembers = async (
   for (const { may: accessLevel, region } of accessList) {
     const entry = await coordinator.getEntry(`${stateKeyPrefix}${region}`);
     const atMs = entry?.storedMs;
-    const isRunning = atMs !== undefined && isOnline({ ...parseReplicaState(entry?.text), atMs }, clock.now());
+    const state = parseReplicaState(entry?.text);
+    const isRunning = atMs !== undefined && isOnline({ ...state, atMs }, clock.now());
     members.push({
       region,
       may: accessLevel,
       isSelf: region === localReplica.region,
       isRunning,
+      ...(isRunning && state?.outage !== undefined && { outage: state.outage }),
       ...(atMs === undefined ? {} : { atMs }),
     });
   }
@@ -119,8 +122,7 @@ export const removeRegion = async (
   // changes are not republished.
   const publicKey = (await coordinator.members?.())?.get(region);
   const { last: sequenceBefore } = await coordinator.state();
-  // The key rotation fails if another removal rotated the key first, so retry with the updated member list.
-  while (isEncrypted && !(await tryRotateKey(coordinator, region, clock.now())));
+  const rotation = isEncrypted ? await distributeNewKey(coordinator, localReplica, clock, region) : undefined;
   // The other replicas fetch the new key when they cannot decrypt this empty message with the old one.
   const announcementSequence = isEncrypted ? await publishChanges(coordinator, localReplica, []) : sequenceBefore;
   await coordinator.askHost?.({ ask: 'remove', region });
@@ -137,7 +139,7 @@ export const removeRegion = async (
   return {
     region,
     ended: [...(isHosted ? (['login'] as const) : []), ...(isEncrypted ? (['key'] as const) : [])],
-    notes: removalNotes(region, isHosted, localReplica.nats),
+    notes: [...removalNotes(region, isHosted, localReplica.nats), ...(rotation?.notes ?? [])],
   };
 };
 
@@ -145,7 +147,7 @@ const extraRotationsMax = 5;
 
 /**
  * Ensures that only current members have the key. `isochron replicate serve` lists a member until its credentials are
- * revoked, so a concurrent removal may have given it a later key. The removal that finishes last detects this.
+ * revoked, so a concurrent removal by an earlier release may have given it a later key.
  * @throws ReplicationError `KEY_DIFFERS` if the rotations do not take effect
  */
 const rotateAgainIfNeeded = async (
@@ -160,7 +162,8 @@ const rotateAgainIfNeeded = async (
         'KEY_DIFFERS',
         `'${region}' can no longer log in, but a removed member still has the current key of '${localReplica.share}'`,
       );
-    if (await tryRotateKey(coordinator, region, clock.now())) await publishChanges(coordinator, localReplica, []);
+    await distributeNewKey(coordinator, localReplica, clock, region);
+    await publishChanges(coordinator, localReplica, []);
   }
 };
 
@@ -179,26 +182,3 @@ const removalNotes = (region: string, isHosted: boolean, nats = 'the server'): r
         `It can still log in to ${nats}, where it can delete stored data, see who is active, and hide its removal from replicas that are offline now: ask the owner of that server to revoke its credentials.`,
       ]),
 ];
-
-/**
- * Gives a new key to every member except the removed one. Returns false if another rotation came first.
- * @throws ReplicationError `REGIONS_OUTDATED` if an active member's release cannot learn a new key
- */
-const tryRotateKey = async (coordinator: Coordinator, removedReplica: string, nowMs: number): Promise<boolean> => {
-  const host = await coordinator.askHost?.({ ask: 'state' });
-  const publicKeys =
-    host?.people.map(({ key, region }) => [region, key] as const) ?? (await coordinator.members?.()) ?? [];
-  const members = new Map([...publicKeys].filter(([region]) => region !== removedReplica));
-  const outdatedReplicas: string[] = [];
-  for (const region of members.keys()) {
-    const entry = await coordinator.getEntry(`${stateKeyPrefix}${region}`);
-    const isInactive = entry === undefined || entry.storedMs < nowMs - inactiveAfterMsDefault;
-    if (!isInactive && parseReplicaState(entry.text)?.learnsKeys !== true) outdatedReplicas.push(region);
-  }
-  if (outdatedReplicas.length > 0)
-    throw new ReplicationError(
-      'REGIONS_OUTDATED',
-      `update isochron on ${outdatedReplicas.join(', ')} first, and run it there once: the installed version cannot read data encrypted with a new key. Nothing has been changed`,
-    );
-  return (await coordinator.rotateKey?.(members)) !== false;
-};

@@ -14,9 +14,9 @@ import type { Random } from '../../runtime/world/world.ts';
 import { StoreError } from '../../storage/errors.ts';
 import { withPort } from '../host/addresses.ts';
 import { replicaNamePattern } from '../messages/change.ts';
+import { generateGroupKey, isLegacyKey } from '../messages/groupKey.ts';
 import { toTlsUrls } from '../messages/hosting.ts';
 import { privateDirName } from '../messages/paths.ts';
-import { shareKeyBytes } from '../messages/seal.ts';
 
 const replicaConfigSchema = z.object({
   region: z.string().regex(replicaNamePattern),
@@ -49,6 +49,10 @@ const replicaConfigSchema = z.object({
     .optional(),
 });
 export type ReplicaConfig = z.infer<typeof replicaConfigSchema>;
+
+/** Whether `isochron replicate serve` generated the group's current key, or chose its recipients. */
+export const needsKeyRotation = ({ authority: caKeyHex, shareKey }: ReplicaConfig): boolean =>
+  caKeyHex !== undefined && shareKey !== undefined && isLegacyKey(shareKey);
 
 export const syncGroupNameDefault = 'files';
 const seedBytes = 32;
@@ -140,7 +144,7 @@ export const readOrBuildReplicaConfig = (folder: string, settings: ReplicaSettin
     region,
     share: share ?? syncGroupNameDefault,
     key: toHex(random.bytes(seedBytes)),
-    ...(isEncrypted ? { shareKey: toHex(random.bytes(shareKeyBytes)), nats } : lastUrls),
+    ...(isEncrypted ? { shareKey: generateGroupKey(random), nats } : lastUrls),
   };
   for (const option of ['region', 'share'] as const) checkNameOption(option, replicaConfig[option]);
   return replicaConfig;

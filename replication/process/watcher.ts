@@ -16,6 +16,9 @@ import type { WatchDisk } from '../replica/actors.ts';
 /** These platforms support native recursive watches. */
 const isRecursiveWatch = ['darwin', 'win32'].includes(process.platform);
 
+/** Errors that concern only one directory. It has been deleted, or the scan reports it as unreadable. */
+const pathErrorCodes = ['ENOENT', 'ENOTDIR', 'ELOOP', 'EACCES', 'EPERM', 'ENAMETOOLONG'];
+
 /** A node in the tree of watched directories. */
 class WatchNode {
   watcher: FSWatcher | undefined;
@@ -71,8 +74,7 @@ export const watchFolder =
       try {
         watchNode.watcher = startWatcher(folder, absolutePath, watchNode);
       } catch (error) {
-        // A directory that has already been deleted is not an error.
-        if (!['ENOENT', 'ENOTDIR'].includes(systemCodeOf(error))) disableNewWatches(error);
+        if (!pathErrorCodes.includes(systemCodeOf(error))) disableNewWatches(error);
       }
     };
     const stop = (): void => {

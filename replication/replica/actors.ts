@@ -9,7 +9,9 @@ import { errorText } from '../../protocol/errors.ts';
 import { type ActorWorld, defineActor } from '../../runtime/core/definition/define.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { actor } from '../../runtime/supervisor/tree.ts';
+import { StoreError } from '../../storage/errors.ts';
 import { pieceBytes } from '../messages/content.ts';
+import { ReplicationError } from '../messages/errors.ts';
 import { folderMachine } from '../statecharts/folder.ts';
 import { replicationMachine } from '../statecharts/replication.ts';
 import { conflictResolverInput, createConflictEffects } from './conflicts.ts';
@@ -18,7 +20,7 @@ import { isDiskFull } from './disk.ts';
 import { evictionCandidates, evictVersions } from './history/retention.ts';
 import { mirrorRemoteLocks } from './openDocuments.ts';
 import { scanAll, scanChanged } from './scanning.ts';
-import { exchangeState } from './stateExchange.ts';
+import { exchangeState, publishOutage } from './stateExchange.ts';
 import { isReadOnlyReplica } from './status.ts';
 import { collectGarbage } from './transfer/garbageCollection.ts';
 import { createPeerSource } from './transfer/peerTransfer.ts';
@@ -45,17 +47,39 @@ const writeRetryMs = 5_000;
 /** Watches the folder and calls `onChange` with each path that may have changed. */
 export type WatchDisk = (onChange: (path: string) => void, signal: AbortSignal) => void;
 
+/** How often an outage is published again, so that the replica does not seem to be offline. */
+const outageIntervalMs = 30_000;
+
+/** Whether a failed sync round has its cause on this machine. Other replicas notice a lost connection themselves. */
+const isLocalFailure = (error: unknown): boolean =>
+  error instanceof StoreError ||
+  isDiskFull(error) ||
+  (error instanceof ReplicationError && ['FOLDER_AWAY', 'CLOCK_AHEAD'].includes(error.code));
+
 /** Returns an action that counts and logs a failed step, and records it under `failureKey` for the replica's status. */
-const createFailureReporter =
-  (world: ActorWorld, context: ReplicaContext, failureKey: 'link_failed' | 'conflict_undecided' | 'folder_away') =>
-  ({ error }: { readonly error: unknown }): void => {
+const createFailureReporter = (
+  world: ActorWorld,
+  context: ReplicaContext,
+  failureKey: 'link_failed' | 'conflict_undecided' | 'folder_away',
+) => {
+  let publishedAtMs = Number.NEGATIVE_INFINITY;
+  const reportOutage = (error: unknown): void => {
+    const isNew = !context.outages.has(failureKey);
+    context.outages.set(failureKey, errorText(error));
+    if (!isNew && world.clock.elapsed() < publishedAtMs + outageIntervalMs) return;
+    publishedAtMs = world.clock.elapsed();
+    publishOutage(world, context).catch((cause) => world.log.info('outage_not_published', { error: errorText(cause) }));
+  };
+  return ({ error }: { readonly error: unknown }): void => {
     const { log, metrics } = world;
     metrics.count('sync_failures_total', { region: context.replica.region });
     context.failures.set(failureKey, errorText(error));
     log.warn(failureKey, { error: errorText(error), code: (error as { readonly code?: string }).code });
+    if (failureKey === 'folder_away' || (failureKey === 'link_failed' && isLocalFailure(error))) reportOutage(error);
     context.onFailure?.(error);
     if (isDiskFull(error) && hasDisk(context)) void freeDiskSpace(world, context);
   };
+};
 
 /** Evicts old versions after a step has failed on a full disk, so that its retry can write to the database. */
 const freeDiskSpace = async ({ clock, log }: ActorWorld, context: FolderContext): Promise<void> => {
@@ -150,6 +174,8 @@ const defineReplicationActor = (context: ReplicaContext) =>
       reportFailure: createFailureReporter(world, context, 'link_failed'),
       reportRound: () => {
         context.failures.delete('link_failed');
+        // Another round tells the other replicas that the outage is over.
+        if (context.outages.delete('link_failed')) world.self.send({ type: 'changes.queued' });
         context.onRound?.();
       },
     }),
@@ -200,6 +226,7 @@ const defineFolderActor = (context: FolderContext, watchDisk: WatchDisk) =>
         notifyScanned: () => {
           context.isScanned = true;
           context.failures.delete('folder_away');
+          context.outages.delete('folder_away');
           world.actor('replication').send({ type: 'folder.scanned' });
         },
         reportFailure: createFailureReporter(world, context, 'folder_away'),

@@ -4,8 +4,10 @@
  * A path's `FileRecord` holds its `versions`, winner first, and the state last seen on `disk`. Its `writeState` is
  * `due` while the winner still has to be written, and `done` afterwards. A `region` is the name of a replica.
  */
+
 import { type ChangeEvent, changeIdOf, type FileMetadata, isSameContent } from '../messages/change.ts';
 import { mergeClocks, type VectorClock } from '../messages/clocks.ts';
+import type { ChangeDate } from '../messages/lifetime.ts';
 import { repositoryOf } from '../messages/paths.ts';
 import { losingVersions, type Versions } from '../messages/versions.ts';
 import type { DiskRecord, FileRecord } from './records.ts';
@@ -15,6 +17,8 @@ export interface ScannedFile {
   readonly file: FileMetadata;
   /** A fingerprint of the file's stat data, which changes whenever the file is modified. */
   readonly stamp: string;
+  /** When the change happened. Default: now. */
+  readonly date?: ChangeDate;
   /** Set for a deleted file whose directory has been replaced by a file. */
   readonly isParentReplaced?: boolean;
 }
@@ -103,6 +107,7 @@ export const overwritesUnseenWinner = (
 ): boolean =>
   conflict === 'decided' &&
   change.type === 'UPDATE' &&
+  change.file.kind !== 'deleted' &&
   repositoryOf(path) === undefined &&
   winner.region !== change.region &&
   olderVersions.some(({ region }) => region === change.region);

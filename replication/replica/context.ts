@@ -196,11 +196,18 @@ export type Concurrency = Record<'sending' | 'receiving', number>;
 
 // ── Server connection
 
+interface FetchedBatch {
+  readonly messages: readonly ReceivedChanges[];
+  readonly position: StreamPosition;
+  /** When the batch was requested, in Unix ms. It is set only if the batch reaches the end of the stream. */
+  readonly completeAtMs?: number;
+}
+
 interface ServerLink {
   /** Cached public keys of the other replicas. */
   readonly publicKeys: Map<string, Uint8Array>;
   /** Messages that have been fetched but not merged yet. */
-  unmergedBatch: { readonly messages: readonly ReceivedChanges[]; readonly position: StreamPosition } | undefined;
+  unmergedBatch: FetchedBatch | undefined;
   /** While there is a backlog, the time at which the last fetched message was stored, in Unix ms. */
   backlogSinceMs: number | undefined;
   /**
@@ -269,22 +276,31 @@ export interface ReplicaContext extends ReplicaContextOptions {
   readonly transfers: Map<string, TransferProgress>;
   /** The errors that currently block syncing, by source. */
   readonly failures: Map<string, string>;
+  /** The failures on this machine that stop all syncing, by source. The other replicas are told about them. */
+  readonly outages: Map<string, string>;
 }
 
 /** The context of a replica that has a folder. */
 export type FolderContext = ReplicaContext & { readonly disk: Disk };
 
+/** The part of a folder's context that a scan needs. A stopped replica has no connection to the server. */
+export type LocalContext = Omit<FolderContext, 'coordinator'>;
+
 export const hasDisk = (context: ReplicaContext): context is FolderContext => context.disk !== undefined;
 
 export const createReplicaContext = (options: ReplicaContextOptions): ReplicaContext => ({
   ...options,
+  ...createSharedState(options.allowsManyDeletions),
+});
+
+export const createSharedState = (allowsManyDeletions = false): Omit<ReplicaContext, keyof ReplicaContextOptions> => ({
   isScanned: false,
   dirtyPaths: new Set(),
   writtenStamps: new Map(),
   unreadableStamps: new Map(),
   busyFiles: new Map(),
   scannedRulesRevision: -1,
-  deletionGuard: new DeletionGuard(options.allowsManyDeletions === true),
+  deletionGuard: new DeletionGuard(allowsManyDeletions),
   link: {
     publicKeys: new Map(),
     unmergedBatch: undefined,
@@ -314,4 +330,5 @@ export const createReplicaContext = (options: ReplicaContextOptions): ReplicaCon
   garbageCollection: { plan: undefined, atMs: 0 },
   transfers: new Map(),
   failures: new Map(),
+  outages: new Map(),
 });

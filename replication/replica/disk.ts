@@ -101,6 +101,10 @@ export interface Disk {
   list(folder: string, report: (path: string, reason: string) => void): readonly string[];
   /** Returns undefined if the path does not exist in exactly this letter case. */
   stat(path: string): DiskEntry | undefined;
+  /** Returns when an entry was last written or renamed (its ctime), in Unix ms, or undefined if it does not exist. */
+  changedAtMs(path: string): number | undefined;
+  /** @throws the system error that hides a path from `stat`, unless the path simply does not exist */
+  checkAccessible(path: string): void;
   /**
    * Returns the entry that prevents the creation of a path on a case-insensitive disk: the path itself or one of its
    * ancestors, in another letter case.
@@ -112,6 +116,8 @@ export interface Disk {
   isDeleted(path: string): boolean;
   /** Whether a path is ignored. Some patterns match only directories, so `isFolder` defaults to the type on disk. */
   isIgnored(path: string, isFolder?: boolean): boolean;
+  /** Whether nothing is synced, because an ignore file cannot be read. */
+  readonly hasUnreadableRules: boolean;
   /** A counter that increases whenever the set of ignored paths changes. */
   readonly rulesRevision: number;
   /** Milliseconds until removed ignore rules stop applying, or 0 if no removal is pending. */
@@ -200,6 +206,9 @@ const diskFullCodes: readonly unknown[] = ['ENOSPC', 'EDQUOT', 'STORE_FULL'];
 /** Whether a write failed because the local disk is full or the user's quota is exceeded. */
 export const isDiskFull = (error: unknown): boolean =>
   !(error instanceof ReplicationError) && diskFullCodes.includes((error as { readonly code?: unknown }).code);
+
+/** Whether an error comes from the operating system, rather than from the database or from a bug. */
+export const isSystemError = (error: unknown): boolean => error instanceof Error && 'syscall' in error;
 
 /** Runs a read of a file that may be deleted or locked at any time. Returns undefined if it fails. */
 export const tryRead = (read: () => Uint8Array): Uint8Array | undefined => {

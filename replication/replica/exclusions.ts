@@ -3,7 +3,7 @@
  * a mount, a missing disk or a symlink.
  */
 
-import type { FolderContext } from './context.ts';
+import type { LocalContext } from './context.ts';
 import type { Mask } from './disk.ts';
 import { paginate } from './pagination.ts';
 import type { Yielder } from './yielder.ts';
@@ -23,7 +23,7 @@ export const heldDeletionsKey = 'doubted';
  * Refreshes the ignore rules and masks. Returns whether they have changed since the last scan.
  * @throws ReplicationError `FOLDER_AWAY`
  */
-export const refreshRules = async (context: FolderContext, yielder: Yielder): Promise<boolean> => {
+export const refreshRules = async (context: LocalContext, yielder: Yielder): Promise<boolean> => {
   const { disk, replica } = context;
   const { records, tables } = replica;
   // Before the first scan, load the state that the previous run stored.
@@ -45,7 +45,7 @@ export const refreshRules = async (context: FolderContext, yielder: Yielder): Pr
  * Updates each file's ignored flag. A file that was deleted while ignored is downloaded again once it is no longer
  * ignored.
  */
-const updateIgnoredFlags = async ({ disk, replica }: FolderContext, yielder: Yielder): Promise<void> => {
+const updateIgnoredFlags = async ({ disk, replica }: LocalContext, yielder: Yielder): Promise<void> => {
   const { records } = replica;
   for (const page of paginate((after, limit) => records.diskRecordsBelow('', after, limit))) {
     const missingPaths: string[] = [];
@@ -73,7 +73,7 @@ const sampleFilesMax = 200;
  * point, because the user has probably moved them to a larger disk. The missing files are downloaded again. Any other
  * disk stays excluded from syncing.
  */
-export const acceptMatchingDisks = async ({ disk, replica }: FolderContext, yielder: Yielder): Promise<void> => {
+export const acceptMatchingDisks = async ({ disk, replica }: LocalContext, yielder: Yielder): Promise<void> => {
   const { records, tables } = replica;
   const isOnDisk = ({ path, size }: { readonly path: string; readonly size: number }): boolean =>
     disk.stat(path)?.size === size;
@@ -104,7 +104,7 @@ const hiddenPathReasons: Readonly<Record<Mask['cause'], string>> = {
 };
 
 /** Reports the paths that are hidden by a mount, a missing disk or a symlink, with a suggested fix. */
-export const reportHiddenPaths = ({ disk, failures }: FolderContext): void => {
+export const reportHiddenPaths = ({ disk, failures }: LocalContext): void => {
   const descriptions = disk.masks.map(({ cause, path }) => `${path}: ${hiddenPathReasons[cause]}`);
   if (descriptions.length === 0) failures.delete(hiddenPathsFailureKey);
   else

@@ -1,7 +1,7 @@
 /**
  * The replica's SQLite database. This file has the schema, the metadata and the `file` table, which holds the known
- * versions and the last seen disk state of each path. outgoingQueue.ts, rejections.ts and history/history.ts each own
- * one other table.
+ * versions and the last seen disk state of each path. outgoingQueue.ts, rejections.ts, history/history.ts and
+ * history/timeline.ts each own one other table.
  *
  * Storage format (since version 0.2):
  * - `.isochron/region.json` holds the replica name, sync group and key. `shareKey` and `nats` are optional.
@@ -9,9 +9,10 @@
  * - Version 0.4 added `isIgnored` to the `disk` column, and these `meta` keys: `knownDisks` (disk IDs by mount point),
  *   `serverLostAt`, `clockRightAt` (when the server last confirmed the clock, in Unix ms) and `lockCopies` (hashes of
  *   mirrored lock files, by path). Version 0.5 added `unstored` and `unstoredBackfilled` (transfer/pendingUploads.ts).
+ *   Version 0.8 added the `timeline` table, `scannedAt`, `caughtUpAt` (history/dating.ts) and `removalRevision`.
  *   Each version ignores the keys that it does not know.
  * - Changes are CBOR, as defined in change.ts. Optional markers that start with `#` in the list of spared versions
- *   carry the permissions and the content clock.
+ *   carry the permissions, the content clock and the lifetime.
  * - `.isochron/versions/` holds old files under their path and time (`letters/plan~20261222-045501.txt`). Version 0.2
  *   used `.isochron/kept/`, with content hashes as names and the size, time and path in a `.from` sidecar. Those files
  *   are migrated and remain readable.

@@ -24,6 +24,7 @@ import {
   isSameContent,
   isSameFile,
   parseChange,
+  startOf,
   wireFieldIndex,
 } from '../messages/change.ts';
 import {
@@ -40,6 +41,7 @@ import {
 import { hashOf } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { isGitInternal, isSafeToDiscard } from '../messages/gitFiles.ts';
+import { type ChangeDate, createLifetime, resetLifetime } from '../messages/lifetime.ts';
 import { withSuffix } from '../messages/paths.ts';
 import {
   addVersion,
@@ -169,11 +171,8 @@ export class Replica {
       scannedFile.isParentReplaced === true ? { ...localChange, type: 'UPDATE' } : localChange,
       record,
     );
-    if (record !== undefined) {
-      this.history.recordLocalChange(record, change);
-      if (overwritesUnseenWinner(record, change)) this.#createConflictCopy(record.versions[0]);
-    }
-    this.#storeAndEnqueue(record, change, toDiskRecord(scannedFile, clock));
+    if (record !== undefined && overwritesUnseenWinner(record, change)) this.#createConflictCopy(record.versions[0]);
+    this.#storeAndEnqueue(record, change, toDiskRecord(scannedFile, clock), scannedFile.date);
     if (change.type === 'DELETE') this.#closeConflictIfLastCopy(change.file.path);
     return change;
   }
@@ -210,11 +209,20 @@ export class Replica {
     this.#storeAndEnqueue(record, this.#createChange(file, record, clock), record?.disk);
   }
 
-  /** Stores a local change and queues it, dropping any queued changes that it supersedes. */
-  #storeAndEnqueue(record: FileRecord | undefined, change: ChangeEvent, disk: DiskRecord | undefined): void {
-    const queued = record === undefined ? [] : this.records.queue.listForPath(change.file.path);
-    const supersededEntries = queued.filter((entry) => supersedes(change, entry.change));
+  /** Dates a local change, stores it and queues it, dropping any queued changes that it supersedes. */
+  #storeAndEnqueue(
+    record: FileRecord | undefined,
+    undatedChange: ChangeEvent,
+    disk: DiskRecord | undefined,
+    date: ChangeDate = { sinceMs: this.#clock.now() },
+  ): void {
+    const queued = record === undefined ? [] : this.records.queue.listForPath(record.path);
+    const supersededEntries = queued.filter((entry) => supersedes(undatedChange, entry.change));
     if (supersededEntries.length > 0) this.records.queue.remove(supersededEntries);
+    const predecessors = (record?.versions ?? []).filter((version) => supersedes(undatedChange, version));
+    const lifetime = createLifetime(date, predecessors.map(startOf), supersededEntries[0]?.change.lifetime);
+    const change = { ...undatedChange, lifetime };
+    if (record !== undefined) this.history.timeline.record(change, record.versions, disk?.hash);
     this.#storeVersions(record, addVersion(record?.versions, change), disk);
     this.records.queue.add(change, this.#clock.now());
   }
@@ -313,6 +321,7 @@ export class Replica {
     const record = this.records.file(change.file.path);
     const localVersions = record === undefined ? undefined : this.#dropUnsentDuplicate(record, change);
     const versions = addVersion(localVersions, change);
+    if (localVersions !== undefined) this.history.timeline.record(change, localVersions, record?.disk?.hash);
     if (versions === record?.versions) return false;
     this.#storeVersions(record, versions, record?.disk);
     return true;
@@ -349,7 +358,13 @@ export class Replica {
     return this.tables.write(() => {
       this.records.queue.remove(queued);
       for (const { change } of queued) {
-        const retimestampedChange = { ...change, updatedAt: { ms: Math.floor(nowMs), count: 0, region: this.region } };
+        const ms = Math.floor(nowMs);
+        const retimestampedChange = {
+          ...change,
+          ...(change.updatedAt.ms > nowMs + clockSkewMaxMs && { updatedAt: { ms, count: 0, region: this.region } }),
+          ...(change.lifetime && { lifetime: resetLifetime(change.lifetime, ms) }),
+        };
+        this.history.timeline.redate(change, retimestampedChange);
         const record = this.records.file(change.file.path);
         const versions = record?.versions.map((version) =>
           changeIdOf(version) === changeIdOf(change) ? retimestampedChange : version,

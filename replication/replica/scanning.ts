@@ -10,17 +10,25 @@
  * complete at its new path before the old one is emptied. Trade-off: with several commits per second, other replicas
  * see them only at the next pause.
  */
+
 import { errorText } from '../../protocol/errors.ts';
 import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import { contentlessMetadata, type FileMetadata } from '../messages/change.ts';
 import { contentHash, hashOf, inlineBytesMax, pieceBytes, releasePieceBuffer } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
-import { gitWriteOrder, isGitObject, isWithin, joinPath, repositoryOf } from '../messages/paths.ts';
+import { gitWriteOrder, isGitObject, isWithin, joinPath, privateDirName, repositoryOf } from '../messages/paths.ts';
 import type { ScannedFile } from './comparing.ts';
-import type { FolderContext, ReplicaContext } from './context.ts';
-import { type DiskEntry, readAndHash } from './disk.ts';
+import type { FolderContext, LocalContext, ReplicaContext } from './context.ts';
+import { type DiskEntry, isSystemError, readAndHash } from './disk.ts';
 import { acceptMatchingDisks, heldDeletionsKey, refreshRules, reportHiddenPaths } from './exclusions.ts';
 import { packedRefsDirs, unpackBranches } from './git/repositories.ts';
+import {
+  type DateChange,
+  dateUnwatchedChanges,
+  dateWatchedChanges,
+  recordProgress,
+  scannedAtKey,
+} from './history/dating.ts';
 import { maintainArchive, recoverRecentLateWrites } from './history/retention.ts';
 import { paginate } from './pagination.ts';
 import { peerTransferBytesMin } from './transfer/peerTransfer.ts';
@@ -40,9 +48,10 @@ const heldDeletionsFailureKey = 'deletions_wait';
 
 /** The error code for a file that cannot be read or whose name cannot be synced. */
 const unreadableCode = 'UNREADABLE';
+const archivePath = `${privateDirName}/versions`;
 
 /** Schedules a rescan of a path. */
-export const scheduleRescan = (world: ActorWorld, context: ReplicaContext, path: string): void => {
+export const scheduleRescan = (world: ActorWorld, context: Pick<ReplicaContext, 'dirtyPaths'>, path: string): void => {
   context.dirtyPaths.add(path);
   world.actor('folder').send({ type: 'disk.changed' });
 };
@@ -51,7 +60,7 @@ export const scheduleRescan = (world: ActorWorld, context: ReplicaContext, path:
  * Reloads the ignore rules and returns whether they changed. If a rule change is delayed by the grace period, schedules
  * a rescan for the end of that period.
  */
-const refreshIgnoreRules = async (world: ActorWorld, context: FolderContext, yielder: Yielder): Promise<boolean> => {
+const refreshIgnoreRules = async (world: ActorWorld, context: LocalContext, yielder: Yielder): Promise<boolean> => {
   const haveRulesChanged = await refreshRules(context, yielder);
   const { pendingRulesDelayMs } = context.disk;
   if (pendingRulesDelayMs > 0)
@@ -63,18 +72,40 @@ const refreshIgnoreRules = async (world: ActorWorld, context: FolderContext, yie
  * Scans the whole folder.
  * @throws ReplicationError `FOLDER_AWAY`
  */
-export const scanAll = async (world: ActorWorld, context: FolderContext, signal: AbortSignal): Promise<void> => {
+export const scanAll = (
+  world: ActorWorld,
+  context: FolderContext,
+  signal: AbortSignal,
+  dateChange = dateUnwatchedChanges(context),
+): Promise<void> =>
+  scanFolder(world, context, signal, dateChange, async (scan) => {
+    if (context.disk.isReadOnly) return;
+    await scan.isolate(archivePath, () => maintainArchive(world, context, scan.reportUnreadable, signal));
+  });
+
+/** Scans the whole folder before a restore. No old versions expire, because the restore may need them. */
+export const scanStoppedReplica = (world: ActorWorld, context: LocalContext, signal: AbortSignal): Promise<void> =>
+  scanFolder(world, context, signal, dateUnwatchedChanges(context));
+
+const scanFolder = async (
+  world: ActorWorld,
+  context: LocalContext,
+  signal: AbortSignal,
+  dateChange: DateChange,
+  prepare?: (scan: Scan) => Promise<void>,
+): Promise<void> => {
   context.dirtyPaths.clear();
   const yielder = new Yielder(world.clock, signal);
   await refreshIgnoreRules(world, context, yielder);
   await acceptMatchingDisks(context, yielder);
   const startMs = world.clock.now();
   const { records, tables } = context.replica;
-  const scan = new Scan(world, context, signal);
-  await maintainArchive(world, context, scan.reportUnreadable, signal);
+  const scan = new Scan(world, context, signal, dateChange);
+  await prepare?.(scan);
   await scan.scanDirectory('');
   await scan.collectMissing('');
   await scan.finish({ isFullScan: true });
+  await recordProgress(context.replica, scannedAtKey, startMs);
   // Clear earlier read errors. A file that this scan did not reject again is now readable or has been deleted.
   if (records.rejections.hasEntries) await tables.write(() => records.rejections.clearBefore(unreadableCode, startMs));
 };
@@ -85,22 +116,24 @@ export const scanChanged = async (world: ActorWorld, context: FolderContext, sig
   // Fall back to a full scan if the ignore rules changed, if deletions await confirmation (the files may be back), or
   // if so many paths changed that the watcher may have dropped events.
   if (haveRulesChanged || context.deletionGuard.heldCount > 0 || context.dirtyPaths.size >= changedPathsMax)
-    return scanAll(world, context, signal);
+    return scanAll(world, context, signal, dateWatchedChanges(context));
   const paths = [...context.dirtyPaths];
   context.dirtyPaths.clear();
-  const scan = new Scan(world, context, signal);
-  await recoverRecentLateWrites(world, context, scan.reportUnreadable, signal);
-  for (const path of paths) {
-    if (path !== '' && context.disk.isIgnored(path)) continue;
-    await scan.scanPath(path);
-    await scan.collectMissing(path);
-  }
+  const scan = new Scan(world, context, signal, dateWatchedChanges(context));
+  await scan.isolate(archivePath, () => recoverRecentLateWrites(world, context, scan.reportUnreadable, signal));
+  for (const path of paths)
+    await scan.isolate(path, async () => {
+      if (path !== '' && context.disk.isIgnored(path)) return;
+      await scan.scanPath(path);
+      await scan.collectMissing(path);
+    });
   await scan.finish({ isFullScan: false });
 };
 
 class Scan {
   readonly #world: ActorWorld;
-  readonly #context: FolderContext;
+  readonly #context: LocalContext | FolderContext;
+  readonly #dateChange: DateChange;
   readonly #yielder: Yielder;
   readonly #signal: AbortSignal;
   readonly #missingPaths = new Set<string>();
@@ -119,15 +152,29 @@ class Scan {
    */
   #hasOfferedStreaming = false;
 
-  constructor(world: ActorWorld, context: FolderContext, signal: AbortSignal) {
+  constructor(world: ActorWorld, context: LocalContext, signal: AbortSignal, dateChange: DateChange) {
+    this.#dateChange = dateChange;
     this.#world = world;
     this.#context = context;
     this.#yielder = new Yielder(world.clock, signal);
     this.#signal = signal;
   }
 
-  async scanDirectory(path: string): Promise<void> {
-    for (const name of this.#context.disk.list(path, this.reportUnreadable)) await this.scanPath(joinPath(path, name));
+  /** Runs the work for one path. A file system error is reported as that path's problem, and the scan continues. */
+  async isolate(path: string, work: () => Promise<void> | void): Promise<void> {
+    try {
+      await work();
+    } catch (error) {
+      if (!isSystemError(error)) throw error;
+      this.reportUnreadable(path, `cannot be read: ${errorText(error)}`);
+    }
+  }
+
+  async scanDirectory(folder: string): Promise<void> {
+    for (const name of this.#context.disk.list(folder, this.reportUnreadable)) {
+      const path = joinPath(folder, name);
+      await this.isolate(path, () => this.scanPath(path));
+    }
   }
 
   /** Records the path if it has changed, and descends into a directory. Deletions are left to `collectMissing`. */
@@ -135,23 +182,27 @@ class Scan {
     await this.#yielder.yieldIfDue();
     const { disk, writtenStamps, replica } = this.#context;
     const entry = path === '' ? undefined : disk.stat(path);
-    if (entry === undefined) this.#clearPathState(path);
+    if (entry === undefined) {
+      this.#clearPathState(path);
+      disk.checkAccessible(path);
+    }
     if (entry?.kind === 'link' && this.#isMaskingLink(path)) return;
     const writtenStamp = writtenStamps.get(path);
     const lastStamp = this.#gitRefs.get(path)?.stamp ?? replica.records.lastSeenStamp(path);
     // The file was modified after this replica wrote it but before the write was recorded. The next scan picks it up.
     if (writtenStamp !== undefined && writtenStamp !== (entry?.stamp ?? '')) this.#rescan(path);
     else if (writtenStamp === undefined && entry !== undefined && lastStamp !== entry.stamp) {
+      const date = this.#dateChange(path);
       // If a file has replaced a directory, record the deletion of the directory's contents first.
       if (entry.kind !== 'folder' && replica.records.file(path)?.disk?.kind === 'folder') {
         const deletedChildren = new Set<string>();
         await this.collectMissing(path, deletedChildren);
         for (const deletion of toDeletions(deletedChildren))
-          await this.#recordFile({ ...deletion, isParentReplaced: true });
+          await this.#recordFile({ ...deletion, date, isParentReplaced: true });
       }
       const file = await this.#readMetadata(path, entry);
       // The result is undefined if the file is unreadable, or is being written and will be rescanned.
-      if (file !== undefined) await this.#recordFile({ file, stamp: entry.stamp });
+      if (file !== undefined) await this.#recordFile({ file, date, stamp: entry.stamp });
     } else if (entry === undefined && lastStamp === undefined && disk.isDeleted(path)) this.#markRepositoryBusy(path);
     if (path === '' || entry?.kind === 'folder') await this.scanDirectory(path);
   }
@@ -243,11 +294,12 @@ class Scan {
       if (disk.isIgnored(candidate, isFolder)) ignoredMissingPaths.push(candidate);
       else missingPaths.add(candidate);
     };
-    if (path !== '' && replica.records.lastSeenStamp(path) !== undefined) checkPath(path);
+    if (path !== '' && replica.records.lastSeenStamp(path) !== undefined)
+      await this.isolate(path, () => checkPath(path));
     for (const page of paginate((after, limit) => replica.records.diskPathsBelow(path, after, limit)))
       for (const record of page) {
         await this.#yielder.yieldIfDue();
-        checkPath(record.path);
+        await this.isolate(record.path, () => checkPath(record.path));
       }
     if (ignoredMissingPaths.length > 0) await replica.markMissing(ignoredMissingPaths);
   }
@@ -264,7 +316,8 @@ class Scan {
     // path before its old path is emptied.
     if (!areRepositoriesRecorded) for (const path of this.#missingPaths) this.#context.dirtyPaths.add(path);
     else if (!(await this.#areDeletionsHeld(isFullScan))) {
-      for (const deletion of toDeletions(this.#missingPaths)) await this.#addToBatch(deletion);
+      for (const deletion of toDeletions(this.#missingPaths))
+        await this.#addToBatch({ ...deletion, date: this.#dateChange(deletion.file.path) });
       await this.#flush();
     }
     if (this.#changeCount > 0) this.#world.log.info('changes_queued', { changes: this.#changeCount });
@@ -418,7 +471,7 @@ class Scan {
   /** Offers a new file for streaming. An edited file is not offered, because peers already have most of it. */
   async #offerForStreaming(path: string, size: number): Promise<boolean> {
     const isNew = this.#context.replica.records.file(path)?.disk === undefined;
-    if (!isNew || this.#hasOfferedStreaming) return false;
+    if (!isNew || this.#hasOfferedStreaming || !('coordinator' in this.#context)) return false;
     this.#hasOfferedStreaming = await offerStreaming(this.#world, this.#context, { path, size });
     return this.#hasOfferedStreaming;
   }

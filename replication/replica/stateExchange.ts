@@ -9,10 +9,10 @@
 import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import type { World } from '../../runtime/world/world.ts';
 import { hostDiskFullError, ReplicationError } from '../messages/errors.ts';
-import { parseReplicaState, type ReplicaState } from '../messages/regionState.ts';
+import { parseReplicaState, type ReplicaState, stateKeyPrefix } from '../messages/regionState.ts';
 import type { ReplicaContext } from './context.ts';
 import { announceStateChange, listLocalLocks } from './openDocuments.ts';
-import { buildReplicaState, isReadOnlyReplica } from './status.ts';
+import { buildReplicaState, findOutage, isReadOnlyReplica } from './status.ts';
 import { listLocalPendingUploads } from './transfer/pendingUploads.ts';
 
 /** Refreshes the host's status, if `isochron replicate serve` runs the server. */
@@ -33,7 +33,6 @@ export const checkHostDisk = ({ host }: ReplicaContext): void => {
 
 /** Minimum interval between routine state exchanges. */
 const publishIntervalMs = 2_000;
-export const stateKeyPrefix = 'state.';
 
 /**
  * Publishes this replica's state and reads those of the others. No upload may be in flight during the call, because
@@ -75,16 +74,12 @@ export const exchangeState = async (
       'REGION_TAKEN',
       `the server has newer state for '${replica.region}' than this folder: it was copied, or restored from a backup. Move .isochron/ out of it, and choose another --region`,
     );
-  await replica.tables.write(() => {
-    replica.records.setMetadata('turn', serverUpdateCount + 1);
-    // A gap of one update is normal, because the last write may not have arrived. A larger gap means that the server
-    // has lost data, so everything is resent.
-    if (serverUpdateCount < localUpdateCount - 1) replica.records.setMetadata('position', { stream: '', sequence: 0 });
-  });
+  await advanceUpdateCount(context, localUpdateCount, serverUpdateCount);
   const state = {
     ...buildReplicaState(context, clock.now()),
     ...buildProgressState(context),
     ...urgentState,
+    publicKey: world.identity.peerId,
     turn: serverUpdateCount + 1,
   };
   if (isReadOnlyReplica(context)) state.queued = 0;
@@ -93,14 +88,46 @@ export const exchangeState = async (
   if (hasUrgentChange && !isReadOnlyReplica(context)) await announceStateChange(world, context);
 };
 
+/** Metadata key for the revision at which a removal from the sync group last deleted this replica's state. */
+const removalRevisionKey = 'removalRevision';
+
+/** Stores the next update count, and arranges for changes to be resent if the server's count has fallen behind. */
+const advanceUpdateCount = async (context: ReplicaContext, localCount: number, serverCount: number): Promise<void> => {
+  const { coordinator, replica } = context;
+  const { records, region, tables } = replica;
+  // A gap of one update is normal, because the last write may not have arrived.
+  const isServerBehind = serverCount < localCount - 1;
+  const removalRevision = isServerBehind ? await coordinator.deletionRevision(stateKeyPrefix + region) : undefined;
+  // A removal explains the gap only once. If it appears again, the server was restored to the time of that removal.
+  const wasReinvited = removalRevision !== undefined && removalRevision !== records.metadata(removalRevisionKey);
+  // The other replicas have rejected whatever this one sent between its removal and the end of its access.
+  if (wasReinvited && !isReadOnlyReplica(context)) await replica.requeueOwnVersions();
+  await tables.write(() => {
+    records.setMetadata('turn', serverCount + 1);
+    if (wasReinvited) records.setMetadata(removalRevisionKey, removalRevision);
+    else if (isServerBehind) records.setMetadata('position', { stream: '', sequence: 0 });
+  });
+};
+
 /** Marks the published state as stopped, so that other replicas do not wait for this one. */
-export const publishStopped = async (world: Pick<World, 'identity'>, context: ReplicaContext): Promise<void> => {
+export const publishStopped = (world: Pick<World, 'identity'>, context: ReplicaContext): Promise<void> =>
+  amendState(world, context, { isStopped: true });
+
+/** Tells the other replicas of an outage, during which no sync round gets far enough to publish the state. */
+export const publishOutage = (world: Pick<World, 'identity'>, context: ReplicaContext): Promise<void> =>
+  amendState(world, context, { isStopped: false });
+
+const amendState = async (
+  world: Pick<World, 'identity'>,
+  context: ReplicaContext,
+  fields: Pick<ReplicaState, 'isStopped'>,
+): Promise<void> => {
   const { coordinator, replica } = context;
   const key = `${stateKeyPrefix}${replica.region}`;
   const state = parseReplicaState((await coordinator.getEntry(key))?.text);
   // Leave the state alone if its update counter (`turn`) differs, because a copy of this folder has then published it.
   if (state === undefined || state.turn !== replica.records.metadata('turn')) return;
-  await coordinator.setEntry(key, JSON.stringify({ ...state, isStopped: true }));
+  await coordinator.setEntry(key, JSON.stringify({ ...state, ...fields, outage: findOutage(context) }));
   if (isReadOnlyReplica(context)) return;
   await announceStateChange(world, context);
   // The announcement is still in the send buffer. A round trip flushes it before the connection closes.
@@ -118,6 +145,7 @@ const buildUrgentState = (context: ReplicaContext, nowMs: number): Partial<Repli
     .filter((hash) => context.backgroundUploads.uploads.get(hash)?.isUnreadable !== true)
     .slice(0, hashesMax);
   return {
+    outage: findOutage(context),
     locks: [...listLocalLocks(context, nowMs)],
     ...(missingBlobs.length === 0 ? {} : { lacks: Object.fromEntries(missingBlobs) }),
     ...(uploadingHashes.length === 0 ? {} : { uploading: uploadingHashes }),

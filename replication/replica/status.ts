@@ -18,7 +18,9 @@ import { listLocalPendingUploads, type PendingUpload } from './transfer/pendingU
 
 /** The context available to status queries. The optional fields may be absent while the replica is stopped. */
 type StatusContext = Pick<ReplicaContext, 'replica' | 'share'> &
-  Partial<Pick<ReplicaContext, 'disk' | 'deletionGuard' | 'failures' | 'host' | 'link' | 'transfers' | 'peers'>>;
+  Partial<
+    Pick<ReplicaContext, 'disk' | 'deletionGuard' | 'failures' | 'host' | 'link' | 'outages' | 'transfers' | 'peers'>
+  >;
 
 /** Whether the replica has read-only access, in which case its local changes are never sent. */
 export const isReadOnlyReplica = ({ host }: Pick<Partial<ReplicaContext>, 'host'>): boolean => host?.may === 'read';
@@ -31,6 +33,15 @@ export const replicationLagSeconds = (context: StatusContext, nowMs: number): nu
   return Math.max(0, nowMs - Math.min(queuedMs, backlogSinceMs)) / 1_000;
 };
 
+const outageCharsMax = 300;
+
+/** Returns why the replica cannot sync at all, if the cause is on its own machine. */
+export const findOutage = ({ disk, outages }: StatusContext): string | undefined => {
+  const [outage] = outages?.values() ?? [];
+  if (outage !== undefined) return simplifyErrorText(outage).slice(0, outageCharsMax);
+  return disk?.hasUnreadableRules ? 'an ignore file cannot be read' : undefined;
+};
+
 export const buildReplicaState = (context: StatusContext, nowMs: number): ReplicaState => {
   const { region, records } = context.replica;
   const counts = {
@@ -38,7 +49,14 @@ export const buildReplicaState = (context: StatusContext, nowMs: number): Replic
     queued: records.queue.size,
     unstored: listLocalPendingUploads(context.replica).length,
   };
-  return { region, atMs: nowMs, lagSeconds: replicationLagSeconds(context, nowMs), ...counts };
+  const outage = findOutage(context);
+  return {
+    region,
+    atMs: nowMs,
+    lagSeconds: replicationLagSeconds(context, nowMs),
+    ...counts,
+    ...(outage && { outage }),
+  };
 };
 
 // ── Conflicts ───────────────────────────────────────────────────────────────
@@ -96,6 +114,8 @@ export interface RegionStatus extends RegionView {
   readonly may: AccessLevel;
   /** The server's remaining capacity, if `isochron replicate serve` runs it. */
   readonly server?: { readonly freeBytes: number; readonly isNearlyFull: boolean };
+  /** Set if the server may know the key of this encrypted sync group. */
+  readonly needsKeyRotation?: boolean;
   /** The status of the other replicas. */
   readonly others: readonly RegionView[];
   /** The progress of the large files that are being transferred. */
@@ -149,7 +169,7 @@ export const buildReplicaStatus = (context: StatusContext, nowMs: number): Regio
     share: context.share,
     may: isReadOnlyReplica(context) ? 'read' : 'write',
     ...(context.host && { server: { freeBytes: context.host.freeBytes, isNearlyFull: context.host.isNearlyFull } }),
-    others: peerViews.map(({ locks: _locks, uploading: _uploading, ...view }) => view),
+    others: peerViews.map(({ locks: _locks, publicKey: _publicKey, uploading: _uploading, ...view }) => view),
     unstoredFiles: pendingUploads.slice(0, pendingUploadsShownMax).map(({ path, size }) => ({ path, size })),
     versions: {
       ...replica.history.totals(),

@@ -10,8 +10,8 @@ import { joinPath } from '../messages/paths.ts';
 import { losingVersions } from '../messages/versions.ts';
 import { describeReftableConflict } from './git/reftables.ts';
 import { describeBranchConflict } from './git/repositories.ts';
-import { loadContent } from './history/restoring.ts';
-import type { RestoreContext } from './history/rewinding.ts';
+import { loadContent, locateContent } from './history/oldContent.ts';
+import type { RestoreContext } from './history/restoreContext.ts';
 import { noLimit } from './pagination.ts';
 import type { FileRecord } from './records.ts';
 import type { Replica } from './replica.ts';
@@ -124,8 +124,8 @@ export const resolveManually = (
   });
 
 /** Returns the old versions below a path. With `name`, only paths that contain all its words are included. */
-export const listOldVersions = ({ history, records }: Replica, path: string, name = ''): readonly VersionView[] =>
-  history.list(path, resultsMax, name).map(({ file, name: archiveName, region, type, untilMs }) => ({
+export const listOldVersions = (replica: Replica, path: string, name = ''): readonly VersionView[] =>
+  replica.history.list(path, resultsMax, name).map(({ file, region, type, untilMs }) => ({
     path: file.path,
     untilMs,
     region,
@@ -133,8 +133,7 @@ export const listOldVersions = ({ history, records }: Replica, path: string, nam
     size: file.size,
     hash: file.hash,
     modifiedMs: file.modifiedMs,
-    isHere:
-      archiveName !== undefined || file.data !== undefined || records.findByContent(file.hash, file.size) !== undefined,
+    isHere: Object.values(locateContent(replica, file)).some((source) => source !== undefined),
   }));
 
 /** Returns the text of an old version, or of the current file if `hash` is omitted. Binary content has no text. */

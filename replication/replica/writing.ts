@@ -7,7 +7,7 @@ import { errorText } from '../../protocol/errors.ts';
 import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import type { ChangeEvent, FileMetadata } from '../messages/change.ts';
 import { isLarge, takeBatch } from '../messages/content.ts';
-import { withoutPathPrefix } from '../messages/errors.ts';
+import { ReplicationError, withoutPathPrefix } from '../messages/errors.ts';
 import { gitWriteOrder, isGitObject, parentOf, repositoryOf } from '../messages/paths.ts';
 import { CaseRenames } from './caseRenames.ts';
 import type { FolderContext } from './context.ts';
@@ -295,16 +295,31 @@ class FolderWriter {
     return this.#createEntry(file, targetFile, record, stagedName) ?? false;
   }
 
-  /** Handles a non-empty directory at a path that should be a file or be deleted. */
+  /** Handles a non-empty directory that should be a file or be deleted, or a file where a directory is needed. */
   async #handleOccupiedPath(path: string): Promise<false> {
     const { disk, replica } = this.#context;
     if (this.#caseRenames.includes(path)) return false;
-    if (await replica.keepDirectory(path)) this.#writtenCount++;
-    // Keep a directory that holds only ignored files, and stop retrying the change.
-    else if (disk.list(path, () => undefined).length === 0)
-      await replica.tables.write(() => replica.records.holdBack([path]));
-    else scheduleRescan(this.#world, this.#context, path);
+    if (await replica.keepDirectory(path)) {
+      this.#writtenCount++;
+      return false;
+    }
+    const entry = disk.stat(path);
+    const record = replica.records.file(path);
+    const hasSyncedFiles = entry?.kind === 'folder' && disk.list(path, () => undefined).length > 0;
+    if (hasSyncedFiles || entry?.stamp !== record?.disk?.stamp) scheduleRescan(this.#world, this.#context, path);
+    else if (entry?.kind === 'folder') await this.#keepIgnoredFiles(path, record?.versions[0].file);
     return false;
+  }
+
+  /** Keeps a directory that holds only ignored files. Its deletion is not retried, but its replacement is reported. */
+  async #keepIgnoredFiles(path: string, replacement: FileMetadata | undefined): Promise<void> {
+    const { records, tables } = this.#context.replica;
+    if (replacement?.kind === 'deleted') await tables.write(() => records.holdBack([path]));
+    else if (replacement?.kind !== 'folder')
+      throw new ReplicationError(
+        'PATH_INVALID',
+        `${path}: it has become a file on another computer, but the folder here contains ignored files`,
+      );
   }
 
   /** Creates or updates the directory, symlink or file. Returns undefined if the write must wait. */

@@ -86,6 +86,8 @@ export interface Coordinator {
   setEntry(key: string, text: string, expectedRevision?: number): Promise<void>;
   /** Deletes an entry if it has this revision. Only one of several concurrent callers gets `true`. */
   removeEntry(key: string, revision: number): Promise<boolean>;
+  /** Returns the revision of an entry's tombstone, or undefined if the entry exists or has never existed. */
+  deletionRevision(key: string): Promise<number | undefined>;
 
   /** Whether a blob exists. This also gives it a new revision, which protects it from a pending garbage collection. */
   touchBlob(hash: string): Promise<boolean>;
@@ -109,6 +111,11 @@ export interface Coordinator {
   readonly askHost?: RequestHost | undefined;
   /** For an encrypted sync group, returns the public keys of the replicas that hold or will receive the current key. */
   members?(): Promise<ReadonlyMap<string, string>>;
+  /**
+   * For an encrypted sync group, returns the public keys of those named replicas that have proved their membership. The
+   * server can withhold a proof, but cannot forge one.
+   */
+  provenMembers?(names: readonly string[]): Promise<ReadonlyMap<string, string>>;
   /**
    * Rotates the key of an encrypted sync group and distributes it to these replicas. Resolves to false if another
    * rotation won the race.

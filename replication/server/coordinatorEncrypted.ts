@@ -3,10 +3,12 @@
  * messages, key-value entries, blobs (file contents) and blob names with the group's key. The server sees only replica
  * names, sizes and times. A `share` is the sync group, a `region` is a replica's name, and a sealer wraps one key.
  */
+
 import { fromBase64, fromUtf8, toBase64, toHex, utf8 } from '../../protocol/bytes.ts';
 import { releasePieceBuffer } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { invitationLifetimeMs } from '../messages/hosting.ts';
+import { parseReplicaState, stateKeyPrefix } from '../messages/regionState.ts';
 import { type Sealer, tryDecrypt } from '../messages/seal.ts';
 import type {
   Announcement,
@@ -95,8 +97,11 @@ class EncryptedCoordinator implements Coordinator {
     this.#keysRevision = entry?.revision ?? 0;
   }
 
-  async #readRegistration(region: string): Promise<Sealed | undefined> {
-    const key = registrationPrefix + region;
+  #readRegistration(region: string): Promise<Sealed | undefined> {
+    return this.#readSealed(registrationPrefix + region);
+  }
+
+  async #readSealed(key: string): Promise<Sealed | undefined> {
     const entry = await this.#inner.getEntry(toStoredKey(key));
     return entry && parseSealedEntry(key, entry.text);
   }
@@ -114,6 +119,22 @@ class EncryptedCoordinator implements Coordinator {
   async members(): Promise<ReadonlyMap<string, string>> {
     await this.#refreshKeys();
     return this.#registeredMembers();
+  }
+
+  async provenMembers(names: readonly string[]): Promise<ReadonlyMap<string, string>> {
+    await this.#refreshKeys();
+    const publicKeys = new Map<string, string>();
+    for (const region of names) {
+      const registration = this.#decrypt(await this.#readRegistration(region));
+      const state = this.#decrypt(await this.#readSealed(stateKeyPrefix + region));
+      const claims = [
+        registration && { ...registration, publicKey: fromUtf8(registration.plaintext) },
+        state && { ...state, publicKey: parseReplicaState(fromUtf8(state.plaintext))?.publicKey },
+      ].filter((claim) => claim !== undefined);
+      const publicKey = this.#keyring.provenPublicKeyOf(region, claims);
+      if (publicKey !== undefined) publicKeys.set(region, publicKey);
+    }
+    return publicKeys;
   }
 
   async keyRecipients(): Promise<readonly string[]> {
@@ -305,6 +326,10 @@ class EncryptedCoordinator implements Coordinator {
 
   removeEntry(key: string, revision: number): Promise<boolean> {
     return this.#inner.removeEntry(toStoredKey(key), revision);
+  }
+
+  deletionRevision(key: string): Promise<number | undefined> {
+    return this.#inner.deletionRevision(toStoredKey(key));
   }
 
   // ── Contents ──────────────────────────────────────────────────────────────

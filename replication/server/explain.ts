@@ -50,6 +50,7 @@ export const rethrowWithAdvice = async (
   error: unknown,
   connection: NatsConnection | undefined,
   isHosted = false,
+  hasJustReconnected = (): boolean => false,
 ): Promise<never> => {
   const name = error instanceof Error ? error.name : '';
   if (name === 'TimeoutError') {
@@ -57,6 +58,9 @@ export const rethrowWithAdvice = async (
     // JetStream but still answer core NATS requests.
     if (connection === undefined || !(await isResponsive(connection)))
       throw new BusUnavailableError('the NATS server is not responding', { cause: error });
+    // This is checked after the probe, because a restarted server may have come back while the probe was waiting.
+    if (hasJustReconnected())
+      throw new BusUnavailableError('the connection to the NATS server was briefly interrupted', { cause: error });
     throw stalledError(isHosted);
   }
   if (name === 'JetStreamNotEnabled')

@@ -7,6 +7,7 @@
  * nothing. After a rotation, a replica is a member only if that rotation lists it or it uses the new key. Each replica
  * saves the latest rotation, so that a removal stays in effect whatever the server returns.
  */
+
 import { fromBase64, fromHex, fromUtf8, toBase64, toHex, utf8 } from '../../protocol/bytes.ts';
 import type { SealContext } from '../../protocol/identity/seal.ts';
 import { decryptWithSigningKey, encryptToSigningKey } from '../../protocol/identity/sealToSigner.ts';
@@ -14,7 +15,8 @@ import { decodeNkeyPublic } from '../../protocol/nkeys.ts';
 import { ownValue } from '../../protocol/ownValue.ts';
 import type { Random } from '../../runtime/world/world.ts';
 import { ReplicationError } from '../messages/errors.ts';
-import { Sealer, shareKeyBytes, tryDecrypt } from '../messages/seal.ts';
+import { generateGroupKey, isLegacyKey } from '../messages/groupKey.ts';
+import { Sealer, tryDecrypt } from '../messages/seal.ts';
 import {
   isRotationSignedBy,
   type KeyRotation,
@@ -42,6 +44,11 @@ export interface KeyOwner {
 export interface Decrypted {
   readonly plaintext: Uint8Array;
   readonly usesCurrentKey: boolean;
+}
+
+/** An entry that a replica has encrypted. The states of releases up to 0.7 do not include a public key. */
+export interface KeyClaim extends Pick<Decrypted, 'usesCurrentKey'> {
+  readonly publicKey: string | undefined;
 }
 
 /** Encrypted data, and the purpose for which it was sealed. */
@@ -131,6 +138,23 @@ export class ShareKeyring {
     );
   }
 
+  /**
+   * Returns the public key for which a new group key may be sealed, or undefined if the replica is not a proven member.
+   * @param claims what the replica has stored about itself, authenticated by one of the group's keys
+   */
+  provenPublicKeyOf(region: string, claims: readonly KeyClaim[]): string | undefined {
+    const currentClaims = claims.filter(({ usesCurrentKey }) => usesCurrentKey);
+    const claimedKey = currentClaims.find(({ publicKey }) => publicKey !== undefined)?.publicKey;
+    if (claimedKey !== undefined) return claimedKey;
+    if (!Object.hasOwn(this.#savedRotation?.sealed ?? {}, region)) return undefined;
+    // Rotations by releases up to 0.6 list no public keys.
+    const listedKey = this.#listedPublicKey(region) ?? claims[0]?.publicKey;
+    const [currentKey = ''] = this.#sealers.keys();
+    if (!isLegacyKey(currentKey)) return listedKey;
+    // The server chose the recipients of a legacy key, so the replica itself must confirm the entry.
+    return currentClaims.length > 0 || claims.some(({ publicKey }) => publicKey === listedKey) ? listedKey : undefined;
+  }
+
   #listedPublicKey(region: string): string | undefined {
     return ownValue(this.#savedRotation?.publicKeys ?? {}, region);
   }
@@ -150,7 +174,7 @@ export class ShareKeyring {
   ): string {
     const { random, region, share } = this.#owner;
     const randomBytes = (length: number): Uint8Array => random.bytes(length);
-    const currentKey = toHex(randomBytes(shareKeyBytes));
+    const currentKey = generateGroupKey(random);
     const keys = fromHex([currentKey, ...this.#sealers.keys()].join(''));
     const sealedKeys = [...members].map(([name, publicKey]) => {
       const ciphertext = encryptToSigningKey(

@@ -97,6 +97,8 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
   #quorumWatch: QuorumWatch | undefined;
   #hasLostBlobs = false;
   #connectionId = '';
+  /** When a reconnect was last noticed, on the monotonic clock. */
+  #reconnectedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(access: JetStreamAccess, share: string, world: CoordinatorWorld, isHosted: boolean) {
     super(`replication-${share}`);
@@ -274,6 +276,12 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
     );
   }
 
+  async deletionRevision(key: string): Promise<number | undefined> {
+    const { entries } = await this.getHandles();
+    const entry = await this.#acrossReloads(() => entries.get(key));
+    return entry?.operation === 'DEL' ? entry.revision : undefined;
+  }
+
   /** The commands that manage members read and write entries just when they have made the server reload. */
   #acrossReloads<T>(request: () => Promise<T>): Promise<T> {
     return this.askHost === undefined ? request() : retryWhileReloading(this.#world.clock, request);
@@ -300,12 +308,20 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
     if (error instanceof TimeoutError && this.#access.replicas > 1) throw noQuorumError(error);
     if (error instanceof TimeoutError || (this.askHost !== undefined && mayIndicateFullDisk(error)))
       await this.#diagnose(error);
+    return rethrowWithAdvice(error, this.#connection, this.askHost !== undefined, () => this.#hasJustReconnected());
+  }
+
+  /** Whether a reconnect can explain a timeout. One reconnect makes every request in flight time out. */
+  #hasJustReconnected(): boolean {
+    this.#trackConnection();
+    return this.#world.clock.elapsed() < this.#reconnectedAtMs + 2 * timeoutMs;
+  }
+
+  #trackConnection(): void {
     const connectionId = connectionIdOf(this.#connection);
-    const hasReconnected = connectionId !== this.#connectionId;
+    if (this.#connectionId !== '' && connectionId !== this.#connectionId)
+      this.#reconnectedAtMs = this.#world.clock.elapsed();
     this.#connectionId = connectionId;
-    if (error instanceof TimeoutError && hasReconnected)
-      throw new BusUnavailableError('the connection to the NATS server was briefly interrupted', { cause: error });
-    return rethrowWithAdvice(error, this.#connection, this.askHost !== undefined);
   }
 
   /**
@@ -359,7 +375,7 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
     }
     const connection = this.#connection;
     for (const { config } of this.#streamPlans()) this.#quorumWatch?.add(config.name);
-    this.#connectionId = connectionIdOf(connection);
+    this.#trackConnection();
     const js = jetstream(connection, jetStreamOptions(this.#access, timeoutMs));
     const manager = await js.jetstreamManager(true);
     const accessLevel = await this.#fetchAccessLevel(connection, manager);

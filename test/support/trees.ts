@@ -19,5 +19,5 @@ export const treeOf = (root: string, folder = ''): Readonly<Record<string, strin
 };
 
 /** Returns short content unchanged, and longer content as its length and digest. */
-const contentText = (bytes: Buffer): string =>
+export const contentText = (bytes: Buffer): string =>
   bytes.length < 80 ? bytes.toString() : `${bytes.length} ${createHash('sha256').update(bytes).digest('hex')}`;

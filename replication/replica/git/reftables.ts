@@ -11,7 +11,7 @@ import { joinPath, parentOf } from '../../messages/paths.ts';
 import { losingVersions } from '../../messages/versions.ts';
 import type { FolderContext } from '../context.ts';
 import { type ReadPart, tryRead } from '../disk.ts';
-import { findLocalReaders } from '../history/rewinding.ts';
+import { findLocalReaders } from '../history/oldContent.ts';
 import type { FileRecord } from '../records.ts';
 import type { Replica } from '../replica.ts';
 

@@ -1,18 +1,21 @@
 /**
- * The version history of each path, stored in the `version` table. Most old versions also have a file in the archive,
- * `.isochron/versions/`.
+ * The old versions of files. The timeline (timeline.ts) has their lifetimes, and the `version` table indexes the files
+ * in the archive, `.isochron/versions/`. A row of that table is *undated* if the timeline lacks its version. Such a row
+ * comes from release 0.7 or earlier, from an open conflict, or from an edit that no scan has seen.
  *
- * The column `number` is the row ID, `until` the time at which a version was replaced, and `needed` the time from which
+ * The column `number` is the row ID, `until` the time at which a version left this disk, and `needed` the time from which
  * its retention period counts. `file` holds its metadata as CBOR. The other columns match the fields of `OldVersion`.
  */
+
 import { decodeCbor, encodeCbor } from '../../../bus/codec.ts';
 import type { Row, SqlValue, Tables } from '../../../storage/store.ts';
 import type { Clock } from '../../../timing/clock.ts';
-import type { ChangeEvent, ChangeType, FileMetadata } from '../../messages/change.ts';
+import type { ChangeType, FileMetadata } from '../../messages/change.ts';
 import { repositoryOf } from '../../messages/paths.ts';
 import { isDiskFull } from '../disk.ts';
-import { pathRangeOf } from '../pagination.ts';
-import type { DiskRecord, FileRecord, ReplicaRecords } from '../records.ts';
+import { noLimit, pathRangeOf } from '../pagination.ts';
+import type { DiskRecord, ReplicaRecords } from '../records.ts';
+import { decodeVersion, Timeline } from './timeline.ts';
 
 export interface OldVersion {
   readonly file: FileMetadata;
@@ -54,23 +57,34 @@ const toOldVersion = ([path, until, region, type, file, name, stamp]: Row): OldV
   stamp: (stamp ?? undefined) as string | undefined,
 });
 
+/** Converts a row of the timeline. Its content is found by its hash, so it needs no archive name. */
+const toDatedVersion = ([change, until, region, type]: Row): OldVersion => ({
+  file: decodeVersion(change).file,
+  untilMs: until as number,
+  region: region as string,
+  type: type as ChangeType,
+  name: undefined,
+  stamp: undefined,
+});
+
+const undatedSql =
+  'NOT EXISTS (SELECT 1 FROM timeline WHERE timeline.hash = version.hash AND timeline.path = version.path)';
+const withinPathSql = '(path = ? OR (path > ? AND path < ?))';
+
 /** Minimum interval between retention extensions for a version that is part of an open conflict. */
 const retentionRefreshIntervalMs = 3_600_000;
-/** Only the first version within this interval is kept, because some applications save every second. */
-const coalesceWindowMs = 10_000;
 /** How long an archived file is assumed to be still open. Most applications close a file within this time. */
 const openFileGraceMs = 60_000;
-/** Maximum bytes of inlined old content stored in the database for local edits. */
-const inlineHistoryBytesMax = 67_108_864;
 const hourMs = 3_600_000;
 
 export class VersionHistory {
+  readonly timeline: Timeline;
+  /** The name of the file that was archived last. It is known even if a full disk has prevented its row. */
+  lastArchivedName = '';
   readonly #tables: Tables;
   readonly #records: ReplicaRecords;
   readonly #region: string;
   readonly #clock: Pick<Clock, 'now'>;
-  /** Bytes of inlined content in the table, computed lazily. */
-  #inlineBytes: number | undefined;
   /** When `thinBefore` last reduced the history to one version per hour, in Unix ms. */
   #lastThinnedMs = 0;
 
@@ -80,6 +94,8 @@ export class VersionHistory {
     this.#region = region;
     this.#clock = clock;
     for (const sql of historyTableSql) this.#writeNow(() => this.#tables.change(sql));
+    this.timeline = new Timeline(tables);
+    this.#writeNow(() => this.timeline.ensureTable());
   }
 
   get nowMs(): number {
@@ -90,16 +106,15 @@ export class VersionHistory {
 
   /** Records a file that is being moved to `.isochron/versions/`. */
   recordArchived(path: string, hash: string, name: string, stamp: string): void {
+    this.lastArchivedName = name;
     const record = this.#records.file(path);
     // Attribute the replacement to the pending remote change, if there is one. Otherwise the user is restoring an older
     // version.
     const replacingChange = record !== undefined && record.writeState !== 'done' ? record.versions[0] : undefined;
     const type = replacingChange?.file.kind === 'deleted' ? 'DELETE' : 'UPDATE';
     const scannedFile = toFileMetadata(path, record?.disk);
-    // A restore can replace an edit that no scan has seen. Record the version before that edit too, as a scan would have.
+    // A restore can replace an edit that no scan has seen.
     const isScanned = scannedFile?.hash === hash;
-    if (record !== undefined && !isScanned)
-      this.#writeNow(() => this.#recordReplaced(record, hash, 'UPDATE', this.nowMs - 1));
     const file: FileMetadata = {
       ...(scannedFile ?? { path, kind: 'file', isExecutable: false }),
       ...(isScanned ? scannedFile : parseArchiveStamp(stamp)),
@@ -113,32 +128,6 @@ export class VersionHistory {
       stamp,
     } as const;
     this.record({ ...details, file });
-  }
-
-  /**
-   * Records a local edit or deletion. This replica retains the old content only if it was inlined, but other replicas
-   * archive it.
-   */
-  recordLocalChange(record: FileRecord, { file: { hash }, type }: ChangeEvent): void {
-    this.#recordReplaced(record, hash, type, this.nowMs);
-  }
-
-  /** Records the last scanned version of a file, which has been replaced by content with this hash. */
-  #recordReplaced({ disk, path, versions }: FileRecord, hash: string, type: ChangeType, untilMs: number): void {
-    const file = toFileMetadata(path, disk);
-    if (file === undefined || file.hash === hash) return;
-    // Skip the version if a restore has already archived it, or if another one was recorded moments ago.
-    const sql = 'SELECT 1 FROM version WHERE path = ? AND until > ? AND (hash = ? OR (name IS NULL AND ?))';
-    const isEdit = type === 'DELETE' ? 0 : 1;
-    if (this.#tables.row(sql, path, this.nowMs - coalesceWindowMs, file.hash, isEdit) !== undefined) return;
-    const data = versions.find((version) => version.file.hash === file.hash)?.file.data;
-    this.#inlineBytes ??= Number(
-      this.#tables.row('SELECT sum(length(file)) FROM version WHERE name IS NULL')?.[0] ?? 0,
-    );
-    const canInline = data !== undefined && this.#inlineBytes + data.length < inlineHistoryBytesMax;
-    if (canInline) this.#inlineBytes += data.length;
-    const details = { untilMs, region: this.#region, type, name: undefined, stamp: undefined };
-    this.#add({ ...details, file: canInline ? { ...file, data } : file });
   }
 
   /** Adds a version to the history immediately, and returns it. */
@@ -185,12 +174,15 @@ export class VersionHistory {
   /**
    * Writes to the database immediately, without batching, so that a crash cannot leave an archived file without its
    * history row. Rows lost to a power cut or a full disk are rebuilt by the next scan of `.isochron/versions/`.
+   * Returns false if the disk is full.
    */
-  #writeNow(change: () => void): void {
+  #writeNow(change: () => void): boolean {
     try {
       change();
+      return true;
     } catch (error) {
       if (!isDiskFull(error)) throw error;
+      return false;
     }
   }
 
@@ -232,32 +224,50 @@ export class VersionHistory {
     const wordFilters = searchWords.map(() => 'AND instr(lower(path), lower(?)) > 0').join(' ');
     const isInGitDirectory = repositoryOf(`${path}/`) !== undefined;
     const gitFilter = isInGitDirectory ? '' : "AND path NOT LIKE '%.git/%'";
-    const condition = `(path = ? OR (path > ? AND path < ?)) ${wordFilters} ${gitFilter} ORDER BY until DESC, number DESC LIMIT ?`;
-    return this.#queryVersions(condition, path, ...pathRangeOf(path), ...searchWords, limit);
+    return this.#listNewest(
+      limit,
+      `${withinPathSql} ${wordFilters} ${gitFilter}`,
+      path,
+      ...pathRangeOf(path),
+      ...searchWords,
+    );
   }
 
   /** Returns the old versions of git branches, newest first. Each commit produces one. */
   listBranchVersions(limit: number): readonly OldVersion[] {
-    return this.#queryVersions("path LIKE '%.git/refs/heads/%' ORDER BY until DESC LIMIT ?", limit);
+    return this.#listNewest(limit, "path LIKE '%.git/refs/heads/%'");
   }
 
-  /**
-   * Returns the version of a file that was current at `timeMs`. For a directory, returns one for each file that has
-   * changed since. If a version is no longer retained, the previous one is returned instead.
-   */
-  versionsAt(path: string, timeMs: number): readonly OldVersion[] {
-    // With min(), SQLite takes the other columns from the row that has the minimum.
-    const sql = `SELECT ${columns}, min(until) FROM version WHERE (path = ? OR (path > ? AND path < ?)) AND until >= ? GROUP BY path`;
-    const versions = this.#tables.rows(sql, path, ...pathRangeOf(path), timeMs).map(toOldVersion);
-    return versions.map((version) =>
-      version.file.modifiedMs > timeMs ? (this.#lastVersionBefore(version.file.path, timeMs) ?? version) : version,
-    );
+  /** Returns the old versions of exactly this path, newest first. */
+  listForFile(path: string): readonly OldVersion[] {
+    return this.#listNewest(noLimit, 'path = ?', path);
   }
 
-  /** Returns the last version before a time, unless the file was deleted at that point. */
-  #lastVersionBefore(path: string, timeMs: number): OldVersion | undefined {
-    const [last] = this.#queryVersions('path = ? AND until < ? ORDER BY until DESC LIMIT 1', path, timeMs);
-    return last?.type === 'DELETE' ? undefined : last;
+  #listNewest(limit: number, condition: string, ...parameters: readonly SqlValue[]): readonly OldVersion[] {
+    const selection = `${condition} ORDER BY until DESC, rowid DESC LIMIT ?`;
+    const datedSql = `SELECT change, until, region, type FROM timeline WHERE listed AND ${selection}`;
+    const versions = [
+      ...this.timeline
+        .ensureTable()
+        .rows(datedSql, ...parameters, limit)
+        .map(toDatedVersion),
+      ...this.#queryVersions(`${undatedSql} AND ${selection}`, ...parameters, limit),
+    ].sort((a, b) => b.untilMs - a.untilMs);
+    return limit === noLimit ? versions : versions.slice(0, limit);
+  }
+
+  /** Returns the paths at or below `path` that have had a version replaced since this time. */
+  pathsChangedSince(path: string, timeMs: number): ReadonlySet<string> {
+    const datedPaths = this.timeline.pathsChangedSince(path, timeMs);
+    const sql = `SELECT path FROM version WHERE ${withinPathSql} AND until >= ? AND ${undatedSql}`;
+    return new Set([...datedPaths, ...this.#tables.rows(sql, path, ...pathRangeOf(path), timeMs).map(String)]);
+  }
+
+  /** Returns the first version of a path that left this disk at or after a time, unless the timeline accounts for it. */
+  firstUndatedAfter(path: string, timeMs: number): FileMetadata | undefined {
+    const predatesTimeline = 'until < (SELECT min(until) FROM timeline WHERE timeline.path = version.path)';
+    const condition = `path = ? AND until >= ? AND (${undatedSql} OR ${predatesTimeline}) ORDER BY until LIMIT 1`;
+    return this.#queryVersions(condition, path, timeMs)[0]?.file;
   }
 
   /**
@@ -266,7 +276,7 @@ export class VersionHistory {
    */
   expireBefore(timeMs: number): readonly { readonly name: string; readonly hash: string }[] {
     this.#writeNow(() => this.#tables.change('DELETE FROM version WHERE needed < ? AND name IS NULL', timeMs));
-    this.#inlineBytes = undefined;
+    this.#writeNow(() => this.timeline.expireBefore(timeMs));
     const rows = this.#tables.rows('SELECT name, hash FROM version WHERE needed < ?', timeMs);
     return rows.map(([name, hash]) => ({ name: name as string, hash: hash as string }));
   }
@@ -279,7 +289,8 @@ export class VersionHistory {
     // Scanning all versions is slow, so it happens at most once an hour.
     if (this.#lastThinnedMs > this.nowMs - hourMs) return [];
     this.#lastThinnedMs = this.nowMs;
-    const condition = `needed < ? AND type <> '' AND EXISTS (SELECT 1 FROM version AS first WHERE first.path = version.path AND first.type = version.type AND first.until < version.until AND first.until >= version.until / ${hourMs} * ${hourMs})`;
+    if (!this.#writeNow(() => this.timeline.thinBefore(timeMs))) return [];
+    const condition = `needed < ? AND type <> '' AND ${undatedSql} AND EXISTS (SELECT 1 FROM version AS first WHERE first.path = version.path AND first.type = version.type AND first.until < version.until AND first.until >= version.until / ${hourMs} * ${hourMs})`;
     const rows = this.#tables.rows(`SELECT name, hash FROM version WHERE name IS NOT NULL AND ${condition}`, timeMs);
     this.#writeNow(() => this.#tables.change(`DELETE FROM version WHERE name IS NULL AND ${condition}`, timeMs));
     return rows.map(([name, hash]) => ({ name: name as string, hash: hash as string }));

@@ -1,30 +1,34 @@
-/** Restores old versions into the folder. A restore is replicated like any other local edit. */
+/**
+ * Restores old versions into the folder. A restore is replicated like any other local edit.
+ *
+ * A failed step never leaves less than the restore found. Content is staged before anything makes way for it, a
+ * replacement that fails halfway is rolled back, and later files are removed only after everything else has succeeded.
+ */
 
 import { errorText } from '../../../protocol/errors.ts';
-import { delay } from '../../../timing/waiting.ts';
 import type { FileMetadata } from '../../messages/change.ts';
-import { hashOf, inlineBytesMax, takeBatch } from '../../messages/content.ts';
+import { pieceBytes, takeBatch } from '../../messages/content.ts';
 import { ReplicationError, simplifyErrorText } from '../../messages/errors.ts';
-import { pathProblem } from '../../messages/paths.ts';
-import type { Coordinator } from '../../server/coordinator.ts';
-import { copyToStaging, tryRead } from '../disk.ts';
+import { isWithin, parentOf, pathProblem } from '../../messages/paths.ts';
+import type { Disk } from '../disk.ts';
 import { Yielder } from '../yielder.ts';
+import type { HistoryGap } from './gaps.ts';
+import { OldContentReader } from './oldContent.ts';
+import type { OperationContext, RestoreContext } from './restoreContext.ts';
 import { createParentDirectories } from './retention.ts';
 import {
-  archiveNewerFiles,
   buildPointInTimeView,
   destinationPathOf,
-  findLocalReaders,
   hashFileOnDisk,
-  type OperationContext,
-  type RestoreContext,
+  isAlreadyAt,
+  type PointInTimeView,
   type RestoreRequest,
 } from './rewinding.ts';
 
 export interface RestoreResult {
-  /** Paths that were written to the folder. */
+  /** Files and links that were written. */
   readonly restored: readonly string[];
-  /** Paths whose content is still being downloaded from the server. */
+  /** Paths that are still being downloaded. Only replicas up to version 0.7 reply before a download has finished. */
   readonly coming: readonly string[];
   /** Number of files that were already in the requested state. */
   readonly same: number;
@@ -35,208 +39,234 @@ export interface RestoreResult {
   /** Whether the restored file is newer than the requested time, because it is the oldest known version. */
   readonly isNewer: boolean;
   readonly failed: readonly { readonly path: string; readonly reason: string }[];
+  /** Absent if a replica up to version 0.7 has replied. */
+  readonly gaps?: readonly HistoryGap[];
 }
 
 /** @throws ReplicationError `VERSION_UNKNOWN` */
 export const restoreVersions = async (
-  restoreContext: RestoreContext,
+  context: RestoreContext,
   request: RestoreRequest,
-  context: OperationContext,
+  operation: OperationContext,
 ): Promise<RestoreResult> => {
-  const { clock, signal } = context;
-  const { atMs, path } = request;
-  const yielder = new Yielder(clock, signal);
-  const { files, later: newerFiles } = await buildPointInTimeView(restoreContext, request, yielder);
-  if (files.length + newerFiles.length === 0)
-    throw new ReplicationError('VERSION_UNKNOWN', explainNoVersion(restoreContext, path));
-  const result = {
-    restored: [] as string[],
-    coming: [] as string[],
-    same: 0,
-    newer: [] as readonly string[],
-    removed: [] as readonly string[],
-    isNewer: files.some((file) => file.path === path && file.modifiedMs > atMs),
-    failed: [] as { path: string; reason: string }[],
-  };
-  const missingFiles: FileMetadata[] = [];
-  const tryRestore = async (file: FileMetadata): Promise<void> => {
-    const target = destinationPathOf(request, file);
-    try {
-      const outcome = await restoreFile(restoreContext, file, target, yielder);
-      if (outcome === 'missing') missingFiles.push({ ...file, path: target });
-      else if (outcome === 'same') result.same++;
-      else result.restored.push(target);
-    } catch (error) {
-      signal.throwIfAborted();
-      result.failed.push({ path: target, reason: simplifyErrorText(errorText(error)) });
-    }
-  };
-  // Restore in batches, because flushing many small files together takes no longer than flushing one.
-  for (let remainingFiles = files; remainingFiles.length > 0; ) {
-    const batch = takeBatch(remainingFiles.slice(0, batchSize), (file) => file);
-    remainingFiles = remainingFiles.slice(batch.length);
-    await Promise.all(batch.map(tryRestore));
-    await restoreContext.disk.flush();
-  }
-  if (request.removeLater === true) result.removed = await archiveNewerFiles(restoreContext, newerFiles, yielder);
-  const removedPaths = new Set(result.removed);
-  result.newer = newerFiles
-    .filter((file) => file.kind !== 'folder' && !removedPaths.has(file.path))
-    .map((file) => file.path);
-  if (missingFiles.length > 0) await requestDownloads(restoreContext, missingFiles, result, context);
-  return result;
+  const view = await buildPointInTimeView(context, request, new Yielder(operation.clock, operation.signal));
+  if (view.files.length + view.later.length === 0) throw noVersionError(context, request.path, view);
+  const contents = new OldContentReader(context, view.files, operation);
+  return new FolderRestore(context, request, view, contents, operation).run().finally(() => contents.close());
 };
 
-export const explainNoVersion = ({ disk, replica: { history } }: RestoreContext, path: string): string => {
-  if (history.list(path, 1).length > 0) return `${path} has not changed since then`;
+export const noVersionError = (
+  { disk, replica: { history } }: RestoreContext,
+  path: string,
+  { isPartial }: PointInTimeView,
+): ReplicationError => {
+  const name = path || 'the folder';
+  if (isPartial) return new ReplicationError('VERSION_UNKNOWN', `${name}: this computer has no version from that time`);
+  if (history.list(path, 1).length > 0)
+    return new ReplicationError('VERSION_UNKNOWN', `${name} has not changed since then`);
   const reason = disk.stat(path) === undefined ? 'no such file' : 'it has not changed';
-  return `${path}: ${reason} in the retained history`;
+  return new ReplicationError('VERSION_UNKNOWN', `${name}: ${reason} in the retained history`);
 };
 
 const batchSize = 100;
 const attemptsMax = 5;
 
-/** Writes one old version to `path`. Returns `missing` if its content is not on this machine. */
-const restoreFile = async (
-  restoreContext: RestoreContext,
-  file: FileMetadata,
-  path: string,
-  yielder: Yielder,
-): Promise<'restored' | 'missing' | 'same'> => {
-  const { disk, dirtyPaths } = restoreContext;
-  const problem = pathProblem(path);
-  if (problem !== undefined) throw new Error(`its name ${problem}`);
-  for (let attempt = 0; attempt < attemptsMax; attempt++) {
-    const entry = disk.stat(path);
-    if (entry !== undefined && entry.kind !== 'file') throw new Error(`a ${entry.kind} now exists at this path`);
-    const currentHash = entry === undefined ? undefined : await hashFileOnDisk(restoreContext, path, entry, yielder);
-    if (currentHash === file.hash && entry?.isExecutable === file.isExecutable) return 'same';
-    const stagedName = await stageLocalContent(restoreContext, file, yielder);
-    if (stagedName === undefined) return 'missing';
-    if (!createParentDirectories(disk, path)) throw new Error('its folder has been replaced by a file');
-    // `install` replaces the file only if it is unchanged since `stat`, so a concurrent edit is preserved and causes a
-    // retry.
-    const isSafeToReplace = entry === undefined || currentHash !== undefined;
-    const installedEntry = isSafeToReplace
-      ? disk.install({ ...file, path, stamp: entry?.stamp }, stagedName, currentHash)
-      : undefined;
-    disk.dropStaged(stagedName);
-    if (installedEntry === undefined) continue;
-    dirtyPaths?.add(path);
-    return 'restored';
-  }
-  throw new Error('it is being modified');
-};
-
 /** A counter that gives each staged copy a unique name, because restores can run concurrently. */
 let stagedCopyCount = 0;
 
-/** Copies content to the staging area and returns its name, or undefined if it is not available locally. */
-const stageLocalContent = async (
-  restoreContext: RestoreContext,
-  file: FileMetadata,
-  yielder: Yielder,
-): Promise<string | undefined> => {
-  const { disk } = restoreContext;
-  const stagedName = `restored-${++stagedCopyCount}`;
-  for (const read of findLocalReaders(restoreContext, file))
-    if (await copyToStaging(disk, stagedName, file, read, yielder)) return stagedName;
-  return undefined;
+/** One old version, and where it is written. */
+interface Step {
+  readonly file: FileMetadata;
+  readonly path: string;
+  readonly stagedName: string;
+}
+
+/** Returns the entry that prevents a write: another kind of entry, or another letter case, at the path or above it. */
+const findObstacle = (disk: Disk, path: string, kind: FileMetadata['kind']): string | undefined => {
+  if (path === '') return undefined;
+  const entry = disk.stat(path);
+  if (entry !== undefined) return entry.kind === kind ? undefined : path;
+  return findObstacle(disk, parentOf(path), 'folder') ?? disk.findCollision(path);
 };
 
-/** Maximum size of a file that is displayed. */
-const displayBytesMax = 1_048_576;
+class FolderRestore {
+  readonly #context: RestoreContext;
+  readonly #request: RestoreRequest;
+  readonly #view: PointInTimeView;
+  readonly #contents: OldContentReader;
+  readonly #signal: AbortSignal;
+  readonly #yielder: Yielder;
+  readonly #restored: Step[] = [];
+  readonly #removed = new Set<string>();
+  readonly #failed: { path: string; reason: string }[] = [];
+  #sameCount = 0;
 
-/** Loads content for display, from the local disk or the server. */
-export const loadContent = async (
-  restoreContext: RestoreContext,
-  file: FileMetadata,
-): Promise<Uint8Array | undefined> => {
-  if (file.kind !== 'file' || file.size > displayBytesMax) return undefined;
-  const matchesHash = (content: Uint8Array | undefined): boolean =>
-    content !== undefined && hashOf(content) === file.hash;
-  const localContent = findLocalReaders(restoreContext, file)
-    .map((read) => tryRead(() => read(0, file.size)))
-    .find(matchesHash);
-  if (localContent !== undefined) return localContent;
-  // If the server is unreachable, the version is displayed without its content.
-  const serverContent = await restoreContext.coordinator?.loadBlob(file.hash).catch(() => undefined);
-  return matchesHash(serverContent) ? serverContent : undefined;
-};
+  constructor(
+    context: RestoreContext,
+    request: RestoreRequest,
+    view: PointInTimeView,
+    contents: OldContentReader,
+    { clock, signal }: OperationContext,
+  ) {
+    this.#context = context;
+    this.#request = request;
+    this.#view = view;
+    this.#contents = contents;
+    this.#signal = signal;
+    this.#yielder = new Yielder(clock, signal);
+  }
 
-/** Timeout for another replica to supply missing content. Each replica checks for requests at least every 30 s. */
-export const peerUploadTimeoutMs = 75_000;
-const retryMs = 1_000;
+  async run(): Promise<RestoreResult> {
+    const { gaps, isNewer, later } = this.#view;
+    const stepsByObstacle = await this.#plan();
+    await this.#writeInBatches(stepsByObstacle.get(undefined) ?? []);
+    for (const [obstacle, steps] of stepsByObstacle)
+      if (obstacle !== undefined) await this.#attempt(steps, () => this.#replace(obstacle, steps));
+    if (this.#request.removeLater === true) await this.#removeLater();
+    await this.#context.disk.flush();
+    const laterPaths = later.filter(({ kind }) => kind !== 'folder').map(({ path }) => path);
+    return {
+      restored: this.#restored.filter(({ file }) => file.kind !== 'folder').map(({ path }) => path),
+      coming: [],
+      same: this.#sameCount,
+      newer: laterPaths.filter((path) => !this.#removed.has(path)),
+      removed: laterPaths.filter((path) => this.#removed.has(path)),
+      isNewer,
+      failed: this.#failed,
+      gaps,
+    };
+  }
 
-/**
- * Schedules files for download as if another replica had changed them. Content that the server no longer has is
- * requested from replicas that have archived it.
- */
-const requestDownloads = async (
-  restoreContext: RestoreContext,
-  files: readonly FileMetadata[],
-  result: { readonly coming: string[]; readonly failed: { path: string; reason: string }[] },
-  { clock, signal }: OperationContext,
-): Promise<void> => {
-  const { coordinator, downloads, peers, publishMissingBlobs } = restoreContext;
-  const hasNoPeers = peers === undefined || peers.size === 0;
-  const pendingFiles = new Set(files);
-  let reason =
-    coordinator === undefined
-      ? 'its content is not on this disk; retry while isochron replicate is running'
-      : 'its content is not on this disk, and no other computer has sent it';
-  try {
-    let deadlineMs = clock.elapsed() + peerUploadTimeoutMs;
-    let lastPieceCount = 0;
-    while (coordinator !== undefined) {
-      const scheduledPaths = await scheduleAvailableDownloads(restoreContext, coordinator, pendingFiles);
-      result.coming.push(...scheduledPaths);
-      const pieceCount = countUploadedPieces(restoreContext);
-      if (scheduledPaths.length > 0 || pieceCount !== lastPieceCount)
-        deadlineMs = clock.elapsed() + peerUploadTimeoutMs;
-      lastPieceCount = pieceCount;
-      if (pendingFiles.size === 0 || hasNoPeers || clock.elapsed() > deadlineMs) break;
-      publishMissingBlobs?.();
-      await delay(clock, retryMs, signal);
+  /** Returns the necessary writes, grouped by the entry that is in their way. */
+  async #plan(): Promise<ReadonlyMap<string | undefined, readonly Step[]>> {
+    const { disk } = this.#context;
+    const stepsByObstacle = new Map<string | undefined, Step[]>();
+    for (const file of this.#view.files) {
+      const path = destinationPathOf(this.#request, file);
+      await this.#attempt([{ path }], async () => {
+        const problem = pathProblem(path);
+        if (problem !== undefined) throw new Error(`its name ${problem}`);
+        if (disk.isMasked(path))
+          throw new Error('it is not being synced at the moment; see: isochron replicate status');
+        if (await isAlreadyAt(this.#context, path, file, this.#yielder)) {
+          if (file.kind !== 'folder') this.#sameCount++;
+          return;
+        }
+        const obstacle = findObstacle(disk, path, file.kind);
+        if (!stepsByObstacle.has(obstacle)) stepsByObstacle.set(obstacle, []);
+        stepsByObstacle.get(obstacle)?.push({ file, path, stagedName: `restored-${++stagedCopyCount}` });
+      });
     }
-  } catch (error) {
-    signal.throwIfAborted();
-    // Report the error only for the pending files. Those that were available locally have already been restored.
-    reason = `its content is not on this disk, and ${simplifyErrorText(errorText(error))}`;
-  } finally {
-    // Withdraw the requests, or other replicas would keep trying to serve them.
-    for (const { hash } of pendingFiles) downloads?.missingBlobs.delete(hash);
+    return stepsByObstacle;
   }
-  result.failed.push(...[...pendingFiles].map(({ path }) => ({ path, reason })));
-};
 
-/**
- * Schedules the files that the server has, removes them from `pendingFiles` and returns their paths. The rest are
- * requested from other replicas.
- */
-const scheduleAvailableDownloads = async (
-  { downloads, replica }: RestoreContext,
-  coordinator: Coordinator,
-  pendingFiles: Set<FileMetadata>,
-): Promise<readonly string[]> => {
-  const scheduledPaths: string[] = [];
-  for (const file of pendingFiles) {
-    downloads?.missingBlobs.set(file.hash, file.size);
-    if (!(await coordinator.touchBlob(file.hash))) continue;
-    downloads?.missingBlobs.delete(file.hash);
-    pendingFiles.delete(file);
-    // Small files must be inlined in their change.
-    const data = file.size > inlineBytesMax ? undefined : await coordinator.loadBlob(file.hash);
-    await replica.tables.write(() => replica.overrideVersions(data === undefined ? file : { ...file, data }));
-    scheduledPaths.push(file.path);
+  /** Runs some work, and records its error for each of these paths. Returns whether it succeeded. */
+  async #attempt(targets: readonly { readonly path: string }[], work: () => Promise<unknown>): Promise<boolean> {
+    try {
+      await this.#yielder.yieldIfDue();
+      await work();
+      return true;
+    } catch (error) {
+      this.#signal.throwIfAborted();
+      for (const { path } of targets) this.#failed.push({ path, reason: simplifyErrorText(errorText(error)) });
+      return false;
+    }
   }
-  return scheduledPaths;
-};
 
-/**
- * Counts the pieces of the requested content that other replicas have uploaded so far. Progress extends the timeout.
- */
-const countUploadedPieces = ({ downloads }: RestoreContext): number =>
-  [...(downloads?.incoming.values() ?? [])]
-    .filter(({ file }) => downloads?.missingBlobs.has(file.hash))
-    .reduce((sum, { hashes }) => sum + hashes.length, 0);
+  /** Flushing many small files together takes no longer than flushing one. */
+  async #writeInBatches(steps: readonly Step[]): Promise<void> {
+    const { disk } = this.#context;
+    for (let start = 0; start < steps.length; ) {
+      const batch = takeBatch(steps.slice(start, start + batchSize), ({ file }) => file);
+      start += batch.length;
+      const areStaged = await Promise.all(batch.map((step) => this.#attempt([step], () => this.#stage(step))));
+      for (const [index, step] of batch.entries()) {
+        if (areStaged[index] && (await this.#attempt([step], () => this.#write(step)))) this.#restored.push(step);
+        disk.dropStaged(step.stagedName);
+      }
+      await disk.flush();
+    }
+  }
+
+  async #stage({ file, stagedName }: Step): Promise<void> {
+    if (file.kind !== 'file') return;
+    const { disk } = this.#context;
+    await this.#contents.read(file, (offset, piece) => disk.stage(stagedName, offset, piece));
+    if (file.size >= pieceBytes) await disk.flushStaged(stagedName);
+  }
+
+  async #write({ file, path, stagedName }: Step): Promise<void> {
+    const { disk, dirtyPaths } = this.#context;
+    // A file is replaced only if it is unchanged since `stat`, so a concurrent edit is preserved and causes a retry.
+    for (let attempt = 0; attempt < attemptsMax; attempt++) {
+      const entry = disk.stat(path);
+      if (entry !== undefined && entry.kind !== file.kind) throw new Error(`a ${entry.kind} now exists at this path`);
+      const oldHash =
+        entry?.kind === 'file' ? await hashFileOnDisk(this.#context, path, entry, this.#yielder) : undefined;
+      if (entry?.kind === 'file' && oldHash === undefined) continue;
+      if (!createParentDirectories(disk, path)) throw new Error('its folder has been replaced by a file');
+      const target = { ...file, path, stamp: entry?.stamp };
+      dirtyPaths?.add(path);
+      if (file.kind === 'folder' && disk.makeFolder(path, file.isPrivate)) return;
+      if (file.kind === 'link' && disk.makeLink(target, file.hash)) return;
+      if (file.kind === 'file' && disk.install(target, stagedName, oldHash)) return;
+    }
+    throw new Error('it is being modified');
+  }
+
+  /** Replaces a later file or directory with the old versions that it obstructs, either completely or not at all. */
+  async #replace(obstacle: string, steps: readonly Step[]): Promise<void> {
+    const { disk } = this.#context;
+    const laterFiles = this.#view.later.filter(({ path }) => isWithin(path, obstacle));
+    const problem = `the ${disk.stat(obstacle)?.kind ?? 'file'} ${obstacle} is in the way`;
+    if (laterFiles.at(-1)?.path !== obstacle || this.#view.isPartial) throw new Error(problem);
+    if (this.#request.removeLater !== true) throw new Error(`${problem}; replace it with --remove-later`);
+    if (this.#failed.length > 0) throw new Error(`${problem}, and was kept because other files could not be restored`);
+    const undoSteps: (() => unknown)[] = [];
+    try {
+      for (const step of steps) await this.#stage(step);
+      for (const { path } of laterFiles) {
+        const undo = await this.#remove(path);
+        if (undo === undefined) throw new Error(`${problem}, and is in use or contains files that are not synced`);
+        undoSteps.push(undo);
+      }
+      for (const step of steps) {
+        await this.#write(step);
+        undoSteps.push(() => this.#remove(step.path));
+      }
+    } catch (error) {
+      for (const undo of undoSteps.toReversed()) await undo();
+      throw error;
+    } finally {
+      for (const { stagedName } of steps) disk.dropStaged(stagedName);
+    }
+    for (const step of steps) this.#restored.push(step);
+    for (const { path } of laterFiles) this.#removed.add(path);
+  }
+
+  async #removeLater(): Promise<void> {
+    const laterFiles = this.#view.later.filter(({ path }) => !this.#removed.has(path));
+    // A later file may be the renamed copy of a file that could not be restored.
+    if (this.#failed.length > 0 || this.#view.isPartial) return;
+    for (const { kind, path } of laterFiles)
+      await this.#attempt([{ path }], async () => {
+        if ((await this.#remove(path)) !== undefined) this.#removed.add(path);
+        // A directory stays if it holds ignored files or a git repository.
+        else if (kind !== 'folder') throw new Error('it was added later, but is being modified');
+      });
+  }
+
+  /** Removes an entry, and returns a function that puts it back. Returns undefined if it is in use or not empty. */
+  async #remove(path: string): Promise<(() => unknown) | undefined> {
+    const { disk, dirtyPaths, replica } = this.#context;
+    const entry = disk.stat(path);
+    if (entry === undefined) return () => undefined;
+    const hash = entry.kind === 'file' ? await hashFileOnDisk(this.#context, path, entry, this.#yielder) : undefined;
+    if ((entry.kind === 'file' && hash === undefined) || !disk.remove(path, entry.stamp, hash)) return undefined;
+    dirtyPaths?.add(path);
+    if (entry.kind === 'folder') return () => disk.makeFolder(path, entry.isPrivate);
+    if (entry.kind === 'link') return () => disk.makeLink({ ...entry, path, stamp: undefined }, entry.target);
+    const archivedName = replica.history.lastArchivedName;
+    return () => disk.unarchive(archivedName, path);
+  }
+}

@@ -4,41 +4,30 @@
  * A git repository that still exists is left untouched, because it has its own history and rewinding it would lose
  * commits. A deleted repository is restored in full.
  */
-import type { Clock } from '../../../timing/clock.ts';
-import { detectedAtMs, type FileMetadata } from '../../messages/change.ts';
-import { isWithin, joinPath, repositoryOf } from '../../messages/paths.ts';
-import type { ReplicaContext } from '../context.ts';
-import { type Disk, type DiskEntry, type ReadPart, readAndHash } from '../disk.ts';
+import { contentlessMetadata, type FileMetadata, isSameFile } from '../../messages/change.ts';
+import { isWithin, joinPath, parentOf, repositoryOf } from '../../messages/paths.ts';
+import { type Disk, type DiskEntry, readAndHash } from '../disk.ts';
 import { paginate } from '../pagination.ts';
 import type { FileRecord } from '../records.ts';
 import type { Replica } from '../replica.ts';
 import { Yielder } from '../yielder.ts';
+import { caughtUpAtKey } from './dating.ts';
+import { GapList, type HistoryGap } from './gaps.ts';
+import { isElsewhere } from './oldContent.ts';
+import { findLaterHistoryStart, type PastState, pastStateOf } from './pastState.ts';
+import type { OperationContext, RestoreContext } from './restoreContext.ts';
 
 export interface RestoreRequest {
   /** The file or directory to restore. */
   readonly path: string;
   /** The point in time, in Unix ms. */
   readonly atMs: number;
-  /** Restricts the restore to these files in the directory. */
+  /** Restricts the restore to these files, each of which gets its first listed version that lasted until `atMs`. */
   readonly only?: readonly string[] | undefined;
   /** The destination. Default: the original path. */
   readonly to?: string | undefined;
   /** Whether to archive the files that were created after `atMs`. */
   readonly removeLater?: boolean | undefined;
-}
-
-/** The dependencies of a restore. The optional fields are present only while the replica is running. */
-export interface RestoreContext
-  extends Partial<Pick<ReplicaContext, 'coordinator' | 'downloads' | 'peers' | 'dirtyPaths'>> {
-  readonly replica: Replica;
-  readonly disk: Disk;
-  /** Makes the replica publish the list of content that it is missing. */
-  readonly publishMissingBlobs?: () => void;
-}
-
-export interface OperationContext {
-  readonly clock: Clock;
-  readonly signal: AbortSignal;
 }
 
 /** What a restore would do. */
@@ -55,13 +44,23 @@ export interface RestorePreview {
   readonly elsewhere: number;
   /** Git repositories that are left untouched. */
   readonly repositories: readonly string[];
+  /** Where the history is incomplete. Absent if a replica up to version 0.7 has replied. */
+  readonly gaps?: readonly HistoryGap[];
+  /** Whether later files are kept even with `removeLater`, because some files from that time are unknown. */
+  readonly isPartial?: boolean;
 }
 
 export interface PointInTimeView {
+  /** The files, links and directories to restore, with each directory before its contents. */
   readonly files: readonly FileMetadata[];
-  /** Files and directories created after the restore point, with children before their parent. */
-  readonly later: readonly FileMetadata[];
+  /** The entries on disk that were created after the restore point, with children before their parent. */
+  readonly later: readonly Pick<FileMetadata, 'kind' | 'path'>[];
   readonly repositories: readonly string[];
+  readonly gaps: readonly HistoryGap[];
+  /** Whether files may have existed that `files` lacks. */
+  readonly isPartial: boolean;
+  /** Whether the oldest known versions were used, because none is old enough. */
+  readonly isNewer: boolean;
 }
 
 /** Returns the destination path of a restored file. */
@@ -69,148 +68,192 @@ export const destinationPathOf = ({ path, to: destination = path }: RestoreReque
   path === '' ? joinPath(destination, file.path) : `${destination}${file.path.slice(path.length)}`;
 
 /** Works out which files the requested path held at `request.atMs`, and which files have been added since. */
-export const buildPointInTimeView = async (
-  { disk, replica }: RestoreContext,
+export const buildPointInTimeView = (
+  context: RestoreContext,
   request: RestoreRequest,
   yielder: Yielder,
-): Promise<PointInTimeView> => {
-  const { atMs, only: requestedPaths, path, to: destination = path } = request;
-  const skippedRepositories = new Set<string>();
-  const isSkipped = (file: FileMetadata): boolean => {
-    const repository = repositoryOf(file.path);
-    if (destination !== path || repository === undefined || isWithin(path, repository)) return false;
-    if (!skippedRepositories.has(repository) && disk.stat(`${repository}/HEAD`) === undefined) return false;
-    skippedRepositories.add(repository);
+): Promise<PointInTimeView> => new ViewBuilder(context, request).build(yielder);
+
+const byPath = (a: { readonly path: string }, b: { readonly path: string }): number => (a.path < b.path ? -1 : 1);
+
+class ViewBuilder {
+  readonly #context: RestoreContext;
+  readonly #request: RestoreRequest;
+  readonly #isInPlace: boolean;
+  /** Set if the requested time precedes the whole history. */
+  readonly #historyStartMs: number | undefined;
+  readonly #changedPaths: ReadonlySet<string>;
+  readonly #pastFiles = new Map<string, FileMetadata>();
+  /** The paths that are known to be in their past state already. */
+  readonly #unchangedPaths = new Set<string>();
+  readonly #kindsOnDisk = new Map<string, DiskEntry['kind']>();
+  readonly #repositories = new Set<string>();
+  readonly #gaps = new GapList();
+  #isPartial = false;
+
+  constructor(context: RestoreContext, request: RestoreRequest) {
+    const { atMs, path, to: destination = path } = request;
+    this.#context = context;
+    this.#request = request;
+    this.#isInPlace = destination === path;
+    this.#historyStartMs = findLaterHistoryStart(context.replica, atMs);
+    this.#changedPaths = context.replica.history.pathsChangedSince(path, atMs);
+  }
+
+  async build(yielder: Yielder): Promise<PointInTimeView> {
+    if (await this.#isBehind()) this.#gaps.add('behind', this.#request.path);
+    for (const [path, record] of this.#listPaths()) {
+      await yielder.yieldIfDue();
+      this.#visit(path, record);
+    }
+    this.#fallBackToOldestVersion();
+    for (const path of this.#pastFiles.keys()) this.#addParent(path);
+    const gaps = this.#gaps.list();
+    return {
+      files: [...this.#pastFiles.values()].filter(({ path }) => !this.#unchangedPaths.has(path)).sort(byPath),
+      later: [...this.#kindsOnDisk]
+        .flatMap(([path, kind]) => (this.#pastFiles.get(path)?.kind === kind ? [] : [{ path, kind }]))
+        .sort((a, b) => byPath(b, a)),
+      repositories: [...this.#repositories],
+      gaps,
+      isPartial: this.#isPartial,
+      isNewer: gaps.some(({ cause }) => cause === 'tooEarly'),
+    };
+  }
+
+  /** Whether the server may have changes from before the requested time that this replica has not read. */
+  async #isBehind(): Promise<boolean> {
+    const { coordinator, link, replica } = this.#context;
+    if (link?.backlogSinceMs !== undefined) return true;
+    if (this.#request.atMs <= Number(replica.records.metadata(caughtUpAtKey) ?? 0)) return false;
+    // An unreachable server is reported as this gap.
+    const stream = await coordinator?.state().catch(() => undefined);
+    return stream === undefined || stream.last !== replica.position?.sequence;
+  }
+
+  *#listPaths(): Iterable<readonly [string, FileRecord | undefined]> {
+    const { records } = this.#context.replica;
+    const { only, path: root } = this.#request;
+    const remainingPaths = new Set(only?.filter((path) => root === '' || isWithin(path, root)) ?? this.#changedPaths);
+    if (only === undefined) {
+      if (records.file(root) !== undefined) remainingPaths.add(root);
+      for (const page of paginate((after, limit) => records.filesBelow(root, after, limit)))
+        for (const record of page) {
+          remainingPaths.delete(record.path);
+          yield [record.path, record];
+        }
+    }
+    for (const path of remainingPaths) yield [path, records.file(path)];
+  }
+
+  #visit(path: string, record: FileRecord | undefined): void {
+    const { file, gap, isUnknown = false } = this.#stateOf(path, record);
+    const { disk } = this.#context;
+    const isPending = this.#isInPlace && record?.writeState === 'due';
+    if (file === undefined && gap === undefined && record?.disk === undefined && !isPending) return;
+    if (this.#isIgnored(path, (file ?? record?.disk)?.kind === 'folder')) return;
+    const entry = disk.stat(path);
+    const winner = record?.versions[0].file;
+    const isCurrent = winner !== undefined && isSameFile(winner, file ?? contentlessMetadata(path, 'deleted'));
+    const isAsScanned = disk.isMasked(path) || (!isPending && entry?.stamp === record?.disk?.stamp);
+    const isUnchanged = this.#isInPlace && isCurrent && isAsScanned && !this.#changedPaths.has(path);
+    if (!isUnchanged && this.#skipIfInRepository(path)) return;
+    if (isUnchanged) this.#unchangedPaths.add(path);
+    if (gap !== undefined) this.#gaps.add(gap, gap === 'tooEarly' ? this.#request.path : path);
+    // The pending write would replace the restored version, or conflict with it.
+    if (isPending && !isCurrent) this.#gaps.add('behind', path);
+    if (file !== undefined) this.#pastFiles.set(path, file);
+    if (isUnknown) this.#isPartial = true;
+    else if (entry !== undefined && !disk.isMasked(path)) this.#kindsOnDisk.set(path, entry.kind);
+  }
+
+  #stateOf(path: string, record: FileRecord | undefined): PastState {
+    const { history } = this.#context.replica;
+    const { atMs, only } = this.#request;
+    const versions = record?.versions ?? [];
+    // The exact end of a listed version selects that version, even if it lost a conflict and so was never the winner.
+    const listedVersions = only !== undefined || path === this.#request.path ? history.listForFile(path) : [];
+    const selectedVersion = listedVersions.findLast(({ untilMs }) =>
+      only === undefined ? untilMs === atMs : untilMs >= atMs,
+    );
+    if (selectedVersion !== undefined) return { file: selectedVersion.file };
+    const state = pastStateOf(history, path, versions, atMs);
+    if (this.#historyStartMs === undefined || state.file !== undefined) return state;
+    // Files can be older than the sync group, so the history does not show that they were added later.
+    const { file } = pastStateOf(history, path, versions, this.#historyStartMs + 1);
+    return { file, gap: state.gap === 'missing' ? 'missing' : 'tooEarly', isUnknown: file === undefined };
+  }
+
+  /** The history includes files that this replica does not sync. They are restored only if the user names them. */
+  #isIgnored(path: string, isFolder: boolean): boolean {
+    const { disk } = this.#context;
+    const { path: root } = this.#request;
+    if (path === root || !disk.isIgnored(path, isFolder) || disk.isMasked(path)) return false;
+    return root === '' || !disk.isIgnored(root, true);
+  }
+
+  #skipIfInRepository(path: string): boolean {
+    const repository = repositoryOf(`${path}/`);
+    if (!this.#isInPlace || repository === undefined || isWithin(this.#request.path, repository)) return false;
+    if (!this.#repositories.has(repository) && this.#context.disk.stat(`${repository}/HEAD`) === undefined)
+      return false;
+    this.#repositories.add(repository);
     return true;
-  };
-  const oldVersions = replica.history.versionsAt(path, atMs).map(({ file }) => file);
-  const isNewerThanTarget = (file: FileMetadata): boolean => file.path !== path && file.modifiedMs > atMs;
-  const selectedPaths = requestedPaths === undefined ? undefined : new Set(requestedPaths);
-  const changedFiles = oldVersions.filter((file) => selectedPaths?.has(file.path) !== false && !isSkipped(file));
-  const unchangedRecords =
-    requestedPaths === undefined
-      ? await findFilesWithoutHistory(replica, path, new Set(oldVersions.map((file) => file.path)), yielder)
-      : [];
-  const syncGroupCreatedAtMs = unchangedRecords.some((record) => addedAtMs(record) > atMs)
-    ? await findShareCreationTime(replica, yielder)
-    : 0;
-  const isNew = (record: FileRecord): boolean => addedAtMs(record) > atMs && atMs >= syncGroupCreatedAtMs;
-  const addedFiles = unchangedRecords.filter(isNew).map(winningFile);
-  const currentFiles: FileMetadata[] = [];
-  // The path may be a single file, which is not among the files below it.
-  const ownRecord = oldVersions.length === 0 ? replica.records.file(path) : undefined;
-  if (ownRecord !== undefined && hasUnscannedChange(disk, ownRecord, atMs)) currentFiles.push(winningFile(ownRecord));
-  for (const record of unchangedRecords.filter((candidate) => !isNew(candidate))) {
-    await yielder.yieldIfDue();
-    // A restore to another destination also needs the files that have not changed.
-    if (destination !== path || (hasUnscannedChange(disk, record, atMs) && !isSkipped(winningFile(record))))
-      currentFiles.push(winningFile(record));
   }
-  return {
-    files: [...changedFiles.filter((file) => !isNewerThanTarget(file)), ...currentFiles].filter(isFile),
-    later: [...changedFiles.filter(isNewerThanTarget), ...addedFiles]
-      .filter((file) => !isSkipped(file))
-      .sort((a, b) => (a.path < b.path ? 1 : -1)),
-    repositories: [...skippedRepositories],
-  };
-};
 
-const winningFile = ({ versions: [winner] }: FileRecord): FileMetadata => winner.file;
-
-/**
- * Whether a file has been deleted, or edited after `atMs`, without a scan noticing it. This happens while the replica is
- * stopped. The recorded version is then the one to restore, although it is not in the history yet.
- */
-const hasUnscannedChange = (disk: Disk, record: FileRecord, atMs: number): boolean => {
-  const file = winningFile(record);
-  if (record.writeState !== 'done' || !isFile(file) || file.modifiedMs > atMs || disk.isIgnored(file.path))
-    return false;
-  const entry = disk.stat(file.path);
-  return entry === undefined || (entry.stamp !== record.disk?.stamp && entry.modifiedMs > atMs);
-};
-
-const isFile = ({ kind }: FileMetadata): boolean => kind === 'file';
-
-/** Returns the records of the files below `path` that are on disk and not in `pathsWithHistory`. */
-const findFilesWithoutHistory = async (
-  { records }: Replica,
-  path: string,
-  pathsWithHistory: ReadonlySet<string>,
-  yielder: Yielder,
-): Promise<readonly FileRecord[]> => {
-  const matches: FileRecord[] = [];
-  for (const page of paginate((after, limit) => records.filesBelow(path, after, limit))) {
-    await yielder.yieldIfDue();
-    matches.push(...page.filter((record) => record.disk !== undefined && !pathsWithHistory.has(record.path)));
+  /** A user who names one file wants some version of it, even if the file did not exist at the requested time. */
+  #fallBackToOldestVersion(): void {
+    const { atMs, path } = this.#request;
+    if (this.#pastFiles.size > 0 || this.#kindsOnDisk.get(path) === 'folder') return;
+    const oldest = this.#context.replica.history.listForFile(path).findLast(({ untilMs }) => untilMs >= atMs);
+    if (oldest === undefined) return;
+    this.#pastFiles.set(path, oldest.file);
+    this.#gaps.add('tooEarly', path);
   }
-  return matches;
-};
 
-/** Returns when a file was added to the sync group, or 0 if a later change has overwritten that information. */
-const addedAtMs = ({ versions: [winner] }: FileRecord): number =>
-  winner.type === 'CREATE' ? Math.max(detectedAtMs(winner), winner.updatedAt.ms) : 0;
-
-/**
- * Returns when the sync group was created. Files found by the initial scan predate the group, so a restore to an
- * earlier time must not treat them as newly added.
- */
-const findShareCreationTime = async ({ records }: Replica, yielder: Yielder): Promise<number> => {
-  let earliestMs = Number.POSITIVE_INFINITY;
-  for (const page of paginate((after, limit) => records.filesBelow('', after, limit))) {
-    await yielder.yieldIfDue();
-    for (const { versions } of page) earliestMs = Math.min(earliestMs, detectedAtMs(versions[0]) || earliestMs);
+  /** One replica may have deleted or replaced a directory while another added a file to it. */
+  #addParent(path: string): void {
+    const parent = parentOf(path);
+    const parentKind = this.#pastFiles.get(parent)?.kind;
+    if (path === this.#request.path || parent === '' || parentKind === 'folder') return;
+    if (parentKind !== undefined) this.#gaps.add('concurrent', parent);
+    this.#unchangedPaths.delete(parent);
+    this.#pastFiles.set(parent, contentlessMetadata(parent, 'folder'));
   }
-  return earliestMs;
-};
+}
 
 export const previewRestore = async (
   context: RestoreContext,
   request: RestoreRequest,
   { clock, signal }: OperationContext,
 ): Promise<RestorePreview> => {
-  const { disk } = context;
   const yielder = new Yielder(clock, signal);
-  const { files, later: newerFiles, repositories } = await buildPointInTimeView(context, request, yielder);
+  const { files, gaps, isPartial, later, repositories } = await buildPointInTimeView(context, request, yielder);
   const preview = { missing: [] as string[], changed: [] as string[], same: 0, elsewhere: 0 };
-  for (const file of files) {
+  for (const file of files.filter(({ kind }) => kind !== 'folder')) {
     await yielder.yieldIfDue();
     const target = destinationPathOf(request, file);
-    const entry = disk.stat(target);
-    if (entry?.kind === 'file' && (await hashFileOnDisk(context, target, entry, yielder)) === file.hash) {
+    if (await isAlreadyAt(context, target, file, yielder)) {
       preview.same++;
       continue;
     }
-    (entry === undefined ? preview.missing : preview.changed).push(target);
-    if (findLocalReaders(context, file).length === 0) preview.elsewhere++;
+    (context.disk.stat(target) === undefined ? preview.missing : preview.changed).push(target);
+    if (isElsewhere(context, file)) preview.elsewhere++;
   }
-  return {
-    ...preview,
-    later: newerFiles
-      .filter(({ kind, path }) => kind !== 'folder' && disk.stat(path) !== undefined)
-      .map((file) => file.path),
-    repositories,
-  };
+  const laterPaths = later.filter(({ kind }) => kind !== 'folder').map(({ path }) => path);
+  return { ...preview, later: laterPaths, repositories, gaps, isPartial };
 };
 
-/** Archives the files that were created after the restore point, and returns their paths. */
-export const archiveNewerFiles = async (
+/** Whether the disk already has this version at `path`. */
+export const isAlreadyAt = async (
   context: RestoreContext,
-  newerFiles: readonly FileMetadata[],
+  path: string,
+  file: FileMetadata,
   yielder: Yielder,
-): Promise<readonly string[]> => {
-  const { disk, dirtyPaths } = context;
-  const removedPaths: string[] = [];
-  for (const { path } of newerFiles) {
-    const entry = disk.stat(path);
-    if (entry === undefined) continue;
-    const hash = entry.kind === 'file' ? await hashFileOnDisk(context, path, entry, yielder) : undefined;
-    // A file has no hash if it changed while it was being read. Leave it, because it is in use.
-    if (entry.kind === 'file' && hash === undefined) continue;
-    if (!disk.remove(path, entry.stamp, hash)) continue;
-    dirtyPaths?.add(path);
-    if (entry.kind !== 'folder') removedPaths.push(path);
-  }
-  return removedPaths;
+): Promise<boolean> => {
+  const entry = context.disk.stat(path);
+  if (entry?.kind !== file.kind || entry.isExecutable !== file.isExecutable) return false;
+  return file.hash === (entry.kind === 'file' ? await hashFileOnDisk(context, path, entry, yielder) : entry.target);
 };
 
 /** Returns the hash of the file on disk, or undefined if it changed while it was being read. */
@@ -224,18 +267,4 @@ export const hashFileOnDisk = async (
   if (diskRecord?.stamp === entry.stamp) return diskRecord.hash;
   const hash = await readAndHash(entry.size, (offset, length) => disk.read(path, offset, length), yielder);
   return disk.stat(path)?.stamp === entry.stamp ? hash : undefined;
-};
-
-/** Returns readers for the local copies of some content. */
-export const findLocalReaders = (
-  { disk, replica }: RestoreContext,
-  { data, hash, size }: FileMetadata,
-): readonly ReadPart[] => {
-  const archivedName = replica.history.findByContent(hash)?.name;
-  const duplicatePath = replica.records.findByContent(hash, size)?.path;
-  const sources: ReadPart[] = [];
-  if (data !== undefined) sources.push(() => data);
-  if (archivedName !== undefined) sources.push((offset, length) => disk.readArchived(archivedName, offset, length));
-  if (duplicatePath !== undefined) sources.push((offset, length) => disk.read(duplicatePath, offset, length));
-  return sources;
 };

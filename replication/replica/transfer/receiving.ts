@@ -3,6 +3,7 @@
  *
  * A `share` is a sync group, and a `region` is the name of one replica in it.
  */
+
 import { decodeCbor } from '../../../bus/codec.ts';
 import { ed25519Verify } from '../../../protocol/crypto.ts';
 import { errorText } from '../../../protocol/errors.ts';
@@ -14,8 +15,9 @@ import type { ShareEntry, StoredMessage, StreamState } from '../../server/coordi
 import { checkNotEncrypted, registrationPrefix } from '../../server/coordinatorEncrypted.ts';
 import type { ConflictDetectionResult, StepResult } from '../../statecharts/replication.ts';
 import { type ReplicaContext, strategyName } from '../context.ts';
+import { caughtUpAtKey, recordProgress } from '../history/dating.ts';
 import { clockConfirmedKey } from '../history/retention.ts';
-import { clockSkewMaxMs, type ReceivedChanges, type StreamPosition } from '../replica.ts';
+import { clockSkewMaxMs, type ReceivedChanges, type Replica, type StreamPosition } from '../replica.ts';
 import { checkHostDisk, exchangeState, refreshHostState } from '../stateExchange.ts';
 import { isReadOnlyReplica } from '../status.ts';
 
@@ -149,6 +151,7 @@ const checkClock = async ({ clock }: ActorWorld, context: ReplicaContext): Promi
 /** Fetches the next batch of unread messages. */
 export const fetchMessages = async (world: ActorWorld, context: ReplicaContext): Promise<StepResult> => {
   const { coordinator } = context;
+  const startMs = world.clock.now();
   const state = await coordinator.state();
   const position = await resolveStartPosition(world, context, state);
   const firstSequence = Math.max(position.sequence + 1, state.first);
@@ -161,6 +164,7 @@ export const fetchMessages = async (world: ActorWorld, context: ReplicaContext):
   }
   context.link.unmergedBatch = {
     messages,
+    ...(lastSequence === state.last && { completeAtMs: startMs }),
     position: { stream: state.id, sequence: Math.max(position.sequence, lastSequence) },
   };
   // Record whether unread messages remain for the next round. The timestamp is used to report the replication lag.
@@ -261,10 +265,20 @@ export const mergeFetchedChanges = async (
     replica.position?.sequence !== batch.position.sequence ||
     replica.position.stream !== batch.position.stream;
   const outcome = hasAdvanced ? await replica.receive(batch.messages, batch.position) : { changes: [], refused: 0 };
+  await recordCatchUp(replica, batch.completeAtMs);
   const countsByType = new Map<string, number>();
   for (const { type } of outcome.changes) countsByType.set(type, (countsByType.get(type) ?? 0) + 1);
   for (const [type, count] of countsByType) world.metrics.count('sync_events_total', { region, type }, count);
   if (outcome.refused > 0) world.metrics.count('sync_failures_total', { region }, outcome.refused);
   if (outcome.changes.length > 0) world.log.info('changes_received', { changes: outcome.changes.length });
   return { hasMoreWork: false, conflicts: replica.records.undecidedConflicts(1).length };
+};
+
+/** Rounds can follow each other within milliseconds, and each record costs a disk sync. */
+const catchUpRecordIntervalMs = 1_000;
+
+const recordCatchUp = async (replica: Replica, atMs: number | undefined): Promise<void> => {
+  const recordedMs = Number(replica.records.metadata(caughtUpAtKey) ?? 0);
+  if (atMs !== undefined && Math.abs(atMs - recordedMs) >= catchUpRecordIntervalMs)
+    await recordProgress(replica, caughtUpAtKey, atMs);
 };

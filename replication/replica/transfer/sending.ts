@@ -75,7 +75,9 @@ export const pushQueued = async (
     if (await withdrawIgnored(context, queuedChanges)) continue;
     if (context.link.serverFullError !== undefined) throw context.link.serverFullError;
     const serverNowMs = clock.now() - context.link.clockOffsets.aheadMs;
-    const futureDatedChanges = queuedChanges.filter(({ change }) => change.updatedAt.ms > serverNowMs + clockSkewMaxMs);
+    const futureDatedChanges = queuedChanges.filter(
+      ({ change }) => Math.max(change.updatedAt.ms, change.lifetime?.sinceMs ?? 0) > serverNowMs + clockSkewMaxMs,
+    );
     if (futureDatedChanges.length > 0) {
       await context.replica.resetTimestamps(futureDatedChanges, serverNowMs);
       continue;
@@ -274,7 +276,7 @@ const isStoredOnServer = async ({ coordinator }: ReplicaContext, hash: string, s
 
 /** Remembers a large file's piece hashes and previous content, for delta uploads. */
 export const rememberDeltaBase = (
-  { replica, sending: { deltaBases } }: ReplicaContext,
+  { replica, sending: { deltaBases } }: Pick<ReplicaContext, 'replica' | 'sending'>,
   path: string,
   hash: string,
   hashes: readonly string[],

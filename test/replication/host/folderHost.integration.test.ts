@@ -88,9 +88,36 @@ test('several folders join with one invitation, a reader cannot write, and a rem
 
   // A removed member can be invited again.
   const { line } = await callReplica(pathOf('anna'), { ask: 'invite' }, { clock: createClock() });
-  cli.start(['replicate', 'join', pathOf('ben'), line]);
+  const benAgain = cli.start(['replicate', 'join', pathOf('ben'), line]);
   expect(await arrives('ben', 'secret')).toBe('not for ben');
   expect(await arrives('anna', 'late')).toBe('');
+
+  const [rotation] = linesOf(await cli.call('replicate', 'rotate-key', pathOf('anna'), '--json'));
+  expect(rotation).toEqual({ recipients: expect.arrayContaining(['anna', 'ben', 'rita']), notes: [] });
+  writeFileSync(pathOf('anna/rotated'), 'new key');
+  for (const name of ['ben', 'rita']) expect(await arrives(name, 'rotated')).toBe('new key');
+  benAgain.signal('SIGTERM');
+  expect((await benAgain.ended).stderr).not.toMatch(/lost data|may know/);
+});
+
+test('a folder does not join if the server passes off an encrypted group as unencrypted', async () => {
+  const { server, line } = await serve('downgraded', '--encrypt');
+  server.signal('SIGTERM');
+  await server.ended;
+  const dir = pathOf('downgraded');
+  const stored = readHostFile(dir);
+  expect(JSON.stringify(stored.shares)).not.toMatch(/shareKey|secret/);
+  const file = { ...stored, shares: { files: { ...stored.shares.files!, isEncrypted: false } } };
+  const host = await FolderHost.start({
+    dir,
+    file,
+    clock: createClock(),
+    addresses: () => [],
+    report: () => undefined,
+  });
+  onTestFinished(() => host.stop());
+  expect((await joinAs('wary', line).ended).stderr).toContain('its server supplied no key');
+  expect(existsSync(pathOf('wary/.isochron/region.json'))).toBe(false);
 });
 
 test('a read-only member cannot modify the server with any NATS client', async () => {

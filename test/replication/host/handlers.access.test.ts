@@ -1,7 +1,7 @@
 /** Who may join a hosted sync group, invite others and remove them. */
 import { expect, test } from 'vitest';
 import { nkeyOf } from '../../../protocol/identity/identity.ts';
-import { type Host, handleJoin, handleMemberRequest } from '../../../replication/host/handlers.ts';
+import { type Host, handleInvite, handleJoin, handleMemberRequest } from '../../../replication/host/handlers.ts';
 import { hostConfig } from '../../../replication/host/hostConfig.ts';
 import { type HostFile, readHostFile, writeHostFile } from '../../../replication/host/hostFile.ts';
 import type { AccessLevel } from '../../../replication/messages/hosting.ts';
@@ -28,6 +28,7 @@ const startHost = () => {
   const ask = (request: object, may: AccessLevel = 'write') =>
     verdictOf(() => handleMemberRequest(host, 'files', may, request));
   return {
+    host,
     clock,
     ask,
     invite: (options = {}, by: AccessLevel = 'write') =>
@@ -120,4 +121,25 @@ test.each([
   await invite({ may, key: keyOf('second') });
   expect(await join('eu', { invitation: 'second' })).toBe('accepted');
   expect(account(name)?.users).toMatchObject([{ natsKey: keyOf('eu') }]);
+});
+
+test("an encrypted group gets its first member's key, even after a restart, and admits no member without a key", async () => {
+  const { host, join, restart } = startHost();
+  handleInvite(host, 'files', { key: keyOf('invitation'), may: 'write', isForAll: true }, { isEncrypted: true });
+  const propose = (region: string) =>
+    handleJoin(host, keyOf('invitation'), { region, isChosen: true, key: keyOf(region), firstKey: `from ${region}` });
+  expect(await join('old')).toBe('REGIONS_OUTDATED');
+  expect(propose('eu').shareKey).toBe('from eu');
+  restart();
+  expect(propose('us').shareKey).toBe('from eu');
+  expect(await join('old')).toBe('accepted');
+});
+
+test('only a writer can revoke the open invitations', async () => {
+  const { ask, invite, join } = startHost();
+  await invite({ isForAll: true });
+  expect(await ask({ ask: 'revokeInvitations' }, 'read')).toBe('NOT_ALLOWED');
+  expect(await join('eu')).toBe('accepted');
+  await ask({ ask: 'revokeInvitations' });
+  expect(await join('us')).toBe('INVITATION_OVER');
 });

@@ -339,3 +339,18 @@ it('on a folder server, a removal during another removal leaves neither member w
   await exchange(ben, anna);
   expect(treeOf(anna.folder)).toEqual({ plan: 'new' });
 });
+
+it('a reinvited member is told of data loss only if the server is later restored to the time of its removal', async () => {
+  const { server, members, reinvite } = await createGroup('anna', 'eve');
+  const [anna] = members;
+  await removeRegion(anna.site.coordinator, anna.about, 'eve', clock);
+  const restoreBackup = server.backup();
+  const eve = await reinvite(members[1]);
+  const onDataLost = vi.fn();
+  Object.assign(eve.site, { onDataLost });
+  await exchange(eve, eve);
+  expect(onDataLost).not.toHaveBeenCalled();
+  restoreBackup();
+  await exchange(eve);
+  expect(onDataLost).toHaveBeenCalledOnce();
+});

@@ -55,5 +55,5 @@ it('nothing outside the share is overwritten', async () => {
 it('the whole share is restored into a folder inside it', async () => {
   const { site, atMs } = await edited();
   const { restored } = await restoreVersions(site, { path: '', atMs, to: 'trial' }, context);
-  expect(restored.toSorted()).toEqual(['trial/small', 'trial/unchanged']);
+  expect(restored.toSorted()).toEqual(['trial/large', 'trial/small', 'trial/unchanged']);
 });

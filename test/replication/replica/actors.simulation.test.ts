@@ -1,7 +1,9 @@
 /** Tests convergence under server, disk, process and clock faults. `test/long` has larger simulations. */
 // @module-tag slow
+
 import { expect, it } from 'vitest';
 import { simulate } from '../../support/replication/simulatedRegions.ts';
+import { simulateUsers } from '../../support/replication/simulatedUsers.ts';
 
 /** Each test simulates an hour or more on real folders. */
 const timeout = 300_000;
@@ -32,4 +34,17 @@ it('replicas that resolve conflicts at different times create the same copies, e
   const { trees } = await simulate({ seed: 12, regions: 4, files: 40, hours: 1, strategy: 'fork', shareKey });
   const [first, ...others] = trees;
   for (const other of others) expect(other).toEqual(first);
+});
+
+it('nothing is lost, and every restore is exact or announced as incomplete', { timeout }, async () => {
+  const totals = { exact: 0, announced: 0, inPlace: 0, reinvited: 0, crashes: 0 };
+  // In seed 43, a file replaces a directory that holds a decided conflict.
+  for (const seed of [1, 2, 3, 4, 5, 6, 7, 8, 43]) {
+    const result = await simulateUsers(seed);
+    expect(result.violations, `seed ${seed}`).toEqual([]);
+    for (const name of Object.keys(totals) as (keyof typeof totals)[]) totals[name] += result[name];
+  }
+  expect(Object.values(totals)).not.toContain(0);
+  // Announcing a gap for every restore would satisfy the invariant too.
+  expect(totals.exact).toBeGreaterThan(totals.announced / 2);
 });

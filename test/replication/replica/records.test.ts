@@ -14,11 +14,11 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 it.each([
   ['no marker, as older releases write it', [], undefined],
   ['a content marker', ['#content eu=1 us-2=1700000000000'], { eu: 1, 'us-2': 1_700_000_000_000 }],
-  ['malformed markers', ['#content eu=', '#content', '#content eu=-1'], undefined],
+  ['malformed markers', ['#content eu=', '#content', '#content eu=-1', '#since soon'], undefined],
 ])('a stored change can be decoded with %s', (_what, marks, contentClock) => {
   const change = fromWire([3, 'eu', { eu: 2 }, 5, 0, 'plan', 0, 1, 'a'.repeat(64), null, 5, false, marks]);
   expect(change).toMatchObject({ region: 'eu', clock: { eu: 2 }, file: { path: 'plan' } });
-  expect([change.contentClock, change.spares]).toEqual([contentClock, undefined]);
+  expect([change.contentClock, change.spares, change.lifetime]).toEqual([contentClock, undefined, undefined]);
 });
 
 it('queries for pending writes, conflicts and directories use indexes', () => {
@@ -51,8 +51,9 @@ it('queries for pending writes, conflicts and directories use indexes', () => {
   history.findByName('name');
   history.findByContent('hash');
   history.list('folder', 1);
-  history.versionsAt('folder', 1);
-  expect(plans.filter((plan) => plan.startsWith('SCAN'))).toEqual([]);
+  history.pathsChangedSince('folder', 1);
+  history.timeline.aliveAt('file', 1);
+  expect(plans.filter((plan) => plan.startsWith('SCAN') && !plan.includes('sqlite_master'))).toEqual([]);
   expect(plans.length).toBeGreaterThan(3);
   tables.close();
 });

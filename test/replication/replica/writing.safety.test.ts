@@ -2,7 +2,7 @@
 
 import { readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { type FileMetadata, toWire } from '../../../replication/messages/change.ts';
 import type { FolderContext } from '../../../replication/replica/context.ts';
 import { applyPendingWrites } from '../../../replication/replica/writing.ts';
@@ -19,7 +19,7 @@ const setUp = () => {
     await site.replica.receive([{ region: 'us', changes, storedMs: detectedMs }], { stream: 's', sequence: 1 });
     await applyPendingWrites(world, site as FolderContext, 1_000, new AbortController().signal);
   };
-  return { folder, apply };
+  return { folder, apply, site };
 };
 
 test.each(['link/a.txt', 'link/nested/a.txt'])('%s is not written through a symbolic link', async (path) => {
@@ -50,4 +50,17 @@ test.each([
   await apply(missing);
   await apply(fileOf(undefined), laterMs);
   expect(readdirSync(folder).includes('a.txt')).toBe(waits);
+});
+
+test('a file is recorded as written only after its directory has been flushed', async () => {
+  const { apply, site } = setUp();
+  const { records, tables } = site.replica;
+  const statesDuringFlush: unknown[] = [];
+  vi.spyOn(site.disk!, 'flush').mockImplementation(async () => {
+    // The second transaction follows any that the writer has started without waiting for the flush.
+    for (let count = 0; count < 2; count++) await tables.write(() => undefined);
+    statesDuringFlush.push(records.file('a.txt')?.writeState);
+  });
+  await apply(fileOf('remote'));
+  expect([...statesDuringFlush, records.file('a.txt')?.writeState]).toEqual(['due', 'done']);
 });

@@ -83,6 +83,7 @@ test('a reachable server with stalled JetStream is reported with advice', async 
   onTestFinished(() => connection.close());
   const silence = new TimeoutError();
   await expect(rethrowWithAdvice(silence, connection)).rejects.toThrow(/its disk may be full.*restart nats-server/);
+  await expect(rethrowWithAdvice(silence, connection, false, () => true)).rejects.toThrow('briefly interrupted');
   await expect(rethrowWithAdvice(silence, undefined)).rejects.toThrow('the NATS server is not responding');
 });
 

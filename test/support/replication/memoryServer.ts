@@ -21,6 +21,7 @@ export class MemoryServer {
   #messages: StoredMessage[] = [];
   #entries = new Map<string, ShareEntry>();
   #contents = new Map<string, { readonly content: Uint8Array; revision: number }>();
+  #tombstones = new Map<string, number>();
   #revision = 0;
   #deletedSequences = new Set<number>();
   readonly #listeners = new Set<(event: CoordinatorEvent) => void>();
@@ -49,24 +50,32 @@ export class MemoryServer {
   backup(): () => void {
     const messages = [...this.#messages];
     const entries = new Map(this.#entries);
+    const tombstones = new Map(this.#tombstones);
     const contents = new Map(this.#contents);
     const forgotten = new Set(this.#deletedSequences);
     return () => {
       this.#messages = [...messages];
       this.#entries = new Map(entries);
+      this.#tombstones = new Map(tombstones);
       this.#contents = new Map(contents);
       this.#deletedSequences = new Set(forgotten);
       for (const listener of this.#listeners) listener('disconnected');
     };
   }
 
+  #removeEntry(key: string, revision: number): boolean {
+    if (this.#entries.get(key)?.revision !== revision) return false;
+    this.#tombstones.set(key, ++this.#revision);
+    return this.#entries.delete(key);
+  }
+
   /** Returns the coordinator for one replica. Every call fails unless `isUp` returns true. */
-  link(isUp: () => boolean): Coordinator {
+  link(isUp: () => boolean, isReliable = false): Coordinator {
     const { fraction, now } = this.#options;
     const handle = async <T>(work: () => T): Promise<T> => {
       if (!isUp()) throw new Error('the server is unreachable');
       const result = work();
-      if (!this.isReliable && fraction() < lostReplyRate) throw new Error('the reply was lost');
+      if (!isReliable && !this.isReliable && fraction() < lostReplyRate) throw new Error('the reply was lost');
       return result;
     };
     const state = () => ({ id: 'one', first: 1, last: this.#messages.length });
@@ -106,8 +115,8 @@ export class MemoryServer {
             throw new Error('the entry has another revision');
           this.#entries.set(key, { text, revision: (before?.revision ?? 0) + 1, storedMs: now() });
         }),
-      removeEntry: (key, revision) =>
-        handle(() => this.#entries.get(key)?.revision === revision && this.#entries.delete(key)),
+      removeEntry: (key, revision) => handle(() => this.#removeEntry(key, revision)),
+      deletionRevision: (key) => handle(() => (this.#entries.has(key) ? undefined : this.#tombstones.get(key))),
       touchBlob: (hash) =>
         handle(() => {
           const blob = this.#contents.get(hash);

@@ -101,10 +101,15 @@ const mayInvite = $derived(canEdit && members.people?.mayInvite === true);
               <span class="tag">read-only</span>
             {/if}
           </th>
-          <td class={peer.isRunning ? 'good' : 'dim'}>
-            {peer.isRunning ? 'connected' : `${peer.isStopped ? 'stopped' : 'offline'} for ${offlineDuration(peer)}`}
-          </td>
-          <td>{peer.isRunning ? syncSummary(peer) : `As of ${offlineDuration(peer)} ago`}</td>
+          {#if peer.isRunning && peer.outage !== undefined}
+            <td class="bad">not syncing</td>
+            <td>{escapeControlChars(peer.outage)}</td>
+          {:else}
+            <td class={peer.isRunning ? 'good' : 'dim'}>
+              {peer.isRunning ? 'connected' : `${peer.isStopped ? 'stopped' : 'offline'} for ${offlineDuration(peer)}`}
+            </td>
+            <td>{peer.isRunning ? syncSummary(peer) : `As of ${offlineDuration(peer)} ago`}</td>
+          {/if}
           {#if mayInvite}
             <td class="number">
               <button class="quiet" aria-label="Remove {peer.region}" onclick={() => (replicaToRemove = peer.region)}>
@@ -116,6 +121,12 @@ const mayInvite = $derived(canEdit && members.people?.mayInvite === true);
       {/each}
     </tbody>
   </table>
+  {#if status.needsKeyRotation}
+    <p class="bad">
+      The server may know this folder's encryption key. A member with write access should run
+      <code>isochron replicate rotate-key {escapeControlChars(folder.quotedPath)}</code>.
+    </p>
+  {/if}
   {#if status.others.length === 0 && status.isRunning}
     <p class="dim">This folder is not shared with any other computer yet.</p>
   {:else if !status.isRunning}

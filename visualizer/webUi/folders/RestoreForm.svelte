@@ -95,7 +95,15 @@ const restore = (): void => {
     {@const { changed: changedPaths, later: newerPaths, missing: missingPaths, repositories } = preview}
     <div class="preview" role="status">
       <h2>{escapeControlChars(title)} on {dayText(preview.atMs)}</h2>
-      {#if changedPaths.length + missingPaths.length + newerPaths.length === 0}
+      {#each preview.gaps ?? [] as gap (gap.cause)}
+        <div class="bad">
+          {@render files(
+            `The history is incomplete: ${gap.text}`,
+            gap.paths.map((gapPath) => gapPath || title),
+          )}
+        </div>
+      {/each}
+      {#if changedPaths.length + missingPaths.length + newerPaths.length === 0 && !preview.gaps?.length}
         <p>The folder has not changed since then.</p>
       {/if}
       {@render files(`${countText(missingPaths.length, 'file')} would be recovered`, missingPaths)}
@@ -104,7 +112,7 @@ const restore = (): void => {
         `${countText(newerPaths.length, 'file')} created later would be ${removeLater ? 'deleted' : 'kept'}`,
         newerPaths,
       )}
-      {#if newerPaths.length > 0 && canEdit}
+      {#if newerPaths.length > 0 && canEdit && !preview.isPartial}
         <label><input type="checkbox" bind:checked={removeLater}> Delete files created later</label>
       {/if}
       {#each repositories as repository (repository)}

@@ -81,6 +81,7 @@ export const folderSyncEvents = {
   no_room_made: warn('old versions could not be deleted to free disk space: <error>', { repeats: true }),
   watch_failed: warn('the folder cannot be watched, so only the periodic full scan finds changes: <error>'),
   questions_unanswered: warn('commands such as isochron replicate status cannot reach this replica: <error>'),
+  outage_not_published: info('the other replicas could not be told that this one is not syncing: <error>'),
   not_offered_early: info('<path> could not be offered to peers while it was being read: <error>'),
   not_loaded_ahead: info('<path> could not be fetched while its author was still reading it: <error>'),
   server_cleared: info('<changes> obsolete changes and <contents> contents were deleted from the server'),

@@ -25,7 +25,7 @@ import type { Disk } from '../../../../replication/replica/disk.ts';
 import { restoreVersions } from '../../../../replication/replica/history/restoring.ts';
 import { retentionKey } from '../../../../replication/replica/history/retention.ts';
 import { previewRestore, type RestoreRequest } from '../../../../replication/replica/history/rewinding.ts';
-import { scanAll } from '../../../../replication/replica/scanning.ts';
+import { scanAll, scanStoppedReplica } from '../../../../replication/replica/scanning.ts';
 import { listOldVersions, resolveManually } from '../../../../replication/replica/versionQueries.ts';
 import type { ProgramWorld } from '../../../../runtime/world/programWorld.ts';
 import {
@@ -82,7 +82,7 @@ it('restoring a directory brings back deleted and replaced files, and archives t
 
   const done = await restore(us, { path: 'letters', atMs });
   expect([...done.restored].sort()).toEqual(['letters/large', 'letters/plan.txt', 'letters/run.sh']);
-  expect(done).toMatchObject({ newer: ['letters/later.txt'], failed: [] });
+  expect(done).toMatchObject({ newer: [], failed: [] });
   expect(treeOf(there)).toEqual(before);
   expect(archivedIn(there)).toContain('three');
   await exchangeAll();
@@ -122,7 +122,7 @@ it('locally changed or deleted files are restored: small ones immediately, large
   expect(await restore(eu, { path: 'small', atMs: editedMs, to: 'edited' })).toMatchObject({ restored: ['edited'] });
   expect(readFileSync(join(here, 'edited'), 'utf8')).toBe('edited, then deleted at once');
   rmSync(join(here, 'edited'));
-  expect(await restore(eu, { path: '', atMs })).toMatchObject({ restored: ['small'], coming: ['large'], failed: [] });
+  expect(await restore(eu, { path: '', atMs })).toMatchObject({ restored: ['large', 'small'], failed: [] });
   await exchangeAll();
   expect(treeOf(here)).toEqual(before);
 });
@@ -136,7 +136,7 @@ it('locally available content is restored while the server is unreachable', asyn
   await clock.advance(hourMs);
   for (const name of ['small', 'large']) rmSync(join(here, name));
   await exchangeAll();
-  vi.spyOn(eu.site.coordinator, 'touchBlob').mockRejectedValue(new Error('the server is unreachable'));
+  vi.spyOn(eu.site.coordinator, 'loadBlob').mockRejectedValue(new Error('the server is unreachable'));
   const failed = [{ path: 'large', reason: 'its content is not on this disk, and the server is unreachable' }];
   expect(await restore(eu, { path: '', atMs })).toMatchObject({ restored: ['small'], coming: [], failed });
 });
@@ -153,7 +153,7 @@ it('content that only another replica has is requested from it', async () => {
 
   const done = restore(eu, { path: 'large', atMs });
   await exchange(eu, us, eu, us);
-  expect(await done).toMatchObject({ coming: ['large'], failed: [] });
+  expect(await done).toMatchObject({ restored: ['large'], failed: [] });
   await exchange(eu);
   expect(treeOf(here)).toEqual(before);
 });
@@ -243,6 +243,8 @@ it('a directory can be previewed and rewound, archiving later files and leaving 
     later: ['work/new/deep'],
     elsewhere: 0,
     repositories: ['work/site/.git'],
+    gaps: [expect.objectContaining({ cause: 'unwatched' })],
+    isPartial: false,
   });
   expect(treeOf(there)).toEqual(before);
 
@@ -317,7 +319,7 @@ it('archived files without a history row are reindexed, after a power cut or an 
   for (const name of ['letters', 'no-ending', long]) rmSync(join(here, name), { recursive: true });
   await exchangeAll();
   const { history, tables } = us.site.replica;
-  await tables.write(() => tables.change('DELETE FROM version'));
+  for (const table of ['version', 'timeline']) await tables.write(() => tables.change(`DELETE FROM ${table}`));
   const kept = join(there, '.isochron', 'versions');
   const before = join(there, '.isochron', 'kept');
   mkdirSync(before);
@@ -407,6 +409,21 @@ it('by default, versions are kept for a month, thinned to hourly after a day, an
   expect(await look()).toEqual([]);
 });
 
+it('a dry run expires no old version', async () => {
+  const { here, there, us, exchangeAll } = createPair();
+  for (const text of ['one', 'two']) {
+    write(here, 'plan', text);
+    await exchangeAll();
+  }
+  await us.site.replica.tables.write(() => us.site.replica.records.setMetadata(retentionKey, 1));
+  await scanAll(
+    us.world,
+    { ...us.site, disk: new NodeDisk(there, { isReadOnly: true }) },
+    new AbortController().signal,
+  );
+  expect(archivedIn(there)).toEqual(['one']);
+});
+
 it('a clock that is a year ahead does not expire old versions', async () => {
   const { here, there, us, exchangeAll } = createPair();
   write(here, 'plan', 'one');
@@ -435,12 +452,17 @@ it('a restore reverts the changes that were made while the replica was stopped, 
   for (const name of ['deleted', 'edited', 'edited earlier', 'single']) write(here, `notes/${name}`, 'old');
   await exchangeAll();
   write(here, 'notes/edited earlier', 'before the restore point');
+  await clock.advance(1_000);
   const atMs = clock.now();
   await clock.advance(hourMs);
   rmSync(join(here, 'notes/deleted'));
   for (const name of ['edited', 'single']) write(here, `notes/${name}`, 'never scanned');
   const editedMs = clock.now();
   await clock.advance(hourMs);
+  const context = eu.site as FolderContext;
+  // The real change times are not on the virtual clock.
+  vi.spyOn(context.disk, 'changedAtMs').mockImplementation((path) => context.disk.stat(path)?.modifiedMs);
+  await scanStoppedReplica(eu.world, context, new AbortController().signal);
 
   expect(await restore(eu, { path: 'notes/single', atMs })).toMatchObject({ restored: ['notes/single'] });
   for (const restored of [['notes/deleted', 'notes/edited'], []]) {
