@@ -180,6 +180,13 @@ export const currentEpoch = ({ facts }: Pick<NodeActorWorld, 'facts'>): number |
   return clock === undefined || clock.head === null ? undefined : clock.epoch;
 };
 
+/** @throws NotSynchronizedError */
+export const requireCurrentEpoch = (world: Pick<NodeActorWorld, 'facts'>): number => {
+  const epoch = currentEpoch(world);
+  if (epoch === undefined) throw new NotSynchronizedError();
+  return epoch;
+};
+
 /** Returns the epochs whose keys and tokens are currently accepted. It is empty before the first synchronisation. */
 export const acceptedEpochs = (world: Pick<NodeActorWorld, 'facts' | 'config'>): readonly number[] => {
   const epoch = currentEpoch(world);

@@ -27,6 +27,7 @@ import type { ArgumentValue } from './manifest/values.ts';
 import { type ManifestEntry, manifest } from './manifest.ts';
 import { Output, type OutputSink } from './output.ts';
 import { commandsMeaning } from './synonyms.ts';
+import { unknownOptionText } from './unknownOption.ts';
 
 interface ProcessEnvironment extends Pick<Context, 'env' | 'cwd' | 'stdin' | 'signal'> {
   readonly stdout: OutputSink;
@@ -112,7 +113,6 @@ export const parseCommandLine = (argv: readonly string[]): Invocation => {
     .helpCommand(false)
     .showSuggestionAfterError()
     .configureHelp({
-      showGlobalOptions: true,
       formatHelp,
       subcommandTerm: (command) => [command.name(), ...command.aliases()].join(', '),
     })
@@ -135,7 +135,7 @@ export const parseCommandLine = (argv: readonly string[]): Invocation => {
     program.parse([...moveStdinArgumentLast(expandListAlias(expandHelpCommand(argv)))], { from: 'user' });
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
-    if (error.exitCode !== 0) throw new UsageError(commanderMessageText(error, program.args[0]), { cause: error });
+    if (error.exitCode !== 0) throw new UsageError(commanderMessageText(error, program.args), { cause: error });
   }
   const globals = withDefaults({ options: globalOptions }, explicitOptionValues(globalOptions, program));
   return { globals: globals as GlobalArguments, request: call ?? { text }, warnings };
@@ -178,7 +178,11 @@ const moveStdinArgumentLast = (argv: readonly string[]): readonly string[] => {
  * Puts a message such as `error: unknown command 'pss'\n(Did you mean ps?)` on one line. A suggestion by meaning replaces
  * the one by spelling.
  */
-const commanderMessageText = ({ code, message }: CommanderError, command = ''): string => {
+const commanderMessageText = (
+  { code, message }: CommanderError,
+  [command = '', subcommand]: readonly string[],
+): string => {
+  if (code === 'commander.unknownOption') return unknownOptionText(message, command, subcommand);
   const suggestions = code === 'commander.unknownCommand' ? commandsMeaning(command) : [];
   if (suggestions.length > 0) return `unknown command '${command}' (Did you mean ${suggestions.join(', or ')}?)`;
   return toSingleLine(message.replace(/^error: /, ''));

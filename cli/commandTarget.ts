@@ -34,6 +34,49 @@ const standaloneForms: { readonly [Name in CommandName]?: (args: Arguments<Name>
 const isStandaloneForm = <Name extends CommandName>(name: Name, args: UntypedArguments, cwd: string): boolean =>
   standaloneForms[name]?.(args as Arguments<Name>, cwd) === true;
 
+/** Returns the IDs on a command line, for the commands that show or control actors. */
+const idArguments: { readonly [Name in CommandName]?: (args: Arguments<Name>) => readonly (string | undefined)[] } = {
+  'dead-letters': ({ id }) => [id],
+  explain: ({ ids }) => ids,
+  inspect: ({ id }) => [id],
+  kill: ({ ids }) => ids,
+  logs: ({ ids }) => ids.filter((id) => id.includes('/')),
+  ps: ({ id, keyed }) => [keyed ?? id],
+  restart: ({ ids }) => ids,
+  send: ({ id }) => [id],
+  start: ({ ids }) => ids,
+  status: ({ id }) => [id],
+  stop: ({ ids }) => ids,
+  tail: ({ subject = '' }) => [subject.includes('/') ? subject : /^live\.([^.]+)/.exec(subject)?.[1]],
+  top: () => [],
+  tree: ({ id }) => [id],
+  viz: () => [],
+};
+
+const idsOf = <Name extends CommandName>(name: Name, args: UntypedArguments): readonly string[] =>
+  (idArguments[name]?.(args as Arguments<Name>) ?? []).filter((id) => id !== undefined);
+
+/** Redirects a command to the target that has its IDs, and mentions the applications that it leaves out. */
+export const chooseTarget = async (
+  context: Context,
+  preferred: Target,
+  name: CommandName,
+  ids: readonly string[],
+): Promise<Target> => {
+  const { chooseTargetById } = await import('../cluster/targetById.ts');
+  const { target, otherApplications } = await chooseTargetById(context, preferred, ids);
+  if (otherApplications.length > 0 && !context.output.json) {
+    const command = commandText([ids.length === 0 && overviewCommands.includes(name) ? name : 'tree']);
+    context.output.message(
+      `using the cluster; for the local application ${otherApplications.join(', ')}, run: ISOCHRON_INSPECT=1 ${command}`,
+    );
+  }
+  return target;
+};
+
+/** These commands show an application without further arguments. */
+const overviewCommands: readonly CommandName[] = ['dead-letters', 'ps', 'status', 'tail', 'top', 'tree', 'viz'];
+
 export interface CommandCall {
   readonly name: CommandName;
   readonly args: UntypedArguments;
@@ -54,8 +97,11 @@ export const resolveCommandTarget = async (
   // ISOCHRON_DIR and ISOCHRON_INSPECT can both be set, and only the first means anything to a cluster command.
   const env =
     targets === 'cluster' && context.env.ISOCHRON_DIR ? { ...context.env, ISOCHRON_INSPECT: undefined } : context.env;
-  const target = await resolveTarget({ ...context, env }, (text) => context.output.warn(text));
-  if (target.kind === 'node' && !acceptsNode) throw operatorKeyError(target, argv);
+  const preferred = await resolveTarget({ ...context, env }, (text) => context.output.warn(text));
+  if (preferred.kind === 'node' && !acceptsNode) throw operatorKeyError(preferred, argv);
+  const target = Object.hasOwn(idArguments, name)
+    ? await chooseTarget(context, preferred, name, idsOf(name, args))
+    : preferred;
   if (targets === 'all' || !isApplication(target) || (isClusterOptional && !target.isSelected)) return target;
   return rejectApplication(context, target, name, advice);
 };

@@ -27,11 +27,12 @@ export const formatHelp = (command: Command, helper: Help): string => {
   const hasSubcommandHelp = subcommand === undefined && spec.subcommands !== undefined;
   const scope = subcommand === undefined ? scopeText(spec.name) : undefined;
   const sections = [
-    moveSectionToEnd(formatDefaultHelp(displayedCommand, helper), 'Global Options:'),
+    formatDefaultHelp(displayedCommand, helper).trimEnd(),
     ...(scope === undefined ? [] : [helper.boxWrap(scope, helper.helpWidth ?? 80)]),
     ...(json === undefined ? [] : [['JSON output (--json):', ...jsonLines].join('\n  ')]),
     ...(exampleLines.length === 0 ? [] : [['Examples:', ...exampleLines].join('\n')]),
     ...(hasSubcommandHelp ? [`For the options of a subcommand, run: isochron ${spec.name} <subcommand> --help`] : []),
+    'For global options such as --dir, --nats and --json, run: isochron --help',
   ];
   return `${sections.join('\n\n')}\n`;
 };

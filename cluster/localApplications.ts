@@ -23,6 +23,20 @@ export interface LocalApplications {
 }
 
 /**
+ * Lists the inspectable applications that are running, by name.
+ * @throws BusDeniedError if the socket directory is not private
+ */
+export const listLocalApplications = async (env: Caller['env']): Promise<readonly ApplicationSocket[]> => {
+  const running: ApplicationSocket[] = [];
+  for (const application of listSockets(socketDirectory(env))) {
+    const socket = await connectSocket(application);
+    socket?.destroy();
+    if (socket !== undefined) running.push(application);
+  }
+  return running.sort((a, b) => a.name.localeCompare(b.name));
+};
+
+/**
  * Connects to all inspectable applications until the command exits. If there are none, it returns undefined, or with
  * `waitForFirst` waits until one starts or the command exits.
  * @throws UsageError if two applications have the same name; BusDeniedError if the socket directory is not private

@@ -1,9 +1,9 @@
 /** Loads the statecharts that a user's module exports. */
-import { pathToFileURL } from 'node:url';
 import { detectUtf16, wrongEncodingMessage } from '../protocol/text.ts';
 import type { AnyDefinition } from '../runtime/core/definition/define.ts';
 import { FileError, messageOf, systemCodeOf } from './errors.ts';
 import { readBytes, readText } from './files/read.ts';
+import { importUserModule, isTypeScriptFile } from './userModule.ts';
 
 export type Machine = AnyDefinition['machine'];
 
@@ -69,7 +69,7 @@ export const selectMachine = <T extends NamedExport>(
 /** Explains why a module could not be imported and how to fix it. */
 export const explainImportError = (file: string, message: string, code: string): string => {
   if (code !== 'ERR_UNKNOWN_FILE_EXTENSION') return message;
-  return /\.[cm]?tsx?$/i.test(file)
+  return isTypeScriptFile(file)
     ? `Node ${process.versions.node} cannot load TypeScript; use Node 22.18 or later, or compile it first`
     : 'Node requires a .mjs or .js extension to load a module: rename the file';
 };
@@ -91,7 +91,7 @@ export const checkModule = (file: string): void => {
 export const importFile = async (file: string): Promise<object> => {
   checkModule(file);
   try {
-    return (await import(pathToFileURL(file).href)) as object;
+    return await importUserModule(file);
   } catch (cause) {
     throw new FileError(file, '', explainImportError(file, messageOf(cause), systemCodeOf(cause)), cause);
   }

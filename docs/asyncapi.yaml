@@ -730,7 +730,8 @@ channels:
         $ref: "#/components/messages/error"
   ask.health.get:
     address: iso.v1.{cluster}.ask.{to}.{from}.health.get
-    summary: Returns the root of the supervision tree with its health checks. `children` lists only stopped or failed children.
+    summary: Returns the root of the supervision tree with its health checks. `children` lists only stopped or failed
+      children. Operators get the same checks from `supervisor.tree`.
     parameters:
       cluster:
         $ref: "#/components/parameters/cluster"
@@ -994,6 +995,10 @@ channels:
         examples:
           - payload:
               done: true
+              report:
+                effect: transition
+                from: placed
+                to: paid
       error:
         $ref: "#/components/messages/error"
   ask.actor.delete:
@@ -3330,7 +3335,8 @@ operations:
     x-audited: false
   health.get:
     action: receive
-    summary: Returns the root of the supervision tree with its health checks. `children` lists only stopped or failed children.
+    summary: Returns the root of the supervision tree with its health checks. `children` lists only stopped or failed
+      children. Operators get the same checks from `supervisor.tree`.
     channel:
       $ref: "#/channels/ask.health.get"
     messages:
@@ -5271,6 +5277,26 @@ components:
             - type: "null"
         lastExit:
           $ref: "#/components/schemas/ExitReason"
+        crashLoop:
+          description: Present while the child keeps crashing (docs/health.md).
+          type: object
+          properties:
+            count:
+              type: integer
+              description: Number of crashes in the series.
+            durationMs:
+              type: number
+              description: Time since the first of them.
+            detail:
+              type: string
+              description: The reason for the last one.
+            key:
+              description: The keyed actor that crashes.
+              type: string
+          required:
+            - count
+            - durationMs
+            - detail
         killedBy:
           description: Who requested the kill, if the last exit was a deliberate kill.
           type: string
@@ -5533,6 +5559,10 @@ components:
             - refused
             - failed
             - unknown
+        ignored:
+          description: Set if the outcome is `handled`, but every guard rejected the event, so that no transition was taken.
+          type: boolean
+          const: true
         view:
           type: object
           properties:
@@ -6211,6 +6241,9 @@ components:
               to:
                 type: string
                 description: The child that the message was sent to.
+              key:
+                description: The key of a keyed actor, or the job ID.
+                type: string
               incarnation:
                 type: integer
                 description: The incarnation that should have handled the message, or that was handling it.
@@ -6318,6 +6351,11 @@ components:
           required:
             - type
           additionalProperties: {}
+        waitMs:
+          description: "How long to wait for the report of an event in a mailbox or inbox. Default: 800."
+          type: integer
+          minimum: 0
+          maximum: 5000
         by:
           description: The caller as user@host/pid, for the audit log. It is self-declared and not verified.
           type: string
@@ -6331,6 +6369,39 @@ components:
         done:
           type: boolean
           const: true
+        ignored:
+          description: Set if the actor dropped the event without taking a transition.
+          type: boolean
+          const: true
+        report:
+          description: What the event did. Absent if that is unknown, for example after a failover.
+          type: object
+          properties:
+            effect:
+              type: string
+              enum:
+                - transition
+                - rejected
+                - unhandled
+                - deferred
+                - rerun
+                - failed
+                - queued
+              description: "`transition`: one was taken. `rejected`: every guard rejected the event. `unhandled`: the state has no
+                transition for it. `deferred`: it waits for a later state. `rerun`: a failed task was started again.
+                `failed`: it became a dead letter. `queued`: it has not been handled yet."
+            from:
+              description: The state value before the event.
+            to:
+              description: The state value after the event.
+            reason:
+              description: The reason for the dead letter.
+              type: string
+            error:
+              description: The error that the actor threw.
+              type: string
+          required:
+            - effect
       required:
         - done
     ActorDeleteRequest:
@@ -6804,6 +6875,11 @@ components:
           propertyNames:
             type: string
           additionalProperties: {}
+        waitMs:
+          description: "How long to wait for a task or job that is started again. Default: 0."
+          type: integer
+          minimum: 0
+          maximum: 10000
         by:
           description: The caller as user@host/pid, for the audit log. It is self-declared and not verified.
           type: string
@@ -6826,6 +6902,55 @@ components:
         reason:
           description: Why the event failed.
           type: string
+        report:
+          description: What the event did. Absent if that is unknown, for example after a failover.
+          type: object
+          properties:
+            effect:
+              type: string
+              enum:
+                - transition
+                - rejected
+                - unhandled
+                - deferred
+                - rerun
+                - failed
+                - queued
+              description: "`transition`: one was taken. `rejected`: every guard rejected the event. `unhandled`: the state has no
+                transition for it. `deferred`: it waits for a later state. `rerun`: a failed task was started again.
+                `failed`: it became a dead letter. `queued`: it has not been handled yet."
+            from:
+              description: The state value before the event.
+            to:
+              description: The state value after the event.
+            reason:
+              description: The reason for the dead letter.
+              type: string
+            error:
+              description: The error that the actor threw.
+              type: string
+          required:
+            - effect
+        rerun:
+          description: "For a task or job that was started again: its result within `waitMs`."
+          type: object
+          properties:
+            status:
+              type: string
+              enum:
+                - finished
+                - failed
+                - running
+            value:
+              description: The actor's state value after the task or job has finished.
+            letter:
+              description: The number of the new dead letter.
+              type: integer
+            error:
+              description: The new error.
+              type: string
+          required:
+            - status
       required:
         - outcome
     ActorDiscardRequest:
@@ -6965,7 +7090,8 @@ components:
         actor:
           type: string
           minLength: 1
-          maxLength: 128
+          maxLength: 400
+          description: An actor on the receiving node, by name (`election`) or by ID (`validator-1/election`).
         key:
           description: The key of a keyed actor (docs/keyed.md).
           type: string
@@ -8418,6 +8544,7 @@ components:
           pattern: ^[0-9a-f]{24}$
           description: 12 bytes, lower-case hex
         epoch:
+          description: "Default: the current epoch."
           type: integer
           minimum: 0
           maximum: 4294967295
@@ -8429,8 +8556,6 @@ components:
           description: The caller as user@host/pid, for the audit log. It is self-declared and not verified.
           type: string
           maxLength: 128
-      required:
-        - epoch
     MatGrantReply:
       type: object
       properties:

@@ -11,7 +11,8 @@ import { computeTokenRequestProof, pseudonymOf } from '../../protocol/identity/f
 import type { KeySecrets, OpenedKeyReply } from '../../protocol/identity/keyTransport.ts';
 import { type KeyDescription, removedDeviceKey } from '../../protocol/identity/verbs.ts';
 import { banId } from '../../protocol/tokens/mats.ts';
-import { membersFact } from '../facts.ts';
+import { delay } from '../../timing/waiting.ts';
+import { membersFact, requireCurrentEpoch } from '../facts.ts';
 import { findDeviceKey } from '../identity/fleet.ts';
 import { askForKeys, type KeyExchangeWorld } from '../identity/keyExchange.ts';
 import { type KeyMaterial, keyring } from '../identity/keyring.ts';
@@ -64,6 +65,25 @@ export const requireDevicePseudonym = (world: NodeActorWorld, device: string, ep
   if (keys !== undefined) return toHex(keys.pseudonym);
   const message = `${device} has no keys for epoch ${epoch}, so it has no pseudonym; check that it is running and synchronized`;
   throw new IsochronError('KEYS_NOT_FOUND', 404, message, { details: { epoch, device } });
+};
+
+/** A device has no keys for a moment after an epoch begins. The wait fits into a client's usual timeout. */
+const newKeysTimeoutMs = 1_500;
+const newKeysPollMs = 50;
+
+/** Returns a device's pseudonym in the current epoch. @throws NotSynchronizedError, KEYS_NOT_FOUND */
+export const findCurrentPseudonym = async (world: NodeActorWorld, device: string) => {
+  const deadlineMs = world.clock.elapsed() + newKeysTimeoutMs;
+  for (;;) {
+    const epoch = requireCurrentEpoch(world);
+    try {
+      return { devicePseudonym: requireDevicePseudonym(world, device, epoch), epoch };
+    } catch (error) {
+      const hasNoKeys = error instanceof IsochronError && error.code === 'KEYS_NOT_FOUND';
+      if (!hasNoKeys || world.clock.elapsed() >= deadlineMs) throw error;
+    }
+    await delay(world.clock, newKeysPollMs);
+  }
 };
 
 /**

@@ -14,18 +14,19 @@ import { IsochronError } from '../../protocol/errors.ts';
 import { parseGroupShare, readShareHeader } from '../../protocol/tokens/groupKey.ts';
 import { decodeToken, decodeTokenBase64 } from '../../protocol/tokens/mats.ts';
 import type { TokenReply } from '../../protocol/tokens/verbs.ts';
+import type { VerbRequest } from '../../protocol/verbs.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import { hears } from '../../runtime/core/definition/define.ts';
 import { audit } from '../../runtime/observability/audit.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
 import type { AnswersOf } from '../answers.ts';
-import { assertEpochTolerated, clockFact, membersFact } from '../facts.ts';
+import { assertEpochTolerated, clockFact, membersFact, requireCurrentEpoch } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { collectCommitments, runSigningRound } from './coordinator.ts';
 import { createSignatureShares, prepareCommitments } from './coSigning.ts';
 import { isCurrentGroupKeyRevoked } from './groupKeys.ts';
 import { dropExpiredTokens, recordIssuedToken } from './issuedTokens.ts';
-import { checkProof, requireDevicePseudonym } from './keys.ts';
+import { checkProof, findCurrentPseudonym, requireDevicePseudonym } from './keys.ts';
 import type { SignerResult } from './signer.ts';
 import { settleSignerOperation } from './signerOperations.ts';
 import {
@@ -64,6 +65,13 @@ const signToken = (world: NodeActorWorld, caller: TokenCaller, request: TokenReq
     start: (requestId) => send({ type: 'token.requested', requestId, timeoutMs }),
     onTimeout: (requestId) => send({ type: 'token.abandoned', requestId }),
   });
+};
+
+/** Fills in the pseudonym and the epoch, if an operator has omitted them. */
+const resolveGrantee = (world: NodeActorWorld, { device = '', devicePseudonym, epoch }: VerbRequest<'mat.grant'>) => {
+  if (devicePseudonym !== undefined) return { devicePseudonym, epoch: epoch ?? requireCurrentEpoch(world) };
+  if (epoch === undefined) return findCurrentPseudonym(world, device);
+  return { devicePseudonym: requireDevicePseudonym(world, device, epoch), epoch };
 };
 
 /** @throws EpochNotToleratedError, UnknownPseudonymError, BAD_PROOF, NoShareError, MAT_NOT_SIGNED */
@@ -159,9 +167,8 @@ export const mat = defineNodeActor({
           ...payload,
           deviceMac: payload.deviceMac ?? findSenderDeviceMac(world, caller.from),
         }),
-      'mat.grant': (_, request) => {
-        const { device = '', epoch } = request.payload;
-        const devicePseudonym = request.payload.devicePseudonym ?? requireDevicePseudonym(world, device, epoch);
+      'mat.grant': async (_, request) => {
+        const { devicePseudonym, epoch } = await resolveGrantee(world, request.payload);
         audit(world.log, request, { devicePseudonym, epoch });
         return issueToken(world, request, { devicePseudonym, epoch });
       },

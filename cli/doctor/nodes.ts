@@ -1,13 +1,12 @@
 /** Converts the health report of a running cluster, and any actor problems, into `doctor` checks. */
 
-import { flattenTree } from '../../cluster/actorRouting.ts';
 import type { ClusterObserver } from '../../cluster/connect.ts';
 import { commandFor } from '../../cluster/findCluster.ts';
 import { findUndeliveredMembership } from '../../cluster/membership/undelivered.ts';
-import { actorProblemOf } from '../../cluster/status/actorProblems.ts';
 import { fixText, healthReportOf } from '../../cluster/status/health.ts';
 import type { NodeView } from '../../cluster/status/view.ts';
 import type { HealthReport } from '../../protocol/health.ts';
+import { problemsOf } from '../../protocol/supervisor/problems.ts';
 import type { Context } from '../context.ts';
 import { pollUntilSettled } from '../healthReport.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
@@ -45,8 +44,4 @@ export const clusterHealthChecks = async (
 
 /** Returns a warning for each actor that has a problem, most severe first. */
 const actorWarnings = (nodes: readonly NodeView[]): readonly CheckResult[] =>
-  nodes
-    .flatMap(({ tree }) => (tree === undefined ? [] : flattenTree(tree)))
-    .flatMap((actor) => ({ actor, problem: actorProblemOf(actor) }))
-    .sort((a, b) => (b.problem?.rank ?? 0) - (a.problem?.rank ?? 0))
-    .flatMap(({ actor, problem }) => (problem === undefined ? [] : warn('actors', `${actor.id} ${problem.text}`)));
+  problemsOf(nodes.flatMap(({ tree }) => tree ?? [])).map(({ text }) => warn('actors', text));

@@ -5,6 +5,7 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { messageOf, systemCodeOf } from '../../cluster/errors.ts';
 import { type ExportedMachines, findExportedMachines, type NamedExport } from '../../cluster/machineFile.ts';
+import { importUserModule } from '../../cluster/userModule.ts';
 import { toPlainDefinition } from '../../runtime/observability/plain.ts';
 import { readStatechart, type Statechart } from '../../visualizer/chart/statechart.ts';
 
@@ -29,7 +30,7 @@ const describeExports = (exports: object): ModuleReply => {
 };
 
 try {
-  parentPort?.postMessage(describeExports(await import(String(workerData))));
+  parentPort?.postMessage(describeExports(await importUserModule(String(workerData))));
 } catch (error) {
   const stack = error instanceof Error ? String(error.stack) : '';
   const reply: ModuleReply = { error: messageOf(error), code: systemCodeOf(error), stack };

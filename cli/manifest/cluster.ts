@@ -157,10 +157,10 @@ export const clusterCommands = [
   },
   {
     name: 'ls',
-    summary: 'list the clusters running on this machine',
+    summary: 'list the clusters and applications on this machine',
     description:
-      'Lists the clusters that the current user has started with isochron up. You can also type isochron list.',
-    json: '{clusters: [{cluster, dir, nats, console, health, pid}]}; console is the web UI URL, including the viewer key',
+      'Lists the clusters that the current user has started with isochron up, and the applications that run with inspect: true or ISOCHRON_INSPECT. You can also type isochron list.',
+    json: '{clusters: [{cluster, dir, nats, console, health, pid}], applications: [{name, pid}]}; console is the web UI URL, including the viewer key',
     args: [],
     options: [],
     examples: { 'isochron ls': 'look up a cluster directory for --dir' },

@@ -30,8 +30,8 @@ export const controlCommands = [
   {
     name: 'send',
     summary: 'send an event to an actor',
-    description: `An actor accepts only events that it declares as operable (see isochron inspect). Other events are rejected (exit 7). A warning is printed if the actor's current state does not handle the event. If a keyed actor rejects the event, the command exits 3 and creates no actor. For an existing keyed actor, failed guards count as a rejection only if its definition has an errors entry for the event. ${auditNote}`,
-    json: '{id, event, done}; with --dry-run, {id, event, value, tags, status, changed, taken, actions}',
+    description: `An actor accepts only events that it declares as operable (see isochron inspect). Other events are rejected (exit 7). The command prints what the event did, such as placed → charging, a rejection by the guards, or the error of a crash. In a script, read ignored and report from --json, because a delivered event can exit 0 without any effect.\n\nIf a keyed actor rejects the event, the command exits 3 and creates no actor. For an existing keyed actor, failed guards count as a rejection only if its definition has an errors entry for the event. ${auditNote}`,
+    json: '{id, key?, event, done, ignored?, report: {effect, from, to, reason?, error?}}; with --dry-run, {id, event, value, tags, status, changed, taken, actions}',
     args: [requiredIdArgument, { name: 'event', summary: 'the event type', required: true }],
     options: [
       keyOption,

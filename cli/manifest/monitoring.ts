@@ -146,7 +146,7 @@ export const monitoringCommands = [
     name: 'viz',
     summary: 'open the web UI for a cluster, application or synced folder',
     description:
-      'Prints the URL of the web UI. A cluster started with isochron up already serves one. Otherwise this command serves it until you press Ctrl-C. The URL contains an access key, so do not share it.\n\nWithout a cluster, the UI shows the applications that were started with ISOCHRON_INSPECT=1 or that report to it, or, with --nats, the applications connected to that server. Given a module, it runs the exported machine and lets you send events. Given synced folders, it shows their progress, conflicts and old versions.',
+      'Prints the URL of the web UI. A cluster started with isochron up already serves one. Otherwise this command serves it until you press Ctrl-C. The URL contains an access key, so do not share it.\n\nWithout a cluster, the UI shows the applications that were started with ISOCHRON_INSPECT=1 or that report to it, or, with --nats, the applications connected to that server. Given a JavaScript or TypeScript module, it runs the exported machine and lets you send events. Given synced folders, it shows their progress, conflicts and old versions.',
     json: '{console}',
     args: [
       {
@@ -177,8 +177,8 @@ export const monitoringCommands = [
     name: 'status',
     summary: 'show the health of a cluster, application, node or actor',
     description:
-      'Shows the status of each component, and the cause and fix of each problem. Exits 0 if the target is active, 3 if it is not, and 4 if it does not exist.\n\nA node or actor is active while it is running and responding. The cluster is active while at least one node is synchronized with a leader. It is healthy when all nodes agree and are ready, and no component has a problem.\n\nAn application has no member list, so a process that has crashed or is frozen is simply not listed. To monitor a particular process, pass its name.\n\nIn a node directory, the command shows the cluster as that node sees it. It also looks for unresponsive nodes on the other servers, to distinguish a network partition from a machine that is down.',
-    json: '{cluster, health, active, head, term, leadsMs, epoch, nodes, answering, synchronized, problems, components, storage, healthUrl, …} for the cluster; {id, active, …}, as in ps, for a node or actor',
+      'Shows the status of each component, and the cause and fix of each problem. Exits 0 if the target is active, 3 if it is not, and 4 if it does not exist.\n\nA node or actor is active while it is running and responding. The cluster is active while at least one node is synchronized with a leader. It is healthy when all nodes agree and are ready, and no component has a problem.\n\nAn actor that keeps crashing, is blocked or is down counts as a problem. Recent restarts and stored dead letters are warnings. An application has no member list, so a process that has crashed or is frozen is simply not listed. To monitor a particular process, pass its name.\n\nIn a node directory, the command shows the cluster as that node sees it. It also looks for unresponsive nodes on the other servers, to distinguish a network partition from a machine that is down.',
+    json: '{cluster, health, active, head, term, leadsMs, epoch, nodes, answering, synchronized, problems, components, storage, healthUrl, …} for the cluster; {programs, problems, warnings, actors, storage} for applications; {id, active, problems, warnings, …}, as in ps, for a node or actor',
     args: [optionalIdArgument],
     options: [{ name: 'check', summary: 'exit 3 if there is any problem' }, monitorOption],
     examples: {
@@ -213,8 +213,8 @@ export const monitoringCommands = [
     name: 'dead-letters',
     summary: 'list, resend or discard undelivered and failed events',
     description:
-      'Lists the most recent dead letters in time order, with their receiver, reason and event. Nodes retain a limited number of them in memory.\n\nFailed events of keyed actors, and failed jobs that have an id, are stored in full. List them with --kept, then use --resend or --discard. A resent event is removed once it is handled. If it is not handled, it stays stored and the command exits 1.',
-    json: '{cluster, total, dropped, letters: [{node, atMs, to, incarnation, event, reason}]}; with --kept, {total, letters: [{number, atMs, key, event, cut?, reason, error?}]}; with --resend, {handled, left}',
+      'Lists the most recent dead letters in time order, with their receiver, reason and event. Nodes retain a limited number of them in memory.\n\nFailed events of keyed actors, and failed jobs that have an id, are stored in full. List them with --kept, then use --resend or --discard. A resent event is removed once it is handled. If it fails or is refused, for example by its guards, it stays stored and the command exits 1. The command prints what each event did. A task or job counts as handled once it has started again; the command waits up to two seconds for its result, and prints a new failure.',
+    json: '{cluster, total, dropped, letters: [{node, atMs, to, key?, incarnation, event, reason, stack?}]}; with --kept, {total, letters: [{number, atMs, key, event, cut?, reason, error?}]}; with --resend, {handled, left, letters: [{number, outcome, report?, rerun?}]}',
     args: [optionalIdArgument],
     options: [
       {
@@ -337,7 +337,7 @@ export const monitoringCommands = [
     name: 'export',
     summary: 'export a statechart as SVG, Mermaid or JSON',
     description:
-      'Draws an XState 5 machine exported by a file, a built-in statechart (docs/machines.md), or a running actor with its active states marked. The file is imported, so its code runs, and anything it prints goes to stderr. If a chart has more than 500 states and transitions in total, its transitions are listed as text instead of drawn.',
+      'Draws an XState 5 machine exported by a file, a built-in statechart (docs/machines.md), or a running actor with its active states marked. The file is imported, so its code runs, and anything it prints goes to stderr. A TypeScript file is loaded with the tsx package of its project. If a chart has more than 500 states and transitions in total, its transitions are listed as text instead of drawn.',
     json: '{name, definition, value?}',
     args: [
       {

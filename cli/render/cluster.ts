@@ -19,6 +19,7 @@ import {
   problemSentences,
   restartsOf,
   skewOf,
+  totalRestartsOf,
 } from '../../cluster/status/view.ts';
 import type { HealthReport } from '../../protocol/health.ts';
 import type { MemberRole } from '../../protocol/roles.ts';
@@ -109,7 +110,8 @@ export const nodeRow = (node: NodeView): ChildRow => {
     role: role ?? null,
     activity,
     state: activity,
-    restarts: restartsOf(node),
+    // Nothing counts the restarts of an application's process, so its row adds up those of its actors.
+    restarts: node.isApplication ? totalRestartsOf(node) : restartsOf(node),
     pid: process?.pid ?? tree?.pid ?? null,
     usage: tree?.usage ?? process?.usage,
     mailbox: tree === undefined ? 0 : flattenTree(tree).reduce((sum, { mailbox }) => sum + mailbox, 0),

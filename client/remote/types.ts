@@ -39,6 +39,8 @@ export interface RemoteView<M extends AnyStateMachine = AnyStateMachine> extends
 export type RemoteOutcome<D extends Definition = Definition, Type extends string = string> = {
   /** The actor's state, if the response contains it. */
   readonly view?: RemoteView<D['machine']>;
+  /** Set if the outcome is `handled`, but every guard rejected the event, so that no transition was taken. */
+  readonly ignored?: true;
 } & (
   | { readonly outcome: 'handled'; readonly reply: Json<ReplyOf<D, Type>>; readonly error?: undefined }
   | { readonly outcome: 'refused'; readonly reply?: undefined; readonly error?: Json<RefusalOf<D, Type>> }

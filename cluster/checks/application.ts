@@ -2,8 +2,8 @@
 import { applicationSupervisorName } from '../../actors/application/supervisor.ts';
 import { recommendedServerVersion, supportsFsync } from '../../bus/nats/versions.ts';
 import type { HealthCheck } from '../../protocol/health.ts';
+import { waitingStatusPattern } from '../../protocol/supervisor/problems.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
-import { unreadableStatusPattern } from '../../runtime/durable/record.ts';
 import { flattenTree } from '../../runtime/observability/health.ts';
 import type { StorageFault } from '../../runtime/world/world.ts';
 import { isStoppedOrFailed, showLogFix, startChildFix } from '../status/health.ts';
@@ -75,7 +75,7 @@ export class ApplicationMonitor implements Monitor {
     const stopped = children.find(isDown);
     if (stopped !== undefined)
       return problem('failed', `${stopped.id} is ${stopped.status}`, startChildFix(stopped.id));
-    const unreadable = children.find(({ state }) => unreadableStatusPattern.test(state));
+    const unreadable = children.find(({ state }) => waitingStatusPattern.test(state));
     if (unreadable !== undefined) return problem('failed', `${unreadable.id}: ${unreadable.state}`, logFix);
     const pending = children.findLast((child) => child.status !== 'running' && !isStoppedOrFailed(child));
     if (pending === undefined) return children.length === 0 ? unknown('starting') : undefined;

@@ -13,6 +13,8 @@ import { equalBytes } from '../../protocol/crypto.ts';
 import { type ComponentHealth, componentStatuses, type Fix, type HealthCheck } from '../../protocol/health.ts';
 import { describeDueRenewal } from '../../protocol/membership/expiry.ts';
 import type { Members } from '../../protocol/membership/types.ts';
+import { crashLoopsOf, inspectCommandOf } from '../../protocol/supervisor/problems.ts';
+import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { defaultThreshold, readShareHeader } from '../../protocol/tokens/groupKey.ts';
 import {
   type Check,
@@ -96,6 +98,14 @@ interface NodeResources {
   readonly server?: { readonly missing: string | undefined } | undefined;
 }
 
+/** Reports the first crash loop. The node stays ready, because its other actors still work. */
+const checkCrashLoops = (tree: TreeNode): readonly HealthCheck[] => {
+  const [loop] = crashLoopsOf(tree);
+  if (loop === undefined) return [];
+  const fix = { advice: 'see the error', command: inspectCommandOf(loop.actor) };
+  return [{ name: 'crashes', ready: true, reason: loop.text, fix }];
+};
+
 /** Returns the checks that a node reports to probes and with its supervision tree. */
 export const runNodeChecks = (
   world: HealthCheckWorld,
@@ -105,8 +115,10 @@ export const runNodeChecks = (
   const members = system.facts.get(membersFact);
   // Detect deleted or replaced database files. A node without a data directory has no such files.
   const missingDatabaseError = dir === undefined ? undefined : findAnyFileOwnershipError();
+  const tree = system.tree();
   const commonChecks = [
-    checkTree(system.tree()),
+    checkTree(tree),
+    ...checkCrashLoops(tree),
     checkMember(system, members),
     ...checkDuplicateNames(system),
     ...checkStoppedActors(world, system),

@@ -19,6 +19,7 @@ import {
   type HealthReport,
   isCoreComponent,
 } from '../../protocol/health.ts';
+import { crashLoopsOf } from '../../protocol/supervisor/problems.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import {
   type ClusterView,
@@ -222,7 +223,12 @@ const nodesHealth = (view: ClusterView, includeErrorCodes: boolean): ComponentRe
     const cause = `isochron up (process ${hostPid}) is not responding, so failed nodes are not restarted`;
     findings.push({ status, cause, fix: showLogFix('host') });
   }
-  return toComponentResult(findings, { status: 'ok', detail: `${nodes.length} of ${nodes.length} responding` });
+  // A process that keeps crashing is already a finding whenever it is down.
+  const warnings = view.host === undefined ? [] : crashLoopsOf(view.host).map(({ text }) => text);
+  return {
+    ...toComponentResult(findings, { status: 'ok', detail: `${nodes.length} of ${nodes.length} responding` }),
+    ...(warnings.length > 0 && { warnings }),
+  };
 };
 
 const electionOrBeaconPattern = /\/(election|beacon)$/;

@@ -354,6 +354,13 @@ export const describeAbsence = (node: NodeView, includeErrorCode = true): string
 
 export const restartsOf = ({ process, tree }: NodeView): number => process?.restarts ?? tree?.restarts ?? 0;
 
+const descendantRestarts = ({ children }: TreeNode): number =>
+  children.reduce((sum, child) => sum + child.restarts + descendantRestarts(child), 0);
+
+/** Counts the restarts of a node's process, plus those of its actors since the process started. */
+export const totalRestartsOf = (node: NodeView): number =>
+  restartsOf(node) + (node.tree === undefined ? 0 : descendantRestarts(node.tree));
+
 /** Returns the status that `host` reports, or `silent` for a running node that is not responding. */
 export const nodeStatusOf = (node: NodeView): string => {
   const { process, tree } = node;

@@ -32,6 +32,10 @@ export type WireView = z.infer<typeof viewSchema>;
 
 export const outcomeSchema = z.object({
   outcome: z.enum(['handled', 'refused', 'failed', 'unknown']),
+  ignored: z
+    .literal(true)
+    .optional()
+    .describe('Set if the outcome is `handled`, but every guard rejected the event, so that no transition was taken.'),
   view: viewSchema.optional(),
   reply: z.unknown().optional().describe('The value from `replies` in the definition, if the event was handled.'),
   error: z

@@ -94,6 +94,15 @@ const treeNodeFieldsSchema = z.object({
   isolation: z.enum(['inline', 'thread', 'process']),
   pid: z.int().nullable(),
   lastExit: exitReasonSchema.optional(),
+  crashLoop: z
+    .object({
+      count: z.int().describe('Number of crashes in the series.'),
+      durationMs: z.number().describe('Time since the first of them.'),
+      detail: z.string().describe('The reason for the last one.'),
+      key: z.string().optional().describe('The keyed actor that crashes.'),
+    })
+    .optional()
+    .describe('Present while the child keeps crashing (docs/health.md).'),
   killedBy: z.string().optional().describe('Who requested the kill, if the last exit was a deliberate kill.'),
   lastState: z
     .string()
@@ -181,6 +190,7 @@ const defaultDeadLetterLimit = 100;
 const deadLetterSchema = z.object({
   atMs: z.number().describe('When the message became a dead letter, Unix ms.'),
   to: z.string().describe('The child that the message was sent to.'),
+  key: z.string().optional().describe('The key of a keyed actor, or the job ID.'),
   incarnation: z.int().describe('The incarnation that should have handled the message, or that was handling it.'),
   event: z.unknown().describe('The event as plain data, truncated if it is large.'),
   reason: z.string().describe('Why the message was not handled: `crashed`, `stopped`, `overflow`, …'),
@@ -206,6 +216,33 @@ const storedDeadLetterSchema = z.object({
   isInternal: z.boolean().optional().describe("Whether the event came from the actor's own task or timer."),
 });
 
+const eventReportSchema = z.object({
+  effect: z
+    .enum(['transition', 'rejected', 'unhandled', 'deferred', 'rerun', 'failed', 'queued'])
+    .describe(
+      '`transition`: one was taken. `rejected`: every guard rejected the event. `unhandled`: the state has no transition for it. `deferred`: it waits for a later state. `rerun`: a failed task was started again. `failed`: it became a dead letter. `queued`: it has not been handled yet.',
+    ),
+  from: z.unknown().optional().describe('The state value before the event.'),
+  to: z.unknown().optional().describe('The state value after the event.'),
+  reason: z.string().optional().describe('The reason for the dead letter.'),
+  error: z.string().optional().describe('The error that the actor threw.'),
+});
+/** What one event did to its actor. */
+export type EventReport = Readonly<z.infer<typeof eventReportSchema>>;
+
+const reportFieldSchema = eventReportSchema
+  .optional()
+  .describe('What the event did. Absent if that is unknown, for example after a failover.');
+
+const rerunSchema = z.object({
+  status: z.enum(['finished', 'failed', 'running']),
+  value: z.unknown().optional().describe("The actor's state value after the task or job has finished."),
+  letter: z.int().optional().describe('The number of the new dead letter.'),
+  error: z.string().optional().describe('The new error.'),
+});
+/** What became of a task or job that a resent dead letter has started again. */
+export type Rerun = Readonly<z.infer<typeof rerunSchema>>;
+
 const deadLetterNumberSchema = z.int().describe('The `number` of the dead letter.');
 const resendReplySchema = z.object({
   outcome: z
@@ -214,6 +251,8 @@ const resendReplySchema = z.object({
       '`handled`: the dead letter was processed and removed. `refused`: it cannot be resent now. `unknown`: there is no reply yet.',
     ),
   reason: z.string().optional().describe('Why the event failed.'),
+  report: reportFieldSchema,
+  rerun: rerunSchema.optional().describe('For a task or job that was started again: its result within `waitMs`.'),
 });
 
 const explainReplySchema = z.object({
@@ -355,7 +394,7 @@ export const supervisorMethods = {
   },
   'health.get': {
     summary:
-      'Returns the root of the supervision tree with its health checks. `children` lists only stopped or failed children.',
+      'Returns the root of the supervision tree with its health checks. `children` lists only stopped or failed children. Operators get the same checks from `supervisor.tree`.',
     request: emptySchema,
     reply: treeNodeSchema,
     askedBy: ['validator', 'device'],
@@ -398,7 +437,22 @@ export const supervisorMethods = {
   },
   'actor.send': {
     ...controlMethod('Sends an actor one of the events that it accepts from operators.'),
-    request: z.object({ id: actorIdSchema, key: actorKeySchema, event: eventSchema, by: callerSchema }),
+    request: z.object({
+      id: actorIdSchema,
+      key: actorKeySchema,
+      event: eventSchema,
+      waitMs: z
+        .int()
+        .min(0)
+        .max(5_000)
+        .optional()
+        .describe('How long to wait for the report of an event in a mailbox or inbox. Default: 800.'),
+      by: callerSchema,
+    }),
+    reply: doneReplySchema.extend({
+      ignored: z.literal(true).optional().describe('Set if the actor dropped the event without taking a transition.'),
+      report: reportFieldSchema,
+    }),
   },
   'actor.delete': {
     ...controlMethod('Permanently deletes a keyed actor, with its state, timers, history and dead letters.'),
@@ -510,6 +564,12 @@ export const supervisorMethods = {
         .record(z.string(), z.unknown())
         .optional()
         .describe('Fields to replace in the event. The event type cannot be changed.'),
+      waitMs: z
+        .int()
+        .min(0)
+        .max(10_000)
+        .optional()
+        .describe('How long to wait for a task or job that is started again. Default: 0.'),
       by: callerSchema,
     }),
     reply: resendReplySchema,
@@ -534,7 +594,9 @@ export const supervisorMethods = {
   'live.watch': {
     summary: "Starts an actor's inspection stream for a limited time. Repeat the request to keep it running.",
     request: z.object({
-      actor: z.string().min(1).max(128),
+      actor: actorIdSchema.describe(
+        'An actor on the receiving node, by name (`election`) or by ID (`validator-1/election`).',
+      ),
       key: actorKeySchema,
       ttlMs: z.int().min(100).max(10_000),
       joins: z

@@ -102,6 +102,7 @@ export const tokenMethods = {
     request: pseudonymSchema
       .partial({ devicePseudonym: true })
       .extend({
+        epoch: pseudonymSchema.shape.epoch.optional().describe('Default: the current epoch.'),
         device: nodeName.optional().describe("The device's name or MAC address, as an alternative to its pseudonym."),
         by: callerSchema,
       })

@@ -54,6 +54,9 @@ export const guestMarkerArgument = 'isochron:actor';
 /** Whether this thread or process runs an isolated actor. It is evaluated before `guestMarkerArgument` is removed. */
 export const isGuest = process.argv.includes(guestMarkerArgument);
 
+/** The child that this guest runs, once the host has named it. */
+export const guestChild: { id?: string; module?: string } = {};
+
 /** The definitions created in this guest. They are the fallback when a bundler has removed the module's exports. */
 export const registeredDefinitions: unknown[] = [];
 
@@ -80,6 +83,14 @@ export const withLoadingFlag = async <T>(load: () => Promise<T>): Promise<T> => 
     processWithLoadingFlag[loadingFlag] = false;
   }
 };
+
+/** Sets the flag for a bundle, which a guest starts to evaluate before `withLoadingFlag` asks for its definitions. */
+export const markModuleLoading = (): void => {
+  processWithLoadingFlag[loadingFlag] = true;
+};
+
+export const startedOnImportMessage =
+  'starts a system when it is imported only for its definitions: move its actors and jobs into a file of their own, or in a bundle, call createSystem only if `isMainThread && process.send === undefined`';
 
 /** Returns whether a module is being loaded only for its definitions. */
 export const isModuleLoading = (): boolean => processWithLoadingFlag[loadingFlag] === true;

@@ -262,9 +262,8 @@ export const tryDecodeRecord = (data: Uint8Array): KeyedRecord | undefined => {
   }
 };
 
-/** The state that a supervised child shows while some of its actors are stuck. `unreadableStatusPattern` parses it. */
+/** The state that a supervised child shows while some of its actors are stuck. `waitingStatusPattern` parses it. */
 export const waitingStatusText = (count: number, reason: string): string => `events for ${count} wait: ${reason}`;
-export const unreadableStatusPattern = /events for \d+ wait: /;
 
 /** This process cannot resume from an actor's stored state, which therefore stays unchanged. */
 export class UnreadableRecordError extends IsochronError {

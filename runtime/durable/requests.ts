@@ -65,7 +65,7 @@ export const requestKeyedActor = async (
     scope,
   });
   if (result.isReused === true) return { outcome: 'failed', reason: 'invalid', error: { ...requestIdReusedError } };
-  const summary = toPublicOutcome(result.outcome);
+  const summary = result.isIgnored ? { outcome: 'handled', ignored: true } : toPublicOutcome(result.outcome);
   const isHandled = summary.outcome === 'handled';
   if (isHandled && result.reply?.length === 0) {
     const message = `'${key}' has handled this request, but its reply is no longer stored: read the actor's state instead`;
@@ -172,8 +172,9 @@ export class DeadLetterQueue {
 
   /**
    * Resends a dead letter, optionally corrected by `mend`, and removes it if the event is handled. The event is handled
-   * at most once, even if several processes resend it. For a singleton on NATS, `handled` means that the event is in its
-   * inbox, and another failure creates a new dead letter. For a failed task, it means that the task has started again.
+   * at most once, even if several processes resend it. An event that every guard rejects is `refused`, and stays stored.
+   * For a failed task, `handled` means that the task has started again. If a singleton on NATS does not reach the event
+   * within five seconds, it means that the event is in its inbox, and a refusal or failure creates a new dead letter.
    * @throws an error with the code `NOT_FOUND`
    */
   async resend(number: number, mend: EventTransform = identityTransform): Promise<ResendOutcome> {

@@ -6,17 +6,18 @@
 
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
+import type { EventReport } from '../../protocol/supervisor/verbs.ts';
 import { every } from '../../timing/waiting.ts';
-import { guestMarkerArgument, registeredDefinitions, withLoadingFlag } from '../base/builtModule.ts';
+import { guestChild, guestMarkerArgument, registeredDefinitions, withLoadingFlag } from '../base/builtModule.ts';
 import type { ChildHooks } from '../core/child/child.ts';
 import { type ExitReason, stackOf } from '../core/child/exitReason.ts';
 import type { AnyDefinition } from '../core/definition/define.ts';
 import { StartDeclinedError, toExitReason, UnitStateError } from '../core/errors.ts';
-import type { DispatchOptions } from '../core/instance/dispatch.ts';
 import { Instance } from '../core/instance/instance.ts';
 import { installCrashHandlers } from '../core/instance/strayErrors.ts';
 import type { SingletonTransaction } from '../core/instance/transaction.ts';
 import type { PersistedState } from '../core/machine/persistedState.ts';
+import { requestReport } from '../core/messaging/eventReports.ts';
 import type { ActorRouter } from '../core/messaging/recipient.ts';
 import { isStorable } from '../core/state/values.ts';
 import { StepCopier } from '../inspect/flightRecorder.ts';
@@ -30,6 +31,8 @@ import { GuestSubprocesses } from './guestSubprocesses.ts';
 import { callHost, createGuestWorld, type GuestWorld } from './guestWorld.ts';
 import { type GuestPort, type GuestSpec, guestWatchFd, type MessageToGuest, type MessageToHost } from './messages.ts';
 import { captureResult, deserializeError, PendingCalls, serializeView } from './serialization.ts';
+
+type EventMessage = Extract<MessageToGuest, { readonly type: 'event' }>;
 
 /** How often gauges that are computed on demand are sent to the host. */
 const gaugeRefreshMs = 5_000;
@@ -53,7 +56,7 @@ class Guest {
   readonly #outbox: GuestOutbox | undefined;
   readonly #processes: GuestSubprocesses;
   readonly #calls = new PendingCalls();
-  readonly #eventsBeforeStart: AnyEventObject[] = [];
+  readonly #eventsBeforeStart: EventMessage[] = [];
   #instance: Instance | undefined;
   #isStopping = false;
   #isObserved: boolean;
@@ -80,6 +83,7 @@ class Guest {
 
   async run(): Promise<void> {
     const { id, module, name, restore, keep, storesResult, input } = this.#spec;
+    Object.assign(guestChild, { id, module });
     try {
       // The watchdog must start before any of the actor's code, which may hang immediately.
       this.#startWatchdog();
@@ -97,7 +101,7 @@ class Guest {
       this.#port.send({ type: 'state', state: instance.view().state });
       // A singleton replays its stored deferred events after its start, and must not wait for a further event to do so.
       if (transaction !== undefined && instance.hasDeferredEvents) instance.fireOverdue();
-      for (const event of this.#eventsBeforeStart.splice(0)) this.#deliver(event);
+      for (const message of this.#eventsBeforeStart.splice(0)) this.#deliver(message);
     } catch (error) {
       if (error instanceof StartDeclinedError) this.#exit(() => this.#port.send({ type: 'ignored' }));
       else this.#onInstanceExited(toExitReason(error));
@@ -133,8 +137,9 @@ class Guest {
       send: (to, event) => this.#calls.request((callId) => this.#send(callId, to, event)) as Promise<boolean>,
       post: (to, event) => {
         // Piggyback the acknowledgement of the current event on this message, so that the host wakes up only once.
-        this.#port.send({ type: 'send', id: to, event, handled: this.#isHandlingEvent });
-        this.#isHandlingEvent = false;
+        const handled = this.#isHandlingEvent && this.#instance?.currentReport === undefined;
+        this.#port.send({ type: 'send', id: to, event, handled });
+        if (handled) this.#isHandlingEvent = false;
       },
     };
   }
@@ -241,32 +246,45 @@ class Guest {
    * Delivers an event from the host. Each incarnation has its own connection, but the incarnation number is checked
    * anyway, because delivering to the wrong incarnation would be a serious error.
    */
-  #receiveEvent({ incarnation, event, dispatch }: Extract<MessageToGuest, { readonly type: 'event' }>): void {
-    if (incarnation !== this.#spec.incarnation)
+  #receiveEvent(message: EventMessage): void {
+    if (message.incarnation !== this.#spec.incarnation)
       this.#guestWorld.metrics.count('late_messages_total', { actor: this.#spec.name });
-    else if (this.#instance === undefined) this.#eventsBeforeStart.push(event);
-    else this.#deliver(event, dispatch);
+    else if (this.#instance === undefined) this.#eventsBeforeStart.push(message);
+    else this.#deliver(message);
   }
 
-  #deliver(event: AnyEventObject, dispatch?: DispatchOptions): void {
+  #deliver(message: EventMessage): void {
     // Node.js runs no timer between queued messages, so without this call a long backlog would count as a hang.
     board.recordProgress();
     // Overdue timers fire before the event begins, so that the host keeps the event if one of them ends the actor.
     if (this.#spec.isTransactional) this.#instance?.fireOverdue();
-    else this.#instance?.catchUp(event);
+    else this.#instance?.catchUp(message.event);
     if (this.#hasExited) return;
     this.#isHandlingEvent = true;
-    const acknowledgement = this.#handle(event, dispatch);
+    const acknowledgement = this.#handle(message);
     if (!this.#hasExited && this.#isHandlingEvent) this.#port.send(acknowledgement);
     this.#isHandlingEvent = false;
   }
 
   /** Returns the event's acknowledgement. Only a singleton's host waits for an outcome. */
-  #handle(event: AnyEventObject, dispatch: DispatchOptions | undefined): MessageToHost {
-    if (this.#instance !== undefined && dispatch !== undefined)
-      return { type: 'handled', outcome: this.#instance.dispatch(event, dispatch).outcome };
+  #handle({ event, dispatch, wantsReport }: EventMessage): MessageToHost {
+    if (this.#instance !== undefined && dispatch !== undefined) {
+      const { outcome, report } = this.#instance.dispatch(event, dispatch);
+      return { type: 'handled', outcome, report };
+    }
+    if (wantsReport) return { type: 'handled', report: this.#deliverAndReport(event) };
     this.#instance?.deliver(event);
     return { type: 'handled' };
+  }
+
+  #deliverAndReport(event: AnyEventObject): EventReport | undefined {
+    let report: EventReport | undefined;
+    const release = requestReport(event, (received) => {
+      report = received;
+    });
+    this.#instance?.deliver(event);
+    release();
+    return report;
   }
 
   #updateObserver(): void {
@@ -299,7 +317,7 @@ class Guest {
     const isDone = reason.type === 'normal';
     this.#exit(() => {
       if (isDone) this.#outbox?.flush();
-      if (this.#isHandlingEvent && isDone) this.#port.send({ type: 'handled' });
+      if (this.#isHandlingEvent && isDone) this.#port.send({ type: 'handled', report: this.#instance?.currentReport });
       this.#port.send({ type: 'exited', reason, stack: stackOf(reason), began: this.#isHandlingEvent && !isDone });
     });
   }
@@ -346,6 +364,14 @@ const importModule = async (module: string, name: string): Promise<object> => {
     const { code, url } = error as { readonly code?: unknown; readonly url?: unknown };
     const isMissing = code === 'ERR_MODULE_NOT_FOUND' && (url === undefined || url === module);
     if (isMissing) throw new DefinitionError(name, 'module', `${module} does not exist`);
+    if (code === 'ERR_UNKNOWN_FILE_EXTENSION' && /\.[cm]?tsx?$/.test(module)) {
+      const remedy = "compile it first, or run under tsx with Node.js 24 or with isolation: 'process'";
+      throw new DefinitionError(
+        name,
+        'module',
+        `${module} is TypeScript, which this thread or process cannot load: ${remedy}`,
+      );
+    }
     // Rethrow errors from the module's own code unchanged.
     if (error instanceof Error) throw error;
     throw new DefinitionError(name, 'module', `${module} threw ${errorText(error)}`);

@@ -24,8 +24,8 @@ export class InFlightEvents {
     this.#events.put(event);
   }
 
-  acknowledgeOldest(): void {
-    this.#events.take();
+  acknowledgeOldest(): AnyEventObject | undefined {
+    return this.#events.take();
   }
 
   recordUnsent(): void {

@@ -19,8 +19,16 @@
 import { writeSync } from 'node:fs';
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
+import type { EventReport } from '../../protocol/supervisor/verbs.ts';
 import { Timeout } from '../../timing/timeout.ts';
-import { guestMarkerArgument, invalidModuleMessage, isModuleUrl, resolveCompiledModule } from '../base/builtModule.ts';
+import {
+  guestChild,
+  guestMarkerArgument,
+  invalidModuleMessage,
+  isModuleUrl,
+  resolveCompiledModule,
+  startedOnImportMessage,
+} from '../base/builtModule.ts';
 import { clockOriginOf } from '../clock/clock.ts';
 import type { ChildHandle, ChildHooks, ChildView, Isolation, ProgramContext } from '../core/child/child.ts';
 import { type ExitReason, isAbnormal, stackOf } from '../core/child/exitReason.ts';
@@ -32,6 +40,7 @@ import {
   type DispatchResult,
   toCrashResult,
   toDispatchResult,
+  toReport,
 } from '../core/instance/dispatch.ts';
 import { Instance } from '../core/instance/instance.ts';
 import type { StartOptions } from '../core/instance/instanceParts.ts';
@@ -40,6 +49,7 @@ import type { PersistedState } from '../core/machine/persistedState.ts';
 import type { EventPreview } from '../core/machine/preview.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { EventOutcome } from '../core/messaging/deadLetterQueue.ts';
+import { reportListenerOf } from '../core/messaging/eventReports.ts';
 import { type ActorRouter, nullRouter, recordEventSource } from '../core/messaging/recipient.ts';
 import type { Observer, RuntimeWorld } from '../core/runtimeWorld.ts';
 import { applyCompletionPolicy } from '../core/state/finished.ts';
@@ -110,7 +120,11 @@ export const createIsolatedUnit = (definition: AnyDefinition, options: IsolatedC
       'is missing: a thread or process needs it to load the actor (module: import.meta.url)',
     );
   if (!isModuleUrl(module)) throw new DefinitionError(name, 'module', invalidModuleMessage(module));
-  return new IsolatedChild(definition, resolveCompiledModule(new URL(module)).href, options);
+  const { href } = resolveCompiledModule(new URL(module));
+  // A module that starts the application only after it has loaded is recognised when the guest tries to start itself.
+  if (href === guestChild.module && options.id === guestChild.id)
+    throw new DefinitionError(name, 'module', startedOnImportMessage);
+  return new IsolatedChild(definition, href, options);
 };
 
 /** Exits if this guest has started to run the whole application, which would spawn further guests recursively. */
@@ -221,6 +235,8 @@ export class IsolatedChild implements ChildHandle {
   #deferredEvents: readonly AnyEventObject[] = [];
   /** Whether the oldest unacknowledged event was already handled, so that a crash must not make it a dead letter. */
   #isApplied = false;
+  /** The outcome of the last event that the guest has acknowledged. */
+  #acknowledgedOutcome: EventOutcome = true;
   /** Settles the call of `dispatch` that is in progress. */
   #resolveDispatch: ((result: DispatchResult | undefined) => void) | undefined;
   /**
@@ -286,8 +302,10 @@ export class IsolatedChild implements ChildHandle {
 
   /** Sends an event to the guest. If the guest is exiting, the event goes to `hooks.undelivered`. */
   deliver(event: AnyEventObject): void {
-    if (this.#phase === 'running') this.#sendEvent({ type: 'event', incarnation: this.#options.incarnation, event });
-    else this.#options.hooks.undelivered?.(event, 'stopped');
+    const { hooks, incarnation } = this.#options;
+    if (this.#phase !== 'running') hooks.undelivered?.(event, 'stopped');
+    else if (reportListenerOf(event) === undefined) this.#sendEvent({ type: 'event', incarnation, event });
+    else this.#sendEvent({ type: 'event', incarnation, event, wantsReport: true });
   }
 
   /**
@@ -386,7 +404,7 @@ export class IsolatedChild implements ChildHandle {
     if (message.type === 'spawned') this.#processes.recordSpawned(message.pid);
     else if (message.type === 'reaped') this.#processes.recordReaped(message.pid);
     // Process acknowledgements even while the guest is exiting, so that a handled event is not redelivered.
-    else if (message.type === 'handled') this.#onHandled(message.outcome);
+    else if (message.type === 'handled') this.#onHandled(message.outcome, message.report);
     else if (this.#isExiting) this.#countLateMessage();
     else {
       if (message.type === 'send' && message.handled) this.#onHandled();
@@ -395,12 +413,15 @@ export class IsolatedChild implements ChildHandle {
   }
 
   /** Handles the guest's acknowledgement of the oldest event in flight. */
-  #onHandled(outcome: EventOutcome = true): void {
+  #onHandled(outcome: EventOutcome = true, report?: EventReport): void {
     this.#isApplied = false;
-    this.#inFlightEvents.acknowledgeOldest();
+    const event = this.#inFlightEvents.acknowledgeOldest();
+    // A singleton passes the report on itself, after its commit.
+    if (event !== undefined && this.#options.transaction === undefined) reportListenerOf(event)?.(report);
+    this.#acknowledgedOutcome = outcome;
     if (this.#isExiting) return;
     this.#options.hooks.handled?.();
-    this.#finishDispatch(toDispatchResult(outcome));
+    this.#finishDispatch(report === undefined ? toDispatchResult(outcome) : { outcome, report });
   }
 
   #handle(message: Exclude<MessageToHost, { readonly type: 'spawned' | 'reaped' | 'handled' }>): void {
@@ -603,15 +624,19 @@ export class IsolatedChild implements ChildHandle {
     if (this.#isApplied) return toDispatchResult(true);
     if (crash !== undefined) return toCrashResult(crash);
     // An event that is no longer in flight was acknowledged while the guest was exiting.
-    return toDispatchResult(lostEvents.length === 0 || 'stopped');
+    return toDispatchResult(lostEvents.length === 0 ? this.#acknowledgedOutcome : 'stopped');
   }
 
   /** Hands back the events that the guest never began. Those that it may have begun become dead letters. */
   #requeueUnhandledEvents(crash: ExitReason | undefined): void {
     const { hooks, isolation } = this.#options;
     const { lostEvents, unstartedEvents } = this.#inFlightEvents.takeAll(isolation);
-    for (const event of lostEvents.slice(this.#isApplied ? 1 : 0))
-      hooks.undelivered?.(event, crash === undefined ? 'stopped' : 'crashed', undefined, stackOf(crash));
+    const reason = crash === undefined ? 'stopped' : 'crashed';
+    for (const event of lostEvents.splice(0, this.#isApplied ? 1 : 0)) reportListenerOf(event)?.(undefined);
+    for (const event of lostEvents) {
+      reportListenerOf(event)?.(toReport(reason, toCrashResult(crash)));
+      hooks.undelivered?.(event, reason, undefined, stackOf(crash));
+    }
     const unprocessedEvents = [...this.#deferredEvents, ...unstartedEvents];
     if (hooks.returned !== undefined) hooks.returned(unprocessedEvents);
     else for (const event of unprocessedEvents) hooks.undelivered?.(event, 'stopped');

@@ -7,7 +7,7 @@ import { deserialize } from 'node:v8';
 import { isMainThread, MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
-import { guestMarkerArgument, isGuest, resolveCompiledModule } from '../base/builtModule.ts';
+import { guestMarkerArgument, isGuest, markModuleLoading, resolveCompiledModule } from '../base/builtModule.ts';
 import type { ExitReason } from '../core/child/exitReason.ts';
 import { type Activity, ActivityBoard } from '../watchdog/activityBoard.ts';
 import { monitorBoard } from '../watchdog/boardMonitor.ts';
@@ -81,8 +81,10 @@ const threadEntry = resolveEntryFile('guestThread');
 const processEntry = fileURLToPath(resolveEntryFile('guestProcess'));
 
 // In a single-file bundle, the guest runs this very file, and must load its real entry point from here.
-if (isGuest && threadEntry.href === moduleUrl)
+if (isGuest && threadEntry.href === moduleUrl) {
+  markModuleLoading();
   void (isMainThread ? import('./guestProcess.ts') : import('./guestThread.ts'));
+}
 
 // ── Threads ─────────────────────────────────────────────────────────────────
 

@@ -8,6 +8,7 @@ import { serialize } from 'node:v8';
 import type { MessagePort } from 'node:worker_threads';
 import type { AnyEventObject } from 'xstate';
 import type { BusStatus } from '../../bus/bus.ts';
+import type { EventReport } from '../../protocol/supervisor/verbs.ts';
 import type { ExitReason } from '../core/child/exitReason.ts';
 import type { RecordedStep } from '../core/child/recordedStep.ts';
 import type { DispatchOptions } from '../core/instance/dispatch.ts';
@@ -79,6 +80,8 @@ export type MessageToGuest =
       readonly event: AnyEventObject;
       /** Set for a singleton. */
       readonly dispatch?: DispatchOptions;
+      /** Whether the sender of an event from the mailbox wants to know what it did. */
+      readonly wantsReport?: true;
     }
   | { readonly type: 'stop' }
   | { readonly type: 'watch'; readonly on: boolean }
@@ -127,7 +130,7 @@ export type MessageToHost =
   /** The actor's code called `process.exit()`. */
   | { readonly type: 'leaves'; readonly began: boolean }
   /** Acknowledges the oldest delivered event. A singleton adds the event's outcome, which is true by default. */
-  | { readonly type: 'handled'; readonly outcome?: EventOutcome }
+  | { readonly type: 'handled'; readonly outcome?: EventOutcome; readonly report?: EventReport | undefined }
   /** The oldest delivered event was handled, and the actor is now replaying deferred events. */
   | { readonly type: 'applied' }
   /** The events that were still deferred when the actor exited. */

@@ -120,7 +120,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
         this.#beginExit(reason);
         this.#reportExitIfComplete();
       },
-      undelivered: (event, reason) => this.#hooks.undelivered?.(event, reason),
+      undelivered: (...letter) => this.#hooks.undelivered?.(...letter),
     };
     const name = this.id.slice(this.id.indexOf('/') + 1);
     return startProgram(this.localJobs.define(name, keepMs, this.#options.shards), hooks, this.#context);

@@ -5,6 +5,7 @@
 
 import type { Bus } from '../../bus/bus.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
+import { problemsOf } from '../../protocol/supervisor/problems.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { type LoopLagMeter, measureLoopLag } from '../clock/eventLoopLag.ts';
@@ -13,7 +14,7 @@ import { optionTable } from '../options/table.ts';
 import type { Metrics } from '../world/world.ts';
 import { addressText, Connections, errorResponse, type HttpResponse, jsonResponse, listenOnPort } from './http.ts';
 import { HttpMethodError, NoSuchPathError, type Route, serveRoutes } from './httpRoutes.ts';
-import { redactedErrorText } from './log/redact.ts';
+import { redactedErrorText, withoutSecrets } from './log/redact.ts';
 import { formatMetrics, loadProcessMetrics } from './metrics/prometheus.ts';
 
 /** The default address is loopback only, because the server has no authentication. */
@@ -184,6 +185,8 @@ export interface Check {
   readonly ready: boolean;
   /** Why the check failed. */
   readonly reason?: string;
+  /** The actors that keep crashing, are blocked or are down, as `isochron status` describes them. */
+  readonly problems?: readonly string[];
 }
 
 /** Maximum number of children that a failed readiness check lists in its message. */
@@ -199,9 +202,16 @@ export const flattenTree = (tree: TreeNode): TreeNode[] => [tree, ...tree.childr
 
 /**
  * A readiness check that passes while the tree is running, its store's files are in place, and no child is starting,
- * restarting or stopping.
+ * restarting or stopping. Its `problems`, such as a crash loop, do not fail it: every replica runs the same code, so one
+ * faulty actor would take the whole service out of its load balancer.
  */
 export const checkTree = (tree: TreeNode): Check => {
+  const failures = problemsOf([tree]).filter(({ isFailure }) => isFailure);
+  const problems = failures.slice(0, listedChildrenMax).map(({ text }) => withoutSecrets(text));
+  return { ...checkTreeReadiness(tree), ...(problems.length > 0 && { problems }) };
+};
+
+const checkTreeReadiness = (tree: TreeNode): Check => {
   if (tree.status === 'stopped') return { name: 'tree', ready: false, reason: 'stopped' };
   const storeFailureReason = tree.checks?.find(({ name, ready }) => name === 'store' && !ready)?.reason;
   if (storeFailureReason !== undefined) return { name: 'tree', ready: false, reason: storeFailureReason };

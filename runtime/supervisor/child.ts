@@ -10,6 +10,7 @@ import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import type { Clock, Timer } from '../../timing/clock.ts';
 import type { ChildHandle, ChildHooks } from '../core/child/child.ts';
+import { type CrashSeries, withCrash } from '../core/child/crashSeries.ts';
 import { describeExit, type ExitReason, isAbnormal, stackOf } from '../core/child/exitReason.ts';
 import type { RecordedStep } from '../core/child/recordedStep.ts';
 import { StartDeclinedError, toExitReason } from '../core/errors.ts';
@@ -110,6 +111,8 @@ export class Child implements MailboxHost, DirectoryEntry {
   machineRestarts = 0;
   /** The reason for the last of those restarts, unless the child has exited since. */
   lastMachineCrash: ExitReason | undefined;
+  /** The most recent crashes, of the child itself or of one of its keyed actors. */
+  crashSeries: CrashSeries | undefined;
   /** The number of messages to this child that became dead letters. */
   deadLetters = 0;
   /** The user who requested the kill, if the last incarnation was killed manually. */
@@ -390,9 +393,15 @@ export class Child implements MailboxHost, DirectoryEntry {
     this.#singletonDestination?.settle?.(event, isCommitted);
   }
 
-  undelivered(event: AnyEventObject, reason: string, stack?: string, incarnation = this.incarnation): void {
+  undelivered(
+    event: AnyEventObject,
+    reason: string,
+    stack?: string,
+    incarnation = this.incarnation,
+    key?: string,
+  ): void {
     this.deadLetters++;
-    this.directory.undelivered({ id: this.id, actor: this.actor, incarnation }, event, reason, stack);
+    this.directory.undelivered({ id: this.id, actor: this.actor, incarnation, key }, event, reason, stack);
   }
 }
 
@@ -451,8 +460,13 @@ export class Incarnation implements ChildHooks, AttributionTarget {
     if (!this.#isCurrent) return;
     child.machineRestarts++;
     child.lastMachineCrash = reason;
+    child.crashSeries = withCrash(child.crashSeries, reason, child.clock.elapsed());
     child.recorder.addExit(child.clock.now(), reason, undefined);
     this.#publishSoon({ type: 'ended', id: child.id, incarnation: this.number, reason, restarts: true });
+  }
+
+  crashLooped(series: CrashSeries): void {
+    if (this.#isCurrent) this.child.crashSeries = series;
   }
 
   restarted(): void {
@@ -484,6 +498,9 @@ export class Incarnation implements ChildHooks, AttributionTarget {
     child.lastExit = exitReason;
     child.lastMachineCrash = undefined;
     child.killedBy = exitReason.type === 'killed' ? this.killedBy : undefined;
+    const hasCrashed = exitReason.type === 'shutdown' ? exitReason.gaveUp !== undefined : isAbnormal(exitReason);
+    if (hasCrashed && child.killedBy === undefined)
+      child.crashSeries = withCrash(child.crashSeries, exitReason, child.clock.elapsed());
     const { kind, definition } = child.baseDefinition;
     // Supervisors and external processes record no states, so their exits are not recorded either.
     if (kind === 'actor' || (kind === 'program' && definition.isSingleton))
@@ -527,8 +544,8 @@ export class Incarnation implements ChildHooks, AttributionTarget {
 
   // ── Messages ──────────────────────────────────────────────────────────────
 
-  undelivered(event: AnyEventObject, reason: string, _cause?: string, stack?: string): void {
-    this.child.undelivered(event, reason, stack, this.number);
+  undelivered(event: AnyEventObject, reason: string, _cause?: string, stack?: string, key?: string): void {
+    this.child.undelivered(event, reason, stack, this.number, key);
   }
 
   /** Called when the current event has taken effect, so that a later crash does not make it a dead letter. */

@@ -1,6 +1,7 @@
 /** Read-only views of a supervisor: its phase, its children, and the blast radius of a child's failure. */
 import type { Supervision, TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { ChildHandle } from '../core/child/child.ts';
+import { describeLoop } from '../core/child/crashSeries.ts';
 import { describeExit, type ExitReason } from '../core/child/exitReason.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import { createMachine } from '../core/machine/xstate.ts';
@@ -121,6 +122,7 @@ export const toTreeNode = (state: ChildState, child: Child, nowMs: number): Tree
     pid: view?.pid ?? null,
     ...(lastExit === undefined ? {} : { lastExit: { type: lastExit.type, detail: describeExit(lastExit) } }),
     ...(lastExit?.type === 'killed' && child.killedBy !== undefined && { killedBy: child.killedBy }),
+    ...(state.wanted && describeLoop(child.crashSeries, nowMs)),
     ...(handle === undefined && describePendingRestart(child, lastExit)),
     ...(definition.kind === 'program' && definition.definition.hasKeys && { hasKeys: true }),
     ...(child.storageId !== undefined && { storageId: child.storageId }),

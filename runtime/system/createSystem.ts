@@ -3,7 +3,7 @@
  * World (the injected environment: clock, bus, store and log), and starts the tree as an `ActorSystem`.
  */
 
-import { isModuleLoading } from '../base/builtModule.ts';
+import { isModuleLoading, startedOnImportMessage } from '../base/builtModule.ts';
 import { createClock } from '../clock/clock.ts';
 import { autoRunDueCallbacks } from '../clock/virtualClock.ts';
 import { attributeUncaughtErrors } from '../core/instance/strayErrors.ts';
@@ -81,9 +81,6 @@ const startSystem = async (options: CreateSystemOptions): Promise<ActorSystem> =
   await system.started();
   return system;
 };
-
-const startedOnImportMessage =
-  'starts a system when it is imported only for its definitions: move its actors and jobs into a file of their own';
 
 const doNothing = (): void => {};
 

@@ -15,18 +15,16 @@ import type { DeepReadonly, RpcMethodSpec } from '../../protocol/declaration.ts'
 import type { HistoryStep, TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { supervisorMethods } from '../../protocol/supervisor/verbs.ts';
 import { noMachineMessage } from '../core/child/child.ts';
-import type { RequestError } from '../core/definition/replies.ts';
 import { NoStateError, NotOperableError, UnitStateError } from '../core/errors.ts';
 import type { StateEntry } from '../core/evolution/matchStored.ts';
 import { Instance } from '../core/instance/instance.ts';
 import type { MachineView } from '../core/machine/view.ts';
-import { withCaller } from '../core/messaging/caller.ts';
-import type { CallResult, KeyedActorSummary } from '../core/messaging/keyedActors.ts';
+import type { KeyedActorSummary } from '../core/messaging/keyedActors.ts';
 import { pendingWorkOf } from '../core/state/pendingWork.ts';
 import { isPlainObject } from '../core/state/values.ts';
-import { initialViewOf, isRejectedAtStart } from '../durable/keyed/queries/initialView.ts';
+import { initialViewOf } from '../durable/keyed/queries/initialView.ts';
 import { idPartOf, tokenOf } from '../durable/record.ts';
-import { DeadLetterQueue, decodeCallReply, LetterNotFoundError, toPublicOutcome } from '../durable/requests.ts';
+import { DeadLetterQueue, LetterNotFoundError } from '../durable/requests.ts';
 import { IsolatedChild } from '../isolation/isolatedUnit.ts';
 import { audit } from '../observability/audit.ts';
 import type { Check } from '../observability/health.ts';
@@ -38,6 +36,8 @@ import type { Destination } from '../supervisor/destination.ts';
 import { RunningSupervisor } from '../supervisor/supervisor.ts';
 import { supervisorMachine } from '../supervisor/views.ts';
 import type { Log, World } from '../world/world.ts';
+import { resendAsOperator } from './operatorResend.ts';
+import { sendAsOperator } from './operatorSend.ts';
 import { withExitStack, withNewestStacks } from './operatorStacks.ts';
 import type { RunningTree } from './runningTree.ts';
 
@@ -102,14 +102,12 @@ export const serveSystemMethods = (
       };
     },
     'actor.letters': ({ payload }) => listDeadLetters(tree, payload),
-    'actor.resend': async ({ payload: { id, letter: deadLetterNumber, event = {} } }) => {
-      const queue = new DeadLetterQueue(() => tree.deadLettersOf(id));
-      return queue.resend(deadLetterNumber, (original) => ({
+    'actor.resend': ({ payload: { event = {}, ...request } }) =>
+      resendAsOperator(tree, request, (original) => ({
         ...original,
         ...(applyOperatorEdits(original, event) as object),
         type: original.type,
-      }));
-    },
+      })),
     'actor.discard': async ({ payload: { id, letter: letterNumber } }) => {
       if (await new DeadLetterQueue(() => tree.deadLettersOf(id)).remove(letterNumber)) return { done: true };
       throw new LetterNotFoundError(id, letterNumber);
@@ -128,11 +126,17 @@ export const serveSystemMethods = (
       if (unit instanceof Instance || unit instanceof IsolatedChild) return unit.preview(event);
       throw new UnitStateError(id, unit === undefined ? 'is not running' : 'is not an actor');
     },
-    'live.watch': ({ payload }) => tree.watching.lease(payload),
+    'live.watch': ({ payload }) => tree.watching.lease({ ...payload, actor: childNameOf(tree, payload.actor) }),
   };
   return Object.entries(handlers).map(([verb, handler]) =>
     bus.answer(verb, withViewerCheck(verb as Verb, withAuditLog(log, verb as Verb, handler as RequestHandler))),
   );
+};
+
+/** Accepts a child's name or its id. @throws WrongNodeError, UnitNotFoundError */
+const childNameOf = (tree: RunningTree, nameOrId: string): string => {
+  const isId = tree.has(nameOrId) || (nameOrId.includes('/') && tree.resolve(tree.idOf(nameOrId)) === undefined);
+  return isId ? tree.child(nameOrId).name : nameOrId;
 };
 
 /** The name of the read-only user. No node can have it. */
@@ -174,73 +178,11 @@ const handleKill = (tree: RunningTree, id: string, requester: string): { done: t
   return { done: true };
 };
 
-const handleSend = async (
-  tree: RunningTree,
-  world: World,
-  { id, key, event }: VerbRequest<'actor.send'> & { readonly event: AnyEventObject },
-): Promise<{ done: true }> => {
+const handleSend = (tree: RunningTree, world: World, request: VerbRequest<'actor.send'>) => {
+  const { id, event } = request;
   const { operable } = describeMachine(tree, id);
   if (!operable.includes(event.type)) throw new NotOperableError(id, event.type, operable);
-  // The event may crash a temporary child, which is then no longer in the tree.
-  const { current, baseDefinition } = tree.child(id);
-  if (current === undefined) throw new UnitStateError(id, 'is not running');
-  if (key !== undefined) return sendToKeyedActor(tree, world, { id, key, event });
-  if (current.unit?.byKey !== undefined) throw new UnitStateError(id, 'hosts keyed actors: specify a key');
-  const isAccepted = tree.destination(id).send(withCaller(event, undefined));
-  // Wait until a singleton has stored the event or its effect, so that a successful reply means the event is durable.
-  const { kind, definition } = baseDefinition;
-  if (kind === 'program' && definition.isSingleton && isAccepted instanceof Promise && !(await isAccepted))
-    throw new UnitStateError(id, `did not accept the event ${event.type}, or did not acknowledge it in time`);
-  return { done: true };
-};
-
-interface KeyedEvent {
-  readonly id: string;
-  readonly key: string;
-  readonly event: AnyEventObject;
-}
-
-const sendToKeyedActor = async (tree: RunningTree, world: World, request: KeyedEvent): Promise<{ done: true }> => {
-  await checkFirstEvent(tree, world, request);
-  const { id, key } = request;
-  const actors = tree.actorsOf(id);
-  const { name, errors = {} } = actors.definition;
-  const token = tokenOf(name, key);
-  const event = withCaller(request.event, undefined);
-  // An `errors` entry makes failed guards a refusal, but only a request evaluates it.
-  const result: CallResult = Object.hasOwn(errors, event.type)
-    ? await actors.call(token, key, event)
-    : { outcome: await actors.request(token, key, event) };
-  if (result.outcome === true) return { done: true };
-  throw new UnitStateError(id, describeFailure(`the event ${event.type} for the key '${key}'`, result));
-};
-
-/** Only a rejected event is safe to send again: a failed one can be resent as a dead letter, and a late one may arrive. */
-const describeFailure = (eventText: string, result: CallResult): string => {
-  const { outcome, reason } = toPublicOutcome(result.outcome);
-  if (outcome === 'unknown')
-    return `did not acknowledge ${eventText} in time. It may still be handled, so check the state before you send it again`;
-  if (outcome === 'failed') return `failed to handle ${eventText} (${reason}); see its dead letters`;
-  const code = (decodeCallReply(result) as RequestError | undefined)?.code;
-  return `did not accept ${eventText}${code === undefined ? '' : `: ${code}`}`;
-};
-
-/**
- * Rejects an event that a new keyed actor would not accept, without starting that actor. Once started, an actor with an
- * initial timer or task is stored, so a mistyped key would leave one behind.
- */
-const checkFirstEvent = async (tree: RunningTree, world: World, { id, key, event }: KeyedEvent): Promise<void> => {
-  const { definition, reading: storedActors } = tree.actorsOf(id);
-  // A record that cannot be read here may still exist, so its owner decides.
-  const isNew = await storedActors.peek(tokenOf(definition.name, key)).then(
-    (view) => view === undefined,
-    () => false,
-  );
-  if (isNew && isRejectedAtStart(definition, key, world, event))
-    throw new UnitStateError(
-      id,
-      `did not accept the event ${event.type} for the key '${key}': that key has no actor, and none was created`,
-    );
+  return sendAsOperator(tree, world, request);
 };
 
 const handleDelete = async (tree: RunningTree, { id, key }: VerbRequest<'actor.delete'>) => {

@@ -102,7 +102,10 @@ export const methodExamples: { readonly [V in Verb]?: { request: VerbRequest<V>;
   'supervisor.stop': control,
   'supervisor.start': control,
   'supervisor.kill': control,
-  'actor.send': { request: { ...order, event: { type: 'pay', amount: 5 } }, reply: { done: true } },
+  'actor.send': {
+    request: { ...order, event: { type: 'pay', amount: 5 } },
+    reply: { done: true, report: { effect: 'transition', from: 'placed', to: 'paid' } },
+  },
   'actor.snapshot': {
     request: { ...order, wakes: false },
     reply: { id: order.id, actor: 'order', value: 'paid', tags: [], context: { amount: 5 }, operable: ['pay'] },

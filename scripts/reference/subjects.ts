@@ -1,11 +1,20 @@
 /** Generates docs/subjects.md from the tables of events, RPC methods and topics. */
+
+import type { z } from 'zod';
 import { discoveryKinds } from '../../bus/discovery.ts';
 import type { EventSpec, RpcMethodSpec, TopicSpec } from '../../protocol/declaration.ts';
 import { events } from '../../protocol/events.ts';
-import { keyedMethodSummaries } from '../../protocol/keyed/messages.ts';
+import {
+  getSchema,
+  keyedMethodSummaries,
+  outcomeSchema,
+  sendSchema,
+  stateSchema,
+} from '../../protocol/keyed/messages.ts';
 import { type Role, roles } from '../../protocol/roles.ts';
 import { topics } from '../../protocol/topics.ts';
 import { verbs } from '../../protocol/verbs.ts';
+import { fieldRows } from './schemaFields.ts';
 
 const table = (titles: readonly string[], rows: readonly (readonly string[])[]): readonly string[] => [
   `| ${titles.join(' | ')} |`,
@@ -26,9 +35,28 @@ const eventRows = Object.entries<EventSpec>(events).map(([topic, { publishedBy, 
   summary,
 ]);
 
-const methodRows = Object.entries<RpcMethodSpec>(verbs)
-  .sort(([a], [b]) => (a < b ? -1 : 1))
-  .map(([method, spec]) => [`\`${method}\``, receivers(spec), roleList(spec.askedBy), spec.summary]);
+const methods = Object.entries<RpcMethodSpec>(verbs).sort(([a], [b]) => (a < b ? -1 : 1));
+
+const methodRows = methods.map(([method, spec]) => [
+  `[\`${method}\`](#${method.replace('.', '').toLowerCase()})`,
+  receivers(spec),
+  roleList(spec.askedBy),
+  spec.summary,
+]);
+
+const fieldTable = (kind: string, schema: z.ZodType): readonly string[] => {
+  const rows = fieldRows(schema);
+  return rows.length === 0
+    ? [`The ${kind.toLowerCase()} has no fields.`, '']
+    : table([`${kind} field`, 'Type', 'Meaning'], rows);
+};
+
+const methodSection = (title: string, request: z.ZodType, reply: z.ZodType): readonly string[] => [
+  `### ${title}`,
+  '',
+  ...fieldTable('Request', request),
+  ...fieldTable('Reply', reply),
+];
 
 const topicRows = Object.entries<TopicSpec>(topics).map(([topic, { mode, summary }]) => [
   `\`${mode === 'say' ? 'say' : 'tell.<to>'}.<from>.${topic}\``,
@@ -70,4 +98,18 @@ export const subjectsPage = (): string =>
     '`<subject>` is the option that an application passes to [`keyed`](remote.md#the-nats-interface). The subjects on which processes store actors and sync folders are internal; see [Permissions](nats-reference.md#permissions).',
     '',
     ...table(['Subject', 'Purpose'], otherRows),
+    '## Request and reply fields',
+    '',
+    'A `?` marks an optional field, and `[]` stands for each item of a list.',
+    '',
+    ...methods.flatMap(([method, { request, reply }]) => methodSection(method, request, reply)),
+    ...methodSection('Keyed actors: send', sendSchema, outcomeSchema),
+    ...methodSection('Keyed actors: get', getSchema, stateSchema),
+    '## Event fields',
+    '',
+    ...Object.entries<EventSpec>(events).flatMap(([topic, { payload }]) => [
+      `### ${topic}`,
+      '',
+      ...fieldTable('Event', payload),
+    ]),
   ].join('\n');

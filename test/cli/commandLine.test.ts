@@ -121,7 +121,7 @@ describe('a command line', () => {
     const help = textOf('up', '--help');
     expect(help).toContain('--for <time>');
     expect(help).toContain('isochron up lab -d --wait');
-    expect(help).toMatch(/Global Options:[\s\S]*--json +print results as JSON/);
+    expect(help).toMatch(/Examples:[\s\S]*For global options .* run: isochron --help/);
   });
 
   it('shows help without arguments and for the word help', () => {
@@ -146,7 +146,7 @@ describe('a subcommand', () => {
     expect(textOf('help', ...words)).toBe(help);
     expect(help).toMatch(new RegExp(`^Usage: isochron ${path} `));
     expect(help).toContain(`Examples:\n  isochron ${path}`);
-    const [ownPart = ''] = help.split('Global Options:');
+    const [ownPart = ''] = help.split('For global options');
     expect(ownPart.match(/(?<=^ {2}(?:-\w, )?--)[\w-]+/gm) ?? []).toEqual(options.map(({ name }) => name));
   });
 

@@ -113,7 +113,7 @@ const isName = (word: string): boolean => /^[a-z]+(?:[A-Z][a-z]|_[a-z])\w*$|^[A-
 
 /** Identifiers that belong to other software, such as XState, Node, OTP and Kubernetes. */
 const foreignNames = new Set(
-  'createActor getSnapshot getPersistedSnapshot fromPromise fromCallback createMachine spawnChild simple_one_for_one brutal_kill start_child terminate_child restart_child delete_child which_children count_children code_change nexmon_csi sync_interval max_file_store rtl_tcp NODE_OPTIONS NODE_DIR NEXT_MANUAL_SIG_HANDLE isMainThread podManagementPolicy publishNotReadyAddresses livenessProbe readinessProbe httpGet periodSeconds timeoutSeconds failureThreshold verifySignatures getRequestListener rawBody proxy_pass CARD_SWALLOWED ADMIN_PROOF_'.split(
+  'createActor getSnapshot getPersistedSnapshot fromPromise fromCallback createMachine spawnChild simple_one_for_one brutal_kill start_child terminate_child restart_child delete_child which_children count_children code_change nexmon_csi sync_interval max_file_store rtl_tcp ERR_PNPM_IGNORED_BUILDS NODE_OPTIONS NODE_DIR NEXT_MANUAL_SIG_HANDLE isMainThread podManagementPolicy publishNotReadyAddresses livenessProbe readinessProbe httpGet periodSeconds timeoutSeconds failureThreshold verifySignatures getRequestListener rawBody proxy_pass CARD_SWALLOWED ADMIN_PROOF_'.split(
     ' ',
   ),
 );

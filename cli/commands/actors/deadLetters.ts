@@ -36,7 +36,7 @@ export const run = async (context: Context, args: Arguments<'dead-letters'>): Pr
       ? 'no dead letters'
       : [
           ...tableLines(deadLetterColumns(clock.now()), deadLetters.letters, output),
-          ...distinctStackLines(deadLetters.letters, ({ to }) => to, paint, output.width),
+          ...distinctStackLines(deadLetters.letters, receiverText, paint, output.width),
         ].join('\n'),
   );
   if (!output.json) for (const line of truncationNotes(deadLetters)) output.message(line);
@@ -155,11 +155,13 @@ const mergeReplies = (replies: readonly NodeReply[], unresponsiveWarnings: reado
   silent: unresponsiveWarnings,
 });
 
+const receiverText = ({ to, key }: DeadLetter): string => (key === undefined ? to : `${to} (key ${key})`);
+
 /** Returns the table columns. Ages are relative to `nowMs`. */
 export const deadLetterColumns = (nowMs: number): readonly TableColumn<NodeDeadLetter>[] => [
   { title: 'TIME', text: ({ atMs }) => timeText(atMs) },
   { title: 'AGO', text: ({ atMs }) => formatDuration(Math.max(0, nowMs - atMs)), align: 'right', dropPriority: 2 },
-  { title: 'TO', text: ({ to: targetNode }) => plain(targetNode), minWidth: 16 },
+  { title: 'TO', text: (letter) => plain(receiverText(letter)), minWidth: 16 },
   { title: 'INCARNATION', text: ({ incarnation }) => String(incarnation), align: 'right', dropPriority: 1 },
   { title: 'REASON', text: ({ reason }) => plain(reason), colour: () => 'yellow' },
   { title: 'EVENT', text: ({ event }) => plain(eventJson(event)), minWidth: 20 },

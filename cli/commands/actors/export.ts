@@ -3,13 +3,13 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, statSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { Worker } from 'node:worker_threads';
 import { requestForActor, resolveAddress } from '../../../cluster/actorRouting.ts';
 import { connectTarget } from '../../../cluster/connect.ts';
 import { FileError, UsageError } from '../../../cluster/errors.ts';
 import { checkModule, explainImportError, selectMachine } from '../../../cluster/machineFile.ts';
 import { resolveTarget } from '../../../cluster/target.ts';
+import { isTypeScriptFile } from '../../../cluster/userModule.ts';
 import { resolveCompiledModule } from '../../../runtime/base/builtModule.ts';
 import { toPlainDefinition } from '../../../runtime/observability/plain.ts';
 import type { Clock } from '../../../timing/clock.ts';
@@ -21,6 +21,7 @@ import { renderMermaid } from '../../../visualizer/chart/mermaid.ts';
 import { findSavedLayout } from '../../../visualizer/chart/savedLayouts.ts';
 import { readStatechart, type Statechart } from '../../../visualizer/chart/statechart.ts';
 import type { Arguments } from '../../arguments.ts';
+import { chooseTarget } from '../../commandTarget.ts';
 import { type Context, interactiveTimeout } from '../../context.ts';
 import type { ExportedMachine, ModuleReply } from '../../export/moduleThread.ts';
 import { assertNotAnInput } from '../../outputFile.ts';
@@ -79,7 +80,8 @@ const loadBuiltInMachine = async (name: string): Promise<LoadedStatechart> => {
 };
 
 const fetchActorMachine = async (context: Context, text: string): Promise<LoadedStatechart> => {
-  const target = await resolveTarget(context, (warning) => context.output.warn(warning));
+  const preferred = await resolveTarget(context, (warning) => context.output.warn(warning));
+  const target = await chooseTarget(context, preferred, 'export', [text]);
   const connection = await connectTarget({ ...context, target });
   const address = await resolveAddress(connection, text);
   const { id } = address;
@@ -106,7 +108,7 @@ const loadMachineFromFile = async (file: string, name: string | undefined, clock
 /** Imports a module in a worker thread. Its output is redirected to stderr, because stdout carries the result. */
 const importInThread = async (file: string, clock: Clock): Promise<ModuleReply> => {
   const thread = new Worker(resolveCompiledModule(new URL('../../export/moduleThread.ts', import.meta.url)), {
-    workerData: pathToFileURL(file).href,
+    workerData: file,
     stdout: true,
   });
   thread.stdout.pipe(process.stderr, { end: false });
@@ -128,9 +130,10 @@ type ImportFailure = Extract<ModuleReply, { error: string }>;
 
 /** Returns the error location, such as `line 3`. For syntax errors, only `node --check` reports one. */
 const findErrorLocation = (file: string, { stack }: ImportFailure): string => {
-  const text = stack.startsWith('SyntaxError')
-    ? spawnSync(process.execPath, ['--check', file]).stderr.toString()
-    : stack;
+  const text =
+    stack.startsWith('SyntaxError') && !isTypeScriptFile(file)
+      ? spawnSync(process.execPath, ['--check', file]).stderr.toString()
+      : stack;
   const afterFileName = text.split(file)[1] ?? '';
   const line = /^:(\d+)/.exec(afterFileName)?.[1];
   return line === undefined ? '' : `line ${line}`;

@@ -20,6 +20,7 @@ import { errorText, IsochronError, ignoreIsochronError } from '../../../protocol
 import type { HistoryStep, PendingWork, TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
+import { eventText } from '../../../visualizer/chart/wording.ts';
 import type { Arguments } from '../../arguments.ts';
 import { type Context, interactiveTimeout } from '../../context.ts';
 import { type Output, type Paint, withAllowedColours } from '../../output.ts';
@@ -140,6 +141,7 @@ const inspectActor = async (
     key === undefined || snapshot === null ? actor : { ...actor, state: stateText(snapshot.value) };
   const document = {
     unit: { ...actorFields, role: null, activity: actor.state, children: children.map((child) => child.id) },
+    ...(key !== undefined && { key }),
     snapshot,
     definition: definition?.definition ?? null,
     ...(history.length > 0 && { history }),
@@ -147,7 +149,7 @@ const inspectActor = async (
   };
   output.result(document, (paint) =>
     [
-      ...statusLines(displayedActor, paint),
+      ...statusLines(displayedActor, paint, key),
       ...(keysPage === undefined
         ? []
         : [
@@ -173,7 +175,7 @@ const inspectActor = async (
   );
 };
 
-/** Reads the state without activating a keyed actor. ¶ @throws `NO_STATE` for a key without a stored state */
+/** Reads the state without activating a keyed actor. @throws `NO_STATE` for a key without a stored state */
 const fetchSnapshot = (connection: Connection, address: ActorAddress, key: string | undefined) =>
   requestForActor(
     connection,
@@ -260,13 +262,14 @@ const labelWidth = 10;
 
 const labelledLine = (label: string, text: string): string => `${label.padEnd(labelWidth)}${text}`;
 
-const statusLines = (child: TreeNode, paint: Paint): readonly string[] => {
+const statusLines = (child: TreeNode, paint: Paint, key?: string): readonly string[] => {
   const { id, actor, status, state, restarts, incarnation, uptimeMs, pid, mailbox, isolation, usage } = child;
   const lastExit = lastExitText(child);
   const uptimeText = status === 'running' ? ` for ${formatDuration(uptimeMs)}` : '';
   return [
     paint('bold', plain(id)),
     labelledLine('actor', plain(actor)),
+    ...(key === undefined ? [] : [labelledLine('key', plain(key))]),
     labelledLine('status', `${paint(statusColour(status), status)}${uptimeText}`),
     ...(state === '' ? [] : [labelledLine('state', plain(state))]),
     labelledLine('restarts', `${restarts} (incarnation ${incarnation})`),
@@ -317,7 +320,7 @@ const snapshotLines = (
 ];
 
 const timerLine = ({ dueMs, event, child }: PendingWork['timers'][number]): string =>
-  `${dateTimeText(dueMs)}  ${plain(event)}${child === '' ? '' : `  in ${plain(child)}`}`;
+  `${dateTimeText(dueMs)}  ${plain(eventText({ type: event }))}${child === '' ? '' : `  in ${plain(child)}`}`;
 
 const childLine = ({ id, source, status, value, retry }: PendingWork['children'][number]): string => {
   const state = value === undefined ? '' : ` in the state ${stateText(value)}`;

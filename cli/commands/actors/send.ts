@@ -14,19 +14,23 @@ import { callerName, connectTarget } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { readInput } from '../../../cluster/files/read.ts';
 import { resolveKeyedAddress } from '../../../cluster/keyedRouting.ts';
+import { reportText } from '../../../protocol/supervisor/reportText.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
-import { type Context, interactiveTimeout } from '../../context.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { parseJsonOption } from '../../manifest/values.ts';
+import { withoutStackTrace } from '../../render/stackTraces.ts';
 import { plain } from '../../render/text.ts';
-import { handlesEvent } from './stateOutline.ts';
 
 type Preview = VerbReply<'actor.preview'>;
 
 /** The payload limit, which is the default maximum size of a NATS message. */
 const dataBytesMax = 1_048_576;
+
+/** How long to wait for a busy actor. It leaves time for the reply within the request's timeout. */
+const waitMs = 3_500;
 
 export const run = async (context: Context, args: Arguments<'send'>): Promise<ExitCode | undefined> => {
   const { id: text, event: type, key } = args;
@@ -42,17 +46,15 @@ export const run = async (context: Context, args: Arguments<'send'>): Promise<Ex
     if (key !== undefined) await rejectKeyedDryRun(context, connection, address);
     return preview(context, connection, address, event);
   }
-  const stateIgnoringEvent = key === undefined ? await findStateIgnoringEvent(connection, address, type) : undefined;
-  await requestForActor(connection, address, 'actor.send', { id, key, event, by: callerName() });
-  const recipient = key === undefined ? id : `${id} (key ${plain(key)})`;
-  context.output.result(
-    { id, ...(key !== undefined && { key }), event, done: true },
-    () => `sent ${type} to ${recipient}`,
-  );
-  if (stateIgnoringEvent !== undefined)
-    context.output.message(
-      `the actor was in the state '${plain(stateIgnoringEvent)}', which does not handle ${plain(type)}`,
-    );
+  const reply = await requestForActor(connection, address, 'actor.send', { id, key, event, waitMs, by: callerName() });
+  const recipient = key === undefined ? id : `${id} (key ${key})`;
+  const outcome = reply.report === undefined ? 'its effect was not reported' : reportText(reply.report);
+  const hasNoEffect = reply.ignored === true || reply.report?.effect === 'failed';
+  const summary = hasNoEffect ? `${recipient} did not accept ${type}` : `sent ${type} to ${recipient}`;
+  context.output.result({ id, ...(key !== undefined && { key }), event, ...reply }, (paint) => {
+    const text = plain(`${summary}: ${withoutStackTrace(outcome)}`);
+    return hasNoEffect ? paint('yellow', text) : text;
+  });
   return exitCodes.ok;
 };
 
@@ -96,28 +98,6 @@ const previewText = (id: string, type: string, { value, status, changed, actions
   const actionsText =
     actions.length === 0 ? '' : `; it would run ${actions.map((action) => plain(action.type)).join(', ')}`;
   return `${type} would move ${id} to '${plain(stateText(value))}'${finalStateSuffix}${actionsText}`;
-};
-
-/**
- * Returns the actor's current state if that state does not handle the event. Returns undefined if it does, or if the
- * state is unknown. This is checked in advance because `actor.send` replies before the event is handled.
- */
-const findStateIgnoringEvent = async (
-  connection: Connection,
-  address: ActorAddress,
-  type: string,
-): Promise<string | undefined> => {
-  const { id } = address;
-  try {
-    const [{ definition }, { value }] = await Promise.all([
-      requestForActor(connection, address, 'actor.definition', { id }, interactiveTimeout),
-      requestForActor(connection, address, 'actor.snapshot', { id }, interactiveTimeout),
-    ]);
-    return handlesEvent(definition, value, type) ? undefined : stateText(value);
-  } catch {
-    // This check only adds a hint. If the actor is unreachable, sending the event reports that.
-    return undefined;
-  }
 };
 
 const readEventData = async (

@@ -1,5 +1,4 @@
-/** Reads a statechart's JSON definition, to print its states as an outline and to find the events that they handle. */
-import { matchesEvent } from '../../../visualizer/chart/activity.ts';
+/** Reads a statechart's JSON definition, to print its states as an outline. */
 import type { Paint } from '../../output.ts';
 import { plain, wrapHanging } from '../../render/text.ts';
 
@@ -30,18 +29,6 @@ export const stateLines = (
   };
   visitStates(definition, value, 0);
   return lines;
-};
-
-/** Returns whether an active state in `value` has a transition for the event, ignoring guards. */
-export const handlesEvent = (definition: unknown, value: unknown, type: string, depth = 0): boolean => {
-  if (!isObject(definition) || depth > nestingMax) return false;
-  if (objectKeys(definition.on).some((descriptor) => matchesEvent(descriptor, type))) return true;
-  const { states } = definition;
-  if (!isObject(states)) return false;
-  return Object.entries(states).some(([name, state]) => {
-    const { isActive, substateValue } = lookUpActiveState(value, name);
-    return isActive && handlesEvent(state, substateValue, type, depth + 1);
-  });
 };
 
 type JsonObject = Readonly<Record<string, unknown>>;

@@ -7,6 +7,7 @@ import { callerName, connectTarget } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { resolveKeyedAddress, resolveUnambiguousKeyedAddress } from '../../../cluster/keyedRouting.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
+import { resendText } from '../../../protocol/supervisor/reportText.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
@@ -75,9 +76,9 @@ class DeadLetterClient {
     yield* numbers;
   }
 
-  resend(deadLetterNumber: number, event: Readonly<Record<string, unknown>> | undefined) {
+  resend(deadLetterNumber: number, event: Readonly<Record<string, unknown>> | undefined, waitMs: number) {
     const { id } = this.#address;
-    const request = { id, letter: deadLetterNumber, event, by: callerName() };
+    const request = { id, letter: deadLetterNumber, event, waitMs, by: callerName() };
     return requestForActor(this.#connection, this.#address, 'actor.resend', request, { timeoutMs: resendTimeoutMs });
   }
 
@@ -136,41 +137,62 @@ const ignoreIfRemoved =
     if (!wasRemoved || Array.isArray(numbers)) throw error;
   };
 
+/** How long the command waits for the result of one task or job that it has started again. */
+const rerunWaitMs = 2_000;
+/** After this time, the command stops waiting for results, so that many slow tasks do not run one by one. */
+const totalRerunWaitMs = 10_000;
+
+type ResentLetter = VerbReply<'actor.resend'> & { readonly number: number };
+
 const resendAll = async (
-  { output }: Context,
+  { output, clock }: Context,
   client: DeadLetterClient,
   numbers: DeadLetterNumbers,
   event: Readonly<Record<string, unknown>> | undefined,
 ): Promise<ExitCode> => {
-  let handledCount = 0;
-  let remainingCount = 0;
+  const startedMs = clock.elapsed();
+  const letters: ResentLetter[] = [];
   for await (const number of numbers) {
-    const reply = await client.resend(number, event).catch(ignoreIfRemoved(numbers));
+    const waitMs = clock.elapsed() - startedMs < totalRerunWaitMs ? rerunWaitMs : 0;
+    const reply = await client.resend(number, event, waitMs).catch(ignoreIfRemoved(numbers));
     if (reply === undefined) continue;
-    const { outcome, reason } = reply;
-    if (outcome === 'handled') handledCount++;
-    else {
-      remainingCount++;
-      output.message(
-        `dead letter ${number} is still stored: ${reason === undefined ? outcomeMessages[outcome] : `it failed again, ${plain(reason)}`}`,
-      );
-    }
+    letters.push({ number, ...reply });
+    if (reply.outcome !== 'handled') output.message(resentLine({ number, ...reply }));
     // No application is responding, so there is no point in trying the rest.
-    if (outcome === 'unknown') break;
+    if (reply.outcome === 'unknown') break;
   }
-  output.result(
-    { handled: handledCount, left: remainingCount },
-    () => `${formatCount(handledCount, 'dead letter')} handled`,
+  const handled = letters.filter(({ outcome }) => outcome === 'handled');
+  const left = letters.length - handled.length;
+  output.result({ handled: handled.length, left, letters }, () =>
+    [...handled.map(resentLine), resendSummary(letters)].join('\n'),
   );
-  return remainingCount === 0 ? exitCodes.ok : exitCodes.failure;
+  return left === 0 ? exitCodes.ok : exitCodes.failure;
 };
 
-const outcomeMessages = {
-  handled: '',
-  refused: 'the actor does not accept this event in its current state',
-  failed: 'it failed again',
-  unknown: 'no process has responded yet',
-} as const;
+const resentLine = (letter: ResentLetter): string => {
+  const status = {
+    handled: '',
+    refused: ' was refused, and is still stored',
+    failed: ' is still stored',
+    unknown: ' is still stored',
+  };
+  return `dead letter ${letter.number}${status[letter.outcome]}: ${plain(withoutStackTrace(resendText(letter)))}`;
+};
+
+const resendSummary = (letters: readonly ResentLetter[]): string => {
+  const results = letters.map(({ outcome, report, rerun }) => {
+    if (report?.effect === 'queued') return 'queued';
+    return rerun === undefined || rerun.status === 'finished' ? outcome : rerun.status;
+  });
+  const countOf = (result: string): number => results.filter((other) => other === result).length;
+  const labels = { queued: 'queued', running: 'started again', refused: 'refused', failed: 'failed again' };
+  return [
+    `${formatCount(countOf('handled'), 'dead letter')} handled`,
+    ...Object.entries(labels).flatMap(([result, label]) =>
+      countOf(result) === 0 ? [] : `${countOf(result)} ${label}`,
+    ),
+  ].join(', ');
+};
 
 const discardAll = async (
   { output }: Context,

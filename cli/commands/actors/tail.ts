@@ -16,6 +16,7 @@ import { isName } from '../../../protocol/roles.ts';
 import { topics } from '../../../protocol/topics.ts';
 import { decodeMessage } from '../../../protocol/wire.ts';
 import { deferred } from '../../../timing/promises.ts';
+import { eventText } from '../../../visualizer/chart/wording.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { clip, plain } from '../../render/text.ts';
@@ -220,9 +221,10 @@ const tailActorEvents = async (
   const { paint } = output;
   await watchActors(connection, context, target, ({ id, atMs, type, event, state, envelope }) => {
     const text = () => {
-      const eventText = event === undefined ? paint('bold', type) : `${paint('bold', event.type)} ${fieldsText(event)}`;
-      const stateSuffix = state === undefined ? '' : ` ${paint('green', `→ ${state}`)}`;
-      return `${paint('dim', timeText(atMs))} ${paint('cyan', plain(id))} ${eventText.trimEnd()}${stateSuffix}`;
+      const cause =
+        event === undefined ? paint('bold', type) : `${paint('bold', plain(eventText(event)))} ${fieldsText(event)}`;
+      const stateSuffix = state === undefined ? '' : ` ${paint('green', `→ ${plain(state)}`)}`;
+      return `${paint('dim', timeText(atMs))} ${paint('cyan', plain(id))} ${cause.trimEnd()}${stateSuffix}`;
     };
     // Text output skips XState's event records, because the following snapshot record includes the same event.
     if (output.json || type !== '@xstate.event') printer.print(envelope, text);

@@ -3,7 +3,6 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { isThisMachine } from '../../../bus/networkInterfaces.ts';
-import { flattenTree } from '../../../cluster/actorRouting.ts';
 import { connectObserver } from '../../../cluster/connect.ts';
 import { ClusterStoppedError, ClusterUnavailableError, messageOf, UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths, readClusterFiles } from '../../../cluster/files/clusterFiles.ts';
@@ -19,6 +18,7 @@ import { findNodeDir } from '../../../cluster/status/localNode.ts';
 import { isApplication, targetOf } from '../../../cluster/target.ts';
 import { listWebsocketAddresses } from '../../../cluster/webUi/websocketProxy.ts';
 import { isBootstrapAddress } from '../../../protocol/membership/multiaddr.ts';
+import { problemsOf } from '../../../protocol/supervisor/problems.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { bootstrapChecks } from '../../doctor/bootstrap.ts';
@@ -65,10 +65,10 @@ const localApplicationChecks = async (context: Context): Promise<readonly CheckR
   const { nodes: processes } = await (await connectObserver(context)).gatherer.gather({ trees: true });
   return processes.map(({ name, tree }) => {
     if (tree === undefined) return fail(name, 'is not responding');
-    const failedIds = flattenTree(tree).flatMap(({ id, status }) => (status === 'failed' ? [id] : []));
-    return failedIds.length === 0
+    const failures = problemsOf([tree]).flatMap(({ text, isFailure }) => (isFailure ? text : []));
+    return failures.length === 0
       ? ok(name, `responding as process ${tree.pid}`)
-      : warn(name, `these actors have failed: ${failedIds.join(', ')}; see why with: isochron tree`);
+      : warn(name, `${failures.join('; ')}; see the details with: isochron status ${name}`);
   });
 };
 

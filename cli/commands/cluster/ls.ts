@@ -1,7 +1,8 @@
-/** `isochron ls` lists the clusters that are running on this machine. */
+/** `isochron ls` lists the clusters and the inspectable applications that are running on this machine. */
 import { type ClusterRecord, ClusterRecords } from '../../../cluster/clusterRecords.ts';
-import { FileError } from '../../../cluster/errors.ts';
+import { FileError, messageOf } from '../../../cluster/errors.ts';
 import { readClusterName } from '../../../cluster/files/clusterFiles.ts';
+import { listLocalApplications } from '../../../cluster/localApplications.ts';
 import type { Context } from '../../context.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
 import { currentWebUiUrl } from './webUiUrl.ts';
@@ -11,8 +12,16 @@ export const ls = async ({ env, output }: Context): Promise<undefined> => {
     const { temporary: _temporary, processStart: _processStart, hasLock: _hasLock, ...fields } = record;
     return { cluster: readClusterName(record.dir), ...fields, console: viewerUrlOf(record) };
   });
-  output.result({ clusters: rows }, () =>
-    rows.length === 0 ? 'No cluster is running on this machine.' : tableLines(columns, rows, output).join('\n'),
+  const sockets = await listLocalApplications(env).catch((error: unknown) => {
+    output.warn(`the applications cannot be listed: ${messageOf(error)}`);
+    return [];
+  });
+  const applications = sockets.map(({ name, pid }) => ({ name, pid }));
+  output.result({ clusters: rows, applications }, () =>
+    [
+      ...(rows.length === 0 ? ['No cluster is running on this machine.'] : tableLines(columns, rows, output)),
+      ...(applications.length === 0 ? [] : ['', ...tableLines(applicationColumns, applications, output)]),
+    ].join('\n'),
   );
 };
 
@@ -33,4 +42,9 @@ const columns: readonly TableColumn<ClusterRow>[] = [
   { title: 'SERVER', text: ({ inMemory, nats }) => nats ?? (inMemory ? 'in memory' : 'starting') },
   { title: 'PID', text: ({ pid }) => String(pid), align: 'right', dropPriority: 1 },
   { title: 'DIRECTORY', text: ({ dir }) => dir },
+];
+
+const applicationColumns: readonly TableColumn<{ readonly name: string; readonly pid: number }>[] = [
+  { title: 'APPLICATION', text: ({ name }) => name },
+  { title: 'PID', text: ({ pid }) => String(pid), align: 'right' },
 ];

@@ -32,7 +32,8 @@ import { type ClusterView, isTruncated } from '../../../cluster/status/view.ts';
 import { isApplication, targetOf } from '../../../cluster/target.ts';
 import type { ComponentStatus, HealthReport } from '../../../protocol/health.ts';
 import { roundOf } from '../../../protocol/messages.ts';
-import { unreadableStatusPattern } from '../../../runtime/durable/record.ts';
+import { inspectCommandOf, problemsOf } from '../../../protocol/supervisor/problems.ts';
+import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
@@ -47,6 +48,7 @@ import {
   nodeRow,
   statusColour,
 } from '../../render/cluster.ts';
+import { withoutStackTrace } from '../../render/stackTraces.ts';
 import { displayWidth, plain, wrapHanging } from '../../render/text.ts';
 import { countStuckActors, deadLettersText, unreadableText } from '../../stuckActors.ts';
 import { formatDuration } from '../../times.ts';
@@ -81,8 +83,11 @@ export const run = async (context: Context, args: Arguments<'status'>): Promise<
   }
   const view = await gatherer.gather({ trees: true });
   const row = findRow(view, connection, await resolveAddress(connection, id));
-  const actor = row.role === null ? view.nodes.map(({ tree }) => findInTree(tree, row.id)).find(Boolean) : undefined;
-  return showRow(context, row, (actor && lastExitText(actor)) ?? row.lastExit);
+  const tree = view.nodes.map((node) => findInTree(node.tree, row.id)).find(Boolean);
+  const lastExit = (row.role === null && tree !== undefined ? lastExitText(tree) : undefined) ?? row.lastExit;
+  const health = await checkActors(context, connection, tree === undefined ? [] : [tree]);
+  const code = showRow(context, row, lastExit, health);
+  return args.check && health.problems.length > 0 ? exitCodes.inactive : code;
 };
 
 /** Reports a stopped cluster, using the same JSON fields as a running one where their values are known. */
@@ -110,24 +115,52 @@ const showProcesses = async (
       ? undefined
       : inspectServerStorage(resolveServerLogin(context, connection.login.server), args.monitor, context.clock),
   ]);
-  const unreadableStateProblems = allRows(view).flatMap(({ id, state }) =>
-    unreadableStatusPattern.test(state) ? `${id}: ${state}` : [],
-  );
-  const actors = await countStuckActors(
+  const health = await checkActors(
+    context,
     connection,
     view.nodes.flatMap(({ tree }) => tree ?? []),
   );
-  unreadableStateProblems.push(...actors.flatMap(unreadableText));
-  const problems = [...unreadableStateProblems, ...(storage ? confirmedStorageProblems(storage) : [])];
-  context.output.result({ programs: processNames, problems, actors, storage }, (paint) => {
+  const { actors, warnings } = health;
+  const problems = [...health.problems, ...(storage ? confirmedStorageProblems(storage) : [])];
+  context.output.result({ programs: processNames, problems, warnings, actors, storage }, (paint) => {
     const summary = `these processes are running actors: ${processNames.map(plain).join(', ')}; list them with: ${commandOn(context, connection, ['ps', '--all'])}`;
-    const lines = unreadableStateProblems.map((problem) => labelledLine('problem', paint('yellow', plain(problem))));
-    const notes = actors.flatMap(deadLettersText).map((note) => labelledLine('warning', plain(note)));
-    return [summary, ...lines, ...notes, ...storageLines(storage, paint)]
+    return [summary, ...actorLines(health, paint), ...storageLines(storage, paint)]
       .flatMap((line) => wrapLine(line, line === summary ? '' : labelledLine('', ''), context.output.width))
       .join('\n');
   });
   return args.check && problems.length > 0 ? exitCodes.inactive : exitCodes.ok;
+};
+
+/** Finds the problems of the actors in these trees, each with the command that shows its cause. */
+const checkActors = async (context: Context, connection: OperatorConnection, trees: readonly TreeNode[]) => {
+  const actors = connection.isApplication ? await countStuckActors(connection, trees) : [];
+  const problems: string[] = [];
+  const warnings: string[] = [];
+  for (const { actor, text, isFailure } of problemsOf(trees)) {
+    const command = commandOn(context, connection, inspectCommandOf(actor));
+    (isFailure ? problems : warnings).push(`${withoutStackTrace(text)}; see the details with: ${command}`);
+  }
+  return {
+    actors,
+    problems: [...problems, ...actors.flatMap(unreadableText)],
+    warnings: [...actors.flatMap(deadLettersText), ...warnings],
+  };
+};
+
+type ActorHealth = Awaited<ReturnType<typeof checkActors>>;
+
+/** Thousands of dynamic children can have the same problem. */
+const listedProblemsMax = 20;
+
+const actorLines = ({ problems, warnings }: ActorHealth, paint: Paint): readonly string[] => {
+  const lines = [
+    ...problems.map((problem) => labelledLine('problem', paint('yellow', plain(problem)))),
+    ...warnings.map((warning) => labelledLine('warning', plain(warning))),
+  ];
+  const omittedCount = lines.length - listedProblemsMax;
+  return omittedCount <= 0
+    ? lines
+    : [...lines.slice(0, listedProblemsMax), labelledLine('', `and ${omittedCount} more; see --json`)];
 };
 
 /** Wraps a line that is too wide. A suggested command at its end gets a line of its own, so that it can be copied. */
@@ -285,9 +318,9 @@ const findRow = (view: ClusterView, { nodes }: OperatorConnection, address: Acto
   ]);
 };
 
-const showRow = ({ output }: Context, row: ChildRow, lastExit: string | null): ExitCode => {
+const showRow = ({ output }: Context, row: ChildRow, lastExit: string | null, health: ActorHealth): ExitCode => {
   const active = row.status === 'running';
-  output.result({ ...row, active }, (paint) => {
+  output.result({ ...row, active, problems: health.problems, warnings: health.warnings }, (paint) => {
     const parts = [
       paint('bold', row.id),
       `${paint(statusColour(row.status), active ? 'active' : 'inactive')} (${row.status})`,
@@ -297,7 +330,8 @@ const showRow = ({ output }: Context, row: ChildRow, lastExit: string | null): E
       ...(row.pid === null ? [] : [`pid ${row.pid}`]),
       ...(lastExit === null ? [] : [`last exit: ${plain(lastExit)}`]),
     ];
-    return parts.join('  ');
+    const details = actorLines(health, paint).flatMap((line) => wrapLine(line, labelledLine('', ''), output.width));
+    return [parts.join('  '), ...details].join('\n');
   });
   return active ? exitCodes.ok : exitCodes.inactive;
 };

@@ -12,6 +12,7 @@ import type { KeyedActors } from '../messaging/keyedActors.ts';
 import type { ActorRouter, StoredEvent } from '../messaging/recipient.ts';
 import type { Observer, RuntimeWorld } from '../runtimeWorld.ts';
 import type { LegacyChildHandle, LegacyChildHooks } from './compat.ts';
+import type { CrashSeries } from './crashSeries.ts';
 import type { ExitReason } from './exitReason.ts';
 import type { RecordedStep } from './recordedStep.ts';
 
@@ -101,6 +102,8 @@ export interface ChildHooks extends LegacyChildHooks {
   exited(reason: ExitReason): void;
   /** @internal Reports that a singleton's machine has crashed, and that the child restarts it without exiting. */
   crashed?(reason: ExitReason): void;
+  /** @internal Reports that one of the child's keyed actors keeps crashing. */
+  crashLooped?(series: CrashSeries): void;
   /** @internal Reports that the machine is running again after `crashed`. */
   restarted?(): void;
   /** Reports that the child declined to start (OTP `ignore`) and holds no resources. */
@@ -108,8 +111,9 @@ export interface ChildHooks extends LegacyChildHooks {
   /**
    * Reports a delivered event that was not handled. `reason` is a `DeadLetterReason` or a string of your own. If the
    * event represents a failed task or timer, `cause` is the error's text and `stack` is its stack, as in an exit reason.
+   * `key` identifies a keyed actor.
    */
-  undelivered?(event: AnyEventObject, reason: string, cause?: string, stack?: string): void;
+  undelivered?(event: AnyEventObject, reason: string, cause?: string, stack?: string, key?: string): void;
   /** Reports that another thread or process has handled one more event. */
   handled?(): void;
   /** @internal Reports that the effect of an event from the mailbox is stored, or else that its dead letter is. */

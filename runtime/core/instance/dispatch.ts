@@ -3,6 +3,8 @@
  * uses `deliver` instead, which reports dead letters to its supervisor.
  */
 import type { AnyEventObject } from 'xstate';
+import type { EventReport } from '../../../protocol/supervisor/verbs.ts';
+import { withoutSecrets } from '../../observability/log/redact.ts';
 import { type ExitReason, stackOf } from '../child/exitReason.ts';
 import type { MachineView } from '../machine/view.ts';
 import type { EventOutcome } from '../messaging/deadLetterQueue.ts';
@@ -13,6 +15,8 @@ export interface DispatchResult {
   readonly error?: string | undefined;
   /** That error's stack. It is formatted when it is read, so read it only for a dead letter. */
   readonly stack?: string | undefined;
+  /** What the machine did with the event, if `wantsReport` was set and the event reached it. */
+  readonly report?: EventReport | undefined;
 }
 
 export interface DispatchOptions {
@@ -20,7 +24,23 @@ export interface DispatchOptions {
   readonly eventId: string;
   /** Whether the event is the resent dead letter of a task or a timer. */
   readonly isResent: boolean;
+  /** Whether an event that every guard rejects counts as ignored. A resent dead letter would otherwise be deleted. */
+  readonly needsTransition: boolean;
+  readonly wantsReport: boolean;
 }
+
+/** The options for an event from a mailbox whose sender wants a report. Such an event has no idempotency keys. */
+export const reportOnly: DispatchOptions = { eventId: '', isResent: false, needsTransition: false, wantsReport: true };
+
+const reportedErrorLengthMax = 500;
+
+/** Returns the report for a sender. `outcome` is the final one, because an event can still fail after its dispatch. */
+export const toReport = (outcome: EventOutcome, dispatch: DispatchResult | undefined): EventReport | undefined => {
+  const error = dispatch?.error && withoutSecrets(dispatch.error).slice(0, reportedErrorLengthMax);
+  if (typeof outcome === 'string') return { effect: 'failed', reason: outcome, ...(error && { error }) };
+  // An action that throws a business error refuses the event.
+  return error ? { effect: 'failed', reason: 'refused', error } : dispatch?.report;
+};
 
 const handled: DispatchResult = { outcome: true };
 
@@ -47,8 +67,8 @@ export interface DeliveryListener {
   before(event: AnyEventObject, view: MachineView): void;
   /** Called instead of `after` if the event has been stored for a later state (`defers`). */
   deferred(): void;
-  /** Called after the transition, unless the machine has crashed. */
-  after(view: MachineView, isHandled: boolean): void;
+  /** Called after the transition, unless the machine has crashed. `hasTransition` says whether one was taken. */
+  after(view: MachineView, isHandled: boolean, hasTransition: boolean): void;
   /** Receives the error that ends the dispatch. Returns true if it is a business error, which is not logged as a crash. */
   recordError(error: unknown): boolean;
 }

@@ -12,6 +12,7 @@
  */
 import type { AnyActorRef, AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
+import type { EventReport } from '../../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { redactedErrorText } from '../../observability/log/redact.ts';
@@ -24,9 +25,11 @@ import type { Effects, EngineHost } from '../machine/engine.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { EventPreview } from '../machine/preview.ts';
 import type { MachineView } from '../machine/view.ts';
+import { awaitSelection, type Selection } from '../machine/xstatePrivate.ts';
 import { exposeCaller } from '../messaging/caller.ts';
 import type { EventOutcome } from '../messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../messaging/deadLetters.ts';
+import { type ReportListener, reportListenerOf } from '../messaging/eventReports.ts';
 import { isScheduled, markScheduled, validateEvent } from '../messaging/validateEvent.ts';
 import type { Observer, RuntimeWorld } from '../runtimeWorld.ts';
 import { hasActiveSchedules } from '../schedules/pending.ts';
@@ -44,8 +47,10 @@ import {
   type DeliveryListener,
   type DispatchOptions,
   type DispatchResult,
+  reportOnly,
   toCrashResult,
   toDispatchResult,
+  toReport,
 } from './dispatch.ts';
 import {
   createParts,
@@ -78,10 +83,12 @@ type InstancePhase =
   | 'crashed';
 
 /** A call of `dispatch` that is in progress. */
-interface Delivery {
+interface Delivery extends Selection {
   /** Is called before and after the event is handled, for example to compute a reply. */
   listener: DeliveryListener | undefined;
-  readonly eventId: string;
+  readonly options: DispatchOptions;
+  /** What the machine has done with the event so far, if the options ask for that. */
+  report: EventReport | undefined;
   /** How many idempotency keys the event's actions have requested. */
   keyCount: number;
   /** The event as the machine receives it, which `accepts` may have transformed. */
@@ -91,6 +98,9 @@ interface Delivery {
   /** Whether the event has taken effect, so that it is not to blame if a deferred event crashes the actor next. */
   isApplied: boolean;
 }
+
+const needsEffect = ({ listener, options }: Delivery): boolean =>
+  listener !== undefined || options.needsTransition || options.wantsReport;
 
 export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner {
   readonly id: string;
@@ -291,15 +301,34 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
    * the exit become dead letters.
    */
   deliver(event: AnyEventObject, activity?: AnyActorRef): boolean {
+    const onReport = reportListenerOf(event);
+    if (onReport !== undefined && this.#delivery === undefined) return this.#deliverAndReport(event, onReport);
     const outcome = this.#deliver(event, activity);
     return typeof outcome === 'boolean' ? outcome : this.#reportDeadLetter(event, outcome);
   }
 
+  #deliverAndReport(event: AnyEventObject, onReport: ReportListener): boolean {
+    const result = this.dispatch(event, reportOnly);
+    const { outcome } = result;
+    onReport(toReport(outcome, result));
+    // The mailbox records the dead letter of a crash itself.
+    if (outcome === 'crashed') return true;
+    return typeof outcome === 'boolean' ? outcome : this.#reportDeadLetter(event, outcome);
+  }
+
+  /** The report of the event that is being dispatched, for a caller that must reply as soon as the machine finishes. */
+  get currentReport(): EventReport | undefined {
+    const report = this.#delivery?.report;
+    return report && { to: this.look().value, ...report };
+  }
+
   /** Like `deliver`, but returns what became of the event instead of reporting its dead letter. */
-  dispatch(event: AnyEventObject, { eventId, isResent }: DispatchOptions, listener?: DeliveryListener): DispatchResult {
+  dispatch(event: AnyEventObject, options: DispatchOptions, listener?: DeliveryListener): DispatchResult {
     const delivery: Delivery = {
       listener,
-      eventId,
+      options,
+      report: undefined,
+      hasTransition: undefined,
       keyCount: 0,
       event: undefined,
       deferral: undefined,
@@ -307,12 +336,13 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     };
     const wasOpen = this.#isOpen;
     this.#delivery = delivery;
-    const outcome = isResent ? this.#redeliver(event, delivery) : this.#deliver(event, undefined, delivery);
+    const outcome = options.isResent ? this.#redeliver(event, delivery) : this.#deliver(event, undefined, delivery);
     this.#delivery = undefined;
     const exitReason = this.#exitReason;
     if (wasOpen && exitReason !== undefined && isAbnormal(exitReason) && !delivery.isApplied)
       return toCrashResult(exitReason);
-    return toDispatchResult(delivery.deferral === 'overflow' ? 'overflow' : outcome);
+    if (delivery.deferral === 'overflow') return toDispatchResult('overflow');
+    return options.wantsReport ? { outcome, report: delivery.report } : toDispatchResult(outcome);
   }
 
   /** Validates and dispatches an event. Returns whether it was handled, or the reason for its dead letter. */
@@ -321,7 +351,9 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     if (!this.#isOpen) return 'stopped';
     const event = validateEvent(this.definition, rawEvent, this.#environment.log, delivery?.listener);
     if (event !== undefined)
-      return this.#isTaskRetryRequest(event) ? this.#redeliver(event) : this.#runDispatch(event, activity, delivery);
+      return this.#isTaskRetryRequest(event)
+        ? this.#redeliver(event, delivery)
+        : this.#runDispatch(event, activity, delivery);
     this.#environment.world.tracing?.fail?.('the event does not match the schema in `accepts`');
     return 'invalid';
   }
@@ -348,10 +380,22 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     if (this.#mustCatchUp) this.fireOverdue();
     if (!this.#isOpen) return 'stopped';
     const repair = this.#planRedelivery(event);
-    if (repair !== undefined) return this.#parts.engine.repair(repair);
-    return (
-      this.#isOpen && this.#deferredEvents?.defers(event) === true && this.#runDispatch(event, undefined, delivery)
-    );
+    if (!this.#isOpen) return false;
+    if (repair === undefined && this.#deferredEvents?.defers(event) === true)
+      return this.#runDispatch(event, undefined, delivery);
+    this.#beginReport(delivery);
+    const isRepaired = repair !== undefined && this.#parts.engine.repair(repair);
+    if (repair !== undefined && 'target' in repair) this.#endReport(delivery, isRepaired ? 'transition' : 'rejected');
+    else this.#endReport(delivery, isRepaired ? 'rerun' : 'unhandled');
+    return isRepaired;
+  }
+
+  #beginReport(delivery: Delivery | undefined): void {
+    if (delivery?.options.wantsReport) delivery.report = { effect: 'transition', from: this.look().value };
+  }
+
+  #endReport(delivery: Delivery | undefined, effect: EventReport['effect']): void {
+    if (delivery?.report !== undefined) delivery.report = { ...delivery.report, effect, to: this.look().value };
   }
 
   /**
@@ -369,12 +413,12 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Sends an event to the machine in a dispatch of its own. Returns whether a state handled or deferred it. */
   #runDispatch(event: AnyEventObject, activity?: AnyActorRef, delivery?: Delivery): boolean {
-    const listener = delivery?.listener;
     if (delivery !== undefined) delivery.event = event;
     this.#lastUnhandledEvent = undefined;
     this.#beginDispatch();
     try {
-      if (listener !== undefined) runAttributedTo(this, () => this.#sendWithListener(event, listener));
+      if (delivery !== undefined && needsEffect(delivery))
+        runAttributedTo(this, () => this.#sendAndClassify(event, delivery));
       else if (activity === undefined) dispatchAttributedTo(this, Instance.#send, event);
       else runAttributedTo(this, () => this.#parts.engine.send(event, activity));
     } catch (error) {
@@ -385,13 +429,27 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     return isHandled;
   }
 
-  #sendWithListener(event: AnyEventObject, listener: DeliveryListener): void {
+  /** Sends an event whose sender needs to know whether it takes a transition. */
+  #sendAndClassify(event: AnyEventObject, delivery: Delivery): void {
+    const { listener, options } = delivery;
     this.currentEvent = event;
-    listener.before(event, this.look());
+    listener?.before(event, this.look());
+    this.#beginReport(delivery);
+    awaitSelection(delivery);
     this.#parts.engine.send(event);
-    if (this.#delivery?.deferral === 'deferred') listener.deferred();
-    else if (this.#isOpen && this.#delivery?.deferral === undefined)
-      listener.after(this.look(), this.#lastUnhandledEvent !== event);
+    awaitSelection(undefined);
+    const effect = this.#effectOf(delivery);
+    this.#endReport(delivery, effect);
+    if (effect === 'rejected' && options.needsTransition) this.#lastUnhandledEvent = event;
+    if (effect === 'deferred') listener?.deferred();
+    else if (this.#isOpen && delivery.deferral === undefined)
+      listener?.after(this.look(), this.#lastUnhandledEvent !== event, effect === 'transition');
+  }
+
+  #effectOf({ event, deferral, hasTransition }: Delivery): EventReport['effect'] {
+    if (deferral === 'deferred') return 'deferred';
+    if (this.#lastUnhandledEvent === event) return 'unhandled';
+    return hasTransition === false ? 'rejected' : 'transition';
   }
 
   /** Reports a dead letter to the supervisor. Without a supervisor, dead letters are only counted. */
@@ -701,7 +759,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     if (!this.#isOpen) return;
     const { storesResult, keyed } = this.#environment;
     try {
-      this.#delivery?.listener?.after(this.look(), true);
+      this.#delivery?.listener?.after(this.look(), true, true);
       if (keyed !== undefined) keyed.storeResult(this.look());
       else if (storesResult === true) this.#storeResult();
       this.#reportCancelledRetries(this.#stateSaver?.findCancelledRetries(this.#parts.engine, []) ?? []);
@@ -752,7 +810,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     if (effect !== '')
       return keys.get({ path: effect, identity: effectActor, isResumed: this.#parts.engine.isResuming });
     const delivery = this.#delivery;
-    return delivery === undefined ? keys.get(undefined) : `${delivery.eventId}.${++delivery.keyCount}`;
+    return delivery === undefined ? keys.get(undefined) : `${delivery.options.eventId}.${++delivery.keyCount}`;
   }
 
   forgetIdempotencyKey(taskPath: string): void {

@@ -52,8 +52,8 @@ import {
   onActorStart,
   parentActorOf,
   type Relay,
-  recordRejectedEvents,
   replaceLogic,
+  reportSelections,
   runningActorsOf,
   sendToParent,
   stopDescendants,
@@ -420,7 +420,7 @@ export const withBoundEffects = ({ machine, durable }: AnyDefinition): AnyStateM
   const cachedMachine = copies.get(cacheKey);
   if (cachedMachine !== undefined) return cachedMachine;
   const machineCopy = copyWithSafetyChecks(machine, unstoredFields, bindPlaceholders);
-  if (durable !== undefined) recordRejectedEvents(machineCopy);
+  reportSelections(machineCopy);
   const boundMachine = withEventReporting(machineCopy);
   boundMachineCache.set(machine, copies.set(cacheKey, boundMachine));
   return boundMachine;

@@ -161,22 +161,33 @@ export const createErrorEvent = (id: string, error: unknown) => ({
 export const hasUnguardedOnError = ({ _nodes }: AnyMachineSnapshot, id: string): boolean =>
   _nodes.some(({ transitions }) => transitions.get(`xstate.error.actor.${id}`)?.some(({ guard }) => !guard));
 
-/** The event of the most recent transition selection, if no transition was selected for it. */
-let lastRejectedEvent: AnyEventObject | undefined;
+/** Receives whether XState has selected a transition for an event. */
+export interface Selection {
+  readonly event: AnyEventObject | undefined;
+  hasTransition: boolean | undefined;
+}
 
-/** Makes a machine record its selections for `hasFailedAllGuards`, so that no guard has to run a second time. */
-export const recordRejectedEvents = (machine: AnyStateMachine): void => {
+let awaitedSelection: Selection | undefined;
+
+/** Fills in `selection` when its event is next sent to a machine. Pass `undefined` to stop waiting. */
+export const awaitSelection = (selection: Selection | undefined): void => {
+  awaitedSelection = selection;
+};
+
+/** Makes a machine serve `awaitSelection`, so that no guard has to run a second time. */
+export const reportSelections = (machine: AnyStateMachine): void => {
   const selectTransitions = machine.getTransitionData.bind(machine);
   machine.getTransitionData = (snapshot, event) => {
+    const selection = awaitedSelection;
     const transitions = selectTransitions(snapshot, event);
-    lastRejectedEvent = transitions.length === 0 ? event : undefined;
+    if (selection !== undefined && selection.event === event) selection.hasTransition ??= transitions.length > 0;
     return transitions;
   };
 };
 
-/** Returns whether an active state has transitions for the event just sent, and all their guards rejected it. */
-export const hasFailedAllGuards = (snapshot: AnyMachineSnapshot, event: AnyEventObject): boolean =>
-  event === lastRejectedEvent && isEventHandled(snapshot, event.type);
+/** Returns whether the event would take a transition now. Unlike `can`, this counts one that does nothing. */
+export const selectsTransition = (snapshot: AnyMachineSnapshot, event: AnyEventObject): boolean =>
+  snapshot.machine.getTransitionData(snapshot, event).length > 0;
 
 /** Returns whether an error handler would handle this event now. A catch-all `*` transition does not count. */
 export const handlesErrorEvent = (snapshot: AnyMachineSnapshot, event: AnyEventObject): boolean =>

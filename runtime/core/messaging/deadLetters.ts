@@ -72,6 +72,8 @@ export interface Addressee {
   readonly actor: string;
   /** The number of the child's run that received the message or would have, or 0 before the first start. */
   readonly incarnation: number;
+  /** The key, if the child hosts keyed actors. */
+  readonly key?: string | undefined;
 }
 
 const defaultLimit = 100;
@@ -88,9 +90,13 @@ export class DeadLetters {
     this.#metrics = metrics;
   }
 
-  add({ id, actor, incarnation }: Addressee, event: AnyEventObject, reason: string, stack?: string): void {
+  add({ id, actor, incarnation, key }: Addressee, event: AnyEventObject, reason: string, stack?: string): void {
     const letter = { atMs: this.#clock.now(), to: id, incarnation, event: summarizeEvent(event), reason };
-    this.#ringBuffer[this.#total % deadLettersMax] = stack === undefined ? letter : { ...letter, stack };
+    this.#ringBuffer[this.#total % deadLettersMax] = {
+      ...letter,
+      ...(key !== undefined && { key }),
+      ...(stack !== undefined && { stack }),
+    };
     this.#total++;
     this.#metrics.count('dead_letters_total', { actor, reason });
   }

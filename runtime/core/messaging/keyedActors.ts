@@ -98,6 +98,8 @@ export interface EventResult {
   readonly reply?: Uint8Array | undefined;
   /** The encoded state that the event produced. It is not persisted, so it may be missing when a request is retried. */
   readonly view?: unknown;
+  /** Set if the event counts as handled, although every guard rejected it. */
+  readonly isIgnored?: true | undefined;
 }
 
 /** A keyed actor and the collection that it belongs to. */

@@ -10,6 +10,7 @@ import {
   hasActiveTransition,
   isEventHandled,
   logicOf,
+  selectsTransition,
   stopChildSilently,
 } from '../machine/xstatePrivate.ts';
 import { sourceOfChild } from './actorSources.ts';
@@ -39,6 +40,7 @@ export interface RepairOptions {
 /** Carries out a repair, and returns false if it had no effect. */
 export const applyRepair = (repair: Repair, onRerun: RerunListener): boolean => {
   if ('rerun' in repair) return repair.rerun(onRerun);
+  if (!selectsTransition(repair.target.getSnapshot(), repair.event)) return false;
   if (repair.completedTask !== undefined) stopChildSilently(repair.completedTask, { status: 'done' });
   repair.target.send(repair.event);
   return true;

@@ -22,7 +22,6 @@ import { crashFields, UnitStateError } from '../../core/errors.ts';
 import type { DispatchOptions, DispatchResult } from '../../core/instance/dispatch.ts';
 import { exposeCaller } from '../../core/messaging/caller.ts';
 import type { EventOutcome, FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
-import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import type { ActorRouter } from '../../core/messaging/recipient.ts';
 import type { World } from '../../world/world.ts';
@@ -81,7 +80,7 @@ export interface ActivationHost {
   /** Keeps many busy actors from blocking the event loop. A singleton is only one actor, and needs none. */
   readonly timeSlices?: TimeSlices;
   /** Tells the supervisor that an event was not handled. */
-  readonly reportUndelivered: (event: AnyEventObject, reason: DeadLetterReason) => void;
+  readonly reportUndelivered: (failure: Pick<FailedEvent, 'event' | 'reason' | 'stack'>, key: string) => void;
 }
 
 export interface CommitDetails {
@@ -134,6 +133,8 @@ export class Activation<R extends Runner> {
   #releaseSuspectLock: (() => void) | undefined;
   #delayedCommit: DelayedCommit | undefined;
   #isDraining = false;
+  /** The actor's key, which is known once the record has been loaded. */
+  #key = '';
 
   constructor(options: ActivationOptions<R>) {
     this.#options = options;
@@ -257,12 +258,11 @@ export class Activation<R extends Runner> {
     if (dispatchFailures.length === 0) {
       host.world.log.error('actor_crashed', { unit: id, ...crashFields(error) });
       host.world.log.warn('actor_not_stored', { unit: id, reason: error.message });
-      for (const { event, reason } of letters) host.reportUndelivered(event, reason);
+      for (const letter of letters) host.reportUndelivered(letter, this.#key);
     }
     if (isResentDeadLetter(batch.sender)) return outcomes;
-    let key = token;
+    const key = this.#key;
     await this.#executeIfSpace(({ record }) => {
-      key = record.key;
       for (const letter of letters) record.heldFailures.commit(letter);
     });
     if (letters.some(({ eviction }) => eviction === undefined)) await host.deadLetters.addOrThrow(token, key, letters);
@@ -337,6 +337,7 @@ export class Activation<R extends Runner> {
   /** Starts using a loaded runner, and delivers the outbox events and dead letters that its record still holds. */
   #attachRunner(runner: R): void {
     this.runner = runner;
+    this.#key = runner.record.key;
     if (this.hasEnded) this.#discard(runner);
     else runner.record.flush();
   }
@@ -449,7 +450,12 @@ export class Activation<R extends Runner> {
     const { name, world } = this.#options.host;
     const { tracing } = world;
     const { traces, resent } = batch;
-    const options = { eventId: resent?.originalId ?? id, isResent: isResentInternalEvent(id) };
+    const options = {
+      eventId: resent?.originalId ?? id,
+      isResent: isResentInternalEvent(id),
+      needsTransition: isResentDeadLetter(id),
+      wantsReport: batch.onDispatched !== undefined,
+    };
     if (tracing === undefined || traces === undefined) return runner.dispatch(event, id, options, needsResults(batch));
     const run = () =>
       andThen(runner.dispatch(event, id, options, needsResults(batch)), (result) => {
@@ -485,6 +491,7 @@ export class Activation<R extends Runner> {
         // If the activation was aborted during the dispatch, the event is not to blame for the killed machine. Fail the
         // batch, so that the sender retries it with the next activation.
         if (this.hasEnded) throw this.#actorMovedError;
+        batch.onDispatched?.(dispatch);
         if (results !== undefined && dispatch.result !== undefined) results[index] = dispatch.result;
         const outcome = dispatch.outcome === true || this.#recordFailure(record, batch, index, dispatch, failures);
         if (outcome === undefined) heldIndex = index;
@@ -523,7 +530,7 @@ export class Activation<R extends Runner> {
     const outcome = failure?.reason ?? result.outcome;
     // A boolean outcome means handled or ignored, and a string is the reason for a dead letter.
     if (typeof outcome === 'string' && failure?.isExpected !== true)
-      host.reportUndelivered(batch.events[index] as AnyEventObject, outcome);
+      host.reportUndelivered(failure ?? { event: batch.events[index] as AnyEventObject, reason: outcome }, record.key);
     if (failure === undefined) return outcome;
     failures.push(failure);
     record.heldFailures.release(failure.id);
@@ -659,15 +666,15 @@ export class Activation<R extends Runner> {
 
   /** Reports work of the actor itself that has failed, such as a task or a timer, and stores its dead letter. */
   addOwnDeadLetter(record: ActorRecord, failure: Omit<FailedEvent, 'id'>): void {
-    const { event, reason } = failure;
-    this.#options.host.reportUndelivered(event, reason);
+    const { reason } = failure;
+    this.#options.host.reportUndelivered(failure, record.key);
     if (isStoredReason(reason)) this.addDeadLetter(record, { ...failure, isInternal: reason !== 'invalid' });
   }
 
   /** Stores the dead letters of the events that were still deferred when the actor finished. */
   addUnhandledEvents(record: ActorRecord, events: readonly AnyEventObject[]): void {
     for (const event of events) {
-      this.#options.host.reportUndelivered(event, 'stopped');
+      this.#options.host.reportUndelivered({ event, reason: 'stopped' }, record.key);
       this.addDeadLetter(record, { event: exposeCaller(event), reason: 'stopped', eviction: 'first' });
     }
   }

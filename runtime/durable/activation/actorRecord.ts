@@ -17,7 +17,7 @@ import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import { deferredEventsSuffix } from '../../core/state/durable.ts';
 import type { KeyedRecord, RecordSnapshot } from '../record.ts';
 import { ActorStore, recordKeyOf } from './actorStore.ts';
-import { type Batch, originalRequestOf } from './batch.ts';
+import { type Batch, eventIdOf, originalRequestOf } from './batch.ts';
 import { DeduplicationTable } from './deduplication.ts';
 import { EmittedEventLog, emittedEventsKeySuffix } from './emittedEvents.ts';
 import { isStoredReason } from './failedEvents.ts';
@@ -27,6 +27,7 @@ import { Outbox, type OutboxOptions } from './outbox.ts';
 import { isRequestSender } from './outcomes.ts';
 import { CrashMarks, crashMarksSuffix } from './quarantine.ts';
 import { RecentBatches, type SenderStatus } from './recentBatches.ts';
+import { isIgnoredRequest } from './requests/ignoredRequests.ts';
 import { RequestTable } from './requests/requestTable.ts';
 import { type PageStorage, StoredRequests } from './requests/storedRequests.ts';
 import { evidenceClockOf } from './retryWindow.ts';
@@ -254,9 +255,16 @@ export class ActorRecord {
   }
 
   /** Returns the reply and the resulting state for each event of a handled batch, as far as they are still known. */
-  findResults({ sender, sequence }: Batch): readonly EventResult[] {
-    const cachedResults = this.batches.findCachedResults(sender);
-    if (cachedResults !== undefined) return cachedResults;
+  findResults(batch: Batch): readonly EventResult[] {
+    return (
+      this.batches.findCachedResults(batch.sender) ??
+      this.#findStoredReplies(batch).map((result, index) =>
+        isIgnoredRequest(this.requests.ignored, eventIdOf(batch, index)) ? { ...result, isIgnored: true } : result,
+      )
+    );
+  }
+
+  #findStoredReplies({ sender, sequence }: Batch): readonly EventResult[] {
     if (!isRequestSender(sender)) return this.batches.findStoredResults(sender);
     const { reply } = this.requests.table?.detailsOf(sender) ?? {};
     return [{ reply: reply?.length ? reply : ((sequence && this.batches.findRequest(sequence)?.reply) ?? reply) }];

@@ -1,5 +1,6 @@
 /** A batch is a numbered list of events from one sender to one actor. It is delivered and retried as a whole. */
 import type { AnyEventObject } from 'xstate';
+import type { DispatchResult } from '../../core/instance/dispatch.ts';
 import type { ResentEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { EventOrigin } from '../../core/messaging/recipient.ts';
 import type { Fences } from './deduplication.ts';
@@ -63,6 +64,10 @@ export interface Batch {
   readonly scope?: string | undefined;
   /** The machine's input, in case this batch creates the actor. */
   readonly input?: unknown;
+  /** Whether the sender wants to know what the batch's only event did. Releases up to 0.7 ignore this. */
+  readonly wantsReport?: boolean | undefined;
+  /** Receives the result of each dispatch, with its report. Only the receiving process sets it. */
+  readonly onDispatched?: ((result: DispatchResult) => void) | undefined;
   /** The trace carrier of each event, or an empty string. Without this list, dispatches get no spans. */
   readonly traces?: readonly string[] | undefined;
 }

@@ -76,7 +76,7 @@ export const failureOf = (
     if (origins === undefined) return { ...failure, input, eviction: 'allowed' };
     return outcome === 'stopped' ? { ...failure, eviction: 'first' } : failure;
   }
-  // A singleton's dead letter was deleted when its event reached the inbox, so it has to be stored again.
+  // A dead letter that was moved into a singleton's inbox has been deleted, so it has to be stored again.
   if (isResentDeadLetter(id))
     return resent?.wasIgnored === true
       ? { ...letter, ...ignoredEventOf(definition, event, id) }

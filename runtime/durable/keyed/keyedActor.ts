@@ -14,6 +14,7 @@ import type { StoreValue } from '../../../storage/store.ts';
 import { canHavePages, pageToken } from '../../../storage/tokens.ts';
 import { Timeout } from '../../../timing/timeout.ts';
 import { UnitStateError } from '../../core/errors.ts';
+import { type DispatchResult, toReport } from '../../core/instance/dispatch.ts';
 import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import { warnOnce } from '../../options/warnings.ts';
@@ -168,7 +169,16 @@ export class KeyedActor implements DrainableActor {
         return { outcomes, isReused: true };
       return { outcomes, results: this.#resultsOf(machine, batch, outcomes) };
     };
-    return this.activation.handle(batch, { reply: toBatchResult, waiter });
+    if (wireBatch.wantsReport !== true) return this.activation.handle(batch, { reply: toBatchResult, waiter });
+    let dispatch: DispatchResult | undefined;
+    const onDispatched = (result: DispatchResult): void => {
+      dispatch = result;
+    };
+    const reply: typeof toBatchResult = (outcomes, machine, error) => ({
+      ...toBatchResult(outcomes, machine, error),
+      report: toReport(outcomes[0] ?? false, dispatch),
+    });
+    return this.activation.handle({ ...batch, onDispatched }, { reply, waiter });
   }
 
   /**

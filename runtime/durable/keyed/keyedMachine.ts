@@ -13,6 +13,7 @@ import { compareBytes } from '../../../protocol/bytes.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { Partition } from '../../../storage/actorStorage.ts';
 import type { ChildHooks } from '../../core/child/child.ts';
+import { type CrashSeries, isLoop, withCrash } from '../../core/child/crashSeries.ts';
 import { describeExit, type ExitReason, isAbnormal } from '../../core/child/exitReason.ts';
 import { crashFields, MachineStartError, toExitReason } from '../../core/errors.ts';
 import { type DispatchOptions, type DispatchResult, toCrashResult } from '../../core/instance/dispatch.ts';
@@ -39,6 +40,7 @@ import type { Batch } from '../activation/batch.ts';
 import { restartableTag } from '../activation/deadLetters.ts';
 import { isStoredReason } from '../activation/failedEvents.ts';
 import { isResentDeadLetter } from '../activation/outcomes.ts';
+import { withIgnoredRequest } from '../activation/requests/ignoredRequests.ts';
 import { catchUpRestartsMax, Restarts } from '../activation/restarts.ts';
 import { RecordTooLargeError, recordLimitOf, UnreadableRecordError } from '../record.ts';
 import type { HangWatchdog } from './hangWatch.ts';
@@ -58,6 +60,7 @@ export interface MachineHost extends ActivationHost {
   /** Returns when this process took over a partition, on the partition's clock. */
   readonly deployedAtMsOf: (partition: Partition) => number;
   readonly reportUnreadable: (id: string, reason: string) => void;
+  readonly reportCrashLoop: (series: CrashSeries) => void;
 }
 
 export interface KeyedMachineOptions {
@@ -92,6 +95,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
   /** Whether the previous owner hung while it started this new actor. */
   #hungAtStart = false;
   readonly #restarts = new Restarts();
+  #crashSeries: CrashSeries | undefined;
   /** Whether the machine has deferred events that it may be able to handle as soon as it starts. */
   #mayReplay: boolean;
   /** Why the last instance exited, which explains a failed start. */
@@ -210,14 +214,17 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     const hasView = isRunning && (outcome === true || this.record.exists);
     const view = hasView ? this.encodedView(this.record.version > previousVersion) : undefined;
     const stack = outcome === 'crashed' ? dispatchResult.stack : undefined;
-    return { outcome, error: dispatchResult.error, stack, result: { reply: reply.data, view } };
+    const { error, report } = dispatchResult;
+    const isIgnored = (outcome === true && reply.isIgnored) || undefined;
+    if (isIgnored) this.record.requests.ignored = withIgnoredRequest(this.record.requests.ignored, id);
+    return { outcome, error, stack, report, result: { reply: reply.data, view, isIgnored } };
   }
 
   /** Computes the error for a request to an actor that has finished, from its final state. */
   #rejectForFinishedActor(reply: PendingReply): void {
     const { host, id } = this.#options;
     try {
-      reply.after(this.view(), false);
+      reply.after(this.view(), false, false);
     } catch (error) {
       // Only log an error from the user's `errors` function: the request is refused anyway, and the machine has already
       // ended.
@@ -414,6 +421,9 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
       scheduleStart(0);
       return;
     }
+    const nowMs = host.world.clock.elapsed();
+    this.#crashSeries = withCrash(this.#crashSeries, reason, nowMs);
+    if (isLoop(this.#crashSeries, nowMs)) host.reportCrashLoop({ ...this.#crashSeries, key: this.key });
     const delayMs = this.#restarts.onCrashed(host, id, reason, host.settings.backoff);
     const type = reason.type === 'error' ? reason.at?.event : undefined;
     this.record.history?.recordFailure(this.#currentDispatch?.event ?? { type: type ?? '' }, describeExit(reason));

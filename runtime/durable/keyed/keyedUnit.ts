@@ -21,6 +21,7 @@ import { isInWatchedDispatch } from '../../core/instance/watchedDispatch.ts';
 import type { MachineView, Projection } from '../../core/machine/view.ts';
 import type { EventOutcome, ResentEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
+import { reportListenerOf } from '../../core/messaging/eventReports.ts';
 import type { CallOptions, CallResult, KeyedActors } from '../../core/messaging/keyedActors.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import type { Observer } from '../../core/runtimeWorld.ts';
@@ -120,8 +121,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
       onMissed: (token, count) =>
         this.#failureLog.warn('events_missed', { unit: `${context.id}/${token}`, count, reason: missedEventsReason }),
     });
-    const undelivered = (event: AnyEventObject, reason: DeadLetterReason) =>
-      hooks.undelivered?.(decodeValue(event) as AnyEventObject, reason);
+    const undelivered = (event: AnyEventObject, reason: DeadLetterReason, key: string) =>
+      hooks.undelivered?.(decodeValue(event) as AnyEventObject, reason, undefined, undefined, key);
     const deliver: DeliverBatch = (batch, attempts) => this.#route(batch, attempts) as Promise<BatchResult>;
     const onLongWait = settings.capacity === undefined ? () => warnAboutLongWait(settings.definition.name) : undefined;
     this.#router = new KeyedRouter(randomId(random), clock, deliver, undelivered, settings.capacity, onLongWait);
@@ -178,8 +179,10 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
           historyMs === undefined
             ? undefined
             : (token, { clock }, stored) => new ActorHistory({ ...history, clock }, token, stored),
-        reportUndelivered: (event, reason) => this.#hooks.undelivered?.(event, reason),
+        reportUndelivered: ({ event, reason, stack }, key) =>
+          this.#hooks.undelivered?.(event, reason, undefined, stack, key),
         onChanged: subject === undefined ? undefined : createChangePublisher(this, subject, world),
+        reportCrashLoop: (series) => this.#hooks.crashLooped?.(series),
         reportUnreadable: (unit, reason) => this.#reportUnreadable(unit, reason),
         reportInterrupted: (unit) => this.#failureLog.warn('task_interrupted', { unit, reason: interruptedReason }),
         reportFailure: (unit, error) => this.#reportFailure(unit, error),
@@ -291,7 +294,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const encoded = this.#encode(event);
     return encoded instanceof Error
       ? Promise.resolve('unsendable')
-      : this.#enqueue(token, key, encoded, { request, resent });
+      : this.#enqueue(token, key, encoded, { request, resent, onReport: reportListenerOf(event) });
   }
 
   /** Like `request`, but also resolves with the reply and the resulting state. */
@@ -303,12 +306,12 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     if (input instanceof Error) return { outcome: 'unsendable', reply: encodeError(input) };
     let result: CallResult | undefined;
     const onResult = ({ outcomes, results, isReused }: BatchResult, index: number): void => {
-      const { reply, view } = results?.[index] ?? {};
+      const { reply, view, isIgnored } = results?.[index] ?? {};
       const isViewLost = results !== undefined && view === undefined;
-      result = { outcome: outcomes[index] ?? false, reply, view, isReused, isViewLost };
+      result = { outcome: outcomes[index] ?? false, reply, view, isIgnored, isReused, isViewLost };
     };
     const call = { input, scope, onResult, fingerprint: request === undefined ? undefined : fingerprintOf(encoded) };
-    const outcome = await this.#enqueue(token, key, encoded, { request, call });
+    const outcome = await this.#enqueue(token, key, encoded, { request, call, onReport: reportListenerOf(event) });
     return result ?? { outcome };
   }
 

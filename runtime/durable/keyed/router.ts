@@ -19,6 +19,7 @@ import { type Deferred, deferred } from '../../../timing/promises.ts';
 import { Fifo } from '../../base/fifo.ts';
 import type { EventOutcome, ResentEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
+import type { ReportListener } from '../../core/messaging/eventReports.ts';
 import type { EventOrigin, StoredEvent } from '../../core/messaging/recipient.ts';
 import type { Batch } from '../activation/batch.ts';
 import { type Fences, StaleFenceError } from '../activation/deduplication.ts';
@@ -36,6 +37,7 @@ export type DeliverBatch = (request: BatchRequest, attempts: Attempts) => Promis
 type MutableBatch = { -readonly [Field in keyof BatchRequest]: BatchRequest[Field] };
 
 interface QueuedEvent {
+  readonly key: string;
   readonly event: AnyEventObject;
   readonly resolve: (outcome: EventOutcome) => void;
   readonly bytes: number;
@@ -53,9 +55,11 @@ interface QueuedEvent {
   /** Present if the event is a resent dead letter. */
   readonly resent?: ResentEvent | undefined;
   readonly traceparent?: string | undefined;
+  /** Present if the sender wants to know what the event did. Such an event gets a batch of its own. */
+  readonly onReport?: ReportListener | undefined;
 }
 
-type SendOptions = Pick<QueuedEvent, 'stored' | 'request' | 'call' | 'resent' | 'traceparent'>;
+type SendOptions = Pick<QueuedEvent, 'stored' | 'request' | 'call' | 'resent' | 'traceparent' | 'onReport'>;
 
 interface Call extends Pick<Batch, 'fingerprint' | 'input'> {
   /** Identifies the caller, whose request ids are kept apart from those of other callers. */
@@ -100,7 +104,7 @@ export class KeyedRouter {
   readonly #clock: Clock;
   readonly #deliver: DeliverBatch;
   /** Called for an event that got no outcome, or that did not fit into the queue. */
-  readonly #onUndelivered: (event: AnyEventObject, reason: DeadLetterReason) => void;
+  readonly #onUndelivered: (event: AnyEventObject, reason: DeadLetterReason, key: string) => void;
   /** Called for an event that got its outcome only after a long wait behind a backlog. */
   readonly #onLongWait: (() => void) | undefined;
   /** The queued events, by the token of their receiver. */
@@ -127,7 +131,7 @@ export class KeyedRouter {
     id: string,
     clock: Clock,
     deliver: DeliverBatch,
-    undelivered: (event: AnyEventObject, reason: DeadLetterReason) => void,
+    undelivered: (event: AnyEventObject, reason: DeadLetterReason, key: string) => void,
     capacity?: number,
     onLongWait?: () => void,
   ) {
@@ -156,19 +160,20 @@ export class KeyedRouter {
     token: string,
     key: string,
     event: AnyEventObject,
-    { stored, request, call, resent, traceparent }: SendOptions = {},
+    { stored, request, call, resent, traceparent, onReport }: SendOptions = {},
   ): Promise<EventOutcome> {
     const existingQueue = this.#queues.get(token);
     const bytes = estimatedBytesOf(event);
     const queuedAtMs = this.#clock.elapsed();
     if (stored === undefined && !this.#admission.admits(bytes, existingQueue?.size ?? 0)) {
-      this.#onUndelivered(event, 'overflow');
+      this.#onUndelivered(event, 'overflow', key);
       return Promise.resolve('overflow');
     }
     this.#admission.add(bytes);
     return new Promise((resolve) => {
       const queue = existingQueue ?? new Fifo();
       queue.put({
+        key,
         event,
         resolve,
         bytes,
@@ -179,6 +184,7 @@ export class KeyedRouter {
         call,
         resent,
         traceparent,
+        onReport,
       });
       if (existingQueue !== undefined) return;
       this.#queues.set(token, queue);
@@ -246,11 +252,12 @@ export class KeyedRouter {
 
   #succeed(queued: QueuedEvent, result: BatchResult, index: number): void {
     queued.call?.onResult(result, index);
+    queued.onReport?.(result.report);
     this.#complete(queued, result.outcomes[index] ?? false);
   }
 
   #fail(queued: QueuedEvent, reason: DeliveryFailure): void {
-    if (queued.stored === undefined || reason === 'unsendable') this.#onUndelivered(queued.event, reason);
+    if (queued.stored === undefined || reason === 'unsendable') this.#onUndelivered(queued.event, reason, queued.key);
     this.#complete(queued, reason);
   }
 
@@ -336,7 +343,7 @@ export class KeyedRouter {
    * them.
    */
   #createBatch(token: string, key: string, queued: readonly QueuedEvent[], first: number): MutableBatch {
-    const { request, call, stored, resent } = queued[0] as QueuedEvent;
+    const { request, call, stored, resent, onReport } = queued[0] as QueuedEvent;
     const batch: MutableBatch = {
       do: 'handle',
       token,
@@ -353,6 +360,7 @@ export class KeyedRouter {
     if (call?.input !== undefined) batch.input = call.input;
     if (resent?.input !== undefined) batch.input = resent.input;
     if (resent?.originalId !== undefined) batch.resent = { originalId: resent.originalId };
+    if (onReport !== undefined) batch.wantsReport = true;
     if (queued.some(isTraced)) batch.traces = queued.map(({ traceparent = '' }) => traceparent);
     if (stored === undefined) return batch;
     batch.origins = queued.flatMap((queuedEvent) =>
@@ -450,10 +458,12 @@ const takeBatch = (queue: Fifo<QueuedEvent>): readonly [QueuedEvent, ...QueuedEv
  * Whether an event can be sent together with `first`. Requests with an id are grouped only with other such requests.
  * Other events must have the same caller scope. An event that carries the actor's input must start a new batch.
  */
-const canShareBatch = (first: QueuedEvent, { request, call }: QueuedEvent): boolean =>
+const canShareBatch = (first: QueuedEvent, { request, call, onReport }: QueuedEvent): boolean =>
   first.request !== undefined
     ? request !== undefined
-    : request === undefined && call?.scope === first.call?.scope && call?.input === undefined;
+    : request === undefined &&
+      call?.scope === first.call?.scope &&
+      (call?.input ?? onReport ?? first.onReport) === undefined;
 
 const isTraced = ({ traceparent }: QueuedEvent): boolean => traceparent !== undefined;
 

@@ -10,6 +10,7 @@
 import type { AnyEventObject } from 'xstate';
 import { z } from 'zod';
 import { decodeCborKeepingBigints } from '../../../bus/codec.ts';
+import type { EventReport } from '../../../protocol/supervisor/verbs.ts';
 import type { CommitWaiter, Placement } from '../../../storage/actorStorage.ts';
 import { encodePlain } from '../../../storage/cborWriter.ts';
 import { MachineStartError } from '../../core/errors.ts';
@@ -32,6 +33,8 @@ export interface BatchResult {
   readonly results?: readonly EventResult[] | undefined;
   /** Whether the request id was already used for a different event. If so, the outcome is that of the earlier event. */
   readonly isReused?: boolean | undefined;
+  /** What the event did, if the batch has `wantsReport` and is not a retry. */
+  readonly report?: EventReport | undefined;
 }
 
 interface Address {
@@ -64,6 +67,7 @@ const requestSchema = z.discriminatedUnion('do', [
     resent: z.object({ originalId: z.string().optional() }).optional(),
     fences: z.record(z.string(), z.number()).optional(),
     wantsResults: z.boolean().optional(),
+    wantsReport: z.boolean().optional(),
     fingerprint: z.number().optional(),
     scope: z.string().optional(),
     input: z.unknown().optional(),
@@ -88,6 +92,7 @@ type WireResponse =
       readonly why?: EncodedOutcomes['why'];
       readonly results?: BatchResult['results'];
       readonly isReused?: BatchResult['isReused'];
+      readonly report?: BatchResult['report'];
       /**
        * The id of a write that is still in flight. The caller must wait for its acknowledgement before using the
        * result.
@@ -126,13 +131,14 @@ export const forwardRequest = async (
   if ('startFailure' in response) throw new MachineStartError(id, response.startFailure);
   if ('bytes' in response) throw new RecordTooLargeError(request.key, response.bytes);
   if ('overtaken' in response) throw new StaleFenceError(response.overtaken);
-  const { result, why, results, isReused, storedAs: pendingWriteId } = response;
+  const { result, why, results, isReused, report, storedAs: pendingWriteId } = response;
   if (pendingWriteId !== undefined) await placement.committed(pendingWriteId);
   if (request.do !== 'handle') return result;
   return {
     outcomes: decodeOutcomes({ answer: result as readonly boolean[], why }),
     results,
     isReused,
+    report,
   } satisfies BatchResult;
 };
 
@@ -174,14 +180,15 @@ export const serveForwarded = async (
 };
 
 /** Builds the response to a batch. Views are nested CBOR, so that a caller need not decode those that it ignores. */
-const toBatchResponse = ({ outcomes, results, isReused }: BatchResult): WireResponse => {
+const toBatchResponse = ({ outcomes, results, isReused, report }: BatchResult): WireResponse => {
   const { answer: result, why } = encodeOutcomes(outcomes);
-  if ((why ?? results ?? isReused) === undefined) return { result };
-  const encodedResults = results?.map(({ reply, view }) => ({
-    reply,
-    view: view === undefined ? view : encodePlain(view),
-  }));
-  return { result, why, results: encodedResults, isReused };
+  if ((why ?? results ?? isReused ?? report) === undefined) return { result };
+  const encodedResults = results?.map(({ reply, view, isIgnored }) => {
+    const encoded = { reply, view: view === undefined ? view : encodePlain(view) };
+    return isIgnored ? { ...encoded, isIgnored } : encoded;
+  });
+  const response = { result, why, results: encodedResults, isReused };
+  return report === undefined ? response : { ...response, report };
 };
 
 /**
@@ -196,7 +203,7 @@ const encodeWithinLimit = (response: WireResponse): Uint8Array => {
   if (firstViewIndex < 0) return data;
   return encodeWithinLimit({
     ...response,
-    results: results.with(firstViewIndex, { reply: results[firstViewIndex]?.reply }),
+    results: results.with(firstViewIndex, { ...results[firstViewIndex], view: undefined }),
   });
 };
 

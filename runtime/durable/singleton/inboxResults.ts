@@ -1,53 +1,75 @@
 /**
  * Tells a sender what became of an event in a singleton's inbox, whichever process handled it. A record holds the sequence
- * number of its last event, and lists the most recent events that failed, because a watcher may skip records.
+ * number of its last event, and lists the most recent events that failed or whose sender wants a report, because a
+ * watcher may skip records.
  */
 
+import type { EventReport } from '../../../protocol/supervisor/verbs.ts';
 import type { SingletonRecord } from '../../../storage/distributed/singleton/singletonRecord.ts';
 import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
+import type { StoreValue } from '../../../storage/store.ts';
 import type { ProgramContext } from '../../core/child/child.ts';
 import type { MachineView } from '../../core/machine/view.ts';
+import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 
-const failuresKey = 'singleton.failed';
-const failuresMax = 64;
+const listKey = 'singleton.failed';
+const listedEventsMax = 64;
+/** The list is written with every commit, so only its newest events keep their reports. */
+const reportsMax = 4;
 /**
  * How many commits a waiting sender buffers. The commit of its event may arrive before the sender learns the event's
  * sequence number.
  */
 const recentCommitsMax = 16;
 
-type Failure = { readonly seq: number; readonly reason: string };
-
-export interface InboxResult {
-  /** The first state that this process has seen after the event. */
-  readonly view: MachineView;
+export interface ListedEvent {
+  readonly seq: number;
   /** Why the event was not handled. */
-  readonly failure: string | undefined;
+  readonly reason?: string | undefined;
+  /** Set if the sender wants a report. Releases up to 0.7 set neither this nor `report`. */
+  readonly outcome?: EventOutcome | undefined;
+  readonly report?: EventReport | undefined;
 }
 
-const decodeFailures = ({ entries }: SingletonRecord): readonly Failure[] => {
-  const entry = entries[failuresKey];
-  return ((entry && decodeEntry(failuresKey, entry, () => {})) ?? []) as readonly Failure[];
+export interface InboxResult extends ListedEvent {
+  /** The first state that this process has seen after the event. */
+  readonly view: MachineView;
+}
+
+const decodeList = ({ entries }: SingletonRecord): readonly ListedEvent[] => {
+  const entry = entries[listKey];
+  return ((entry && decodeEntry(listKey, entry, () => {})) ?? []) as unknown as readonly ListedEvent[];
 };
 
 /**
- * Copies the list of failed events from `previous` to `next`. If `reason` is given, the last event of `next` is added
- * to the list.
+ * Copies the list from `previous` to `next`, and adds the last event of `next` if it has failed or is `reported`.
+ * @param reason why that event has failed
  */
-export const withFailures = (next: SingletonRecord, previous: SingletonRecord, reason?: string): SingletonRecord => {
-  let entry = previous.entries[failuresKey];
-  if (reason !== undefined && next.handled > previous.handled) {
-    const failures = [...decodeFailures(previous), { seq: next.handled, reason }];
-    entry = encodeEntry(failuresKey, failuresKey, failures.slice(-failuresMax));
+export const withResults = (
+  next: SingletonRecord,
+  previous: SingletonRecord,
+  reason: string | undefined,
+  reported: ListedEvent | undefined,
+): SingletonRecord => {
+  const seq = next.handled;
+  let entry = previous.entries[listKey];
+  if ((reason !== undefined || reported?.seq === seq) && seq > previous.handled) {
+    const newest: ListedEvent = { ...(reported?.seq === seq && reported), seq, ...(reason && { reason }) };
+    const list = [...decodeList(previous), newest]
+      .slice(-listedEventsMax)
+      .map(({ report, ...event }, index, { length }) =>
+        report && index >= length - reportsMax ? { ...event, report } : event,
+      );
+    entry = encodeEntry(listKey, listKey, list as StoreValue);
   }
-  return entry === undefined ? next : { ...next, entries: { ...next.entries, [failuresKey]: entry } };
+  return entry === undefined ? next : { ...next, entries: { ...next.entries, [listKey]: entry } };
 };
 
 /**
- * Removes the list of failures from a record's entries. Its sequence numbers would be wrong for the new inbox of a
- * restored singleton.
+ * Removes the list from a record's entries. Its sequence numbers would be wrong for the new inbox of a restored
+ * singleton.
  */
-export const withoutFailures = ({ [failuresKey]: _, ...entries }: SingletonRecord['entries']) => entries;
+export const withoutFailures = ({ [listKey]: _, ...entries }: SingletonRecord['entries']) => entries;
 
 const resultsBySystem = new WeakMap<object, Map<string, InboxResults>>();
 
@@ -83,7 +105,7 @@ export class InboxResults {
       const seq = await pendingSequence;
       for (;;) {
         const commit = recentCommits.find(({ record }) => record.handled >= seq);
-        if (commit !== undefined) return { view: commit.view, failure: findFailure(commit.record, seq) };
+        if (commit !== undefined) return { view: commit.view, ...findListedEvent(commit.record, seq) };
         signal.throwIfAborted();
         await new Promise<void>((resolve) => {
           wake = resolve;
@@ -95,8 +117,9 @@ export class InboxResults {
   }
 }
 
-const findFailure = (record: SingletonRecord, seq: number): string | undefined => {
-  const failures = decodeFailures(record);
-  const mayBeEvicted = failures.length === failuresMax && failures.every((failure) => failure.seq > seq);
-  return mayBeEvicted ? 'its outcome is no longer known' : failures.find((failure) => failure.seq === seq)?.reason;
+const findListedEvent = (record: SingletonRecord, seq: number): ListedEvent => {
+  const list = decodeList(record);
+  const mayBeEvicted = list.length === listedEventsMax && list.every((event) => event.seq > seq);
+  if (mayBeEvicted) return { seq, outcome: 'away', reason: 'its outcome is no longer known' };
+  return list.find((event) => event.seq === seq) ?? { seq };
 };

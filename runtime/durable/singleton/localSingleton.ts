@@ -25,6 +25,7 @@ import {
   type ResentEvent,
   toStoppedDeadLetter,
 } from '../../core/messaging/deadLetterQueue.ts';
+import { reportListenerOf } from '../../core/messaging/eventReports.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import type { Observer } from '../../core/runtimeWorld.ts';
 import type { PendingRecord } from '../activation/actorRecord.ts';
@@ -170,7 +171,7 @@ export class LocalSingleton implements ChildHandle {
     // A boolean outcome means handled or ignored, and a string is the reason for a dead letter.
     const reportOutcome = (outcome: EventOutcome): void => hooks.settled?.(event, typeof outcome === 'boolean');
     actor.lastOutcome = undefined;
-    const pendingOutcome = actor.handle(this.#createBatch(event));
+    const pendingOutcome = this.#handle(event, this.#createBatch(event));
     if (actor.lastOutcome !== undefined && !this.#store.isFailing) {
       // The dispatch was synchronous. A failure after it ends the actor, and is reported as this child's exit.
       pendingOutcome.catch(() => undefined);
@@ -224,7 +225,17 @@ export class LocalSingleton implements ChildHandle {
 
   #resendDeadLetter(event: AnyEventObject, sender: string, resent: ResentEvent | undefined): Promise<EventOutcome> {
     // If the actor ends first, the outcome is `away`, which means unknown, and the dead letter stays.
-    return this.#actor.handle({ sender, number: 1, events: [event], resent }).catch(() => 'away');
+    return this.#handle(event, { sender, number: 1, events: [event], resent }).catch(() => 'away');
+  }
+
+  /** Handles the batch of one event, and reports what it did if its sender has asked. */
+  #handle(event: AnyEventObject, batch: Batch): Promise<EventOutcome> {
+    const onReport = reportListenerOf(event);
+    if (onReport === undefined) return this.#actor.handle(batch);
+    return this.#actor.handleAndReport(batch).then(({ outcome, report }) => {
+      onReport(report);
+      return outcome;
+    });
   }
 
   #createBatch(...events: AnyEventObject[]): Batch {

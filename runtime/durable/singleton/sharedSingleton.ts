@@ -10,18 +10,18 @@
  */
 
 import type { AnyEventObject } from 'xstate';
+import { randomId } from '../../../protocol/bytes.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { Broker } from '../../../storage/broker.ts';
 import { isBrokerFailure } from '../../../storage/broker.ts';
 import type { SingletonRecord } from '../../../storage/distributed/singleton/singletonRecord.ts';
 import type {
-  InboxEvent,
   InboxHeaders,
   SingletonClaim,
   SingletonStore,
 } from '../../../storage/distributed/singleton/singletonStore.ts';
 import { singletonNameOf } from '../../../storage/embedded/singletonStore.ts';
-import { checksumBytes, decodeEntry, entryFromCbor } from '../../../storage/entries.ts';
+import { checksumBytes, entryFromCbor } from '../../../storage/entries.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 import { retry } from '../../../storage/retry.ts';
 import { deferred } from '../../../timing/promises.ts';
@@ -31,12 +31,13 @@ import type { ExitReason } from '../../core/child/exitReason.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
 import type { PersistedState } from '../../core/machine/persistedState.ts';
 import { type MachineView, storedStateToView } from '../../core/machine/view.ts';
-import type { DeadLetterSource, EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
+import type { DeadLetterSource, EventOutcome, ResentEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
+import { reportListenerOf } from '../../core/messaging/eventReports.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import type { Observer } from '../../core/runtimeWorld.ts';
 import { readFinalView } from '../../core/state/finished.ts';
-import { decodeState, decodeValue } from '../../core/state/values.ts';
+import { decodeState } from '../../core/state/values.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import { hungAfterMsDefault } from '../../watchdog/activityBoard.ts';
 import { mismatchedSignature } from '../activation/batch.ts';
@@ -51,16 +52,14 @@ import {
   eventKey,
   formatOrigin,
   formatResent,
-  hasSignature,
   inboxSender,
-  parseOrigins,
-  parseResent,
   singletonBytesMax,
   toActorRecord,
   toSingletonRecord,
   withRestoreGeneration,
 } from './compat.ts';
-import { InboxResults, withFailures } from './inboxResults.ts';
+import { handleInboxEvent } from './inboxEvents.ts';
+import { type InboxResult, InboxResults, type ListedEvent, withResults } from './inboxResults.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 import { withClockAhead, withTimersOnOwnClock } from './timerSkew.ts';
 
@@ -79,6 +78,8 @@ const headerBytes = 1_024;
  * process.
  */
 const firstStateTimeoutMs = 10_000;
+/** How long a sender waits for the result of its event. It covers a takeover. */
+const resultTimeoutMs = 5_000;
 
 interface OpenedStorage {
   readonly store: SingletonStore;
@@ -119,6 +120,11 @@ export class SharedSingleton implements ChildHandle {
   #committedView: MachineView | undefined;
   #observer: Observer | undefined;
   #exitReason: ExitReason | undefined;
+  /** The sequence number of the last event that any process has handled, and of the last dead letter moved from here. */
+  #handledSeq = 0;
+  #movedSeq = 0;
+  /** The waits for the results of events, which must not keep a stopped process alive. */
+  readonly #resultWaits = new Set<AbortController>();
 
   constructor(settings: SingletonSettings, capacity: number) {
     const { context, definition } = settings;
@@ -139,8 +145,8 @@ export class SharedSingleton implements ChildHandle {
       (storage) => {
         this.#storage = storage;
         this.#storageOpened.resolve(storage);
-        const request: DeadLetterSource['request'] = (_token, _key, event, id, resent) =>
-          this.#enqueue(event, { id: id && `${id}.1`, resent: resent && formatResent(resent) });
+        const request: DeadLetterSource['request'] = (_token, _key, event, sender, resent) =>
+          sender === undefined ? this.#enqueue(event) : this.#resend(event, sender, resent);
         this.deadLetters = { letters: storage.letters, definition, request };
         if (this.#exitReason === undefined) hooks.started();
         else void this.#releaseAndExit(this.#exitReason);
@@ -248,10 +254,11 @@ export class SharedSingleton implements ChildHandle {
     const name = this.#name;
     const consumerAbort = new AbortController();
     let committedRecord = withTimersOnOwnClock(name, claim.record, claim.clockAheadMs());
+    let reportedEvent: ListedEvent | undefined;
     const commit = (next: SingletonRecord, failure: string | undefined): Promise<void> => {
       const record = withClockAhead(
         name,
-        withFailures(next, committedRecord, failure),
+        withResults(next, committedRecord, failure, reportedEvent),
         committedRecord,
         claim.clockAheadMs(),
       );
@@ -284,7 +291,9 @@ export class SharedSingleton implements ChildHandle {
     if (context.completion === 'reset') this.#context = { ...context, completion: 'keep' };
     actor.start();
     await store.consume(claim.record.handled, consumerAbort.signal, async (event) => {
-      await this.#handle(actor, event);
+      await handleInboxEvent(actor, event, (result) => {
+        reportedEvent = { seq: event.seq, ...result };
+      });
       // If the record had no space even for the outcome, the event is a dead letter and must not be delivered again.
       if (committedRecord.handled < event.seq) await commit({ ...committedRecord, handled: event.seq }, 'crashed');
     });
@@ -293,23 +302,6 @@ export class SharedSingleton implements ChildHandle {
     if (reason?.type === 'normal')
       this.finalView = readFinalView(actor.record.store, this.id, this.#settings.definition);
     return reason;
-  }
-
-  /** Passes one inbox event to the actor, and resolves once its effect is committed. */
-  async #handle(actor: SingletonActor, inboxEvent: InboxEvent): Promise<void> {
-    const { seq, data, id, traceparent = '', settled = [id], resent } = inboxEvent;
-    const event = decodeValue(decodeEntry(eventKey, data, () => {})) as AnyEventObject | undefined;
-    if (event === undefined) this.#settings.hooks.undelivered?.({ type: 'unreadable' }, 'malformed');
-    await actor.handle({
-      sender: inboxSender,
-      number: seq,
-      events: event ? [event] : [],
-      origins: parseOrigins(id),
-      isPlainSend: !hasSignature(id),
-      resent: resent === undefined ? undefined : parseResent(resent),
-      settled: settled.flatMap(parseOrigins),
-      traces: [traceparent],
-    });
   }
 
   #onLeaseLost(): void {
@@ -341,6 +333,7 @@ export class SharedSingleton implements ChildHandle {
     this.#storage?.letters.close();
     await Promise.all(this.#pendingAppends);
     await this.#storage?.store.close();
+    for (const wait of this.#resultWaits) wait.abort();
     this.#settings.hooks.exited(reason);
   }
 
@@ -360,7 +353,61 @@ export class SharedSingleton implements ChildHandle {
    */
   async entrust(event: AnyEventObject, stored?: StoredEvent): Promise<boolean | undefined> {
     if (stored !== undefined) return this.receive(stored);
-    return this.#reportOutcome(event, await this.#enqueue(event));
+    const onReport = reportListenerOf(event);
+    if (onReport === undefined) return this.#reportOutcome(event, await this.#enqueue(event));
+    const append = this.#append(event, { wantsReport: true });
+    void this.#waitForResult(append).then((result) => {
+      if (result === undefined) return;
+      const { reason, report, outcome } = result;
+      const isUnreportedFailure = reason !== undefined && outcome !== 'away' && report?.effect !== 'failed';
+      onReport(isUnreportedFailure ? { effect: 'failed', reason } : report);
+    });
+    const position = await append;
+    return this.#reportOutcome(event, typeof position === 'number' || position);
+  }
+
+  /** Appends the event of a dead letter, and resolves with its outcome once that is committed. */
+  async #resend(event: AnyEventObject, sender: string, resent: ResentEvent = {}): Promise<EventOutcome> {
+    const headers = { id: `${sender}.1`, resent: formatResent(resent) };
+    if (this.#handledSeq < this.#movedSeq) return this.#moveToInbox(event, headers);
+    // The random part keeps the server from dropping the next attempt after a refusal as a duplicate.
+    const id = `${headers.id}.${randomId(this.#context.world.random)}`;
+    const append = this.#append(event, { ...headers, id, wantsReport: true });
+    const [position, result] = await Promise.all([append, this.#waitForResult(append)]);
+    if (typeof position === 'string') return position;
+    if (result === undefined) return this.#exitReason === undefined ? this.#moveToInbox(event, headers) : 'away';
+    reportListenerOf(event)?.(result.report);
+    // Releases up to 0.7 report no outcome. They store a new dead letter if necessary, which replaces this one.
+    return result.outcome ?? true;
+  }
+
+  /**
+   * Makes the inbox responsible for a dead letter's event, so that the letter can be removed. The inbox may be waiting
+   * for exactly that space in a full dead-letter queue.
+   */
+  async #moveToInbox(event: AnyEventObject, headers: InboxHeaders): Promise<EventOutcome> {
+    const position = await this.#append(event, headers);
+    if (typeof position === 'string') return position;
+    this.#movedSeq = position;
+    reportListenerOf(event)?.({ effect: 'queued' });
+    return true;
+  }
+
+  /** Resolves with undefined if the event is not appended, or is not handled in time and before this child exits. */
+  async #waitForResult(append: Promise<number | DeadLetterReason>): Promise<InboxResult | undefined> {
+    const { clock } = this.#context.world;
+    const wait = new AbortController();
+    const timer = clock.after(resultTimeoutMs, () => wait.abort());
+    const pendingSequence = append.then((position) => {
+      if (typeof position === 'number') return position;
+      throw new UnitStateError(this.id, `did not accept the event: ${position}`);
+    });
+    this.#resultWaits.add(wait);
+    // Whoever awaits `append` reports its failure.
+    const result = await this.#results.waitForResult(pendingSequence, wait.signal).catch(() => undefined);
+    this.#resultWaits.delete(wait);
+    clock.cancel(timer);
+    return result;
   }
 
   /** Appends an outbox event to the inbox. Resolves with whether it was stored, or undefined if it must be retried. */
@@ -409,7 +456,7 @@ export class SharedSingleton implements ChildHandle {
       this.#reportOutcome(event, outcome);
       throw new UnitStateError(this.id, `did not accept the event: ${outcome}`);
     });
-    const { view, failure } = await this.#results.waitForResult(pendingSequence, signal);
+    const { view, reason: failure } = await this.#results.waitForResult(pendingSequence, signal);
     if (failure !== undefined) throw new UnitStateError(this.id, `did not handle the event: ${failure}`);
     return view;
   }
@@ -475,6 +522,7 @@ export class SharedSingleton implements ChildHandle {
       (state && storedStateToView(definition.machine, decodeState(state), 'active'));
     if (view === undefined) return;
     this.storedState = state;
+    this.#handledSeq = record.handled;
     this.#committedView = view;
     this.#firstView.resolve(view);
     this.#results.onCommitted(record, view);

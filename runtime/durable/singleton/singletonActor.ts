@@ -6,6 +6,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { Bus } from '../../../bus/bus.ts';
 import { errorText } from '../../../protocol/errors.ts';
+import type { EventReport } from '../../../protocol/supervisor/verbs.ts';
 import type { Ownership } from '../../../storage/actorStorage.ts';
 import { singletonNameOf } from '../../../storage/embedded/singletonStore.ts';
 import type { Store } from '../../../storage/store.ts';
@@ -17,13 +18,12 @@ import type { ChildHandle, ChildHooks, ProgramContext } from '../../core/child/c
 import { type ExitReason, isAbnormal } from '../../core/child/exitReason.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { toExitReason } from '../../core/errors.ts';
-import type { DispatchResult } from '../../core/instance/dispatch.ts';
+import { type DispatchResult, toReport } from '../../core/instance/dispatch.ts';
 import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
-import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import type { RuntimeWorld } from '../../core/runtimeWorld.ts';
 import { type ActorIncarnationOptions, createActorIncarnation } from '../../isolation/isolatedUnit.ts';
 import type { Backoff } from '../../options/backoff.ts';
-import { Activation } from '../activation/activation.ts';
+import { Activation, type ActivationHost } from '../activation/activation.ts';
 import { ActorRecord, type PendingRecord, type RecordOptions } from '../activation/actorRecord.ts';
 import type { Awaitable } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
@@ -72,6 +72,11 @@ export interface SingletonActorOptions
   readonly onEnding: () => void;
 }
 
+export interface ReportedOutcome {
+  readonly outcome: EventOutcome;
+  readonly report: EventReport | undefined;
+}
+
 const outboxPollMs = 50;
 
 export class SingletonActor implements MachineOwner {
@@ -111,12 +116,12 @@ export class SingletonActor implements MachineOwner {
     this.#options = options;
     this.#mayFollowDeath = options.mayFollowDeath;
     this.#ownership = withMachineProcesses(options.ownership, () => this.#deathCount);
-    const host = {
+    const host: ActivationHost = {
       waits: this.waits,
       world,
       router,
       deadLetters,
-      reportUndelivered: (event: AnyEventObject, reason: DeadLetterReason): void => hooks.undelivered?.(event, reason),
+      reportUndelivered: ({ event, reason, stack }) => hooks.undelivered?.(event, reason, undefined, stack),
       definition,
       name: definition.name,
       poisonIsolator: getPoisonMessageIsolator(world.clock),
@@ -234,6 +239,26 @@ export class SingletonActor implements MachineOwner {
   /** Handles one event, and resolves once its effect is committed. @throws if the event must be delivered again */
   handle(batch: Batch): Promise<EventOutcome> {
     return this.activation.handle(batch, { reply: ([outcome = false]) => outcome });
+  }
+
+  /**
+   * Like `handle`, but also finds out what the event did.
+   * @param beforeCommit may add to the event's commit. If that is too large, it is called again without a record.
+   */
+  handleAndReport(
+    batch: Batch,
+    beforeCommit?: (result: ReportedOutcome, record: ActorRecord | undefined) => void,
+  ): Promise<ReportedOutcome> {
+    let dispatch: DispatchResult | undefined;
+    const onDispatched = (result: DispatchResult): void => {
+      dispatch = result;
+    };
+    const reply = ([outcome = false]: readonly EventOutcome[], runner: SingletonMachine | undefined) => {
+      const result = { outcome, report: toReport(outcome, dispatch) };
+      beforeCommit?.(result, runner?.record);
+      return result;
+    };
+    return this.activation.handle({ ...batch, onDispatched }, { reply });
   }
 
   /** Stores an emitted event with the state, for listeners in all processes. */

@@ -74,6 +74,8 @@ export interface InboxHeaders {
   readonly settled?: readonly string[] | undefined;
   /** Describes the dead letter from which the event was resent. Releases up to 0.7 omit and ignore it. */
   readonly resent?: string | undefined;
+  /** Whether the sender waits to learn what the event did. Releases up to 0.7 omit and ignore it. */
+  readonly wantsReport?: boolean | undefined;
 }
 
 export interface InboxEvent extends InboxHeaders {
@@ -99,6 +101,7 @@ export interface SingletonClaim extends Ownership {
 
 const settledHeader = 'Isochron-Settled';
 const resentHeader = 'Isochron-Resent';
+const reportHeader = 'Isochron-Report';
 /** How long an append to the inbox is retried. Electing a new stream leader takes less time. */
 const enqueueTimeoutMs = 8_000;
 const openTimeoutMs = 20_000;
@@ -211,11 +214,15 @@ export class SingletonStore {
    * Appends an event to the inbox, after this process's earlier ones. After `unknown`, the event may or may not be
    * stored.
    */
-  enqueue(data: Uint8Array, { id, traceparent, settled, resent }: InboxHeaders = {}): Promise<EnqueueOutcome> {
+  enqueue(
+    data: Uint8Array,
+    { id, traceparent, settled, resent, wantsReport }: InboxHeaders = {},
+  ): Promise<EnqueueOutcome> {
     const headers = {
       ...(traceparent && { traceparent }),
       ...(settled && { [settledHeader]: settled.join(' ') || '-' }),
       ...(resent && { [resentHeader]: resent }),
+      ...(wantsReport && { [reportHeader]: '1' }),
     };
     const message = { data, headers };
     // Events with an id bypass the queue: an outbox already sends one at a time, and resent dead letters are unordered.
@@ -447,6 +454,7 @@ export class SingletonStore {
           traceparent: message.header('traceparent'),
           settled: message.header(settledHeader)?.split(' '),
           resent: message.header(resentHeader),
+          wantsReport: Boolean(message.header(reportHeader)),
         });
         from = message.seq + 1;
       }

@@ -137,6 +137,17 @@ describe('a token', () => {
     ]);
   });
 
+  test('is granted for the current epoch by default, even just after the epoch has begun', {
+    tags: 'slow',
+  }, async () => {
+    const cluster = await startSimulatedCluster({});
+    const epoch = cluster.epochNow(first) + 1;
+    while (cluster.epochNow(first) < epoch) await cluster.clock.advance(1);
+    await cluster.clock.advance(2);
+    for (const grantee of [{ device }, { devicePseudonym: '0'.repeat(24) }])
+      expect(await ask(cluster, first, 'mat.grant', grantee)).toMatchObject({ mat: { epoch } });
+  });
+
   test('that cannot be decoded is reported as malformed', async () => {
     const cluster = await shared();
     expect(await verdict(cluster, first, 'not base64!')).toBe('malformed');

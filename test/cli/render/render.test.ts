@@ -1,7 +1,7 @@
 /** Tests the rendering of text, durations, bars, tables, trees, log lines, statecharts and messages. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { handlesEvent, stateLines } from '../../../cli/commands/actors/stateOutline.ts';
+import { stateLines } from '../../../cli/commands/actors/stateOutline.ts';
 import { fieldsText, messageJson } from '../../../cli/commands/actors/tail.ts';
 import { renderLog } from '../../../cli/commands/cluster/logs.ts';
 import type { Paint } from '../../../cli/output.ts';
@@ -280,22 +280,10 @@ describe('a statechart outline', () => {
     ]);
   });
 
-  it.each<[boolean, string, unknown, string]>([
-    [true, 'go', 'idle', 'the current state'],
-    [false, 'go', { busy: 'b' }, 'another state'],
-    [true, 'stop', { busy: 'b' }, 'the root'],
-    [true, 'b.x', { busy: 'b' }, 'a wildcard in a child state'],
-  ])('reports %s for the event %s in %j, handled by %s', (isNamed, type, value) => {
-    const { states } = definition;
-    const busy = { ...states.busy, states: { a: {}, b: { on: { 'b.*': 'a' } } } };
-    expect(handlesEvent({ on: { stop: 'idle' }, states: { ...states, busy } }, value, type)).toBe(isNamed);
-  });
-
   it.each([[null], [7], [{}], [{ states: [] }], [{ states: { x: 'y' } }]])(
     'tolerates the malformed definition %j',
     (strange) => {
       expect(Array.isArray(stateLines(strange, 'x', unpainted))).toBe(true);
-      expect(handlesEvent(strange, 'x', 'y')).toBe(false);
     },
   );
 });

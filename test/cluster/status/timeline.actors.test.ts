@@ -1,7 +1,7 @@
 /** Actor restarts in the timeline and in the web UI's warnings. */
 import { expect, test } from 'vitest';
-import { actorProblemOf } from '../../../cluster/status/actorProblems.ts';
 import { Timeline } from '../../../cluster/status/timeline.ts';
+import { actorProblemOf } from '../../../protocol/supervisor/problems.ts';
 import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { buildActorRows } from '../../../visualizer/webUi/tree/rows.ts';
 import { childOf, nodeOf, viewOf } from '../../support/cluster/clusterViews.ts';

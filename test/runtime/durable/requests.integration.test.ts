@@ -246,7 +246,7 @@ test('the CLI lists, resends and discards stored dead letters', async () => {
   expect((await call('--kept')).stdout).toMatch(/NUMBER[\s\S]*Zoë +crashed +\{"type":"book","seats":0\}/);
   const { letters } = JSON.parse((await call('--kept', '--key', 'Zoë', '--json')).stdout);
   expect((await call('--resend', 'all')).code).toBe(1);
-  expect((await call('--resend', String(letters[0].number), '--data', '{"seats":4}')).stdout).toBe(
+  expect((await call('--resend', String(letters[0].number), '--data', '{"seats":4}')).stdout).toContain(
     '1 dead letter handled\n',
   );
   expect((await system.actor(flight, 'Zoë').snapshot()).context.free).toBe(96);

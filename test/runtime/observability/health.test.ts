@@ -147,12 +147,16 @@ describe('readiness checks', () => {
 
   it('the tree check passes when every child is running or permanently down', () => {
     const units = [unit('n/a', 'running'), unit('n/b', 'stopped'), unit('n/c', 'failed')];
-    expect(checkTree(unit('n', 'running', units))).toEqual({ name: 'tree', ready: true });
+    expect(checkTree(unit('n', 'running', units))).toEqual({
+      name: 'tree',
+      ready: true,
+      problems: ['n/c has failed and will not be restarted'],
+    });
   });
 
   it.each(['starting', 'restarting', 'stopping'] as const)('the tree check fails while a child is %s', (status) => {
     const tree = unit('n', 'restarting', [unit('n/a', 'running', [unit('n/b', status)])]);
-    expect(checkTree(tree)).toEqual({ name: 'tree', ready: false, reason: `n/b ${status}` });
+    expect(checkTree(tree)).toMatchObject({ name: 'tree', ready: false, reason: `n/b ${status}` });
   });
 
   it('the tree check fails when the tree has stopped or is starting', () => {

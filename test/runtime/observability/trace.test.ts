@@ -217,7 +217,7 @@ describe('a node with an SDK', () => {
       event: { type: 'count' },
     });
     await clock.settle();
-    expect(await asking).toEqual({ done: true });
+    expect(await asking).toMatchObject({ done: true });
     const [asked, answered] = [spans.one('ask actor.send'), spans.one('answer actor.send')];
     const handled = spans.all().filter(({ name }) => / count$/.test(name));
     expect(handled.map(({ attributes }) => attributes['isochron.event'])).toEqual(['count']);

@@ -34,11 +34,11 @@ const system = await createSystem({ tree, nats: { servers: process.argv[2] } });
 console.log(await system.actor(order, 'a').send({ type: 'pay' }));
 await system.stop();`;
 
-test('threads and processes start from a single-file bundle', async () => {
+const runBundled = async (source: string) => {
   // Use a directory from which the native packages can be resolved, because they are not bundled.
   const dir = mkdtempSync(join(root, 'node_modules', '.bundled-'));
   try {
-    writeFileSync(join(dir, 'app.mjs'), program);
+    writeFileSync(join(dir, 'app.mjs'), source);
     const bundle = await rolldown({
       input: join(dir, 'app.mjs'),
       platform: 'node',
@@ -47,11 +47,30 @@ test('threads and processes start from a single-file bundle', async () => {
     });
     const file = join(dir, 'out.mjs');
     await bundle.write({ file, format: 'esm', codeSplitting: false });
-    const { status, stdout, stderr } = spawnSync(process.execPath, [file], { encoding: 'utf8' });
-    expect([status, stdout], stderr).toEqual([0, 'local/thread thread running\nlocal/process process running\n']);
+    return spawnSync(process.execPath, [file], { encoding: 'utf8', timeout: 20_000, killSignal: 'SIGKILL' });
   } finally {
     rmSync(dir, { recursive: true });
   }
+};
+
+test('threads and processes start from a single-file bundle', async () => {
+  const { status, stdout, stderr } = await runBundled(program);
+  expect([status, stdout], stderr).toEqual([0, 'local/thread thread running\nlocal/process process running\n']);
+});
+
+test.each([
+  ['thread', 'await main();'],
+  ['process', 'await main();'],
+  ['thread', 'setTimeout(main, 300);'],
+])('a bundle whose %s would restart the application with `%s` fails and names the guard', async (isolation, start) => {
+  const definitions = program.slice(0, program.indexOf('if (isMainThread'));
+  const child = `actor(ear, { isolation: '${isolation}' })`;
+  const tree = `defineSupervisor({ name: 'app', strategy: 'one_for_one', intensity: 0, children: [${child}] })`;
+  const { status, stderr } = await runBundled(
+    `${definitions}const main = () => createSystem({ tree: ${tree}, staysUp: true });\n${start}`,
+  );
+  expect(stderr).toContain('in a bundle, call createSystem only if');
+  expect(status).toBe(1);
 });
 
 test('the runtime-only package needs only XState, even for NATS, and names any missing optional package', async () => {

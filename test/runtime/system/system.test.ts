@@ -252,7 +252,8 @@ describe('actors', () => {
 
   test('only operable events can be sent', async () => {
     const { ask } = await startSystem();
-    for (let i = 0; i < 3; i++) expect(await ask('actor.send', { id, event: { type: 'count', by: 1 } })).toEqual(done);
+    for (let i = 0; i < 3; i++)
+      expect(await ask('actor.send', { id, event: { type: 'count', by: 1 } })).toMatchObject(done);
     expect(await ask('actor.snapshot', { id })).toMatchObject({ value: 'high', context: { count: 3 } });
     for (const type of ['reset', 'nothing', 'xstate.stop', 'xstate.init', '*']) {
       expect(await ask('actor.send', { id, event: { type } })).toEqual({ code: 'NOT_OPERABLE' });

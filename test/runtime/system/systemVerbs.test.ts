@@ -125,7 +125,7 @@ test('a singleton on a broker can be inspected', async () => {
   expect(await call('actor.snapshot', { id: 'one/sole', key: undefined })).toMatchObject({ actor: 'tenant' });
 });
 
-test('an event that crashes a temporary actor is reported as sent, and the tree reports the crash', async () => {
+test('an event that crashes a temporary actor is reported as failed, and the tree reports the crash', async () => {
   const { start, settle, clock } = createDeployment();
   const crash = (): never => {
     throw new Error('boom');
@@ -137,6 +137,7 @@ test('an event that crashes a temporary actor is reported as sent, and the tree 
   const bus = connectOperator(hub, clock);
   expect(await settle(bus.ask('one', 'actor.send', { id: 'one/temp', event: { type: 'boom' } }))).toEqual({
     done: true,
+    report: { effect: 'failed', reason: 'crashed', error: 'boom' },
   });
   expect(await settle(bus.ask('one', 'supervisor.tree', {}))).toMatchObject({
     detachedCrashes: [{ id: 'one/temp', supervisorId: 'one', exit: { type: 'error' } }],

@@ -9,10 +9,11 @@ import {
   restartsOf,
   skewOf,
   type TimedEpoch,
+  totalRestartsOf,
 } from '../../../cluster/status/view.ts';
 import type { Router } from '../router.svelte.ts';
 import { cpuText, fileSizeText, timeOfDay, withSign } from '../text.ts';
-import { activityOf, totalRestartsOf, usageOf } from '../tree/rows.ts';
+import { activityOf, usageOf } from '../tree/rows.ts';
 import { type Axis, computeTicks } from './axis.ts';
 import { mainActorIdOf } from './warnings.ts';
 

@@ -56,8 +56,9 @@ export const clusterWarnings = (
       fix: fixText(fix, (command) => ['isochron', ...command].join(' ')),
     };
   });
-  // The health report already covers nodes that are not running.
-  const isInHealthReport = ({ id, status }: ActorRow): boolean => !id.includes('/') && status !== 'running';
+  // The health report already covers nodes that are not running, and crash loops.
+  const isInHealthReport = ({ id, status, problem }: ActorRow): boolean =>
+    id.includes('/') ? allFindings.some(({ cause }) => cause.endsWith(`${id} ${problem?.text}`)) : status !== 'running';
   const actorLevelWarnings = actorWarnings(rows.filter((row) => !isInHealthReport(row))).map((warning) => {
     const node = view.nodes.find(({ name }) => name === warning.name);
     return node === undefined ? warning : { ...warning, id: mainActorIdOf(node) };

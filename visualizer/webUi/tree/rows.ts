@@ -1,6 +1,7 @@
 /** Flattens the supervision trees of all nodes into table rows. */
-import { type ActorProblem, actorProblemOf } from '../../../cluster/status/actorProblems.ts';
-import { type ClusterView, type NodeView, nodeStatusOf, restartsOf } from '../../../cluster/status/view.ts';
+
+import { type ClusterView, type NodeView, nodeStatusOf, totalRestartsOf } from '../../../cluster/status/view.ts';
+import { type ActorProblem, actorProblemOf } from '../../../protocol/supervisor/problems.ts';
 import type { ProcessUsage, TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { durationSummary } from '../text.ts';
 
@@ -93,13 +94,6 @@ const nodeStateText = (node: NodeView): string => {
   const lagMs = node.tree?.loopLagMs ?? 0;
   return lagMs < lagThresholdMs ? activity : `${activity}, event loop lag ${durationSummary(lagMs)}`;
 };
-
-const descendantRestarts = ({ children }: TreeNode): number =>
-  children.reduce((sum, child) => sum + child.restarts + descendantRestarts(child), 0);
-
-/** Counts the restarts of a node's process, plus those of its actors since the process started. */
-export const totalRestartsOf = (node: NodeView): number =>
-  restartsOf(node) + (node.tree === undefined ? 0 : descendantRestarts(node.tree));
 
 /** Returns a node's memory and CPU use. The host measures a local node even if it does not respond. */
 export const usageOf = ({ tree, process }: NodeView): ProcessUsage | undefined => tree?.usage ?? process?.usage;

@@ -4,6 +4,7 @@
  */
 import type { PageChanges } from '../../../../storage/actorStorage.ts';
 import type { StoreValue } from '../../../../storage/store.ts';
+import { type IgnoredRequests, ignoredRequestsSuffix } from './ignoredRequests.ts';
 import { type InlineTable, inlineRowBytes } from './inlineFormat.ts';
 import { currentSlots, everWrittenSlots, storedLength } from './pagedQueue.ts';
 import { rowBytes } from './requestRow.ts';
@@ -49,6 +50,7 @@ const readPages = async (storage: PageStorage | undefined, slots: readonly numbe
 export class StoredRequests {
   /** The request table. Undefined until the actor's first request, or until `load` has read the table's pages. */
   table: RequestTable | undefined;
+  ignored: IgnoredRequests;
   readonly #storage: PageStorage | undefined;
   /** The table's page metadata, as of the last page write. Undefined while the whole table is inside the record. */
   #pagedTable: PagedTable | undefined;
@@ -59,6 +61,7 @@ export class StoredRequests {
   constructor(storage: PageStorage | undefined, takeEntry: (suffix: string) => StoreValue | undefined) {
     this.#storage = storage;
     this.#pagedTable = takeEntry(pagedTableKeySuffix) as PagedTable | undefined;
+    this.ignored = takeEntry(ignoredRequestsSuffix) as IgnoredRequests;
     const outcomes = takeEntry(outcomesSuffix);
     const details = takeEntry(detailsSuffix);
     if (outcomes !== undefined) this.table = new RequestTable({ outcomes, details } as InlineTable);
@@ -84,6 +87,7 @@ export class StoredRequests {
   clear(): void {
     this.#releasePages();
     this.table = undefined;
+    this.ignored = undefined;
   }
 
   /** Probes every slot for a page. This also finds the pages of a record that was damaged or removed by force. */
@@ -140,6 +144,7 @@ export class StoredRequests {
   }
 
   serialize(addEntry: (suffix: string, value: StoreValue | undefined) => void): void {
+    addEntry(ignoredRequestsSuffix, this.ignored);
     if (this.#pagedTable !== undefined) addEntry(pagedTableKeySuffix, this.table?.toPaged() ?? this.#pagedTable);
     else if (this.table !== undefined) {
       const { outcomes, details } = this.table.toInline();

@@ -179,15 +179,15 @@ describe('an actor', () => {
 describe('send', () => {
   it('delivers an operable event and records it in the audit log', async () => {
     const { code, stdout } = await cli.call('send', 'validator-1/epoch', 'operator.calibrate');
-    expect([code, stdout]).toEqual([0, 'sent operator.calibrate to validator-1/epoch\n']);
+    expect([code, stdout]).toEqual([0, expect.stringMatching(/^sent operator\.calibrate to validator-1\/epoch: /)]);
     const sending = await until('the audit', async () => (await audited()).find(({ verb }) => verb === 'actor.send'));
     expect(sending).toMatchObject({ node: 'validator-1', id: 'validator-1/epoch', event: 'operator.calibrate' });
   });
 
-  it('warns when the current state does not handle the event', async () => {
+  it('says when the current state does not handle the event', async () => {
     const { code, stdout, stderr } = await cli.call('send', 'validator-1/membership', 'operator.verify');
-    expect([code, stdout]).toEqual([0, 'sent operator.verify to validator-1/membership\n']);
-    expect(stderr).toMatch(/^the actor was in the state '\w+', which does not handle operator\.verify\n$/);
+    expect([code, stderr]).toEqual([0, '']);
+    expect(stdout).toMatch(/did not accept operator\.verify: the actor does not handle it in the state '\w+'/);
   });
 
   it('takes data from a file, from stdin and from the command line', async () => {

@@ -65,7 +65,10 @@ test('one command repairs 200 actors after an outage, and none is charged twice'
   expect(await call('inspect', 'subscription', '--key', 'c7')).toContain('charge  failed');
 
   isDown = false;
-  expect(await call('dead-letters', 'subscription', '--resend', 'all')).toBe('200 dead letters handled\n');
+  expect(JSON.parse(await call('dead-letters', 'subscription', '--resend', 'all', '--json'))).toMatchObject({
+    handled: 200,
+    left: 0,
+  });
   await until(
     'all payments',
     async () => (await system.keys(subscription, { state: 'paid' })).total === 200 || undefined,

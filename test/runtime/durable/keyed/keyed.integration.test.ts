@@ -80,10 +80,10 @@ test('the CLI lists, inspects and sends to keyed actors without a cluster', asyn
   expect((await ask('ps', '--keyed', 'page')).split('\n')).toEqual(expect.arrayContaining(['Zoë 7', 'a']));
   const found = JSON.parse(await ask('inspect', 'office-0/page', '--key', 'Zoë 7', '--json'));
   expect(found.snapshot).toMatchObject({ value: 'quiet', context: { numbers: [1] } });
-  expect(await ask('send', 'office-0/page', 'arm', '--key', 'a')).toBe('sent arm to office-0/page (key a)\n');
+  expect(await ask('send', 'office-0/page', 'arm', '--key', 'a')).toContain('sent arm to office-0/page (key a): ');
   // All processes give the same reply, so the command does not have to name one.
   expect(await ask('inspect', 'page', '--key', 'Zoë 7')).toMatch(/^state +quiet$/m);
-  expect(await ask('send', 'page', 'arm', '--key', 'Zoë 7')).toMatch(/^sent arm to office-\d\/page \(key Zoë 7\)\n$/);
+  expect(await ask('send', 'page', 'arm', '--key', 'Zoë 7')).toMatch(/^sent arm to office-\d\/page \(key Zoë 7\): /);
   expect((await cli.call('send', 'page', 'turn', '--key', 'a', '--nats', server.url)).stderr).toContain('`operable`');
   await cli.close();
 });

@@ -1,8 +1,8 @@
 /** Tests which actors are reported as having a problem, and why. */
 import { expect, it } from 'vitest';
-import { actorProblemOf } from '../../../cluster/status/actorProblems.ts';
 import { healthReportOf } from '../../../cluster/status/health.ts';
 import type { ProgramEnvelope } from '../../../protocol/programs/reports.ts';
+import { actorProblemOf } from '../../../protocol/supervisor/problems.ts';
 import { actorWarnings, clusterWarnings } from '../../../visualizer/webUi/overview/warnings.ts';
 import { buildRows } from '../../../visualizer/webUi/programs/runs.ts';
 import { buildActorRows } from '../../../visualizer/webUi/tree/rows.ts';

@@ -1,11 +1,11 @@
 /**
- * Pure rules that detect problems with individual actors, for `doctor` and the web UI. Cluster-wide rules are in
- * `view.ts`.
+ * Pure rules that detect problems with individual actors. `status`, `doctor`, the probes and the web UI all use them.
+ * Cluster-wide rules are in `cluster/status/health.ts`.
  */
-import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
+import type { TreeNode } from './verbs.ts';
 
 export interface ActorProblem {
-  /** The severity: 1 for a recent restart, 2 for a backlog, 3 for a blocked actor and 4 for one that is down. */
+  /** The severity: 1 for a recent restart, 2 for a backlog, 3 for a blocked actor and 4 for one that is down or keeps crashing. */
   readonly rank: 1 | 2 | 3 | 4;
   /** The text that follows the actor's name, such as `is blocked: 3 messages queued`. */
   readonly text: string;
@@ -26,12 +26,21 @@ const killReportWindowMs = 60_000;
 /** Exit reasons that are intentional and need no report. */
 const intentionalExits: readonly string[] = ['normal', 'shutdown'];
 
+/** Matches the state that a supervised child shows while the events of some of its actors cannot be handled. */
+export const waitingStatusPattern = /events for \d+ wait: /;
+
 /** @param previousMailboxSize the mailbox size a minute ago, or undefined if it is unknown */
 export const actorProblemOf = (actor: TreeNode, previousMailboxSize?: number): ActorProblem | undefined => {
-  const { status, restarts, mailbox, oldestMs = 0, uptimeMs, lastExit, killedBy } = actor;
+  const { status, restarts, mailbox, oldestMs = 0, uptimeMs, lastExit, killedBy, crashLoop, state } = actor;
   const reasonSuffix = lastExit === undefined ? '' : `: ${lastExit.detail ?? lastExit.type}`;
   if (status === 'failed') return { rank: 4, text: `has failed and will not be restarted${reasonSuffix}` };
+  if (crashLoop !== undefined) {
+    const { key, count, detail, durationMs } = crashLoop;
+    const keyText = key === undefined ? '' : ` for the key '${key}'`;
+    return { rank: 4, text: `keeps crashing${keyText}, ${count} times so far: ${detail}`, sinceMs: durationMs };
+  }
   if (status === 'restarting') return { rank: 4, text: `is down and restarting${reasonSuffix}` };
+  if (waitingStatusPattern.test(state)) return { rank: 3, text: `is blocked: ${state}` };
   if (oldestMs > blockedAfterMs) return { rank: 3, text: `is blocked: ${queuedText(mailbox)}`, sinceMs: oldestMs };
   if (previousMailboxSize !== undefined && mailbox >= growingMailboxMin && mailbox > 2 * previousMailboxSize)
     return { rank: 2, text: `cannot keep up: ${queuedText(mailbox)}, up from ${previousMailboxSize} a minute ago` };
@@ -45,3 +54,34 @@ export const actorProblemOf = (actor: TreeNode, previousMailboxSize?: number): A
 };
 
 const queuedText = (count: number): string => (count === 1 ? '1 message queued' : `${count} messages queued`);
+
+export interface TreeProblem {
+  readonly actor: TreeNode;
+  /** A sentence that begins with the actor's id. */
+  readonly text: string;
+  /** Whether the actor is not doing its work. Otherwise it is only slow, or has recovered. */
+  readonly isFailure: boolean;
+}
+
+const withDescendants = (tree: TreeNode): readonly TreeNode[] => [tree, ...tree.children.flatMap(withDescendants)];
+
+/** Returns the problems of all actors in these trees, most severe first. */
+export const problemsOf = (trees: readonly TreeNode[]): readonly TreeProblem[] =>
+  trees
+    .flatMap(withDescendants)
+    .flatMap((actor) => {
+      // A root is `restarting` whenever one of its children is, and that child is listed.
+      const isRoot = actor.actor === 'node' && actor.children.length > 0;
+      const problem = isRoot ? undefined : actorProblemOf(actor);
+      return problem === undefined ? [] : { actor, ...problem };
+    })
+    .sort((a, b) => b.rank - a.rank)
+    .map(({ actor, text, rank }) => ({ actor, text: `${actor.id} ${text}`, isFailure: rank > 2 }));
+
+/** A cluster's components have their own checks for actors that are down or blocked, but not for these. */
+export const crashLoopsOf = (tree: TreeNode): readonly TreeProblem[] =>
+  problemsOf([tree]).filter(({ actor }) => actor.crashLoop !== undefined);
+
+/** Returns the arguments of the `isochron` command that shows the cause of an actor's problem. */
+export const inspectCommandOf = ({ id, crashLoop }: TreeNode): string[] =>
+  crashLoop?.key === undefined ? ['inspect', id] : ['inspect', id, '--key', crashLoop.key];

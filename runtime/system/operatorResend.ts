@@ -1,0 +1,90 @@
+/**
+ * Serves `actor.resend`: resends a dead letter, and replies with what its event did. A task or job counts as handled as
+ * soon as it has started again, so the reply also waits briefly for its result.
+ */
+import type { AnyEventObject } from 'xstate';
+import { errorText } from '../../protocol/errors.ts';
+import type { EventReport, Rerun } from '../../protocol/supervisor/verbs.ts';
+import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
+import { pollUntil } from '../../timing/waiting.ts';
+import type { StoredDeadLetter } from '../core/messaging/deadLetterQueue.ts';
+import { requestReport } from '../core/messaging/eventReports.ts';
+import { restartableTag } from '../durable/activation/deadLetters.ts';
+import { tokenOf } from '../durable/record.ts';
+import { DeadLetterQueue, LetterNotFoundError } from '../durable/requests.ts';
+import { withoutSecrets } from '../observability/log/redact.ts';
+import type { RunningTree } from './runningTree.ts';
+
+interface ResendRequest {
+  readonly id: string;
+  readonly letter: number;
+  readonly waitMs?: number | undefined;
+}
+
+const pollIntervalMs = 25;
+
+/** @throws an error with the code `NOT_FOUND` */
+export const resendAsOperator = async (
+  tree: RunningTree,
+  { id, letter: number, waitMs = 0 }: ResendRequest,
+  mend: (event: AnyEventObject) => AnyEventObject,
+) => {
+  const { letters, definition } = tree.deadLettersOf(id);
+  const letter = await letters.find(number);
+  if (letter === undefined) throw new LetterNotFoundError(definition.name, number);
+  const queue = new DeadLetterQueue(() => tree.deadLettersOf(id));
+  const isJob = letter.reason === 'failed';
+  const after = waitMs > 0 && (isJob || letter.isInternal) ? await findLastNumber(queue, letter) : undefined;
+  const event = mend(letter.event);
+  let report: EventReport | undefined;
+  const release = requestReport(event, (received) => {
+    report = received;
+  });
+  const outcome = await queue.resend(number, () => event).finally(release);
+  const reply = { ...outcome, ...(report && { report }) };
+  if (outcome.outcome !== 'handled' || !(isJob || report?.effect === 'rerun')) return reply;
+  if (after === undefined) return { ...reply, rerun: stillRunning };
+  const findResult = async () => (await findFailure(queue, letter, after)) ?? findCompletion(tree, id, letter, report);
+  // The letter has been resent, so a failure to follow its task must not fail the request.
+  const rerun = await pollUntil(tree.clock, findResult, { intervalMs: pollIntervalMs, timeoutMs: waitMs }).catch(
+    (error: unknown): Rerun => ({ ...stillRunning, error: withoutSecrets(errorText(error)) }),
+  );
+  return { ...reply, rerun: rerun ?? stillRunning };
+};
+
+const stillRunning: Rerun = { status: 'running' };
+
+/** Returns the number of the newest dead letter of the same actor. */
+const findLastNumber = async (queue: DeadLetterQueue, { key, number }: StoredDeadLetter): Promise<number> => {
+  const newer = (await queue.list({ key, after: number })).letters.at(-1);
+  return newer === undefined ? number : findLastNumber(queue, newer);
+};
+
+const findFailure = async (
+  queue: DeadLetterQueue,
+  { key }: StoredDeadLetter,
+  after: number,
+): Promise<Rerun | undefined> => {
+  const { letters } = await queue.list({ key, after });
+  const letter = letters.find(({ isInternal, reason }) => isInternal || reason === 'failed');
+  return letter && { status: 'failed', letter: letter.number, error: withoutSecrets(letter.error ?? letter.reason) };
+};
+
+/** A task has finished once its actor has left the state, or has no unfinished task left. */
+const findCompletion = async (
+  tree: RunningTree,
+  id: string,
+  { key }: StoredDeadLetter,
+  report: EventReport | undefined,
+): Promise<Rerun | undefined> => {
+  const actors = tree.child(id).current?.unit?.byKey;
+  const stored = await actors?.reading.inspect(tokenOf(actors.definition.name, key));
+  const readSingleton = async () => tree.look(id);
+  // A singleton has no state while it restarts after another failure, whose dead letter the next poll finds.
+  const view = actors === undefined ? await readSingleton().catch(() => undefined) : stored?.view;
+  // The dead letter of a job that has failed again is about to arrive.
+  if (view === undefined || view.tags.has(restartableTag)) return undefined;
+  const hasMoved = report !== undefined && stateText(view.value) !== stateText(report.from);
+  const hasFinished = view.status === 'done' || hasMoved || stored?.pending?.children.length === 0;
+  return hasFinished ? { status: 'finished', value: view.value } : undefined;
+};

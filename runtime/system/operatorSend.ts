@@ -1,0 +1,133 @@
+/** Serves `actor.send`: delivers an operator's event to any kind of actor, and replies with what it did. */
+import type { AnyEventObject } from 'xstate';
+import { reportText } from '../../protocol/supervisor/reportText.ts';
+import type { EventReport } from '../../protocol/supervisor/verbs.ts';
+import { deferred } from '../../timing/promises.ts';
+import type { RequestError } from '../core/definition/replies.ts';
+import { UnitStateError } from '../core/errors.ts';
+import { withCaller } from '../core/messaging/caller.ts';
+import { requestReport } from '../core/messaging/eventReports.ts';
+import type { CallResult } from '../core/messaging/keyedActors.ts';
+import { isRejectedAtStart } from '../durable/keyed/queries/initialView.ts';
+import { tokenOf } from '../durable/record.ts';
+import { decodeCallReply, toPublicOutcome } from '../durable/requests.ts';
+import type { World } from '../world/world.ts';
+import type { RunningTree } from './runningTree.ts';
+
+interface OperatorEvent {
+  readonly id: string;
+  readonly key?: string | undefined;
+  readonly event: AnyEventObject;
+  readonly waitMs?: number | undefined;
+}
+
+interface KeyedEvent extends OperatorEvent {
+  readonly key: string;
+}
+
+/** How long the reply waits for an event that is queued. It is well below the timeouts that callers commonly use. */
+const defaultWaitMs = 800;
+
+/** @throws UnitStateError if the actor is not running, or if a keyed actor or singleton does not accept the event */
+export const sendAsOperator = async (
+  tree: RunningTree,
+  world: World,
+  { id, key, event: sent, waitMs = defaultWaitMs }: OperatorEvent,
+) => {
+  if (tree.child(id).current === undefined) throw new UnitStateError(id, 'is not running');
+  const event = withCaller({ ...sent }, undefined);
+  const report = await (key === undefined
+    ? sendToChild(tree, id, event, waitMs)
+    : sendToKeyedActor(tree, world, { id, key, event }));
+  const isIgnored = report?.effect === 'rejected' || report?.effect === 'unhandled';
+  return { done: true as const, ...(isIgnored && { ignored: true as const }), ...(report && { report }) };
+};
+
+const sendToChild = async (
+  tree: RunningTree,
+  id: string,
+  event: AnyEventObject,
+  waitMs: number,
+): Promise<EventReport | undefined> => {
+  // The event may crash a temporary child, which is then no longer in the tree.
+  const { current, baseDefinition } = tree.child(id);
+  if (current?.unit?.byKey !== undefined) throw new UnitStateError(id, 'hosts keyed actors: specify a key');
+  const reported = deferred<EventReport | undefined>();
+  const release = requestReport(event, reported.resolve);
+  // An event that never reaches the machine gets no report. A crash does, and that report includes the error.
+  const unsubscribe = tree.notices.hear(id, (notice) => {
+    if (notice.type === 'deadLetter' && notice.event === event && notice.reason !== 'crashed')
+      reported.resolve({ effect: 'failed', reason: notice.reason });
+  });
+  const timedOut = deferred<EventReport>();
+  const timer = tree.clock.after(waitMs, () => timedOut.resolve({ effect: 'queued' }));
+  try {
+    const result = tree.destination(id).send(event);
+    // Wait until a singleton has stored the event or its effect, so that a successful reply means the event is durable.
+    const isSingleton = baseDefinition.kind === 'program' && baseDefinition.definition.isSingleton;
+    const isRefused = isSingleton && result instanceof Promise && !(await result);
+    const report = await Promise.race([reported.promise, timedOut.promise]);
+    if (!isRefused) return report;
+    const cause = report?.error === undefined ? ', or did not acknowledge it in time' : `: ${reportText(report)}`;
+    throw new UnitStateError(id, `did not accept the event ${event.type}${cause}`);
+  } finally {
+    tree.clock.cancel(timer);
+    unsubscribe();
+    release();
+  }
+};
+
+const sendToKeyedActor = async (
+  tree: RunningTree,
+  world: World,
+  request: KeyedEvent,
+): Promise<EventReport | undefined> => {
+  await checkFirstEvent(tree, world, request);
+  const { id, key, event } = request;
+  const actors = tree.actorsOf(id);
+  const { name, errors = {} } = actors.definition;
+  const token = tokenOf(name, key);
+  let report: EventReport | undefined;
+  const release = requestReport(event, (received) => {
+    report = received;
+  });
+  try {
+    // An `errors` entry makes failed guards a refusal, but only a request evaluates it.
+    const result: CallResult = Object.hasOwn(errors, event.type)
+      ? await actors.call(token, key, event)
+      : { outcome: await actors.request(token, key, event) };
+    if (result.outcome === true) return report;
+    throw new UnitStateError(id, describeFailure(`the event ${event.type} for the key '${key}'`, result, report));
+  } finally {
+    release();
+  }
+};
+
+/** Only a rejected event is safe to send again: a failed one can be resent as a dead letter, and a late one may arrive. */
+const describeFailure = (eventText: string, result: CallResult, report: EventReport | undefined): string => {
+  const { outcome, reason } = toPublicOutcome(result.outcome);
+  if (outcome === 'unknown')
+    return `did not acknowledge ${eventText} in time. It may still be handled, so check the state before you send it again`;
+  if (outcome === 'failed')
+    return `failed to handle ${eventText} (${reason})${report?.error ? `: ${report.error}` : ''}; see its dead letters`;
+  const cause = (decodeCallReply(result) as RequestError | undefined)?.code ?? (report && reportText(report));
+  return `did not accept ${eventText}${cause === undefined ? '' : `: ${cause}`}`;
+};
+
+/**
+ * Rejects an event that a new keyed actor would not accept, without starting that actor. Once started, an actor with an
+ * initial timer or task is stored, so a mistyped key would leave one behind.
+ */
+const checkFirstEvent = async (tree: RunningTree, world: World, { id, key, event }: KeyedEvent): Promise<void> => {
+  const { definition, reading: storedActors } = tree.actorsOf(id);
+  // A record that cannot be read here may still exist, so its owner decides.
+  const isNew = await storedActors.peek(tokenOf(definition.name, key)).then(
+    (view) => view === undefined,
+    () => false,
+  );
+  if (isNew && isRejectedAtStart(definition, key, world, event))
+    throw new UnitStateError(
+      id,
+      `did not accept the event ${event.type} for the key '${key}': that key has no actor, and none was created`,
+    );
+};
