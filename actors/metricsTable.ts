@@ -1,6 +1,6 @@
 /** The metrics of a node: those of the runtime, plus those of the node's own actors. */
 
-import { componentNames } from '../protocol/health.ts';
+import { componentNames, serviceNames } from '../protocol/health.ts';
 import { authorisationExpiryMs } from '../protocol/membership/expiry.ts';
 import type { FactReader } from '../runtime/core/messaging/facts.ts';
 import { counter, gauge, type MetricTable, runtimeMetrics } from '../runtime/observability/metrics/metricsTable.ts';
@@ -31,6 +31,10 @@ export const nodeMetrics = {
   health: gauge(
     'Status of a component: 0 ok, 1 unknown, 2 warning, 3 failed. A node reports its own checks, and `up` reports the whole cluster.',
     { component: componentNames },
+  ),
+  failures_tolerated: gauge(
+    'How many further machines can fail without stopping a service, or -1 if that is unknown. Validators and `up` report it.',
+    { service: serviceNames },
   ),
   keys_agreed_total: counter('Keys derived from radio channel measurements shared by this validator and a device.'),
   agreements_refused_total: counter(

@@ -11,12 +11,22 @@ import { connectJetStream, type StreamOptions } from '../storage/jetstream/conne
 import { openStoreCopy } from '../storage/sqlite/copyStore.ts';
 import type { Clock } from '../timing/clock.ts';
 import { UsageError } from './errors.ts';
-import { clusterPaths, readClusterFiles, readClusterMembership, readNkey, tlsOption } from './files/clusterFiles.ts';
+import {
+  type ClusterFiles,
+  clusterPaths,
+  readClusterFiles,
+  readClusterMembership,
+  readMembership,
+  readNkey,
+  tlsOption,
+} from './files/clusterFiles.ts';
 import { type NodeConfigJson, nodeConfigSchema } from './files/configSchema.ts';
 import { nodePaths } from './files/nodeFiles.ts';
 import { readValidatedJson } from './files/read.ts';
+import { withOwnServerFirst } from './files/servers/addresses.ts';
 import { readCurrentServers } from './files/servers/currentServers.ts';
-import { hostStoreKey, jetStreamServers, replicaCountFor } from './files/servers/serverFile.ts';
+import { configuredServerNames, hostStoreKey, readServerFile } from './files/servers/serverFile.ts';
+import { storageServers } from './files/servers/storageServers.ts';
 import { type Caller, findCluster } from './findCluster.ts';
 import { clusterNameOf, probeServerInfo } from './host/servers/serverInfo.ts';
 import type { CommandLogin } from './serverLogin.ts';
@@ -34,15 +44,21 @@ export const readNodeConfig = (dir: string): NodeConfigJson =>
 /** @throws FileError */
 export const validatorStoreLogin = (dir: string, config: NodeConfigJson): StoreLogin => {
   const { url, servers: allServers = [url], tls } = config.nats;
-  const servers = jetStreamServers(config, dir, allServers);
+  const { snapshot } = readMembership(nodePaths(dir).membership, config);
+  const knownUrls = withOwnServerFirst(allServers, readServerFile(dir)?.url);
+  const { replicas, urls } = storageServers(snapshot, configuredServerNames({ config, dir }), knownUrls);
   return {
-    servers: servers.join(),
+    servers: urls.join(),
     seed: readNkey(nodePaths(dir).memberKey).seed,
     ...tlsOption(dir, tls),
     cluster: config.cluster,
-    replicas: replicaCountFor(servers),
+    replicas,
   };
 };
+
+/** @throws FileError */
+export const clusterReplicaCount = (files: ClusterFiles): number =>
+  storageServers(readClusterMembership(files).snapshot, configuredServerNames(files), []).replicas;
 
 /** Returns the directories of a cluster's members that are on this machine. */
 export const listNodeDirs = (dir: string): readonly { readonly dir: string; readonly role: string }[] =>
@@ -72,7 +88,7 @@ export const clusterStoreLogin = async (
       .filter((node) => node.role === 'validator' && existsSync(nodePaths(node.dir).memberKey))
       .map((node) => readNkey(nodePaths(node.dir).memberKey).seed),
   ];
-  const shared = { servers, ...tlsOption(dir, nats.tls), cluster, replicas: replicaCountFor(nats.servers ?? []) };
+  const shared = { servers, ...tlsOption(dir, nats.tls), cluster, replicas: clusterReplicaCount(files) };
   for (const seed of seeds) if (await isAccepted({ ...shared, seed })) return { ...shared, seed };
   throw new UsageError(
     `${dir} has no key for the cluster's stored actors; run this command on a validator's machine, with that node's directory`,

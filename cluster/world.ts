@@ -23,7 +23,7 @@ import { tracedBus } from '../bus/traced.ts';
 import { type DatagramTransport, invalidUdpAddressMessage, openUdp, parseUdpAddress } from '../bus/udp.ts';
 import { toHex } from '../protocol/bytes.ts';
 import { IsochronError } from '../protocol/errors.ts';
-import { validatorNamesOf } from '../protocol/membership/types.ts';
+import { type Snapshot, validatorNamesOf } from '../protocol/membership/types.ts';
 import { readShareHeader } from '../protocol/tokens/groupKey.ts';
 import { type VerbRequest, verbs } from '../protocol/verbs.ts';
 import { logBusStatus } from '../runtime/observability/log/busStatus.ts';
@@ -46,7 +46,8 @@ import { UsageError } from './errors.ts';
 import { tlsOption } from './files/clusterFiles.ts';
 import { type NodeFiles, nodePaths } from './files/nodeFiles.ts';
 import { readBytes } from './files/read.ts';
-import { jetStreamServers, readServerFile, replicaCountFor } from './files/servers/serverFile.ts';
+import { configuredServerNames, readServerFile } from './files/servers/serverFile.ts';
+import { storageServers } from './files/servers/storageServers.ts';
 import { readLogLevel } from './logs/logLevel.ts';
 import { StorageHealth } from './storageHealth.ts';
 
@@ -65,6 +66,8 @@ interface OpenedNode {
   readonly reconnect: NatsBus['reconnect'];
   /** Calls the listener with the server's `host:port` whenever JetStream can commit again after losing its quorum. */
   readonly onQuorumRegained: (listener: (server: string) => void) => void;
+  /** Makes the JetStream connection use the servers and the replica count of this membership. */
+  readonly followMembership: (membership: Pick<Snapshot, 'members'>) => void;
   /** Drains the bus, then closes the store and the log. */
   close(): Promise<void>;
 }
@@ -162,6 +165,7 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
     storageHealth,
     reconnect: (servers) => natsBus.reconnect(servers),
     onQuorumRegained: (listener) => quorumListeners.push(listener),
+    followMembership: followStorageServers(files, serverUrls, jetStream),
     close,
   };
 };
@@ -198,11 +202,25 @@ const createJetStream = (
   onQuorumChange: JetStreamSettings['onQuorumChange'],
 ) => {
   if (config.role !== 'validator') return undefined;
-  const servers = jetStreamServers(config, dir, splitServerUrls(serverUrls));
+  const servers = splitServerUrls(serverUrls);
   const login = { servers, node: config.name, seed: memberSeed, ...tlsOption(dir, config.nats.tls) };
-  // The replica count comes from the configuration, because the delivery service needs it before any server is
-  // reachable.
-  return new SharedJetStream({ ...login, replicas: replicaCountFor(servers), onQuorumChange }, clock);
+  return new SharedJetStream({ ...login, replicas: 1, onQuorumChange }, clock);
+};
+
+/** Applies the node's membership to its JetStream connection, and returns a function that applies a later one. */
+const followStorageServers = (
+  files: NodeFiles,
+  serverUrls: string,
+  jetStream: SharedJetStream | undefined,
+): OpenedNode['followMembership'] => {
+  if (jetStream === undefined || files.config.nats.servers === undefined) return () => undefined;
+  const configuredNames = configuredServerNames(files);
+  const follow: OpenedNode['followMembership'] = (membership) => {
+    const { replicas, urls } = storageServers(membership, configuredNames, splitServerUrls(serverUrls));
+    jetStream.followCluster(urls, replicas);
+  };
+  follow(files.snapshot);
+  return follow;
 };
 
 interface UdpContext {

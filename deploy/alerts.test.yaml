@@ -307,3 +307,32 @@ tests:
           - exp_labels: { severity: warning, cluster: site, instance: v2, component: deliveries }
             exp_annotations:
               summary: "v2 cannot determine the status of deliveries; isochron status shows why"
+
+  - interval: 1m
+    input_series:
+      - series: 'isochron_failures_tolerated{cluster="exposed", instance="v1", service="storage"}'
+        values: "0x15"
+      - series: 'isochron_failures_tolerated{cluster="exposed", instance="v1", service="time"}'
+        values: "2x15"
+      - series: 'isochron_failures_tolerated{cluster="safe", instance="v1", service="storage"}'
+        values: "1x15"
+      - series: 'isochron_failures_tolerated{cluster="safe", instance="v1", service="time"}'
+        values: "2x15"
+      - series: 'isochron_failures_tolerated{cluster="pair", instance="v1", service="storage"}'
+        values: "0x15"
+      - series: 'isochron_failures_tolerated{cluster="pair", instance="v1", service="time"}'
+        values: "1x15"
+      - series: 'isochron_failures_tolerated{cluster="unknown", instance="v1", service="storage"}'
+        values: "-1x15"
+      - series: 'isochron_failures_tolerated{cluster="unknown", instance="v1", service="time"}'
+        values: "-1x15"
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: IsochronStorageNotRedundant
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: exposed }
+            exp_annotations:
+              summary: "The storage of exposed may not survive a failed machine; isochron status shows why"
+          - exp_labels: { severity: warning, cluster: unknown }
+            exp_annotations:
+              summary: "The storage of unknown may not survive a failed machine; isochron status shows why"

@@ -107,6 +107,16 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot determine the status of {{ $labels.component }}; isochron status shows why"
 
+      # The time survives two failures if servers run on three machines. The value -1 means unknown.
+      - alert: IsochronStorageNotRedundant
+        expr: |-
+          max by (cluster) (isochron_failures_tolerated{service="storage"}) < 1
+            unless max by (cluster) (isochron_failures_tolerated{service="time"}) >= 0 < 2
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The storage of {{ $labels.cluster }} may not survive a failed machine; isochron status shows why"
+
       - alert: IsochronNoMember
         expr: isochron_ready{check="member"} == 0
         for: 1m

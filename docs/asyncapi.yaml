@@ -5260,6 +5260,71 @@ components:
               warning:
                 description: A risk that the operator should know of, although the check passes.
                 type: string
+              placement:
+                description: Where the stored data is.
+                type: object
+                properties:
+                  validatorSet:
+                    type: string
+                    description: The ranks of the validators for which this placement was observed.
+                  isSettled:
+                    type: boolean
+                    description: Whether no server is joining or leaving, and no replica is moving.
+                  canRunAlone:
+                    type: boolean
+                    description: Whether the nats-servers are recent enough to shrink to one server.
+                  groups:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        replicas:
+                          type: integer
+                        holders:
+                          type: array
+                          items:
+                            type: string
+                      required:
+                        - replicas
+                        - holders
+                    description: The distinct Raft groups. `holders` has the validator of each replica that is up to date.
+                  hosts:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        validator:
+                          type: string
+                        host:
+                          type: string
+                      required:
+                        - validator
+                        - host
+                    description: The machine of each server.
+                  working:
+                    type: array
+                    items:
+                      type: string
+                    description: The validators whose servers can take replicas.
+                  soleHolders:
+                    type: array
+                    items:
+                      type: string
+                    description: The validators that may have the only copy of some data.
+                required:
+                  - validatorSet
+                  - isSettled
+                  - canRunAlone
+                  - groups
+                  - hosts
+                  - working
+                  - soleHolders
+              sharesServer:
+                description: Whether all nodes use one nats-server.
+                type: boolean
+              threshold:
+                description: The number of validators that must sign a token.
+                type: integer
             required:
               - name
               - ready

@@ -341,6 +341,38 @@ paths:
                   settling:
                     type: boolean
                     description: Whether any check is still pending, for example because a node has just started.
+                  tolerance:
+                    type: object
+                    properties:
+                      failures:
+                        type: object
+                        propertyNames:
+                          type: string
+                          enum:
+                            - time
+                            - tokens
+                            - ledger
+                            - storage
+                            - deliveries
+                        additionalProperties:
+                          anyOf:
+                            - type: integer
+                            - type: "null"
+                        required:
+                          - time
+                          - tokens
+                          - ledger
+                          - storage
+                          - deliveries
+                        description: How many further machines can fail without stopping each service, or null if that is unknown.
+                      copies:
+                        anyOf:
+                          - type: integer
+                          - type: "null"
+                        description: The number of running machines that have the least replicated data.
+                    required:
+                      - failures
+                      - copies
                   optionalComponents:
                     description: The components that only some clusters have, such as `radios`.
                     type: array

@@ -19,6 +19,21 @@ const fixSchema = z.object({
 });
 export type Fix = z.infer<typeof fixSchema>;
 
+const namesSchema = z.array(z.string());
+
+const placementSchema = z.object({
+  validatorSet: z.string().describe('The ranks of the validators for which this placement was observed.'),
+  isSettled: z.boolean().describe('Whether no server is joining or leaving, and no replica is moving.'),
+  canRunAlone: z.boolean().describe('Whether the nats-servers are recent enough to shrink to one server.'),
+  groups: z
+    .array(z.object({ replicas: z.int(), holders: namesSchema }))
+    .describe('The distinct Raft groups. `holders` has the validator of each replica that is up to date.'),
+  hosts: z.array(z.object({ validator: z.string(), host: z.string() })).describe('The machine of each server.'),
+  working: namesSchema.describe('The validators whose servers can take replicas.'),
+  soleHolders: namesSchema.describe('The validators that may have the only copy of some data.'),
+});
+export type Placement = z.infer<typeof placementSchema>;
+
 /**
  * The result of one health check. `ok` and `unknown` results use `detail` instead of `reason`, because versions up to
  * 0.4 treat every `reason` as a problem.
@@ -31,6 +46,9 @@ export const healthCheckSchema = z.object({
   detail: z.string().optional().describe('Details of the result when the check passes.'),
   fix: fixSchema.optional(),
   warning: z.string().optional().describe('A risk that the operator should know of, although the check passes.'),
+  placement: placementSchema.optional().describe('Where the stored data is.'),
+  sharesServer: z.boolean().optional().describe('Whether all nodes use one nats-server.'),
+  threshold: z.int().optional().describe('The number of validators that must sign a token.'),
 });
 export type HealthCheck = z.infer<typeof healthCheckSchema>;
 
@@ -52,6 +70,16 @@ const componentSchema = z.object({
 });
 export type ComponentHealth = z.infer<typeof componentSchema>;
 
+export const serviceNames = ['time', 'tokens', 'ledger', 'storage', 'deliveries'] as const;
+
+const toleranceSchema = z.object({
+  failures: z
+    .record(z.enum(serviceNames), z.int().nullable())
+    .describe('How many further machines can fail without stopping each service, or null if that is unknown.'),
+  copies: z.int().nullable().describe('The number of running machines that have the least replicated data.'),
+});
+export type Tolerance = z.infer<typeof toleranceSchema>;
+
 const healthReportSchema = z.object({
   cluster: z.string(),
   health: z.enum(['healthy', 'degraded', 'down']),
@@ -67,6 +95,7 @@ const healthReportSchema = z.object({
   problems: z.array(z.string()).describe('The causes of all findings.'),
   components: z.array(componentSchema),
   settling: z.boolean().describe('Whether any check is still pending, for example because a node has just started.'),
+  tolerance: toleranceSchema.optional(),
 });
 export type HealthReport = z.infer<typeof healthReportSchema>;
 

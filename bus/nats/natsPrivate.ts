@@ -39,6 +39,7 @@ interface NatsInternals {
 interface ServerPool {
   readonly getServers: () => readonly ServerPoolEntry[];
   readonly addServer: (address: string) => void;
+  readonly removeServer: (server: ServerPoolEntry) => void;
 }
 
 interface ServerPoolEntry {
@@ -88,6 +89,18 @@ export const addServers = (connection: NatsConnection, servers: readonly string[
   const listedAddresses = new Set(serverPool?.getServers().map(({ listen }) => listen));
   for (const server of servers) if (!listedAddresses.has(server)) serverPool?.addServer(server);
 };
+
+/** Replaces the servers to try when the connection is lost, and leaves the current server if it is not among them. */
+export const replaceServers = (connection: NatsConnection, urls: readonly string[]): void => {
+  const { servers: serverPool } = natsInternals(connection);
+  const addresses = urls.map((url) => new URL(url)).map(({ hostname, port }) => `${hostname}:${port || defaultPort}`);
+  addServers(connection, addresses);
+  const formerServers = serverPool?.getServers().filter(({ listen }) => !addresses.includes(listen)) ?? [];
+  for (const server of formerServers) serverPool?.removeServer(server);
+  if (formerServers.some(({ listen }) => listen === connection.getServer())) switchServer(connection);
+};
+
+const defaultPort = 4222;
 
 /**
  * The IP addresses that `switchServer` has moved away from, most recent last. DNS results are sorted to try them last.

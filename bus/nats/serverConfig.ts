@@ -76,10 +76,7 @@ export interface AccountExport {
 interface ServerRoutes {
   /** The name of the validator that runs this server. It must be unique among the servers. */
   readonly server: string;
-  /**
-   * The server's generation. It increases when a validator is removed and added again, so that JetStream sees a new
-   * peer.
-   */
+  /** The suffix of the server's name and store, which makes JetStream see a new peer. It is a validator's rank. */
   readonly life?: number | undefined;
   readonly port: number;
   /**
@@ -91,8 +88,8 @@ interface ServerRoutes {
   readonly secret: string;
   /** The route addresses of the other servers, as `host:port`. */
   readonly others: readonly string[];
-  /** The route addresses of servers that were added to the cluster after its creation, from the member list. */
-  readonly later?: readonly string[];
+  /** The route addresses in `server.json`, which are used for the servers that the membership has no address for. */
+  readonly configured?: readonly string[];
 }
 
 export interface ServerConfig {
@@ -104,6 +101,7 @@ export interface ServerConfig {
   readonly isJetStreamDisabled?: boolean;
   /** Whether the server only votes in JetStream's elections, and has no influence on streams. */
   readonly isVoterOnly?: boolean;
+  readonly tags?: readonly string[];
   /** JetStream's memory and disk limits. */
   readonly storeMemoryMb?: number;
   readonly storeFileMb?: number;
@@ -126,6 +124,9 @@ export interface ServerConfig {
   readonly tls?: ServerTls;
 }
 
+/** JetStream places no new replica on a server with this tag. */
+export const noPlacementTag = '!jetstream';
+
 /** The authentication timeout. The server's default of two seconds is too short for a slow link or a busy machine. */
 const authTimeoutSeconds = loginTimeoutMs / 1_000;
 
@@ -146,7 +147,7 @@ export const natsConfig = (config: ServerConfig): string => {
     ...optionalLines(tls, tlsLines),
     ...optionalLines(storeDirectory, (directory) => jetStreamLines(directory + generationSuffix, config)),
     ...accountsBlock(config.accounts ?? clusterAccounts(config)),
-    ...(config.isVoterOnly ? ['server_tags: ["!jetstream"]'] : []),
+    ...optionalLines(config.tags, (tags) => [`server_tags: ${inlineList(tags)}`]),
     ...pingLines,
     ...optionalLines(routes, (settings) => [...reconnectLogLines, ...routeLines(config, host, settings)]),
     ...optionalLines(config.websocketPort, (websocketPort) => websocketLines(websocketPort, host, config)),
@@ -165,8 +166,8 @@ export const natsConfig = (config: ServerConfig): string => {
 export const serverName = (cluster: string, server: string): string => `isochron-${cluster}-${server}`;
 
 /**
- * Checks whether a reported name refers to this server. The name has a numeric suffix if the validator was removed and
- * added again.
+ * Checks whether a reported name refers to this server. The name has a numeric suffix if the server joined an existing
+ * cluster.
  */
 export const isServerNamed = (server: string, name: string): boolean =>
   name === server || (name.startsWith(`${server}-`) && /^\d+$/.test(name.slice(server.length + 1)));
@@ -238,7 +239,7 @@ const voterOnlyLines = ['permissions { export { deny: ["$SYS.JSC.STREAM.ASSIGNME
 const routeLines = (
   { cluster, tls, isVoterOnly }: ServerConfig,
   host: string,
-  { advertise, port, secret, others: peerRoutes, later: addedPeerRoutes = [] }: ServerRoutes,
+  { advertise, port, secret, others: peerRoutes }: ServerRoutes,
 ): readonly string[] =>
   configBlock('cluster', [
     `name: ${quote(`isochron-${cluster}`)}`,
@@ -256,7 +257,7 @@ const routeLines = (
     ...optionalLines(tls, tlsLines),
     ...configList(
       'routes',
-      [...peerRoutes, ...addedPeerRoutes].map((address) => quote(`nats-route://${routeUser}:${secret}@${address}`)),
+      peerRoutes.map((address) => quote(`nats-route://${routeUser}:${secret}@${address}`)),
     ),
   ]);
 
@@ -312,10 +313,17 @@ const clusterAccounts = (config: ServerConfig): readonly ServerAccount[] => [
 const systemAccounts = ({ systemKey }: ServerConfig): readonly ServerAccount[] =>
   systemKey === undefined ? [] : [{ name: '$SYS', users: [{ ...systemUser, natsKey: systemKey }] }];
 
-/** The system user may send only the requests of `findPeers`, `removePeer` and `fetchServerStats`. */
+/** The system user may send only the requests of storage/jetstream/peers.ts and of `fetchServerStats`. */
 const systemUser = {
   name: 'system',
-  publish: ['$SYS.REQ.SERVER.PING.JSZ', statsSubject, '$JS.API.SERVER.REMOVE', '$JS.API.META.LEADER.STEPDOWN'],
+  publish: [
+    '$SYS.REQ.SERVER.PING.JSZ',
+    statsSubject,
+    '$JS.API.SERVER.REMOVE',
+    '$JS.API.SERVER.EVACUATE',
+    '$JS.API.META.RESCUE',
+    '$JS.API.META.LEADER.STEPDOWN',
+  ],
   subscribe: ['_INBOX.>'],
 };
 

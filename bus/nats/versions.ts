@@ -151,3 +151,6 @@ export const durableDeletionVersionMin = '2.10.0';
 /** Checks whether a server honours `sync_interval: always`. A server without a cluster has no Raft log. */
 export const supportsFsync = (version: string, isClustered: boolean): boolean =>
   isClustered ? hasFix(version, serverProblems.unsyncedRaftLog) : isAtLeast(version, '2.10.0');
+
+/** The oldest nats-server that can evacuate a peer, lower a lost quorum, and run a cluster with a single peer. */
+export const evacuationVersionMin = '2.15.0';

@@ -17,7 +17,7 @@ import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 import { nodeDirectoryChecks } from './directory.ts';
 import { loginsCheck } from './logins.ts';
 import { machineChecks } from './machine.ts';
-import { componentChecks } from './nodes.ts';
+import { componentChecks, copiesCheck } from './nodes.ts';
 import { isNetworkUrl, type WebsocketListener } from './serverVersion.ts';
 import { nodeStorageChecks } from './storage.ts';
 
@@ -68,6 +68,7 @@ const runningNodeChecks = async (context: Context, dir: string, config: NodeConf
     const ownServer = readServerFile(dir);
     return [
       ...componentChecks(report, nodeCommandFormatter(dir)),
+      copiesCheck(report),
       ...(await nodeStorageChecks(dir, config)),
       ...(ownServer === undefined ? [] : [await loginsCheck([ownServer], context.clock)]),
     ];

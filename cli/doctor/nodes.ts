@@ -4,6 +4,7 @@ import type { ClusterObserver } from '../../cluster/connect.ts';
 import { commandFor } from '../../cluster/findCluster.ts';
 import { findUndeliveredMembership } from '../../cluster/membership/undelivered.ts';
 import { fixText, healthReportOf } from '../../cluster/status/health.ts';
+import { copiesText, failuresText, unknownTolerance } from '../../cluster/status/tolerance.ts';
 import type { NodeView } from '../../cluster/status/view.ts';
 import type { HealthReport } from '../../protocol/health.ts';
 import { problemsOf } from '../../protocol/supervisor/problems.ts';
@@ -24,6 +25,11 @@ export const componentChecks = (
     );
   });
 
+export const copiesCheck = ({ tolerance = unknownTolerance }: HealthReport): CheckResult =>
+  tolerance.copies === null || tolerance.copies === 0
+    ? warn('copies', copiesText(tolerance))
+    : ok('copies', `${copiesText(tolerance)}; survives ${failuresText(tolerance)}`);
+
 export const clusterHealthChecks = async (
   context: Context,
   { connection, gatherer }: ClusterObserver,
@@ -38,6 +44,7 @@ export const clusterHealthChecks = async (
   });
   return [
     ...componentChecks(report, (words) => commandFor(context, connection.dir, words)),
+    copiesCheck(report),
     ...actorWarnings(view.nodes),
   ];
 };

@@ -14,7 +14,6 @@ import {
   inspectServerStorage,
   replicasText,
   type StorageReport,
-  validatorsOnlyText,
 } from '../../cluster/status/storage.ts';
 import type { Context } from '../context.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
@@ -38,17 +37,18 @@ const clusterFsyncCheck = (report: StorageReport): CheckResult => {
   );
 };
 
-const clusterServerChecks = (inspection: Promise<StorageReport | undefined>, fallbackResults: readonly CheckResult[]) =>
+/** Returns nothing without access to JetStream. The check `copies` then has the validators' own reports. */
+const clusterServerChecks = (inspection: Promise<StorageReport | undefined>) =>
   inspection.then(
-    (report) => (report === undefined ? fallbackResults : [...replicaChecks(report), clusterFsyncCheck(report)]),
+    (report) => (report === undefined ? [] : [...replicaChecks(report), clusterFsyncCheck(report)]),
     (error: unknown) => [warn('storage', `cannot be checked: ${messageOf(error)}`)],
   );
 
 export const clusterStorageChecks = ({ dir, login }: OperatorConnection): Promise<readonly CheckResult[]> =>
-  clusterServerChecks(inspectClusterStorage(dir, login.server), [ok('storage', `not checked: ${validatorsOnlyText}`)]);
+  clusterServerChecks(inspectClusterStorage(dir, login.server));
 
 export const nodeStorageChecks = (dir: string, config: NodeConfigJson): Promise<readonly CheckResult[]> =>
-  clusterServerChecks(inspectNodeStorage(dir, config), []);
+  clusterServerChecks(inspectNodeStorage(dir, config));
 
 export const standaloneServerChecks = async (
   context: Context,

@@ -10,6 +10,10 @@ const epochMax = 999_999_999;
 const changeJsonHelp = '{cluster, seq, running, added, removed, nodes}';
 const confirmationNote = 'It shows the changes and, on a terminal, asks for confirmation.';
 const memberArgument = { name: 'name', summary: 'the member name', required: true } as const satisfies ArgumentSpec;
+const acceptLossOption = {
+  name: 'accept-loss',
+  summary: 'continue even if the validator has the only copy of some data',
+} as const;
 const signingOptions = [adminKeyOption, deputyOption];
 
 const membershipSubcommands = [
@@ -54,10 +58,10 @@ const membershipSubcommands = [
   {
     name: 'remove',
     summary: 'remove a member',
-    description: `Removes a member and disconnects it. Removing a validator also replaces the token signing key. ${confirmationNote}`,
+    description: `Removes a member and disconnects it. Removing a validator also replaces the token signing key, and moves its stored data to the other validators. The command says when the machine may be switched off, and exits 1 if the data is still moving after 90 seconds. ${confirmationNote}`,
     json: changeJsonHelp,
     args: [memberArgument],
-    options: signingOptions,
+    options: [...signingOptions, acceptLossOption],
     examples: { 'isochron membership remove device-2': 'retire a device' },
   },
   {
@@ -66,7 +70,7 @@ const membershipSubcommands = [
     description: `Removes a member and revokes its keys, so that they can never be added again. Its epoch keys and tokens become invalid at once. Revoking a validator invalidates those of all devices, which then obtain new ones. ${confirmationNote}`,
     json: changeJsonHelp,
     args: [memberArgument],
-    options: signingOptions,
+    options: [...signingOptions, acceptLossOption],
     examples: { 'isochron membership revoke device-2': 'lock out a stolen device' },
   },
   {
@@ -195,6 +199,7 @@ export const membershipCommands = [
     args: [{ name: 'node', summary: 'the node name', required: true, value: text('node', 'node') }],
     options: [
       { name: 'revoke', summary: 'generate new keys and permanently revoke the old ones' },
+      acceptLossOption,
       {
         name: 'server',
         summary: 'new address of its nats-server, such as v3.example.com or tls://v3.example.com:4222',

@@ -3,6 +3,7 @@
  * validator checks whether it is voting and whether a quorum is reachable. The leader also checks whether its proposals
  * are being committed, which detects a stall regardless of its cause.
  */
+
 import { z } from 'zod';
 import { clusterNow, leaderFact, membersFact, presenceFact } from '../../actors/facts.ts';
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
@@ -13,7 +14,8 @@ import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
 import { flattenTree } from '../../runtime/observability/health.ts';
 import { deadline } from '../../timing/waiting.ts';
 import { messageOf } from '../errors.ts';
-import { isStoppedOrFailed, ledgerQuorum, showLogFix, startChildFix } from '../status/health.ts';
+import { isStoppedOrFailed, showLogFix, startChildFix } from '../status/health.ts';
+import { ledgerQuorum } from '../status/tolerance.ts';
 import { formatNameList } from '../status/view.ts';
 import { checkResultBuilders, DebouncedFault, findChild, type Monitor, type MonitoredNode } from './monitor.ts';
 

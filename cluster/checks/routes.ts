@@ -7,13 +7,13 @@ import { createConnector, type ServerLogin } from '../../bus/nats/credentials.ts
 import { isServerNamed, serverName } from '../../bus/nats/serverConfig.ts';
 import { fetchOwnServerStats } from '../../bus/nats/serverStats.ts';
 import type { HealthCheck } from '../../protocol/health.ts';
-import { toServerUrls } from '../../protocol/membership/multiaddr.ts';
+import { validatorsWithServer } from '../../protocol/membership/servers.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
 import { backoffMs } from '../../timing/backoff.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { messageOf } from '../errors.ts';
 import { type ClusterFiles, resolveTlsFiles } from '../files/clusterFiles.ts';
-import { deriveSystemAccountKey, initialValidatorNames } from '../files/servers/serverFile.ts';
+import { configuredServerNames, deriveSystemAccountKey } from '../files/servers/serverFile.ts';
 import { formatNameList } from '../status/view.ts';
 import { checkResultBuilders, DebouncedFault, type Monitor } from './monitor.ts';
 
@@ -33,8 +33,6 @@ interface RoutesOptions {
   readonly files: Pick<ClusterFiles, 'dir'> & { readonly config: Pick<ClusterFiles['config'], 'cluster' | 'nats'> };
   /** The running servers of this process, with the names of their validators. */
   readonly ownServers: () => readonly { readonly name: string; readonly url: string }[];
-  /** The number of servers that the cluster was created with. Servers added later are listed in the membership. */
-  readonly initialServerCount: number;
   readonly membership: () => Pick<Snapshot, 'members'>;
   /** The nkey seed of this process. */
   readonly seed: string;
@@ -45,6 +43,7 @@ interface RoutesOptions {
 
 export class RoutesMonitor implements Monitor {
   readonly #options: RoutesOptions;
+  readonly #configuredNames: readonly string[];
   readonly #connections = new Map<string, Connection>();
   readonly #missingRoutesFault: DebouncedFault;
   #result = unknown('not checked yet');
@@ -54,6 +53,7 @@ export class RoutesMonitor implements Monitor {
 
   constructor(options: RoutesOptions) {
     this.#options = options;
+    this.#configuredNames = configuredServerNames(options.files);
     this.#missingRoutesFault = new DebouncedFault(options.clock, redialGraceMs);
   }
 
@@ -67,14 +67,9 @@ export class RoutesMonitor implements Monitor {
   }
 
   async probe(): Promise<void> {
-    const { clock, initialServerCount, membership, ownServers } = this.#options;
+    const { clock, membership, ownServers } = this.#options;
     if (clock.elapsed() < this.#retryAtMs) return;
-    const initialValidators = initialValidatorNames(initialServerCount);
-    const expectedNames = membership()
-      .members.filter(({ role }) => role === 'validator')
-      .flatMap(({ addresses, name }) =>
-        initialValidators.includes(name) || addresses.flatMap(toServerUrls).length > 0 ? name : [],
-      );
+    const expectedNames = validatorsWithServer(membership(), this.#configuredNames).map(({ name }) => name);
     const servers = ownServers();
     for (const url of this.#connections.keys())
       if (!servers.some((server) => server.url === url)) await this.#disconnect(url);

@@ -14,7 +14,7 @@ import { Gatherer } from '../status/gather.ts';
 import { healthReportOf } from '../status/health.ts';
 import { type ClusterView, isNatsServer, type NodeView } from '../status/view.ts';
 import { fetchNodeCounters, withNodeCounters } from './nodeCounters.ts';
-import { healthAddress, notStartedCheck, setHealthGauges } from './nodeHealth.ts';
+import { healthAddress, notStartedCheck, setHealthGauges, setToleranceGauges } from './nodeHealth.ts';
 import type { RunningCluster } from './runningCluster.ts';
 
 export interface HostHealth {
@@ -45,15 +45,21 @@ export const serveHostHealth = async (
   { config }: LoadedCluster,
   port: number | undefined,
 ): Promise<HostHealth> => {
-  const metrics = createMetrics({ ...runtimeMetrics, health: nodeMetrics.health });
+  const metrics = createMetrics({
+    ...runtimeMetrics,
+    health: nodeMetrics.health,
+    failures_tolerated: nodeMetrics.failures_tolerated,
+  });
   let nodeCounters: readonly MetricFamily[] = [];
   let healthSource: { readonly cluster: RunningCluster; readonly gatherer: Gatherer } | undefined;
   let isAgreed = false;
-  const reportUnknownHealth = (): void =>
+  const reportUnknownHealth = (): void => {
+    setToleranceGauges(metrics);
     setHealthGauges(
       metrics,
       coreComponentNames.map((name) => ({ name, status: 'unknown' })),
     );
+  };
   reportUnknownHealth();
   const checks = async (): Promise<readonly Check[]> => {
     if (healthSource === undefined) return [notStartedCheck, notConvergedCheck];
@@ -69,7 +75,9 @@ export const serveHostHealth = async (
       reportUnknownHealth();
       throw error;
     });
-    setHealthGauges(metrics, healthReportOf(view).components);
+    const { components, tolerance } = healthReportOf(view);
+    setHealthGauges(metrics, components);
+    setToleranceGauges(metrics, tolerance);
     return [tree, { name: 'agreement', ready: true }, checkNodes(view)];
   };
   const processInfo = { cluster: config.cluster, node: 'host', version };

@@ -10,7 +10,14 @@ import { findLostRevocations } from '../../actors/membership/lostRevocations.ts'
 import { isCurrentGroupKeyRevoked } from '../../actors/tokens/groupKeys.ts';
 import type { NodeWorld } from '../../actors/world.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
-import { type ComponentHealth, componentStatuses, type Fix, type HealthCheck } from '../../protocol/health.ts';
+import {
+  type ComponentHealth,
+  componentStatuses,
+  type Fix,
+  type HealthCheck,
+  serviceNames,
+  type Tolerance,
+} from '../../protocol/health.ts';
 import { describeDueRenewal } from '../../protocol/membership/expiry.ts';
 import type { Members } from '../../protocol/membership/types.ts';
 import { crashLoopsOf, inspectCommandOf } from '../../protocol/supervisor/problems.ts';
@@ -33,6 +40,7 @@ import { findAnyFileOwnershipError } from '../../storage/sqlite/fileClaim.ts';
 import type { HealthJson } from '../files/configSchema.ts';
 import { readDiskSpace } from '../files/diskSpace.ts';
 import { duplicateNameCheckPrefix, findStoppedChildren, startChildFix, summarizeChecks } from '../status/health.ts';
+import { toleranceOf, unknownTolerance } from '../status/tolerance.ts';
 import { formatNameList } from '../status/view.ts';
 
 /**
@@ -55,6 +63,19 @@ export const setHealthGauges = (
     components.map(({ name, status }) => ({ labels: { component: name }, value: componentStatuses.indexOf(status) })),
   );
 
+export const setToleranceGauges = (metrics: Metrics, { failures }: Tolerance = unknownTolerance): void =>
+  metrics.gauges(
+    'failures_tolerated',
+    serviceNames.map((service) => ({ labels: { service }, value: failures[service] ?? -1 })),
+  );
+
+const toleranceSeenBy = (name: string, { facts }: Pick<System, 'facts'>, checks: readonly HealthCheck[]): Tolerance => {
+  const validators = facts.get(membersFact)?.validators.map((member) => member.name) ?? [];
+  const connectedNames = new Set([name, ...(facts.get(presenceFact)?.connected ?? [])]);
+  const responding = validators.filter((validator) => connectedNames.has(validator));
+  return toleranceOf({ validatorCount: validators.length, responding, checks });
+};
+
 /** Serves this process's health checks to other nodes, which are not permitted to read its supervision tree. */
 export const registerHealthResponder = (
   { bus, clock }: Pick<NodeWorld, 'bus' | 'clock'>,
@@ -70,12 +91,14 @@ export const registerHealthResponder = (
 /** Serves the node's health probes and metrics over HTTP. */
 export const serveNodeHealth = async (
   { clock, bus, identity, log, metrics }: NodeWorld,
+  system: Pick<System, 'facts'>,
   address: HealthJson,
   currentChecks: () => readonly HealthCheck[],
 ): Promise<HealthServer> => {
   const checks = (): readonly HealthCheck[] => {
     const results = currentChecks();
     setHealthGauges(metrics, summarizeChecks(results));
+    if (identity.role === 'validator') setToleranceGauges(metrics, toleranceSeenBy(identity.name, system, results));
     return results;
   };
   const processInfo = { cluster: identity.cluster, node: identity.name, version };
@@ -296,7 +319,7 @@ const checkSigning = (
   const availableCount = validatorCount - missingNames.length;
   const detail = `signed by ${threshold} of ${validatorCount} validators`;
   if (availableCount >= threshold)
-    return { name: 'signing', ready: true, detail, ...soleSignerWarning(threshold, validatorCount) };
+    return { name: 'signing', ready: true, detail, threshold, ...soleSignerWarning(threshold, validatorCount) };
   return signingFailure(
     `no tokens can be issued: ${threshold} validators must sign together, and only ${availableCount} of ${validatorCount} are available`,
     { advice: `start or reconnect ${formatNameList(missingNames)}, then check`, command: ['membership', 'status'] },

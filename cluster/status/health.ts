@@ -7,6 +7,7 @@
  *
  * A finding is one problem, with its cause and a suggested fix.
  */
+
 import {
   type ComponentHealth,
   type ComponentName,
@@ -21,6 +22,7 @@ import {
 } from '../../protocol/health.ts';
 import { crashLoopsOf } from '../../protocol/supervisor/problems.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
+import { ledgerQuorum, toleranceOf } from './tolerance.ts';
 import {
   type ClusterView,
   describeAbsentNodes,
@@ -224,7 +226,9 @@ const nodesHealth = (view: ClusterView, includeErrorCodes: boolean): ComponentRe
     findings.push({ status, cause, fix: showLogFix('host') });
   }
   // A process that keeps crashing is already a finding whenever it is down.
-  const warnings = view.host === undefined ? [] : crashLoopsOf(view.host).map(({ text }) => text);
+  const crashLoops = view.host === undefined ? [] : crashLoopsOf(view.host).map(({ text }) => text);
+  const storageReports = collectReports(view, 'nodes').filter(({ name }) => name === 'jetstream');
+  const warnings = [...crashLoops, ...(groupWarnings(storageReports).warnings ?? [])];
   return {
     ...toComponentResult(findings, { status: 'ok', detail: `${nodes.length} of ${nodes.length} responding` }),
     ...(warnings.length > 0 && { warnings }),
@@ -289,9 +293,6 @@ const tokensHealth = (view: ClusterView): ComponentResult => {
     ...(warnings.length > 0 && { warnings }),
   };
 };
-
-/** A block needs the votes of more than two thirds of the validators. */
-export const ledgerQuorum = (validators: number): number => Math.floor((2 * validators) / 3) + 1;
 
 const ledgerHealth = (view: ClusterView): ComponentResult => {
   const reports = collectReports(view, 'ledger');
@@ -390,6 +391,11 @@ export const healthReportOf = (view: ClusterView, includeErrorCodes = true): Hea
     problems: components.flatMap(({ findings }) => findings.map(({ cause }) => cause)),
     components,
     settling: componentNames.some((name) => collectReports(view, name).some(({ status }) => status === 'unknown')),
+    tolerance: toleranceOf({
+      validatorCount: listValidators(view).length,
+      responding: listValidators(view).flatMap((node) => (isResponding(node) ? node.name : [])),
+      checks: componentNames.flatMap((name) => collectReports(view, name)),
+    }),
   };
 };
 

@@ -15,9 +15,9 @@ import { UsageError } from '../errors.ts';
 import { clusterPaths, readClusterFiles, readNkey, tlsOption } from '../files/clusterFiles.ts';
 import type { NodeConfigJson } from '../files/configSchema.ts';
 import { nodePaths } from '../files/nodeFiles.ts';
-import { deriveSystemAccountKey, hostStoreKey, readServerFile, replicaCountFor } from '../files/servers/serverFile.ts';
+import { deriveSystemAccountKey, hostStoreKey, readServerFile } from '../files/servers/serverFile.ts';
 import type { CommandLogin } from '../serverLogin.ts';
-import { validatorStoreLogin } from '../storeLogin.ts';
+import { clusterReplicaCount, validatorStoreLogin } from '../storeLogin.ts';
 import { formatNameList } from './view.ts';
 
 export interface StorageReport extends StreamsHealth {
@@ -106,14 +106,15 @@ export const validatorsOnlyText =
 export const inspectClusterStorage = async (dir: string, server: string): Promise<StorageReport | undefined> => {
   const keyFile = clusterPaths(dir).key('host');
   if (!existsSync(keyFile)) return undefined;
-  const { nats } = readClusterFiles(dir).config;
+  const files = readClusterFiles(dir);
+  const { nats } = files.config;
   const { seed } = readNkey(keyFile);
   const connectionOptions = { servers: server, ...tlsOption(dir, nats.tls) };
   const login = { ...connectionOptions, seed: hostStoreKey(seed).seed };
   try {
     return await fetchStorageReport(
       login,
-      () => replicaCountFor(nats.servers ?? []),
+      () => clusterReplicaCount(files),
       () => fetchFsyncSettings({ ...connectionOptions, seed }),
     );
   } catch (error) {

@@ -18,9 +18,9 @@ import type { Clock } from '../../timing/clock.ts';
 import { stateDirectory } from '../clusterRecords.ts';
 import { systemCodeOf } from '../errors.ts';
 import { type ClusterFiles, type ClusterKey, clusterPaths, readNkey } from '../files/clusterFiles.ts';
+import { configuredServerNames } from '../files/servers/serverFile.ts';
 import type { Caller } from '../findCluster.ts';
 import { LogReader } from '../logs/logReader.ts';
-import { jetStreamNodes } from '../membership/jetStreamNodes.ts';
 import { hasLoopbackHost, isSameOrigin, toHttpErrorResponse } from '../service/requests.ts';
 import type { Gatherer } from '../status/gather.ts';
 import { keyProof, Timeline } from '../status/timeline.ts';
@@ -74,7 +74,7 @@ export const serveClusterWebUi = async (
     return knownWebsockets;
   };
   const history = { isValidProof, timeline: () => recorder?.history(), logs };
-  const cluster = { name, systemKey, jetStreamNodes: jetStreamNodes(files), websockets, history };
+  const cluster = { name, systemKey, jetStreamNodes: configuredServerNames(files), websockets, history };
   const { url, close } = await serveWebUi({
     clock,
     cluster,

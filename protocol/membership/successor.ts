@@ -67,27 +67,6 @@ const assertHasValidator = (members: readonly Member[], removedName?: string): v
   throw new MembershipError('MEMBERSHIP_NO_VALIDATOR', 'members', `${problem}: ${advice}`);
 };
 
-/**
- * @param jetStreamNodes the validators that the cluster was created with, which alone store JetStream data
- * @throws MembershipError if the change from `previous` to `next` removes the last of them
- */
-export const assertKeepsJetStream = (
-  jetStreamNodes: readonly string[],
-  previous: Pick<SnapshotFields, 'members'>,
-  next: Pick<SnapshotFields, 'members'>,
-): void => {
-  const storesData = ({ name, role }: Member): boolean => role === 'validator' && jetStreamNodes.includes(name);
-  const lastNode = previous.members.findLast(storesData)?.name;
-  if (lastNode === undefined || next.members.some(storesData)) return;
-  const otherNodes = jetStreamNodes.filter((name) => name !== lastNode).join(' or ');
-  const advice = otherNodes === '' ? '' : `, so keep it or first add ${otherNodes} again`;
-  throw new MembershipError(
-    'MEMBERSHIP_NO_VALIDATOR',
-    'members',
-    `${lastNode} is the last validator that stores JetStream data, such as keyed actors and singletons. Only the original validators store it${advice}. If the machine has failed or was stolen, use isochron replace instead`,
-  );
-};
-
 export const withMember = ({ members }: SnapshotFields, member: Member): MemberChanges => ({
   members: [...members, member],
 });

@@ -104,10 +104,18 @@ export type MemberJson = z.infer<typeof memberSchema>;
 /**
  * Membership fields that older nodes may ignore. A node lists those it supports in its reply to `membership.push`.
  * `revocation` means that the node also ends the keys and tokens of revoked members, which nodes up to 0.6 do not.
- * `host_login` is the field `host` of `logins`.
+ * `host_login` is the field `host` of `logins`. `storage` means that replicas follow the membership, which they do
+ * not up to 0.7.
  */
-export type ExtensionField = 'logins' | 'token_shares' | 'routes' | 'revocation' | 'host_login';
-export const extensionFields: ExtensionField[] = ['logins', 'token_shares', 'routes', 'revocation', 'host_login'];
+export type ExtensionField = 'logins' | 'token_shares' | 'routes' | 'revocation' | 'host_login' | 'storage';
+export const extensionFields: ExtensionField[] = [
+  'logins',
+  'token_shares',
+  'routes',
+  'revocation',
+  'host_login',
+  'storage',
+];
 
 /** The snapshot payload. Unknown fields are ignored for forward compatibility. */
 export const snapshotSchema = z.object({

@@ -67,7 +67,10 @@ const createNodeJetStreamAccess = ({
   servers,
   world,
 }: NodeFolderOptions): JetStreamAccess => ({
-  replicas: world.jetStream?.replicas ?? 1,
+  get replicas() {
+    return world.jetStream?.replicas ?? 1;
+  },
+  isPlacementManaged: world.jetStream?.isPlacementManaged,
   clock: world.clock,
   onQuorumChange: world.jetStream?.onQuorumChange,
   open: () => connectJetStream({ servers, node: config.name, seed: memberSeed, ...tlsOption(dir, config.nats.tls) }),

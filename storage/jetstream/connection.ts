@@ -14,7 +14,7 @@
 import type { NatsConnection } from 'nats';
 import { BusDeniedError, BusOptionError, BusUnavailableError } from '../../bus/errors.ts';
 import { createConnector, type ServerLogin } from '../../bus/nats/credentials.ts';
-import { installReader, switchServer } from '../../bus/nats/natsPrivate.ts';
+import { installReader, replaceServers, switchServer } from '../../bus/nats/natsPrivate.ts';
 import { retryAcrossReloads } from '../../bus/nats/reloads.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
@@ -26,6 +26,11 @@ export interface JetStreamSettings extends Pick<StreamOptions, 'domain' | 'maxBy
   readonly replicas: number;
   /** Whether the count is configured. If so, a stream is never created with fewer replicas. */
   readonly isReplicasConfigured?: boolean;
+  /**
+   * @internal Whether the validators adjust the replica counts to the membership. A client then never changes a count,
+   * and creates a stream with a majority of `replicas` if servers are missing.
+   */
+  readonly isPlacementManaged?: boolean | undefined;
   /** Reports a stream that has fewer replicas than `replicas`, with the reason that the server gave. */
   readonly onUnderReplicated?: ((replicas: number, reason: string) => void) | undefined;
   /** Reports a guarantee that the server's version cannot give. */
@@ -154,13 +159,14 @@ interface WaitForServerOption {
 export class SharedJetStream implements JetStreamAccess {
   replicas: number;
   readonly isReplicasConfigured: boolean;
+  isPlacementManaged = false;
   readonly maxBytes: number | undefined;
   readonly domain: string | undefined;
   readonly onUnderReplicated: WarningHandlers['onUnderReplicated'];
   readonly onServerRisk: WarningHandlers['onServerRisk'];
   readonly onQuorumChange: WarningHandlers['onQuorumChange'];
   readonly clock: Clock;
-  readonly #options: JetStreamOptions & WaitForServerOption;
+  #options: JetStreamOptions & WaitForServerOption;
   #connecting: Promise<NatsConnection> | undefined;
   #connection: NatsConnection | undefined;
   #isClosed = false;
@@ -185,6 +191,14 @@ export class SharedJetStream implements JetStreamAccess {
   get server(): JetStreamAccess['server'] {
     const info = this.#connection?.info;
     return info && { version: info.version, isClustered: Boolean(info.cluster) };
+  }
+
+  /** Adopts the servers and the replica count of a cluster's current membership. */
+  followCluster(servers: readonly string[], replicas: number): void {
+    this.isPlacementManaged = true;
+    this.replicas = replicas;
+    this.#options = { ...this.#options, servers };
+    if (this.#connection !== undefined) replaceServers(this.#connection, servers);
   }
 
   /** Moves the connection to the next server, and returns the `host:port` of the one that it has left. */

@@ -1,7 +1,7 @@
 /**
  * Moves stream replicas off departing servers, one at a time. A new replica starts empty, and two empty replicas could
  * outvote the complete one, so each must catch up before the next step. A replica that the server reports as current
- * may still be empty.
+ * may still be empty. nats-server 2.15 and later do this themselves (`evacuatePeer`).
  */
 import { jetstreamManager } from '@nats-io/jetstream';
 import type { NatsConnection } from 'nats';
@@ -33,7 +33,6 @@ type Step =
  * @param storeConnection a connection to the JetStream account
  * @param departingServers the departing servers, by peer id
  * @param previousPeers an earlier result of `findPeers`
- * @param replicas the replica count for streams that are on only one server
  * @param attempt the number of unsuccessful attempts so far
  * @returns the ids of the departing servers that are still needed
  */
@@ -42,7 +41,6 @@ export const moveReplicas = async (
   departingServers: ReadonlyMap<string, { readonly name: string }>,
   { answering, ids: peerIds, streams }: Peers,
   previousPeers: Peers,
-  replicas: number,
   attempt: number,
 ): Promise<ReadonlySet<string>> => {
   const onlineNames = new Map([...answering].map((name) => [peerIdOf(name), name]));
@@ -65,7 +63,7 @@ export const moveReplicas = async (
     if (!stream.ids.has(drainedId) && !needsSpareServer) continue;
 
     const step = chooseStep(context, stream, previousPeers.streams.get(name));
-    if (step.type === 'addReplicas') await setReplicaCount(storeConnection, name, replicas);
+    if (step.type === 'addReplicas') await setReplicaCount(storeConnection, name, stream.ids.size + 1);
     if (step.type === 'leaveDrainedServer')
       await removeReplica(storeConnection, name, departingServers.get(drainedId)?.name);
     if (step.type === 'replaceStalled') {
@@ -93,7 +91,10 @@ const chooseStep = (
   const hasUnreachableReplica = replicaIds.some((id) => peerIds?.has(id) && !onlineNames.has(id));
   const mustStay = hasUnreachableReplica && onlineNames.has(drainedId);
   const areOthersComplete = remainingIds.length > 0 && remainingIds.every(isCaughtUp);
-  if (ids.has(drainedId) && !mustStay && areOthersComplete) return { type: 'leaveDrainedServer' };
+  // A replica stops voting before its removal is committed, so the others must be a majority without it.
+  const needsThirdReplica = ids.size === 2 && onlineNames.has(drainedId);
+  if (ids.has(drainedId) && !mustStay && areOthersComplete)
+    return { type: needsThirdReplica ? 'addReplicas' : 'leaveDrainedServer' };
 
   const isStalled = (id: string): boolean =>
     !isCaughtUp(id) && lastSeqByPeer.get(id) === previous?.lastSeqByPeer.get(id);
@@ -115,7 +116,7 @@ const hasEmptyReplica = ({ lastSeqByPeer }: StreamReplicas, peerIds: Peers['ids'
   return lastSeqs.includes(0) && lastSeqs.some((seq) => seq > 0);
 };
 
-const setReplicaCount = async (connection: NatsConnection, stream: string, replicas: number): Promise<void> => {
+export const setReplicaCount = async (connection: NatsConnection, stream: string, replicas: number): Promise<void> => {
   // Skip the API check, because a server that has missed its own removal may answer it first, with an error.
   const { streams } = await jetstreamManager(connection, { timeout: timeoutMs, checkAPI: false });
   await streams.update(stream, { num_replicas: replicas });

@@ -48,6 +48,7 @@ export const createReplicated = async <T>(
   acceptsMajority = false,
 ): Promise<T> => {
   const fallBack = (error: unknown, replicas: number): number | undefined => {
+    if (access.isPlacementManaged) return smallerMajority(error, replicas, access.replicas);
     if (!access.isReplicasConfigured) return fallbackReplicaCount(error, replicas);
     return acceptsMajority ? smallerMajority(error, replicas, access.replicas) : undefined;
   };
@@ -75,8 +76,9 @@ export const createReplicated = async <T>(
 export const raiseReplicas = async (
   { streams }: Pick<JetStreamManager, 'streams'>,
   name: string,
-  { replicas, isReplicasConfigured, onUnderReplicated }: JetStreamSettings,
+  { replicas, isPlacementManaged, isReplicasConfigured, onUnderReplicated }: JetStreamSettings,
 ): Promise<boolean> => {
+  if (isPlacementManaged) return true;
   let currentReplicas: number | undefined;
   try {
     const info = await streams.info(name);

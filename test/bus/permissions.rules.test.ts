@@ -223,7 +223,7 @@ describe('the server configuration', () => {
 
   test('restricts the system user', () => {
     expect(config).toContain(
-      `${keyOf(4)}, permissions: { publish: ["$SYS.REQ.SERVER.PING.JSZ", "$SYS.REQ.SERVER.PING.STATSZ", "$JS.API.SERVER.REMOVE", "$JS.API.META.LEADER.STEPDOWN"], subscribe: ["_INBOX.>"] }`,
+      `${keyOf(4)}, permissions: { publish: ["$SYS.REQ.SERVER.PING.JSZ", "$SYS.REQ.SERVER.PING.STATSZ", "$JS.API.SERVER.REMOVE", "$JS.API.SERVER.EVACUATE", "$JS.API.META.RESCUE", "$JS.API.META.LEADER.STEPDOWN"], subscribe: ["_INBOX.>"] }`,
     );
   });
 

@@ -42,21 +42,24 @@ it('JetStream retains all data while validators leave and rejoin', async () => {
   for (const copies of [1, 2, 3]) await until('a stream', () => add(`before-${copies}`, copies).then(() => true));
 
   await change('remove', 'validator-1');
+  await waitForPeers(system, 'validator-2', 'validator-3');
   await change('remove', 'validator-2');
-  await waitForPeers(system, 'validator-3', 'validator-3-spare-6', 'validator-3-spare-7');
-  await until('a new stream', () => add('after', 3).then(() => true));
+  const { canEvacuate } = await until('the servers', () => findPeers(system));
+  // An older server cannot run alone, so one removed server stays.
+  await until('the handover', async () => (await findPeers(system)).ids?.size === (canEvacuate ? 1 : 2) || undefined);
+  await until('a new stream', () => add('after', 1).then(() => true));
   const { streams } = await until('a JetStream leader', () => jetstreamManager(store));
   for (const name of ['before-1', 'before-2', 'before-3', 'after']) {
     const kept = await until(name, async () => (await streams.getMessage(name, { seq: 1 })) ?? undefined);
     expect(kept.string()).toBe('kept');
   }
 
-  await change('add', 'validator-1', '--role', 'validator');
-  await waitForPeers(system, 'validator-3', 'validator-3-spare-6', 'validator-1-4');
+  await change('add', 'validator-4', '--role', 'validator');
+  await waitForPeers(system, 'validator-3', 'validator-4-4');
   await until('the message on every replica', async () => {
     const replicas = [...(await findPeers(system)).streams.values()];
     const lastSeqs = replicas.flatMap(({ ids, lastSeqByPeer }) => [...ids].map((id) => lastSeqByPeer.get(id) ?? 0));
-    return (replicas.length === 4 && lastSeqs.every((seq) => seq > 0)) || undefined;
+    return (lastSeqs.length === 8 && lastSeqs.every((seq) => seq > 0)) || undefined;
   });
 });
 
@@ -95,7 +98,7 @@ it.each(['up', 'node'] as const)(
     await stop();
     await until('the server to stop', async () => (await findPeers(system)).answering.size === 2 || undefined);
     await change('remove', 'validator-3');
-    await waitForPeers(system, 'validator-1', 'validator-2', 'validator-1-spare-6');
+    await waitForPeers(system, 'validator-1', 'validator-2');
     await until('the log entry', () => readLog().includes('jetstream_server_removed') || undefined);
     await change('add', 'validator-3', '--role', 'validator');
     start();

@@ -1,6 +1,6 @@
 /**
- * Selects the primary (`keeper` on the wire): the one validator that delivers secret shares to their holders. With
- * fewer than three NATS servers, it is always the validator with the lowest rank. With three or more, the validators
+ * Selects the primary (`keeper` on the wire): the one validator that delivers secret shares to their holders. If
+ * all nodes share one NATS server, it is always the validator with the lowest rank. Otherwise, the validators
  * compete for a lease. Every change to the delivery database is then appended to a replicated log before it is
  * acknowledged, so the next primary continues where the last one stopped.
  *
@@ -10,6 +10,7 @@
 
 import { DeliveryError } from '../../../protocol/delivery/limits.ts';
 import { errorText } from '../../../protocol/errors.ts';
+import { validatorSetId } from '../../../protocol/membership/servers.ts';
 import type { VerbRequest } from '../../../protocol/verbs.ts';
 import { createBurstLog } from '../../../runtime/observability/log/logBurst.ts';
 import { Lease, type LeaseOptions } from '../../../storage/distributed/ownership/lease.ts';
@@ -67,6 +68,7 @@ export interface DeliveryPrimary {
 const primaryWaitMs = 3_000;
 const leasePollMs = 50;
 const streamCheckIntervalMs = 5_000;
+const newValidatorPollMs = 2_000;
 const erasurePollMs = 500;
 const erasureWarningIntervalMs = 3_600_000;
 
@@ -89,7 +91,7 @@ export const openPrimary = (world: NodeActorWorld, onUsed: () => void, runExclus
     onUsed();
     return localTables;
   };
-  return jetStream === undefined || jetStream.replicas === 1
+  return jetStream === undefined || (jetStream.replicas === 1 && !jetStream.isPlacementManaged)
     ? new FixedPrimary(world, tables)
     : new LeasedPrimary(world, tables, jetStream, runExclusive);
 };
@@ -171,6 +173,8 @@ class LeasedPrimary implements DeliveryPrimary {
   readonly #replicatedTables = new Lazy(() => this.#openReplicatedTables());
   readonly #erasure = new ErasureSchedule();
   #role: Role = { kind: 'idle' };
+  /** The ranks of the validators that were last found to have the disk key and the tables. */
+  #suppliedValidatorSet: string | undefined;
 
   constructor(world: NodeActorWorld, tables: () => Tables, jetStream: JetStreamAccess, runExclusive: RunExclusive) {
     this.#world = world;
@@ -183,6 +187,26 @@ class LeasedPrimary implements DeliveryPrimary {
     );
     void this.#reapLeaderlessStreams();
     void this.#eraseWhenDue(runExclusive);
+    void this.#supplyNewValidators();
+  }
+
+  /** Gives new validators the disk key and the tables at once, because the validators that have them may leave next. */
+  async #supplyNewValidators(): Promise<void> {
+    const { clock, facts, log } = this.#world;
+    const warnings = createBurstLog(log, clock, erasureWarningIntervalMs);
+    for (;;) {
+      await delay(clock, newValidatorPollMs);
+      const role = this.#role;
+      const validatorSet = validatorSetId({ members: facts.get(membersFact)?.validators ?? [] });
+      if (role.kind !== 'primary' || validatorSet === this.#suppliedValidatorSet) continue;
+      try {
+        await this.#shareDiskKey(await role.server);
+        const { tables } = await this.#replicatedTables.get();
+        if ((await this.#replicas.findLagging(tables.position)).length === 0) this.#suppliedValidatorSet = validatorSet;
+      } catch (error) {
+        warnings.warn('delivery_stored_once', { reason: errorText(error) });
+      }
+    }
   }
 
   async #reapLeaderlessStreams(): Promise<void> {
@@ -316,8 +340,11 @@ class LeasedPrimary implements DeliveryPrimary {
     const hasLogEntries = await tables.catchUp().catch(() => false);
     const seedValidator = hasLogEntries || tables.position ? undefined : lowestRankedValidator(this.#world);
     const source = (await this.#replicas.findFurthestAhead(tables.position)) ?? seedValidator;
-    if (source !== undefined && source !== this.#world.identity.name)
-      await this.#replicas.catchUp(source, { copy: true });
+    if (source !== undefined && source !== this.#world.identity.name) {
+      const position = await this.#replicas.catchUp(source, { copy: true });
+      // Up to 0.7, the primary of a pair uploads nothing. Starting from empty tables would later overwrite its own.
+      if (position === undefined && !(await tables.catchUp())) throw notPrimaryError(source);
+    }
     await tables.catchUp();
     await tables.takeOver();
     // A former primary, a restore or a release up to 0.4 may have left deleted shares in the log.

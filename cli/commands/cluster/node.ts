@@ -5,7 +5,7 @@
 
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { clockFact } from '../../../actors/facts.ts';
+import { clockFact, membersFact } from '../../../actors/facts.ts';
 import { createNode } from '../../../actors/node.ts';
 import { splitServerUrls, withoutCredentials } from '../../../bus/nats/servers.ts';
 import { ApplicationMonitor, brokenModuleMonitor } from '../../../cluster/checks/application.ts';
@@ -166,11 +166,12 @@ const createActors = async (
   for (const { close } of monitors) onExit(close);
   serveCounters(world);
   registerHealthResponder(world, system, checks);
-  if (health !== undefined) onExit((await serveNodeHealth(world, health, checks)).close);
+  if (health !== undefined) onExit((await serveNodeHealth(world, system, health, checks)).close);
   // Register the certificate listener first, so that the nats-server always starts with the newest certificates.
   followCertificates(files, world, system);
   server?.follow(system);
   followTokenKey(files, world, system);
+  system.facts.hear(membersFact, (members) => members && nodeRuntime.followMembership({ members: members.validators }));
   maintainConnection(
     {
       config,

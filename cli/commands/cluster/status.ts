@@ -28,6 +28,7 @@ import {
   unknownStorageReport,
   validatorsOnlyText,
 } from '../../../cluster/status/storage.ts';
+import { copiesText, failuresText, unknownTolerance } from '../../../cluster/status/tolerance.ts';
 import { type ClusterView, isTruncated } from '../../../cluster/status/view.ts';
 import { isApplication, targetOf } from '../../../cluster/target.ts';
 import type { ComponentStatus, HealthReport } from '../../../protocol/health.ts';
@@ -260,6 +261,7 @@ const showReport = (
     phase,
     problems,
     term,
+    tolerance = unknownTolerance,
   } = report;
   output.result({ ...report, active: health !== 'down' }, (paint) => {
     const leadershipDuration = leadershipMs === null ? '' : ` for ${formatDuration(leadershipMs)}`;
@@ -284,7 +286,9 @@ const showReport = (
       ...components.flatMap(({ warnings = [] }) =>
         warnings.map((warning) => labelledLine('warning', paint('yellow', plain(warning)))),
       ),
-      ...storageLines(report.storage, paint),
+      labelledLine('survives', failuresText(tolerance)),
+      labelledLine('copies', output.rewriteCommands(copiesText(tolerance))),
+      ...(report.storage?.error === validatorsOnlyText ? [] : storageLines(report.storage, paint)),
       ...(problems.some(isTruncated) ? [labelledLine('all nodes', formatCommand(['ps']))] : []),
     ];
     return lines.join('\n');

@@ -1,4 +1,5 @@
 /** `isochron upgrade` finds out what a cluster is missing for this version, and upgrades it without downtime. */
+
 import { existsSync } from 'node:fs';
 import { askVerb } from '../../../bus/askVerb.ts';
 import { startupOnlySettings } from '../../../bus/nats/serverConfig.ts';
@@ -29,6 +30,7 @@ import { writeFilesAtomic } from '../../../cluster/files/write.ts';
 import { commandFor, findCluster } from '../../../cluster/findCluster.ts';
 import { pushToNode } from '../../../cluster/membership/heldMembership.ts';
 import { type Membership, openMembership } from '../../../cluster/membership/members.ts';
+import { fetchValidatorChecks, waitForPlacement } from '../../../cluster/membership/placement.ts';
 import { findDeniedMethods, renewPermissions } from '../../../cluster/status/singleServer.ts';
 import { hasOutdatedSyncSetting, inspectClusterStorage } from '../../../cluster/status/storage.ts';
 import { ignoreIsochronError } from '../../../protocol/errors.ts';
@@ -67,11 +69,10 @@ export const run = async (context: Context, args: Arguments<'upgrade'>): Promise
       `${missingServerCount} validators share one nats-server, which is a single point of failure. Give each its own with: ${commandFor(context, membership.files.dir, ['upgrade', '--own-servers'])}`,
     );
   const isUpToDate = initialReport.forbidden.length + initialReport.earlier.length === 0 && !initialReport.unsynced;
-  if (isUpToDate || args.check) {
-    output.result({ cluster, ...initialReport, next: [] }, () =>
-      isUpToDate ? upToDateText(cluster) : outdatedText(initialReport),
-    );
-    return isUpToDate ? exitCodes.ok : exitCodes.failure;
+  if (isUpToDate) return finishPlacement(context, membership, membership.connection, args.check);
+  if (args.check) {
+    output.result({ cluster, ...initialReport, next: [] }, () => outdatedText(initialReport));
+    return exitCodes.failure;
   }
   output.message(outdatedText(initialReport));
   if (!(await confirm(context, 'Upgrade the cluster now? It will keep running.'))) {
@@ -85,6 +86,30 @@ export const run = async (context: Context, args: Arguments<'upgrade'>): Promise
     nextSteps.length === 0 ? upToDateText(cluster) : ['Next:', ...nextSteps.map((line) => `  ${line}`)].join('\n'),
   );
   return nextSteps.length === 0 ? exitCodes.ok : exitCodes.failure;
+};
+
+/** Upgraded validators spread the stored data by themselves. The upgrade is complete only when they have finished. */
+const finishPlacement = async (
+  context: Context,
+  { currentMembership: { snapshot }, files }: Membership,
+  { bus }: OperatorConnection,
+  isCheckOnly: boolean,
+): Promise<ExitCode> => {
+  const { cluster } = files.config;
+  const checks = await fetchValidatorChecks(context, bus, snapshot);
+  const pendingCheck = checks.find(({ name, placement }) => name === 'jetstream' && !placement?.isSettled);
+  let obstacle = pendingCheck && (pendingCheck.reason ?? 'not all servers have joined JetStream');
+  if (obstacle !== undefined && !isCheckOnly) {
+    context.output.message('Waiting for the stored data to spread over the validators.');
+    obstacle = await waitForPlacement(context, bus, snapshot);
+  }
+  const next = obstacle === undefined ? [] : [commandFor(context, files.dir, ['status'])];
+  context.output.result({ cluster, ...emptyOutdatedReport, next }, () =>
+    obstacle === undefined
+      ? upToDateText(cluster)
+      : `The stored data is not in place yet: ${obstacle}. Follow its progress with: ${next.join()}`,
+  );
+  return obstacle === undefined ? exitCodes.ok : exitCodes.failure;
 };
 
 const upToDateText = (cluster: string): string => `Cluster ${cluster} is up to date.`;

@@ -17,10 +17,10 @@ import { loadOrGenerateKeys, prepareNewNodeFiles } from '../../../cluster/files/
 import type { Administrator, LoginKeys } from '../../../cluster/files/nextMembership.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { planNewServer } from '../../../cluster/files/servers/newServer.ts';
+import { configuredServerNames } from '../../../cluster/files/servers/serverFile.ts';
 import { dealShares, thresholdAdvice } from '../../../cluster/files/tokenKey.ts';
 import { secretFile } from '../../../cluster/files/write.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
-import { hasJetStream, jetStreamNodes, keepsJetStreamQuorum } from '../../../cluster/membership/jetStreamNodes.ts';
 import { type Membership, openMembership } from '../../../cluster/membership/members.ts';
 import {
   findUndeliveredMembership,
@@ -32,9 +32,9 @@ import { generateNkey } from '../../../protocol/identity/identity.ts';
 import { toPublicMember } from '../../../protocol/material.ts';
 import { envelopeSchema } from '../../../protocol/membership/envelope.ts';
 import { decodeJoinRequest, isJoinRequest } from '../../../protocol/membership/joinRequest.ts';
+import { assertKeepsServer, validatorsWithServer } from '../../../protocol/membership/servers.ts';
 import {
   assertExtendsSnapshot,
-  assertKeepsJetStream,
   isSuccessor,
   withMember,
   withoutMember,
@@ -46,6 +46,7 @@ import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { parseMacOption } from '../../manifest/values.ts';
+import { assertCanShrink, assertKeepsData, canWatchHandover, observeDeparture, watchHandover } from './departure.ts';
 import {
   checkedSigningTime,
   confirmAndApplyMembership,
@@ -77,6 +78,8 @@ const add = async (context: Context, args: Arguments<'membership'>): Promise<Exi
   const operand = requireOperand(args, 'the name of the new node, or the join request printed by isochron join');
   const membership = await openMembership(context);
   const admin = loadAdministrator(context, args, membership);
+  if (args.server !== undefined && (isJoinRequest(operand) || args.role === 'device'))
+    context.output.warn('--server has no effect, because only validators run a nats-server');
   const addNode = isJoinRequest(operand) ? addFromJoinRequest : addWithNewKeys;
   return addNode(context, membership, admin, { ...args, operand });
 };
@@ -210,10 +213,18 @@ const removeOrRevoke = async (
     );
   if (isRevoked) await assertStillMember(context, membership, name);
   const fields = (isRevoked ? withRevokedMember : withoutMember)(currentMembership.snapshot, name);
-  assertKeepsJetStream(jetStreamNodes(files), currentMembership.snapshot, fields);
+  const configuredNames = configuredServerNames(files);
+  assertKeepsServer(configuredNames, currentMembership.snapshot, fields);
   const admin = loadAdministrator(context, args, membership);
   if (currentMembership.snapshot.members.every((member) => member.name !== name || member.role !== 'validator'))
     return confirmAndApplyMembership(context, membership, signChange(context, membership, admin, fields));
+  const departure = await observeDeparture(context, membership, isRevoked ? 'revoke' : 'remove', name);
+  assertKeepsData(context, departure, args.acceptLoss);
+  // A revoked validator is disconnected at once, while a removed one needs its routes to hand over its data.
+  const servingValidators = validatorsWithServer(currentMembership.snapshot, configuredNames);
+  const handsOver = !isRevoked && servingValidators.some((member) => member.name === name);
+  const isWatched = handsOver && canWatchHandover(departure);
+  if (isWatched) assertCanShrink(departure);
   // A departing validator keeps its share of the token signing key, so that key must be rotated.
   const outdatedNodes = (await findOutdatedNodes(membership, 'routes')).filter(
     (node) => node !== 'host' && node !== name,
@@ -225,25 +236,27 @@ const removeOrRevoke = async (
       next: [followUp],
     });
   }
-  const { members } = fields;
-  // The departing validator's nats-server is disconnected immediately, unless JetStream must first move replicas off
-  // that server.
-  const disconnectsImmediately = isRevoked ? keepsJetStreamQuorum(files, members) : !hasJetStream(files, name);
-  const tokenKey = await dealShares(membership, members, context.random, { keepsRoutes: !disconnectsImmediately });
+  const tokenKey = await dealShares(membership, fields.members, context.random, { keepsRoutes: handsOver });
   const signedMembership = signChange(context, membership, admin, fields, { tokenKey });
-  const { servers, url } = files.config.nats;
-  const knowsRouteSecret = !disconnectsImmediately && servers !== undefined && !isLoopback(hostAndPort(url).host);
-  const nextSteps = knowsRouteSecret ? [routeSecretHint(name, files.dir)] : [];
+  const isRemote = !isLoopback(hostAndPort(files.config.nats.url).host);
+  const nextSteps = handsOver && isRemote ? routeSecretSteps(name, files.dir, isWatched) : [];
   const lowerThreshold = commandFor(context, files.dir, ['mat', 'redeal', '--threshold', '1']);
   const needsBoth = tokenKey.threshold === 2 && tokenKey.shares.size === 2;
   const notes = needsBoth
     ? [`Tokens now need both validators. To let each one sign alone, run: ${lowerThreshold}`]
     : [];
-  return confirmAndApplyMembership(context, membership, { ...signedMembership, next: nextSteps, notes });
+  return confirmAndApplyMembership(context, membership, {
+    ...signedMembership,
+    next: nextSteps,
+    notes,
+    ...(isWatched && { watch: () => watchHandover(context, membership, signedMembership.snapshot, name) }),
+  });
 };
 
-const routeSecretHint = (name: string, dir: string): string =>
-  `${commandText(['mat', 'redeal', dir])}    # once a validator has logged jetstream_server_removed, because ${name} still knows the route secret`;
+const routeSecretSteps = (name: string, dir: string, isWatched: boolean): readonly string[] => [
+  ...(isWatched ? [] : [`keep ${name} running until a validator has logged jetstream_server_removed`]),
+  `${commandText(['mat', 'redeal', dir])}    # after the handover, because ${name} still knows the route secret`,
+];
 
 const removeMember = (context: Context, args: Arguments<'membership'>): Promise<ExitCode> =>
   removeOrRevoke(context, args, { isRevoked: false });

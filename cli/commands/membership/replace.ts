@@ -1,6 +1,7 @@
 /**
  * `isochron replace` sets up a node on a new disk or machine, and `isochron move` changes the address of its server.
  */
+
 import { isLoopback } from '../../../bus/nats/servers.ts';
 import { commandText } from '../../../cluster/commandText.ts';
 import { UsageError } from '../../../cluster/errors.ts';
@@ -22,6 +23,7 @@ import { type Member, validatorNamesOf } from '../../../protocol/membership/type
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import type { ExitCode } from '../../exitCodes.ts';
+import { assertKeepsData, observeDeparture } from './departure.ts';
 import {
   confirmAndApplyMembership,
   loadAdministrator,
@@ -45,6 +47,10 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
   const isRevoked = args.revoke;
   const nodeKeys = loadOrGenerateKeys(files, snapshot, { name, role, mac, hasNewKeys: isRevoked }, context.random);
   const relocation = await relocateServer(context, membership, member, args.server);
+  if (relocation === undefined && args.server !== undefined)
+    context.output.warn(`--server has no effect: ${explainMissingServer(member, files.config)}`);
+  if (role === 'validator')
+    assertKeepsData(context, await observeDeparture(context, membership, 'replace', name), args.acceptLoss);
   const updatedMember = { ...toPublicMember(nodeKeys), addresses: relocation?.server.addresses ?? addresses };
   const change = withUpdatedMember(snapshot, updatedMember, isRevoked);
   if (role === 'validator') await rejectIfOutdated(membership, isRevoked ? 'routes' : 'token_shares');

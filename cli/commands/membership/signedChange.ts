@@ -57,6 +57,7 @@ const incompatibilityTextByField: Readonly<Record<ExtensionField, string>> = {
   routes: 'would not find the new nats-server route secret',
   revocation: 'would keep accepting the keys and tokens of a revoked member until they expire',
   host_login: 'would keep accepting the old keys/host.nk',
+  storage: 'would not move the stored data',
 };
 
 const clockOffText = (localMs: number, referenceMs: number, reference: string): string =>
@@ -100,6 +101,11 @@ export const signChange = (
   );
 };
 
+export interface ChangeOutcome {
+  readonly isComplete: boolean;
+  readonly text: string;
+}
+
 /** A signed membership that replaces the current one. */
 export interface MembershipChange extends SignedMembership {
   /** Commands or instructions that the user must follow next. */
@@ -110,6 +116,8 @@ export interface MembershipChange extends SignedMembership {
   readonly notes?: readonly string[];
   /** A final line that describes what happens automatically. */
   readonly closingLine?: string;
+  /** Waits for the effect of the change once it has been delivered. The command fails if that is incomplete. */
+  readonly watch?: () => Promise<ChangeOutcome>;
 }
 
 export const loadAdministrator = (
@@ -183,11 +191,14 @@ export const confirmAndApplyMembership = async (
     ({ node, error }) => error === null || !isUnreachable(error) || !departingNodes.has(node),
   );
   const isRunning = connection !== undefined;
+  const outcome = isUndelivered ? undefined : await change.watch?.();
+  if (outcome?.isComplete === false) output.warn(outcome.text);
   output.result(
     { cluster: files.config.cluster, seq, running: isRunning, ...names, nodes: pushResultsJson(pushResults) },
     () =>
       [
         ...pushResultLines({ nodes: reportedResults, isUndelivered }, isRunning),
+        ...(outcome?.isComplete ? [outcome.text] : []),
         ...(change.notes ?? []),
         ...nextStepLines(
           { ...change, next: [...(change.next ?? []), ...(needsManualServerReload ? [serverHint(files.dir)] : [])] },
@@ -196,7 +207,7 @@ export const confirmAndApplyMembership = async (
         ...recoveryLines(context, files.dir, currentMembership.snapshot, change.snapshot),
       ].join('\n'),
   );
-  return exitCode;
+  return outcome?.isComplete === false ? exitCodes.failure : exitCode;
 };
 
 /**

@@ -2,17 +2,19 @@
  * Prepares the NATS server of a validator that joins later: its `server.json`, its certificate, and the addresses that
  * the membership publishes.
  */
+
 import { existsSync } from 'node:fs';
 import { isLoopback } from '../../../bus/nats/servers.ts';
 import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
 import type { Random } from '../../../runtime/world/world.ts';
+import { UsageError } from '../../errors.ts';
 import { findFreeServerPort, serversMax } from '../../host/servers/ports.ts';
 import { type ClusterFiles, clusterPaths } from '../clusterFiles.ts';
 import type { NodeConfigJson } from '../configSchema.ts';
 import { nodePaths, tlsFiles } from '../nodeFiles.ts';
 import type { PendingFile } from '../write.ts';
-import { hostAndPort } from './addresses.ts';
+import { defaultRoutePort, hostAndPort } from './addresses.ts';
 import { issueAddedServerCertificate } from './certificateFiles.ts';
 import {
   initialValidatorNames,
@@ -31,11 +33,20 @@ export interface NewServer {
   readonly drafts: readonly PendingFile[];
 }
 
+const sharedServerText =
+  'all nodes share one nats-server, which cannot form a cluster while it keeps its data. Add the validator without --server, and then run isochron upgrade --own-servers, which also says how to transfer stored data';
+
+const missingFileText = (dir: string): string =>
+  `a new server needs the settings of an existing one; copy a validator's server.json into its directory in ${clusterPaths(dir).nodes}/`;
+
+const listsAllConfiguredRoutes = ({ file, name }: KnownServer): boolean =>
+  initialValidatorNames(file.routes.others.length + 1).includes(name);
+
 /**
  * Plans the new server. Returns undefined if the cluster has a single shared server or already has enough servers, or
  * if no address is known.
  * @param requestedUrl the server URL. Default: its previous URL, or a free port if all servers are on this machine
- * @throws FileError
+ * @throws FileError; UsageError if the requested server is impossible
  */
 export const planNewServer = async (
   files: ClusterFiles,
@@ -48,20 +59,21 @@ export const planNewServer = async (
   const servers = listServers(dir);
   const hasEnoughServers =
     members.filter((member) => servers.some((server) => server.name === member.name)).length >= serversMax;
-  const initialServer = servers.find(({ file, name: validator }) =>
-    initialValidatorNames(file.routes.others.length + 1).includes(validator),
-  );
-  if (config.nats.servers === undefined || initialServer === undefined) return undefined;
+  const template = servers.find(listsAllConfiguredRoutes) ?? servers[0];
+  if (config.nats.servers === undefined || template === undefined) {
+    if (requestedUrl === undefined) return undefined;
+    throw new UsageError(`--server: ${config.nats.servers === undefined ? sharedServerText : missingFileText(dir)}`);
+  }
   const previousFile = servers.find((server) => server.name === name)?.file;
   const url =
     requestedUrl ??
     previousFile?.url ??
     urlOfMissingNode(files, members, name) ??
-    (hasEnoughServers ? undefined : await pickLocalUrl(initialServer.file, random));
+    (hasEnoughServers ? undefined : await pickLocalUrl(template.file, random));
   if (url === undefined) return undefined;
   const plan = planServer(url, previousFile?.url === url ? previousFile : undefined);
-  const { logins, routes } = initialServer.file;
-  const peerRoutes = previousFile?.routes.others ?? chooseRoutes(name, initialServer);
+  const { logins, routes } = template.file;
+  const peerRoutes = previousFile?.routes.others ?? chooseRoutes(name, template, config.nats.servers);
   const file = serverJson(plan, { logins, secret: routes.secret }, peerRoutes);
   const { drafts: certificateFiles, tls } = prepareCertificate(files, name, url, previousFile?.url === url);
   return {
@@ -91,13 +103,15 @@ const pickLocalUrl = async ({ url }: ServerJson, random: Random): Promise<string
  * servers, so the list's length also tells how many there are. A server added later lists at most one route, and
  * discovers the other servers through the membership.
  */
-const chooseRoutes = (name: string, { file, name: initialValidator }: KnownServer): string[] => {
-  const { others: peerRoutes, port } = file.routes;
-  const validators = initialValidatorNames(peerRoutes.length + 1);
-  const initialServerRoute = `${hostAndPort(file.url).host}:${port}`;
-  const allRoutes = peerRoutes.toSpliced(validators.indexOf(initialValidator), 0, initialServerRoute);
-  if (validators.includes(name)) return allRoutes.toSpliced(validators.indexOf(name), 1);
-  return peerRoutes.length === 0 ? [] : [initialServerRoute];
+const chooseRoutes = (name: string, template: KnownServer, configuredUrls: readonly string[]): string[] => {
+  const { routes, url } = template.file;
+  const validators = initialValidatorNames(configuredUrls.length);
+  const templateRoute = `${hostAndPort(url).host}:${routes.port}`;
+  if (!validators.includes(name)) return routes.others.length === 0 ? [] : [templateRoute];
+  const allRoutes = listsAllConfiguredRoutes(template)
+    ? routes.others.toSpliced(validators.indexOf(template.name), 0, templateRoute)
+    : configuredUrls.map((configuredUrl) => `${hostAndPort(configuredUrl).host}:${defaultRoutePort(configuredUrl)}`);
+  return allRoutes.toSpliced(validators.indexOf(name), 1);
 };
 
 /** Prepares a certificate, signed by the cluster CA, for the host in the URL. */

@@ -7,12 +7,15 @@
  * was created with. A server added later has at most one entry there, and its address is in the membership.
  *
  * JetStream data is in `jetstream/` next to `nats.conf`, in nats-server's own format. The account is `STORE` (`$G` in
- * 0.1). A validator that was added again uses `jetstream-<rank>/`, and spare servers use `spare/<name>/`.
+ * 0.1). A server that joined an existing cluster uses `jetstream-<rank>/`. Releases up to 0.7 kept spare servers in
+ * `spare/<name>/`.
  */
+
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
 import type { ServerConfig, ServerTls, ServerUser } from '../../../bus/nats/serverConfig.ts';
+import { isLoopback } from '../../../bus/nats/servers.ts';
 import { utf8 } from '../../../protocol/bytes.ts';
 import { sha256 } from '../../../protocol/crypto.ts';
 import { type Nkey, nkeyOf } from '../../../protocol/identity/identity.ts';
@@ -21,7 +24,7 @@ import type { Logins, Snapshot } from '../../../protocol/membership/types.ts';
 import { decodeNkeySeed } from '../../../protocol/nkeys.ts';
 import type { Parameters } from '../../../protocol/parameters.ts';
 import { type ClusterFiles, clusterPaths, resolveTlsFiles } from '../clusterFiles.ts';
-import { type ClusterConfigJson, type NodeConfigJson, natsUrlSchema, port, publicKeySchema } from '../configSchema.ts';
+import { type ClusterConfigJson, natsUrlSchema, port, publicKeySchema } from '../configSchema.ts';
 import { parseJsonText, readValidatedJson, validateFileJson } from '../read.ts';
 import { jsonText, type PendingFile, secretFile } from '../write.ts';
 import { defaultRoutePort, hostAndPort, resolveListenAddress } from './addresses.ts';
@@ -156,65 +159,55 @@ export const withMembership = (
         ...routes,
         secret: secret ?? routes.secret,
         others: currentRoutes(membership, routes),
-        later: addedValidatorRoutes(membership, routes),
       },
     }),
   };
 };
 
+type Routes = NonNullable<ServerConfig['routes']>;
+
+const isLoopbackRoute = (route: string): boolean => isLoopback(route.replace(/:\d+$/, ''));
+
 /**
- * Returns the route addresses of the cluster's original servers. Addresses in the membership take precedence, because
- * `server.json` may be outdated.
+ * Returns the route addresses of the other members' servers. A route sends the secret, so none leads to another machine
+ * that has left. Such a server keeps its own routes open while it hands over its data. Loopback routes are retained,
+ * because the membership omits some loopback addresses, so the other end may be unable to open them.
  */
 const currentRoutes = (
   { members }: AccessControlFields,
-  { others: peerRoutes, server }: Pick<Routes, 'others' | 'server'>,
-): string[] => {
-  const names = initialValidatorNames(peerRoutes.length + 1);
-  if (!names.includes(server)) return [...peerRoutes];
-  const addresses = new Map(members.map((member) => [member.name, member.addresses ?? []]));
-  return names
-    .filter((name) => name !== server)
-    .map((name, index) => {
-      const url = (addresses.get(name) ?? []).flatMap(toServerUrls)[0];
-      return url === undefined ? (peerRoutes[index] ?? '') : `${hostAndPort(url).host}:${defaultRoutePort(url)}`;
-    });
+  { advertise, configured = [], others: previousRoutes, server }: Routes,
+): readonly string[] => {
+  const configuredNames = initialValidatorNames(configured.length + 1);
+  const peerNames = configuredNames.filter((name) => name !== server);
+  const validators = members.filter(({ name, role }) => role === 'validator' && name !== server);
+  const memberRoutes = validators.flatMap(({ addresses = [], name }) => {
+    const [url] = addresses.flatMap(toServerUrls);
+    if (url !== undefined) return `${hostAndPort(url).host}:${defaultRoutePort(url)}`;
+    return configured[peerNames.indexOf(name)] ?? [];
+  });
+  const routes = [...new Set([...memberRoutes, ...previousRoutes.filter(isLoopbackRoute)])].sort();
+  // JetStream does not start in a cluster without routes, and the server ignores a route to itself.
+  return routes.length === 0 && advertise !== undefined ? [advertise] : routes;
 };
 
-/** Returns the names of the validators that the cluster was created with. Only their servers run JetStream. */
+/** Returns the names that `init` gives to this many validators. */
 export const initialValidatorNames = (count: number): readonly string[] =>
   Array.from({ length: count }, (_, index) => `validator-${index + 1}`);
 
+interface ConfiguredDirectory {
+  readonly dir: string;
+  readonly config: { readonly name?: string; readonly nats: Pick<ClusterConfigJson['nats'], 'servers'> };
+}
+
 /**
- * Returns the URLs of the servers that run JetStream, reachable ones first. Unreachable servers are included because
- * the length of the list determines the replica count.
+ * Returns the validators whose servers `init` wrote to `isochron.json`, in a cluster or node directory. A validator that
+ * was added later also finds its own server in that list.
  */
-export const jetStreamServers = ({ name, nats }: NodeConfigJson, dir: string, reachableUrls: readonly string[]) => {
-  const ownServer = readServerFile(dir);
-  const isAddedValidator =
-    ownServer !== undefined && !initialValidatorNames(ownServer.routes.others.length + 1).includes(name);
-  const initialUrls = nats.servers?.filter((url) => !isAddedValidator || url !== ownServer.url) ?? [];
-  const preferredUrls = initialUrls.filter((url) => reachableUrls.includes(url));
-  return preferredUrls.length === 0
-    ? reachableUrls
-    : [...preferredUrls, ...initialUrls.filter((url) => !preferredUrls.includes(url))];
-};
-
-/** Returns the replica count for a cluster with these servers. Two replicas would tolerate no failure. */
-export const replicaCountFor = (servers: readonly string[]): number => (servers.length < 3 ? 1 : 3);
-
-type Routes = NonNullable<ServerConfig['routes']>;
-
-/** Returns the route addresses (`host:port`) of validators added later. The route ports are derived from their URLs. */
-const addedValidatorRoutes = (
-  { members }: AccessControlFields,
-  { others: peerRoutes, server }: Pick<Routes, 'others' | 'server'>,
-): readonly string[] => {
-  const excludedNames = new Set([...initialValidatorNames(peerRoutes.length + 1), server]);
-  return members.flatMap(({ addresses = [], name, role }) => {
-    const url = role === 'validator' && !excludedNames.has(name) ? addresses.flatMap(toServerUrls)[0] : undefined;
-    return url === undefined ? [] : [`${hostAndPort(url).host}:${defaultRoutePort(url)}`];
-  });
+export const configuredServerNames = ({ config: { name, nats }, dir }: ConfiguredDirectory): readonly string[] => {
+  const ownServer = nats.servers && readServerFile(dir);
+  const routedNames = initialValidatorNames(ownServer === undefined ? 0 : ownServer.routes.others.length + 1);
+  if (name !== undefined && routedNames.includes(name)) return routedNames;
+  return initialValidatorNames(nats.servers?.filter((url) => url !== ownServer?.url).length ?? 0);
 };
 
 export interface KnownServer {
@@ -255,21 +248,19 @@ export const clusteredServerConfig = (
     readonly parameters: Parameters;
     readonly storeKey?: string | undefined;
   },
-): ServerConfig => ({
-  cluster: options.cluster,
-  users: serverUsers(options.membership, { ...logins, store: options.storeKey }),
-  ...jetStreamSettings(options.dir, options.parameters),
-  ...resolveListenAddress(url),
-  routes: {
-    ...routes,
-    server: options.name,
-    others: currentRoutes(options.membership, { ...routes, server: options.name }),
-    advertise: `${hostAndPort(url).host}:${routes.port}`,
-    later: addedValidatorRoutes(options.membership, { ...routes, server: options.name }),
-  },
-  ...(websocketPort === undefined ? {} : { websocketPort }),
-  ...(options.tls === undefined ? {} : { tls: options.tls }),
-});
+): ServerConfig => {
+  const advertise = `${hostAndPort(url).host}:${routes.port}`;
+  const fileRoutes = { ...routes, server: options.name, configured: routes.others, advertise };
+  return {
+    cluster: options.cluster,
+    users: serverUsers(options.membership, { ...logins, store: options.storeKey }),
+    ...jetStreamSettings(options.dir, options.parameters),
+    ...resolveListenAddress(url),
+    routes: { ...fileRoutes, others: currentRoutes(options.membership, fileRoutes) },
+    ...(websocketPort === undefined ? {} : { websocketPort }),
+    ...(options.tls === undefined ? {} : { tls: options.tls }),
+  };
+};
 
 /** Returns a server's TLS files, if it has a certificate. */
 export const resolveServerTls = (dir: string, files: ClusterConfigJson['nats']['tls']): ServerTls | undefined => {

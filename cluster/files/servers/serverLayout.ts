@@ -114,7 +114,7 @@ const assertNoJetStreamData = (dir: string): void => {
   });
   if (hasStreams)
     throw new UsageError(
-      `${storeDir} has streams that are used by deliveries or by JetStream applications and cannot be migrated to several servers; the cluster keeps its one server`,
+      `${storeDir} has streams that are used by deliveries or by JetStream applications and cannot be migrated to several servers; the cluster keeps its one server. To transfer the actors, stop the applications, run isochron backup FILE --from ${dir}, stop the cluster, and move that directory away. Then repeat this command, and run isochron restore FILE ${dir} once the new servers are running`,
     );
 };
 

@@ -10,11 +10,12 @@ import type { Log } from '../../../runtime/world/world.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { runMonitors } from '../../checks/monitor.ts';
 import { RoutesMonitor } from '../../checks/routes.ts';
-import { resolveTlsFiles } from '../../files/clusterFiles.ts';
+import { clusterPaths, resolveTlsFiles } from '../../files/clusterFiles.ts';
 import { membershipRouteSecret } from '../../files/membershipFiles.ts';
 import type { NodeFiles } from '../../files/nodeFiles.ts';
 import type { LoadedCluster } from '../../files/readCluster.ts';
 import {
+  configuredServerNames,
   hostStoreKey,
   readServerFile,
   singleServerConfig,
@@ -24,9 +25,9 @@ import {
 import { natsServerName } from '../../status/view.ts';
 import type { HostSeedSelector } from '../hostKey.ts';
 import type { LogFiles } from '../logFiles.ts';
-import { hasJetStream, limitNewJetStreamPeers, withCurrentServerName } from './jetStreamPlan.ts';
 import { JetStreamServers } from './jetStreamServers.ts';
 import { type ManagedServer, startNatsServer } from './natsServer.ts';
+import { withServerIdentity } from './serverIdentity.ts';
 import { parseLogLine, validatorServerConfig } from './supervisedServer.ts';
 
 export interface ServerPlan {
@@ -55,9 +56,7 @@ export const planServers = (loadedCluster: LoadedCluster): readonly ServerPlan[]
         config: withHostKey(singleServerConfig(loadedCluster, loadedCluster.users, undefined), loadedCluster.hostSeed),
       },
     ];
-  return limitNewJetStreamPeers(
-    validatorPlans.map((plan, index) => (index === 0 ? plan : { ...plan, id: `${natsServerName}-${index + 1}` })),
-  );
+  return validatorPlans.map((plan, index) => (index === 0 ? plan : { ...plan, id: `${natsServerName}-${index + 1}` }));
 };
 
 /** Returns the plan for a validator's own server, or undefined if the node has none. */
@@ -112,7 +111,7 @@ export const startServers = async (
       const firstIncarnation = await restart();
       const applyMembership = (membership: Snapshot, hostSeed: string, routeSecret?: string): void => {
         config = withHostKey(withMembership(config, membership, routeSecret), hostSeed);
-        config = withCurrentServerName(config, membership);
+        config = withServerIdentity(config, membership);
         runningServer?.reload(config);
       };
       // With TLS, clients must use the name in the server's certificate instead of its listen address.
@@ -186,6 +185,9 @@ export const manageServers = (
   const startJetStream = () =>
     JetStreamServers.start({
       ownServers: () => [...servers],
+      cluster: loadedCluster.config.cluster,
+      configuredNames: configuredServerNames(loadedCluster),
+      nodesDirectory: clusterPaths(loadedCluster.dir).nodes,
       snapshot: membership,
       clock,
       log,
@@ -213,13 +215,8 @@ export const manageServers = (
       void stop();
       [jetStream, routesMonitor] = [startJetStream(), startMonitor()];
     }
-    const members = new Set(snapshot.members.map(({ name }) => name));
     const routeSecret = membershipRouteSecret(loadedCluster.dir, snapshot);
-    for (const { applyMembership, config } of servers) {
-      applyMembership(snapshot, hostSeed, routeSecret);
-      if (!hasJetStream(config) && !members.has(config.routes?.server ?? ''))
-        void removeServer(config.routes?.server ?? '');
-    }
+    for (const { applyMembership } of servers) applyMembership(snapshot, hostSeed, routeSecret);
     jetStream?.updateMembership(snapshot);
   };
   /** Starts or restarts the server of a validator that has joined, if that validator has one. */
@@ -252,8 +249,7 @@ const monitorRoutes = (
   system: System,
   clock: Clock,
 ) => {
-  const initialServerCount = loadedCluster.config.nats.servers?.length;
-  if (initialServerCount === undefined) return runMonitors([], clock);
+  if (loadedCluster.config.nats.servers === undefined) return runMonitors([], clock);
   const ownServers = () => {
     const runningIds = system.tree().children.flatMap(({ id, status }) => (status === 'running' ? id : []));
     return [...servers].flatMap(({ id, url, config: { routes } }) =>
@@ -262,7 +258,6 @@ const monitorRoutes = (
   };
   const options = {
     files: loadedCluster,
-    initialServerCount,
     ownServers,
     membership,
     seed: loadedCluster.hostSeed,

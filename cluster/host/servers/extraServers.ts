@@ -1,18 +1,21 @@
 /**
- * Runs the nats-servers that a validator starts next to its own, to give JetStream enough Raft peers. A spare holds the
- * replicas of a validator that has left. A stand-in is a temporary, empty server that takes the name of a lost one, and
- * only votes in its place.
+ * Runs the temporary nats-servers that a process starts next to its own. A stand-in only votes (`jetStreamQuorum.ts`).
+ * The others run until they have handed over their replicas: the spares that releases up to 0.7 created, and under `up`
+ * the servers of removed validators.
+ *
+ * A cluster that has shrunk to one server also needs a route partner, because nats-server starts Raft only once it has
+ * a route. The partner neither votes nor stores data.
  */
 import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { type ServerConfig, serverName } from '../../../bus/nats/serverConfig.ts';
+import { noPlacementTag, type ServerConfig, serverName } from '../../../bus/nats/serverConfig.ts';
 import type { Log } from '../../../runtime/world/world.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { hostAndPort } from '../../files/servers/addresses.ts';
-import { spareStoreDir } from './jetStreamPlan.ts';
 import { isJetStreamPeer } from './jetStreamStore.ts';
 import { type ManagedServer, startNatsServer } from './natsServer.ts';
 import { findEphemeralPort } from './ports.ts';
+import { findLatestSuffix, type Members, withRank } from './serverIdentity.ts';
 
 /** A validator's own server, which this process runs. */
 export interface OwnedServer {
@@ -39,6 +42,7 @@ const spareConfig = (
   return {
     ...sharedConfig,
     users: [],
+    tags: [noPlacementTag],
     port: -1,
     storeDirectory,
     isJetStreamDisabled: false,
@@ -47,8 +51,7 @@ const spareConfig = (
       secret: routes.secret,
       port,
       advertise: `${host}:${port}`,
-      others: [hostRoute, ...routes.others],
-      later: routes.later ?? [],
+      others: [...new Set([hostRoute, ...routes.others])],
     },
   };
 };
@@ -60,10 +63,26 @@ const asStandIn = (config: ServerConfig): ServerConfig => ({
   accounts: [{ name: '$SYS', users: [{ name: 'system', natsKey: config.systemKey ?? '' }] }],
 });
 
+const configByKind = {
+  spare: (config: ServerConfig): ServerConfig => config,
+  standIn: asStandIn,
+  routePartner: ({ storeDirectory: _, ...config }: ServerConfig): ServerConfig => config,
+};
+type Kind = keyof typeof configByKind;
+
 const standInDirectory = 'stand-in';
+const routePartnerDirectory = 'route-partner';
+
+/** Lists the spares in a node directory that still consider themselves peers. */
+const listSpares = (nodeDirectory: string) => {
+  const directory = join(nodeDirectory, 'spare');
+  return (existsSync(directory) ? readdirSync(directory) : [])
+    .map((name) => ({ name, store: join(directory, name, 'jetstream') }))
+    .filter(({ store }) => isJetStreamPeer(store));
+};
 
 interface ExtraServer extends ManagedServer {
-  readonly isStandIn: boolean;
+  readonly kind: Kind;
   readonly buildConfig: () => ServerConfig | undefined;
 }
 
@@ -86,7 +105,7 @@ export class ExtraServers {
 
   /** The name of the running stand-in, without the cluster prefix. */
   get standIn(): string | undefined {
-    return [...this.#servers].find(([, { isStandIn }]) => isStandIn)?.[0];
+    return [...this.#servers].find(([, { kind }]) => kind === 'standIn')?.[0];
   }
 
   reload(): void {
@@ -96,38 +115,56 @@ export class ExtraServers {
     }
   }
 
-  /**
-   * Starts the spare servers that are already JetStream peers. New ones start one at a time and only while there is a
-   * quorum, because empty servers could elect each other and overwrite the state of the others.
-   */
   async startKnownSpares(): Promise<void> {
-    for (const server of this.#options.ownServers()) {
-      const directory = join(server.directory, 'spare');
-      for (const name of existsSync(directory) ? readdirSync(directory) : [])
-        if (isJetStreamPeer(resolve(server.directory, spareStoreDir(name))))
-          await this.start(server, name, spareStoreDir(name));
-    }
+    for (const host of this.#options.ownServers())
+      for (const { name, store } of listSpares(host.directory)) await this.#startFromStore(host, name, store);
   }
 
-  /**
-   * Starts a spare server, or the server of a removed validator.
-   * @param store the store directory, relative to the directory of the validator that runs it
-   */
-  start(host: OwnedServer, name: string, store: string): Promise<void> {
-    return this.#start(host, name, { directory: join('spare', name), store, isStandIn: false });
+  /** Starts the needed servers of former members from their node directories. Returns whether there were any. */
+  async startRemovedServers(
+    host: OwnedServer,
+    nodesDirectory: string,
+    membership: Members,
+    isNeeded: (name: string) => boolean,
+  ): Promise<boolean> {
+    const namesInUse = new Set([
+      ...membership.members.map(({ name }) => name),
+      ...this.#options.ownServers().map(({ config }) => config.routes?.server),
+    ]);
+    const servers = readdirSync(nodesDirectory)
+      .filter((validator) => !namesInUse.has(validator))
+      .flatMap((validator) => {
+        const store = join(nodesDirectory, validator, 'jetstream');
+        const suffix = findLatestSuffix(store, membership);
+        return [{ name: withRank(validator, suffix), store: withRank(store, suffix) }, ...listSpares(dirname(store))];
+      })
+      .filter(({ name, store }) => !this.#servers.has(name) && isJetStreamPeer(store) && isNeeded(name));
+    for (const { name, store } of servers) await this.#startFromStore(host, name, store);
+    return servers.length > 0;
+  }
+
+  #startFromStore(host: OwnedServer, name: string, store: string): Promise<void> {
+    return this.#start(host, name, { directory: join('spare', name), store, kind: 'spare' });
   }
 
   /** Starts a stand-in with an empty store, because the log of an earlier one could be outdated. */
   startStandIn(host: OwnedServer, name: string): Promise<void> {
     rmSync(join(host.directory, standInDirectory), { recursive: true, force: true });
     const store = join(standInDirectory, 'jetstream');
-    return this.#start(host, name, { directory: standInDirectory, store, isStandIn: true });
+    return this.#start(host, name, { directory: standInDirectory, store, kind: 'standIn' });
+  }
+
+  /** Runs a route partner next to this server, or none. */
+  setRoutePartner(host: OwnedServer | undefined): Promise<void> {
+    if (host === undefined) return this.#remove('routePartner');
+    const name = `${host.config.routes?.server}-${routePartnerDirectory}`;
+    return this.#start(host, name, { directory: routePartnerDirectory, store: '', kind: 'routePartner' });
   }
 
   async #start(
     { directory: hostDirectory, config: { cluster } }: OwnedServer,
     name: string,
-    { store, isStandIn, ...paths }: { readonly directory: string; readonly store: string; readonly isStandIn: boolean },
+    { store, kind, ...paths }: { readonly directory: string; readonly store: string; readonly kind: Kind },
   ): Promise<void> {
     if (this.#servers.has(name) || this.#isClosed) return;
     const { clock, log, ownServers } = this.#options;
@@ -137,28 +174,31 @@ export class ExtraServers {
     const buildConfig = (): ServerConfig | undefined => {
       const host = ownServers().find((server) => server.directory === hostDirectory);
       const config = host && spareConfig(host, name, routePort, resolve(hostDirectory, store));
-      return config && isStandIn ? asStandIn(config) : config;
+      return config && configByKind[kind](config);
     };
     const config = buildConfig();
     if (config === undefined) return;
     const server = await startNatsServer({ directory, clock, config });
-    this.#servers.set(name, { ...server, isStandIn, buildConfig });
+    this.#servers.set(name, { ...server, kind, buildConfig });
     void server.exited.then(() => this.#servers.delete(name));
-    if (isStandIn) log.warn('jetstream_stand_in_started', { server: serverName(cluster, name) });
-    else log.info('jetstream_server_added', { server: serverName(cluster, name) });
+    if (kind === 'standIn') log.warn('jetstream_stand_in_started', { server: serverName(cluster, name) });
   }
 
   /** Stops these servers, and deletes their directories. */
-  async remove(isUnneeded: (name: string) => boolean): Promise<void> {
+  async #remove(kind: Kind, isUnneeded: (name: string) => boolean = () => true): Promise<void> {
     for (const [name, server] of this.#servers) {
-      if (!isUnneeded(name)) continue;
+      if (server.kind !== kind || !isUnneeded(name)) continue;
       await server.stop();
       rmSync(dirname(server.configFile), { recursive: true, force: true });
     }
   }
 
   removeStandIn(): Promise<void> {
-    return this.remove((name) => name === this.standIn);
+    return this.#remove('standIn');
+  }
+
+  removeSpares(isUnneeded: (name: string) => boolean): Promise<void> {
+    return this.#remove('spare', isUnneeded);
   }
 
   /** Prevents further starts. */

@@ -1,203 +1,136 @@
 /**
- * Decides which nats-servers should be JetStream peers (members of its Raft group), and under which names.
- * `servers/jetStreamServers.ts` applies the plan. Only the original validators, which the cluster was created with, run
- * JetStream. When too few of them remain, one runs spare servers to hold the missing replicas. A removed name cannot be
- * reused reliably, so new names are derived from ranks: each validator that is added gets a higher rank than any
- * before.
+ * Decides the next step towards the desired placement: the JetStream peers are exactly the members' servers, and each
+ * stream has three replicas, or one on every server. The decision depends only on an observation, so any validator can
+ * continue an interrupted change. `servers/jetStreamServers.ts` performs the steps.
+ *
+ * An acknowledged write is on a majority of its stream's replicas. Absent servers are therefore given up only while
+ * they are not a majority, or after an operator has replaced their validators.
  */
-import { existsSync, mkdirSync } from 'node:fs';
-import { join } from 'node:path';
-import { type ServerConfig, serverName } from '../../../bus/nats/serverConfig.ts';
-import { highestAssignedRank } from '../../../protocol/membership/successor.ts';
-import type { Snapshot } from '../../../protocol/membership/types.ts';
-import { type Peers, peerIdOf } from '../../../storage/jetstream/peers.ts';
-import { initialValidatorNames } from '../../files/servers/serverFile.ts';
-import { hasRaftLog, isAdmitted, isJetStreamPeer } from './jetStreamStore.ts';
+import { majorityOf, replicaCountFor } from '../../../protocol/membership/servers.ts';
+import type { StreamReplicas } from '../../../storage/jetstream/peers.ts';
+import type { LeavingServer, Observation } from './roster.ts';
 
-/** The maximum number of replicas of a stream. */
-export const replicasMax = 3;
-/** The number of spare servers per validator. Together with its own server, they can hold all replicas. */
-const sparesPerValidator = replicasMax - 1;
+export type PlacementStep =
+  | { readonly type: 'done' }
+  /** The step that is due needs a validator that is down. */
+  | { readonly type: 'waitForValidators' }
+  | { readonly type: 'waitForLeader' }
+  | { readonly type: 'waitForMembership' }
+  | { readonly type: 'waitForUpgrade'; readonly validators: readonly string[] }
+  | { readonly type: 'waitForJoin'; readonly validator: string }
+  | { readonly type: 'waitForReplicas' }
+  /** An absent server may have data that no other server has. */
+  | { readonly type: 'waitForRemoved'; readonly server: LeavingServer }
+  | { readonly type: 'rescue'; readonly quorum: number }
+  | { readonly type: 'evacuate' | 'remove'; readonly server: LeavingServer }
+  /** Moves replicas one at a time, on servers that cannot evacuate a peer. */
+  | { readonly type: 'moveReplicas' }
+  | { readonly type: 'resize'; readonly replicasByStream: ReadonlyMap<string, number> };
 
-export type Members = Pick<Snapshot, 'members' | 'rankMax'>;
-
-/** Each name of a server has its own store. The original name has no rejoin rank. */
-const storeForRank = (storeDirectory: string, rejoinRank: number | undefined): string =>
-  rejoinRank === undefined ? storeDirectory : `${storeDirectory}-${rejoinRank}`;
-
-/** Lists the ranks with which an original validator may have been added again, in ascending order. */
-const listRejoinRanks = (initialCount: number, rankMax: number): readonly number[] =>
-  Array.from({ length: rankMax - initialCount }, (_, index) => initialCount + 1 + index);
-
-/** Returns the store that belongs to the server's current name. `routes.life` is the rejoin rank in that name. */
-export const currentStore = ({ routes, storeDirectory = '' }: ServerConfig): string =>
-  storeForRank(storeDirectory, routes?.life);
-
-const isPeerUnderCurrentName = (config: ServerConfig): boolean => isJetStreamPeer(currentStore(config));
-
-/** Whether the cluster was created with two servers, so that the loss of one costs JetStream its quorum. */
-export const isPair = (config: ServerConfig): boolean => initialServerCount(config) === 2;
-
-/**
- * Whether a running server has been removed as a peer. That happens only to spare servers and to the servers of removed
- * validators.
- */
-export const hasLeftJetStream = (config: ServerConfig): boolean => {
-  const { routes, users } = config;
-  return routes !== undefined && users.every(({ name }) => name !== routes.server) && !isPeerUnderCurrentName(config);
+/** Lists the replicas that have everything that any replica had at the previous observation. */
+export const completeReplicas = ({ peers, previousPeers }: Observation, stream: string): readonly string[] => {
+  const newestSeq = (replicas: StreamReplicas | undefined): number =>
+    replicas === undefined ? Number.POSITIVE_INFINITY : Math.max(...replicas.lastSeqByPeer.values());
+  const replicas = peers.streams.get(stream);
+  // The current number is the lower one if the stream was recreated.
+  const expectedSeq = Math.min(newestSeq(replicas), newestSeq(previousPeers?.streams.get(stream)));
+  return [...(replicas?.ids ?? [])].filter((id) => (replicas?.lastSeqByPeer.get(id) ?? -1) >= expectedSeq);
 };
 
-/**
- * Adapts a server's configuration to the membership. A server retains its latest name for as long as it is a peer,
- * because it may hold the only replica of a stream. A removed name cannot be reused reliably, so if the validator is
- * added again after that, its server gets a new name, which includes the validator's new rank. In a pair, it
- * then runs without JetStream until it is admitted (`jetStreamQuorum.ts`).
- */
-export const withCurrentServerName = (config: ServerConfig, snapshot: Members): ServerConfig => {
-  if (!hasJetStream(config)) return withoutStore(config);
-  const { routes, storeDirectory } = config;
-  if (routes === undefined || storeDirectory === undefined) return config;
-  const rank = snapshot.members.find(({ name }) => name === routes.server)?.rank;
-  const initialCount = initialServerCount(config);
-  const latestRank = listRejoinRanks(initialCount, rank ?? highestAssignedRank(snapshot)).findLast((rejoinRank) =>
-    existsSync(storeForRank(storeDirectory, rejoinRank)),
-  );
-  const hasRejoined = rank !== undefined && rank > initialCount;
-  const latestStore = storeForRank(storeDirectory, latestRank);
-  const isPeer = isPair(config) && latestRank !== undefined ? hasRaftLog(latestStore) : isJetStreamPeer(latestStore);
-  const needsNewName = hasRejoined && !isPeer;
-  const isJetStreamDisabled = needsNewName && isPair(config) && !isAdmitted(storeForRank(storeDirectory, rank));
-  return { ...config, isJetStreamDisabled, routes: { ...routes, life: needsNewName ? rank : latestRank } };
+/** Returns the reason why the absent members of a Raft group cannot be given up, if there is one. */
+const waitForAbsentData = (
+  { leaving, workingIds }: Observation,
+  ids: ReadonlySet<string>,
+  mayOthersBeEmpty = false,
+): PlacementStep | undefined => {
+  const absentIds = [...ids].filter((id) => !workingIds.has(id));
+  if (absentIds.length < majorityOf(ids.size) && !mayOthersBeEmpty) return undefined;
+  const absentServers = leaving.filter(({ id }) => absentIds.includes(id));
+  if (absentServers.length === 0) return undefined;
+  if (absentServers.length < absentIds.length) return { type: 'waitForValidators' };
+  const server = absentServers.find(({ isReplaced }) => !isReplaced);
+  return server && { type: 'waitForRemoved', server };
 };
 
-/** Creates the store for a server's new name, so that `withCurrentServerName` selects that name from now on. */
-export const createRejoinStore = (storeDirectory: string, rank: number): void => {
-  mkdirSync(storeForRank(storeDirectory, rank), { recursive: true, mode: 0o700 });
+const planWithoutLeader = (observation: Observation): PlacementStep => {
+  const { downIds, isLeaderless, leaving, members, peers, workingIds } = observation;
+  // An absent member may know of peers that the responding servers have missed.
+  if (members.some(({ state }) => state === 'absent')) return { type: 'waitForValidators' };
+  const absentServers = leaving.filter(({ isWorking }) => !isWorking);
+  const lacksOnlyLeavers =
+    workingIds.size < majorityOf(peers.listedIds.size) &&
+    absentServers.length > 0 &&
+    absentServers.every(({ id }) => downIds.has(id)) &&
+    members.every(({ isPeer, state }) => state === (isPeer ? 'working' : 'waiting'));
+  if (!isLeaderless || !lacksOnlyLeavers || !peers.canEvacuate) return { type: 'waitForLeader' };
+  return waitForAbsentData(observation, peers.listedIds) ?? { type: 'rescue', quorum: workingIds.size };
 };
 
-/**
- * Enables JetStream on at most one new server. Other new servers run without it until a later start. Otherwise, two
- * empty servers could form a Raft majority, and the existing servers would adopt their empty state.
- */
-export const limitNewJetStreamPeers = <T extends { readonly config: ServerConfig }>(
-  plans: readonly T[],
-): readonly T[] => {
-  const isNew = ({ config }: T): boolean =>
-    config.routes?.life !== undefined && !config.isJetStreamDisabled && !isPeerUnderCurrentName(config);
-  const firstNewPlan = plans.find(isNew);
-  return plans.map((plan) => {
-    if (plan === firstNewPlan || !isNew(plan)) return plan;
-    return { ...plan, config: withoutStore(plan.config) };
-  });
+const planAbsentRemoval = (observation: Observation, server: LeavingServer): PlacementStep => {
+  const { downIds, peers } = observation;
+  if (!server.isReplaced && !downIds.has(server.id)) return { type: 'waitForReplicas' };
+  for (const { hasLeader, ids, isMoving } of peers.streams.values()) {
+    const wait = waitForAbsentData(observation, ids, isMoving && !hasLeader);
+    if (wait !== undefined) return wait;
+  }
+  return peers.canEvacuate ? { type: 'remove', server } : { type: 'moveReplicas' };
 };
 
-const withoutStore = ({ storeDirectory: _, ...config }: ServerConfig): ServerConfig => config;
-
-/** Only the servers of the original validators have JetStream. The others only route messages. */
-export const hasJetStream = (config: ServerConfig): boolean =>
-  config.routes === undefined || initialValidatorNames(initialServerCount(config)).includes(config.routes.server);
-
-/** Returns the number of servers that the cluster was created with. */
-export const initialServerCount = ({ routes }: ServerConfig): number => (routes?.others.length ?? 0) + 1;
-
-export interface KnownServer {
-  /** The Raft peer ID, which is derived from the name. */
-  readonly id: string;
-  /** The server's full name, with the cluster prefix. */
-  readonly name: string;
-  readonly validator: string;
-  /** The server's name without the cluster prefix. */
-  readonly server: string;
-  /** The JetStream store directory, relative to the validator's directory. */
-  readonly store: string;
-  readonly isSpare: boolean;
-}
-
-export const spareStoreDir = (server: string): string => join('spare', server, 'jetstream');
-
-/** Lists every server that this cluster may ever have had. */
-export const listPossibleServers = (
-  members: Members,
-  cluster: string,
-  initialCount: number,
-): readonly KnownServer[] => {
-  const rankMax = highestAssignedRank(members);
-  const suffixNumbers = Array.from({ length: sparesPerValidator * (rankMax + 1) }, (_, index) => index);
-  const rejoinRanks = listRejoinRanks(initialCount, rankMax);
-  return initialValidatorNames(initialCount).flatMap((validator) => {
-    const describeServer = (suffix: string, { isSpare = false } = {}): KnownServer => {
-      const server = `${validator}${suffix}`;
-      const name = serverName(cluster, server);
-      const store = isSpare ? spareStoreDir(server) : `jetstream${suffix}`;
-      return { id: peerIdOf(name), name, validator, server, store, isSpare };
-    };
-    return [
-      describeServer(''),
-      ...rejoinRanks.map((rejoinRank) => describeServer(`-${rejoinRank}`)),
-      ...suffixNumbers.map((number) => describeServer(`-spare-${number}`, { isSpare: true })),
-    ];
-  });
+const planDrain = (observation: Observation, server: LeavingServer): PlacementStep => {
+  const { members, peers, workingIds } = observation;
+  const keepsQuorum = workingIds.size - 1 >= majorityOf(peers.listedIds.size - 1);
+  if (!keepsQuorum || members.every(({ state }) => state !== 'working')) return { type: 'waitForValidators' };
+  if (!peers.canEvacuate) return { type: 'moveReplicas' };
+  const holdsReplicas = [...peers.streams.values()].some(({ ids }) => ids.has(server.id));
+  return { type: holdsReplicas ? 'evacuate' : 'remove', server };
 };
 
-/** Compares the current JetStream peers with the membership, and decides which servers to add and remove. */
-export const planPeerChanges = (
-  snapshot: Members,
-  knownServers: readonly KnownServer[],
-  { answering: respondingNames, disabled, ids = new Set() }: Peers,
-  initialCount: number,
-) => {
-  const members = snapshot.members.filter(({ name }) => initialValidatorNames(initialCount).includes(name));
-  const rankedMembers = members.toSorted((a, b) => (a.rank ?? 0) - (b.rank ?? 0));
-  const firstValidator = rankedMembers[0]?.name;
-  const validators = new Set(members.map(({ name }) => name));
-  const currentServers = knownServers.filter(({ validator }) => validators.has(validator));
-  const servers = currentServers.filter(({ isSpare }) => !isSpare);
-  const spareCandidates = currentServers.filter(({ isSpare }) => isSpare);
-  const replicas = Math.min(replicasMax, initialCount);
-  const missingCount = Math.max(0, replicas - members.length);
-  const spares = spareCandidates.filter(({ id }) => ids.has(id)).slice(0, missingCount);
-  // Spare servers with this number or a higher one have never been used.
-  const firstUnusedSpareNumber = sparesPerValidator * highestAssignedRank(snapshot);
-  const isUnusedSpare = ({ id, server, validator }: KnownServer): boolean =>
-    validator === firstValidator && !ids.has(id) && Number(/\d+$/.exec(server)) >= firstUnusedSpareNumber;
-  const runningServers = servers.filter(({ name }) => respondingNames.has(name));
-  const activeValidators = new Set(runningServers.map(({ validator }) => validator));
-  // A validator that was removed and added again has several server names. Only the running server is retained. If none
-  // is running, the current name is unknown, so all are retained.
-  const retainedServers = [
-    ...spares,
-    ...runningServers,
-    ...servers.filter(({ validator }) => !activeValidators.has(validator)),
-  ];
-  const retainedIds = new Set(retainedServers.map(({ id }) => id));
-  // The leader sometimes readmits a removed name. That server then replays its own removal and turns JetStream off.
-  const workingPeers = runningServers.filter(({ id, name }) => ids.has(id) && !disabled.has(name));
-  const validatorsWithPeer = new Set(workingPeers.map(({ validator }) => validator));
-  const rejectedServers = runningServers.flatMap(({ id, server, store, validator }) => {
-    const rank = members.find(({ name }) => name === validator)?.rank ?? 0;
-    const hasOldName = rank > initialCount && server !== `${validator}-${rank}`;
-    return hasOldName && !validatorsWithPeer.has(validator) ? { id, store, validator, rank } : [];
-  });
-  const isUsable = (id: string): boolean => retainedIds.has(id) && rejectedServers.every((server) => server.id !== id);
-  return {
-    /** The servers of validators that were added again, but still run under a name that JetStream has removed. */
-    rejectedServers,
-    /** Whether a new server is running, but has not become a peer yet. */
-    isServerJoining: runningServers.some(
-      ({ id, name, validator }) => isUsable(id) && !disabled.has(name) && !validatorsWithPeer.has(validator),
-    ),
-    /** The original validator with the lowest rank, which runs the spare servers. */
-    firstValidator,
-    validators,
-    /** The server name that each remaining original validator would get on an empty disk, in the order of rank. */
-    replacementServers: rankedMembers.map(({ name, rank }) => ({ validator: name, server: `${name}-${rank}` })),
-    spares: new Set(spares.map(({ server }) => server)),
-    /** The spare server to start next. */
-    nextSpare: spares.length < missingCount ? spareCandidates.find(isUnusedSpare) : undefined,
-    leavingServers: new Map(knownServers.filter(({ id }) => !retainedIds.has(id)).map((server) => [server.id, server])),
-    hasEnoughPeers: [...ids].filter(isUsable).length >= replicas,
-    /** Whether the servers of all remaining original validators are responding. */
-    areValidatorsResponding: activeValidators.size === validators.size,
-    unresponsiveServers: knownServers.filter(({ name }) => !respondingNames.has(name)),
-  };
+/** Returns the replica count that a stream should be given next. */
+const nextReplicaCount = (
+  { members, peers, previousPeers }: Observation,
+  { configured, ids }: StreamReplicas,
+): number => {
+  const workingMembers = members.filter(({ state }) => state === 'working');
+  const isOnSecondVoterOnly = members.every(({ id }) => !ids.has(id));
+  const target = replicaCountFor(workingMembers.length + Number(isOnSecondVoterOnly));
+  // Before 2.15, two empty replicas could outvote the complete one.
+  if (configured < target) return peers.canEvacuate ? target : configured + 1;
+  // JetStream returns no replica to an evacuated peer whose validator was added again, unless the count is raised later.
+  const arePeersUnchanged = workingMembers.every(({ id }) => previousPeers?.ids?.has(id));
+  if (peers.canEvacuate && ids.size < target && arePeersUnchanged) return ids.size;
+  return configured > members.length && !isOnSecondVoterOnly ? Math.max(members.length, ids.size) : configured;
+};
+
+const planReplicaCounts = (observation: Observation): PlacementStep => {
+  const { members, peers, workingIds } = observation;
+  const replicasMin = replicaCountFor(members.filter(({ state }) => state === 'working').length);
+  const replicasByStream = new Map<string, number>();
+  let isCatchingUp = false;
+  for (const [name, stream] of peers.streams) {
+    const { configured, hasLeader, ids, isMoving } = stream;
+    // A replica on a member that is down stays where it is until the member returns, or is removed or replaced.
+    if (members.some(({ id }) => ids.has(id) && !workingIds.has(id))) continue;
+    const isStable = hasLeader && !isMoving && completeReplicas(observation, name).length === ids.size;
+    const replicas = nextReplicaCount(observation, stream);
+    if (isStable && replicas !== configured) replicasByStream.set(name, replicas);
+    isCatchingUp ||= !isStable || ids.size < replicasMin;
+  }
+  if (replicasByStream.size > 0) return { type: 'resize', replicasByStream };
+  return { type: isCatchingUp ? 'waitForReplicas' : 'done' };
+};
+
+export const nextPlacementStep = (observation: Observation): PlacementStep => {
+  const { hasLeader, isMembershipStale, leaving, members, peers } = observation;
+  if (isMembershipStale) return { type: 'waitForMembership' };
+  const validators = members.flatMap(({ isOutdated, validator }) => (isOutdated ? validator : []));
+  if (validators.length > 0) return { type: 'waitForUpgrade', validators };
+  if (!hasLeader) return planWithoutLeader(observation);
+  const absentServer = leaving.find(({ isWorking }) => !isWorking);
+  const newcomer = members.find(({ isPeer, state }) => !isPeer && state !== 'absent');
+  // Older servers can replace a replica only if its successor is already a peer.
+  if (absentServer !== undefined && (peers.canEvacuate || newcomer === undefined))
+    return planAbsentRemoval(observation, absentServer);
+  if (newcomer !== undefined) return { type: 'waitForJoin', validator: newcomer.validator };
+  const [server] = leaving;
+  return server === undefined ? planReplicaCounts(observation) : planDrain(observation, server);
 };

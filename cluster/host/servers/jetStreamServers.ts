@@ -1,145 +1,110 @@
 /**
- * Keeps JetStream available while validators join and leave. JetStream needs a quorum of its servers and still counts
- * those that have left, so the servers of removed validators are removed as Raft peers. It also needs as many servers
- * as its streams have replicas. If fewer validators remain, the first one runs spare servers in addition to its own.
- *
- * The server of a validator that joins later only routes messages. With JetStream it would count towards the quorum
- * even after its validator had left, until a node that still knew its name removed it. Trade-off: if an original
- * validator is replaced by one with a different name, JetStream needs a spare server, which uses memory and disk space.
+ * The reconciliation loop that makes storage follow the membership. Every process that runs a nats-server observes
+ * JetStream, lets its own servers join (`jetStreamQuorum.ts`) and reports the placement. Only the owner of the working
+ * server with the lowest rank changes peers and replicas (`jetStreamPlan.ts`).
  */
-import { dirname, join } from 'node:path';
-import { createConnector, type ServerLogin } from '../../../bus/nats/credentials.ts';
-import { type ServerConfig, serverName } from '../../../bus/nats/serverConfig.ts';
+import { serverName } from '../../../bus/nats/serverConfig.ts';
 import { isAtLeast } from '../../../bus/nats/versions.ts';
 import type { HealthCheck } from '../../../protocol/health.ts';
-import { highestAssignedRank } from '../../../protocol/membership/successor.ts';
-import type { Log } from '../../../runtime/world/world.ts';
-import type { LostStreams } from '../../../storage/jetstream/lostStreams.ts';
-import { moveReplicas } from '../../../storage/jetstream/moveReplicas.ts';
-import { findPeers, type Peers, peerIdOf, removePeer } from '../../../storage/jetstream/peers.ts';
-import type { Clock } from '../../../timing/clock.ts';
+import { validatorSetId } from '../../../protocol/membership/servers.ts';
+import { peerIdOf } from '../../../storage/jetstream/peers.ts';
 import { Timeout } from '../../../timing/timeout.ts';
-import {
-  lostDataCheck,
-  missingValidatorCheck,
-  pairWithoutQuorumCheck,
-  replacementCheck,
-} from '../../checks/jetStream.ts';
+import { lostDataCheck, pendingStorageCheck, stalledChangeCheck, storageCheck } from '../../checks/jetStream.ts';
+import { DebouncedFault } from '../../checks/monitor.ts';
+import { describePlacement } from '../../checks/placement.ts';
 import { messageOf } from '../../errors.ts';
-import { deriveSystemAccountKey, initialValidatorNames } from '../../files/servers/serverFile.ts';
 import { ExtraServers, type OwnedServer } from './extraServers.ts';
+import { JetStreamAdmin, type JetStreamAdminOptions } from './jetStreamAdmin.ts';
+import { nextPlacementStep, type PlacementStep } from './jetStreamPlan.ts';
+import { nextQuorumStep } from './jetStreamQuorum.ts';
+import { admit, hasRaftLog, listsPeer, withdrawAdmission } from './jetStreamStore.ts';
+import { buildRoster, type Observation } from './roster.ts';
 import {
-  createRejoinStore,
-  hasJetStream,
+  createStoreForRank,
+  currentStore,
   hasLeftJetStream,
-  initialServerCount,
-  isPair,
-  type KnownServer,
-  listPossibleServers,
   type Members,
-  planPeerChanges,
-  replicasMax,
-} from './jetStreamPlan.ts';
-import { restoreQuorum, withoutStaleLeader } from './jetStreamQuorum.ts';
-import { isJetStreamPeer } from './jetStreamStore.ts';
+  withRank,
+  withServerIdentity,
+} from './serverIdentity.ts';
 
 /**
- * Reconciliation intervals in ms: after a change, while waiting for a server, and when idle. Idle checks are needed
- * because a removed server may reappear.
+ * Reconciliation intervals in ms: during a change, while waiting for a server, and when idle. Idle checks are needed
+ * because a removed server may reappear, and a stream may be created with too few replicas.
  */
-const busyIntervalMs = 1_000;
-const waitingIntervalMs = 5_000;
-const idleIntervalMs = 60_000;
-/** JetStream is assumed to have lost its quorum after this many ms without a leader. An election takes less time. */
-const leaderlessTimeoutMs = 10_000;
+const busyIntervalMs = 500;
+const waitingIntervalMs = 2_000;
+const idleIntervalMs = 20_000;
+/** Reading the health checks starts a new observation if the last one is older than this. */
+const observationAgeMaxMs = 5_000;
+/** An election, a server's restart and a renewal of the routes all take less time than this. */
+const graceMs = 10_000;
 /** A warning is logged each time that a change of peers has been pending for this many ms. */
 const slowChangeMs = 120_000;
 
-type Plan = ReturnType<typeof planPeerChanges>;
-type Connection = Parameters<typeof findPeers>[0];
-
-export interface JetStreamServersOptions {
+interface JetStreamServersOptions extends JetStreamAdminOptions {
   /** Returns the servers that this process currently runs. */
   readonly ownServers: () => readonly OwnedServer[];
-  readonly tls: ServerLogin['tls'];
-  /** The seed from which `deriveSystemAccountKey` derives the credentials for the system account. */
-  readonly hostSeed: string;
-  /** The seed of the credentials for the JetStream account. */
-  readonly storeSeed: string;
+  readonly configuredNames: readonly string[];
   readonly snapshot: Members;
-  readonly clock: Clock;
-  readonly log: Log;
+  /** Under `up`, the directory with the node directories, including those of removed validators. */
+  readonly nodesDirectory?: string;
   /** Called, possibly more than once, when JetStream no longer needs this validator's server. */
   readonly onRemoved?: (validator: string) => void;
-  /** Called when this validator's server must restart with the settings that `withCurrentServerName` now returns. */
+  /** Called when this validator's server must restart with the settings that `withServerIdentity` now returns. */
   readonly onRenamed: (validator: string) => void;
 }
 
+const validatorOf = ({ config }: OwnedServer): string => config.routes?.server ?? '';
+
 export class JetStreamServers {
   readonly #options: JetStreamServersOptions;
-  readonly #cluster: string;
-  readonly #initialServerCount: number;
-  /**
-   * Whether the cluster was created with two servers. If one is lost, the other restores the quorum with a stand-in: a
-   * temporary, empty server that votes under the lost one's name.
-   */
-  readonly #isPair: boolean;
+  readonly #admin: JetStreamAdmin;
   readonly #extraServers: ExtraServers;
-  /** The open connections, by the seed that they logged in with. */
-  readonly #connections = new Map<string, Connection>();
-  #lostStreams: LostStreams | undefined;
-  #check: HealthCheck | undefined;
-  #snapshot: Members;
-  #peers: Peers | undefined;
-  /** The peers when there last was a leader. */
-  #lastPeerIds: ReadonlySet<string> | undefined;
   readonly #nextStep: Timeout;
-  #pendingStep: Promise<void> | undefined;
-  #leaderlessSinceMs: number | undefined;
-  /** When the current change of peers began, or was last reported as slow. */
-  #pendingSinceMs: number | undefined;
+  readonly #leaderless: DebouncedFault;
+  readonly #unsettled: DebouncedFault;
   /** The names of the departing servers whose removal has not been logged yet. */
   readonly #unloggedRemovals = new Set<string>();
-  /** The number of attempts to move replicas since a peer was last removed. */
-  #attempt = 0;
-  /** Whether all replicas have been moved off the servers that have left. */
-  #areReplicasMoved = false;
+  #check: HealthCheck | undefined = pendingStorageCheck;
+  #snapshot: Members;
+  #observation: Observation | undefined;
+  #observedAtMs = 0;
+  /** The peers when there last was a leader. */
+  #lastPeerIds: ReadonlySet<string> | undefined;
+  #absentSinceMsById = new Map<string, number>();
+  #pendingStep: Promise<void> | undefined;
+  /** When the current change of peers began, or was last reported as slow. */
+  #pendingSinceMs: number | undefined;
   #isClosed = false;
   #lastFailureReason = '';
 
-  private constructor(options: JetStreamServersOptions, config: ServerConfig) {
+  private constructor(options: JetStreamServersOptions) {
     this.#options = options;
-    this.#extraServers = new ExtraServers({ ...options, ownServers: () => this.#ownServers });
-    this.#nextStep = new Timeout(options.clock);
     this.#snapshot = options.snapshot;
-    this.#cluster = config.cluster;
-    this.#initialServerCount = initialServerCount(config);
-    this.#isPair = isPair(config);
-    // The previous process may have stopped between a removal and its log entry, which operators wait for.
-    for (const validator of initialValidatorNames(this.#initialServerCount))
-      if (this.#snapshot.members.every(({ name }) => name !== validator))
-        this.#unloggedRemovals.add(serverName(this.#cluster, validator));
+    this.#admin = new JetStreamAdmin(options, () => this.#preferredServers().map(({ url }) => url));
+    this.#extraServers = new ExtraServers(options);
+    this.#nextStep = new Timeout(options.clock);
+    this.#leaderless = new DebouncedFault(options.clock, graceMs);
+    this.#unsettled = new DebouncedFault(options.clock, graceMs);
     this.#scheduleStep(0);
   }
 
-  /** Starts managing the JetStream peers. Returns undefined for a cluster with a single server, which has no peers. */
+  /** Starts the loop. Returns undefined for a server that all nodes share, which has no peers. */
   static start(options: JetStreamServersOptions): JetStreamServers | undefined {
-    const config = options
-      .ownServers()
-      .find((server) => hasJetStream(server.config) && initialServerCount(server.config) > 1)?.config;
-    return config && new JetStreamServers(options, config);
+    const isClustered = options.ownServers().some(({ config }) => config.routes !== undefined);
+    return isClustered ? new JetStreamServers(options) : undefined;
   }
 
-  get #ownServers(): readonly OwnedServer[] {
-    return this.#options.ownServers().filter(({ config }) => hasJetStream(config));
-  }
-
-  /** Reports an unfinished replacement, or a problem that needs an operator. */
+  /** Reports the placement, and any unfinished change or problem. There is no report while it cannot be observed. */
   checks(): readonly HealthCheck[] {
+    const isOld = this.#options.clock.elapsed() - this.#observedAtMs > observationAgeMaxMs;
+    if (isOld && this.#pendingStep === undefined) this.#scheduleStep(0);
     return this.#check === undefined ? [] : [this.#check];
   }
 
   updateMembership(snapshot: Members): void {
+    if (validatorSetId(snapshot) !== validatorSetId(this.#snapshot)) this.#check = pendingStorageCheck;
     this.#snapshot = snapshot;
     this.#extraServers.reload();
     if (this.#pendingStep === undefined) this.#scheduleStep(0);
@@ -149,9 +114,20 @@ export class JetStreamServers {
     this.#isClosed = true;
     this.#extraServers.close();
     this.#nextStep.cancel();
-    await this.#disconnect();
+    await this.#admin.close();
     await this.#pendingStep;
     await this.#extraServers.stop();
+  }
+
+  #isMember(server: OwnedServer): boolean {
+    return this.#snapshot.members.some(({ name }) => name === validatorOf(server));
+  }
+
+  /** Returns this process's servers, without those that are about to stop if there are others. */
+  #preferredServers(): readonly OwnedServer[] {
+    const servers = this.#options.ownServers();
+    const memberServers = servers.filter((server) => this.#isMember(server));
+    return memberServers.length > 0 ? memberServers : servers;
   }
 
   #scheduleStep(afterMs: number): void {
@@ -159,248 +135,188 @@ export class JetStreamServers {
     this.#nextStep.start(afterMs, () => {
       const snapshot = this.#snapshot;
       this.#pendingStep = this.#reconcile(snapshot)
-        .catch((error: unknown) => this.#onStepFailed(error))
+        .catch((error: unknown) => this.#onObservationFailed(error))
         .then((nextMs) => {
           this.#pendingStep = undefined;
+          this.#observedAtMs = this.#options.clock.elapsed();
           this.#scheduleStep(snapshot === this.#snapshot ? nextMs : 0);
         });
     });
   }
 
-  async #onStepFailed(error: unknown): Promise<number> {
+  /** The next step reconnects, because the connections may lead to a server that is no longer a JetStream peer. */
+  async #onFailure(error: unknown): Promise<void> {
     const reason = messageOf(error);
     if (!this.#isClosed && reason !== this.#lastFailureReason)
       this.#options.log.warn('jetstream_servers_unknown', { reason });
     this.#lastFailureReason = reason;
+    await this.#admin.disconnect();
+  }
+
+  async #onObservationFailed(error: unknown): Promise<number> {
+    this.#check = undefined;
+    this.#leaderless.observe(false);
+    this.#absentSinceMsById.clear();
     // The validator's own server may be down, and the stand-in must not be left alone with an empty replacement.
     await this.#extraServers.removeStandIn();
-    // The next step reconnects, because these connections may lead to a server that is no longer a JetStream peer.
-    await this.#disconnect();
+    await this.#onFailure(error);
     return waitingIntervalMs;
   }
 
-  async #disconnect(): Promise<void> {
-    await Promise.all([...this.#connections.values()].map((connection) => connection.close()));
-    this.#connections.clear();
-    this.#lostStreams = undefined;
-  }
-
-  /**
-   * Takes one step towards the desired set of servers, and returns the delay until the next step, in ms. In order, the
-   * steps restore the quorum, add missing servers, and remove departing ones. `peers.ids` is undefined without a
-   * quorum.
-   */
+  /** Observes JetStream, takes one step, and returns the delay until the next step, in ms. */
   async #reconcile(snapshot: Members): Promise<number> {
     await this.#extraServers.startKnownSpares();
-    const previousPeers = this.#peers;
-    const systemConnection = await this.#connectionFor(deriveSystemAccountKey(this.#options.hostSeed).seed);
-    const reportedPeers = await findPeers(systemConnection);
-    const peers = this.#isPair ? withoutStaleLeader(reportedPeers) : reportedPeers;
-    this.#peers = peers;
-    const knownServers = listPossibleServers(snapshot, this.#cluster, this.#initialServerCount);
-    const plan = planPeerChanges(snapshot, knownServers, peers, this.#initialServerCount);
-    const hostServer = this.#ownServers.find(({ config }) => config.routes?.server === plan.firstValidator);
-    if (peers.ids !== undefined) this.#leaderlessSinceMs = undefined;
-    const isLeaderless = peers.ids === undefined && this.#isLeaderless();
-    if (isLeaderless && hostServer !== undefined && plan.areValidatorsResponding)
-      await this.#startRemovedServers(hostServer, plan.unresponsiveServers);
-    const quorumContext = { plan, knownServers, peers, isLeaderless, extraServers: this.#extraServers };
-    for (const server of this.#ownServers) await restoreQuorum(server, quorumContext, this.#options.onRenamed);
-    if (peers.ids === undefined) {
-      if (isLeaderless) this.#check = this.#isPair ? pairWithoutQuorumCheck(plan, peers, this.#cluster) : undefined;
-      return busyIntervalMs;
-    }
-    this.#trackChange(plan, peers.ids);
-    this.#refreshForNewPeers(peers.ids, systemConnection.info?.version ?? '');
-    if (this.#renameRejectedServer(plan, peers, previousPeers)) return waitingIntervalMs;
-    if (hostServer !== undefined && plan.nextSpare !== undefined) {
-      await this.#extraServers.start(hostServer, plan.nextSpare.server, plan.nextSpare.store);
-      return busyIntervalMs;
-    }
-    if (this.#extraServers.standIn !== undefined) return this.#retireStandIn(peers, previousPeers);
-    if (!plan.hasEnoughPeers) return waitingIntervalMs;
-    if (!(await this.#discardLostStreams(plan, peers, hostServer !== undefined))) return waitingIntervalMs;
-    if (!this.#areReplicasMoved || [...peers.ids].some((id) => plan.leavingServers.has(id)))
-      return this.#removeLeavingPeer(plan.leavingServers, peers, previousPeers);
-    this.#finishChange(plan);
-    await this.#extraServers.remove((name) => !plan.spares.has(name));
-    for (const { config } of this.#ownServers) {
-      const { server = '' } = config.routes ?? {};
-      if (snapshot === this.#snapshot && !plan.validators.has(server)) this.#options.onRemoved?.(server);
-    }
-    this.#check = hostServer && (await this.#checkLostData(hostServer));
-    return this.#check === undefined ? idleIntervalMs : waitingIntervalMs;
+    const observation = await this.#observe(snapshot);
+    if (snapshot !== this.#snapshot || (await this.#startRemovedServers(observation))) return busyIntervalMs;
+    for (const server of this.#options.ownServers()) await this.#joinOwnServer(server, observation);
+    await this.#extraServers.setRoutePartner(this.#findLoneServer(observation));
+    if (observation.hasLeader) await this.#followPeers(observation);
+    const step = nextPlacementStep(observation);
+    this.#unsettled.observe(step.type !== 'done' && step.type !== 'waitForValidators');
+    const check = await this.#performIfResponsible(step, observation);
+    const [ownServer] = this.#options.ownServers();
+    const placement = ownServer && describePlacement(observation, snapshot, step, ownServer.url);
+    if (snapshot === this.#snapshot) this.#check = { ...check, placement };
+    if (this.#unsettled.isPresent && step.type !== 'waitForUpgrade') return busyIntervalMs;
+    const isComplete = check.status === undefined && observation.members.every(({ state }) => state === 'working');
+    return isComplete ? idleIntervalMs : waitingIntervalMs;
   }
 
-  /**
-   * After a reload, nats-server 2.9 does not pass its subscription for JetStream replies to routes that are opened
-   * later, so requests to a new peer time out. Another reload repairs that.
-   */
-  #refreshForNewPeers(peerIds: ReadonlySet<string>, version: string): void {
-    const knownIds = this.#lastPeerIds ?? (this.#extraServers.standIn === undefined ? peerIds : new Set());
-    this.#lastPeerIds = peerIds;
-    if (!this.#isPair || isAtLeast(version, '2.10.0') || [...peerIds].every((id) => knownIds.has(id))) return;
-    for (const { config, refresh } of this.#ownServers) if (!hasLeftJetStream(config)) refresh();
+  async #observe(membership: Members): Promise<Observation> {
+    const roster = buildRoster({ ...this.#options, membership }, await this.#admin.findPeers());
+    const nowMs = this.#options.clock.elapsed();
+    const absentServers = [
+      ...roster.members.filter(({ state }) => state === 'absent'),
+      ...roster.leaving.filter(({ isWorking }) => !isWorking),
+    ];
+    const absences = absentServers.map(({ id }) => [id, this.#absentSinceMsById.get(id) ?? nowMs] as const);
+    this.#absentSinceMsById = new Map(absences);
+    this.#leaderless.observe(!roster.hasLeader);
+    this.#observation = {
+      ...roster,
+      previousPeers: this.#observation?.peers,
+      isLeaderless: this.#leaderless.isConfirmed,
+      downIds: new Set(absences.flatMap(([id, sinceMs]) => (nowMs - sinceMs >= graceMs ? id : []))),
+    };
+    return this.#observation;
   }
 
-  /** Stops the stand-in once two real servers have been peers for two steps, so that the new one has the log. */
-  async #retireStandIn(peers: Peers, previousPeers: Peers | undefined): Promise<number> {
-    const { standIn = '' } = this.#extraServers;
-    const realPeers = [...peers.answering].filter(
-      (name) =>
-        name !== serverName(this.#cluster, standIn) &&
-        !peers.disabled.has(name) &&
-        [peers, previousPeers].every((list) => list?.ids?.has(peerIdOf(name))),
+  /** Returns this process's server if it has to run JetStream without any other member. */
+  #findLoneServer({ members, peers }: Observation): OwnedServer | undefined {
+    const [member, ...others] = members.filter(({ isPeer, state }) => isPeer || state !== 'absent');
+    if (!peers.canEvacuate || others.length > 0) return undefined;
+    const server = this.#options.ownServers().find((own) => validatorOf(own) === member?.validator);
+    return server && hasRaftLog(currentStore(server.config)) ? server : undefined;
+  }
+
+  /** Returns the health check that describes the step. */
+  async #performIfResponsible(step: PlacementStep, observation: Observation): Promise<HealthCheck> {
+    const { members } = observation;
+    const responsibleMember = members.find(({ state }) => state === 'working');
+    const server = this.#options.ownServers().find((own) => validatorOf(own) === responsibleMember?.validator);
+    // Once a change has been reported, it stays a warning until it is complete.
+    const isConfirmed = this.#unsettled.isConfirmed || this.#check?.reason !== undefined;
+    const checkFor = (dueStep: PlacementStep): HealthCheck => storageCheck(dueStep, observation, isConfirmed);
+    if (server === undefined || this.#extraServers.standIn !== undefined) return checkFor(step);
+    try {
+      const mayHaveLostData = step.type === 'done' && members.some(({ formerNames }) => formerNames.length > 0);
+      const lostCount = mayHaveLostData ? await this.#admin.countLostStreams() : 0;
+      if (lostCount > 0) return lostDataCheck(lostCount, server.directory);
+      return checkFor(await this.#admin.perform(step, observation));
+    } catch (error) {
+      await this.#onFailure(error);
+      return isConfirmed ? stalledChangeCheck(messageOf(error)) : pendingStorageCheck;
+    }
+  }
+
+  async #joinOwnServer(server: OwnedServer, observation: Observation): Promise<void> {
+    const { cluster, onRenamed } = this.#options;
+    const { members } = observation;
+    const own = members.find(({ validator }) => validator === validatorOf(server));
+    if (own === undefined || own.state === 'absent') return;
+    const config = withServerIdentity(server.config, this.#snapshot);
+    const name = serverName(cluster, withRank(own.validator, config.routes?.life));
+    // A server that has just learned of its removal needs a new name. A newer name belongs to another machine.
+    if (name !== own.name) return own.formerNames.includes(name) ? undefined : onRenamed(own.validator);
+    const store = currentStore(config);
+    const hasLog = hasRaftLog(store);
+    const formerNames = hasLog && observation.isLeaderless ? members.flatMap((member) => member.formerNames) : [];
+    // nats-server 2.9 still lists removed peers, so the latest name of another validator is chosen.
+    const replacedPeer = formerNames.findLast(
+      (formerName) => !own.formerNames.includes(formerName) && listsPeer(store, peerIdOf(formerName)),
     );
-    if (realPeers.length >= 2) await this.#extraServers.removeStandIn();
-    return busyIntervalMs;
+    const step = nextQuorumStep(observation, own, {
+      isWaiting: config.isJetStreamDisabled === true,
+      hasSuffix: config.routes?.life !== undefined,
+      hasLog,
+      replacedPeer,
+      standIn: this.#extraServers.standIn && serverName(cluster, this.#extraServers.standIn),
+    });
+    if (step === undefined) return;
+    if (step === 'stopStandIn') return this.#extraServers.removeStandIn();
+    if (step === 'startStandIn') {
+      const standIn = replacedPeer ?? own.formerNames.at(-1) ?? `${own.name}-stand-in`;
+      return this.#extraServers.startStandIn(server, standIn.slice(serverName(cluster, '').length));
+    }
+    if (step === 'rename') createStoreForRank(config, own.rank);
+    else if (step === 'admit') admit(store);
+    else withdrawAdmission(store);
+    onRenamed(own.validator);
   }
 
   /**
-   * Deletes the streams whose only replica was on the former disk of a replaced validator. A validator that was only
-   * removed may still have its disk, so its streams are left for an operator to decide.
-   * @param isResponsible whether this process deletes them. A second process could delete their successors.
-   * @returns whether unresponsive peers can be removed without losing a stream
+   * Under `up`, runs the servers of validators that were removed while it was stopped, until they have handed over
+   * their data. Returns whether it has started one.
    */
-  async #discardLostStreams(plan: Plan, peers: Peers, isResponsible: boolean): Promise<boolean> {
-    const workingIds = new Set([...peers.answering].filter((name) => !peers.disabled.has(name)).map(peerIdOf));
-    const absentServers = [...(peers.ids ?? [])]
-      .filter((id) => !workingIds.has(id))
-      .map((id) => plan.leavingServers.get(id));
-    if (absentServers.every((server) => server === undefined)) return true;
-    const lostStreams = await this.#openLostStreams();
-    const names = await lostStreams.findOffline(peers);
-    if (names.length === 0) return true;
-    // The streams may be on a server that is staying, and is only down.
-    if (!isResponsible || absentServers.includes(undefined)) return false;
-    const removedServer = absentServers.find((server) => server && !plan.validators.has(server.validator));
-    this.#check = removedServer
-      ? missingValidatorCheck(removedServer.validator, `cannot serve ${names.length} streams`)
-      : replacementCheck(absentServers[0]?.validator ?? '');
-    if (removedServer !== undefined) return false;
-    await lostStreams.discard(names, (stream) => this.#options.log.error('jetstream_stream_lost', { stream }));
-    return false;
-  }
-
-  async #checkLostData({ directory }: OwnedServer): Promise<HealthCheck | undefined> {
-    if (highestAssignedRank(this.#snapshot) <= this.#initialServerCount) return undefined;
-    const streams = await (await this.#openLostStreams()).findUnresolved();
-    return streams.length === 0 ? undefined : lostDataCheck(streams.length, directory);
-  }
-
-  /** Loads the code on first use, because most clusters never lose a server. */
-  async #openLostStreams(): Promise<LostStreams> {
-    const { storeSeed, clock } = this.#options;
-    const { LostStreams } = await import('../../../storage/jetstream/lostStreams.ts');
-    this.#lostStreams ??= new LostStreams(await this.#connectionFor(storeSeed), this.#cluster, clock);
-    return this.#lostStreams;
-  }
-
-  /** Logs removals only when all departing peers are gone, because a validator may also have run spare servers. */
-  #finishChange({ leavingServers }: Plan): void {
-    for (const { name } of leavingServers.values())
-      if (this.#unloggedRemovals.has(name)) this.#options.log.info('jetstream_server_removed', { server: name });
-    this.#unloggedRemovals.clear();
-    this.#pendingSinceMs = undefined;
-  }
-
-  /** Records the departing peers, and warns about a change that takes unusually long. */
-  #trackChange({ leavingServers, hasEnoughPeers }: Plan, peerIds: ReadonlySet<string>): void {
-    const { clock, log } = this.#options;
-    const leavingNames = [...peerIds].flatMap((id) => leavingServers.get(id)?.name ?? []);
-    for (const name of leavingNames) this.#unloggedRemovals.add(name);
-    this.#pendingSinceMs ??= clock.elapsed();
-    if (clock.elapsed() - this.#pendingSinceMs < slowChangeMs) return;
-    this.#pendingSinceMs = undefined;
-    log.warn('jetstream_change_slow', {
-      reason: hasEnoughPeers ? 'stream replicas are still moving' : 'too few servers have joined JetStream',
-      leaving: leavingNames.join(' '),
+  async #startRemovedServers({ isLeaderless, peers }: Observation): Promise<boolean> {
+    const { cluster, nodesDirectory } = this.#options;
+    const [host] = this.#preferredServers();
+    if (nodesDirectory === undefined || host === undefined) return false;
+    return this.#extraServers.startRemovedServers(host, nodesDirectory, this.#snapshot, (server) => {
+      const name = serverName(cluster, server);
+      // Without a leader, older servers do not list their peers.
+      const mayBePeer = peers.listedIds.has(peerIdOf(name)) || (isLeaderless && !peers.canEvacuate);
+      return mayBePeer && !peers.answering.has(name);
     });
   }
 
-  /**
-   * Gives a new name to a server that rejoined before it learned of its removal. It then starts with an empty store, so
-   * the removal must be confirmed, either by the server itself or by two consecutive peer lists.
-   * @returns whether one of this process's servers needs a new name
-   */
-  #renameRejectedServer(
-    { rejectedServers, isServerJoining }: Plan,
-    peers: Peers,
-    previousPeers: Peers | undefined,
-  ): boolean {
-    for (const { id, store, validator, rank } of rejectedServers) {
-      const server = this.#ownServers.find(({ config }) => config.routes?.server === validator);
-      if (server?.config.storeDirectory === undefined) continue;
-      const hasSeenRemoval = !isJetStreamPeer(join(server.directory, store));
-      // This peer has turned JetStream off for another reason, such as a full disk.
-      if (!hasSeenRemoval && peers.ids?.has(id)) continue;
-      // Empty servers join one at a time, because they could otherwise elect each other.
-      if (!isServerJoining && (hasSeenRemoval || previousPeers?.ids?.has(id) === false)) {
-        createRejoinStore(server.config.storeDirectory, rank);
-        this.#options.onRenamed(validator);
-      }
-      return true;
+  /** Logs the changes of the peers, and stops the servers that JetStream no longer needs. */
+  async #followPeers(observation: Observation): Promise<void> {
+    const { cluster, log, onRemoved, ownServers } = this.#options;
+    const { leaving, members, peers } = observation;
+    const newMembers = members.filter(({ id, isPeer }) => isPeer && this.#lastPeerIds?.has(id) === false);
+    this.#lastPeerIds = peers.listedIds;
+    const addedMembers = newMembers.filter(({ formerNames }) => formerNames.length > 0);
+    for (const { name } of addedMembers) log.info('jetstream_server_added', { server: name });
+    // After a reload, nats-server 2.9 does not pass its subscription for JetStream replies to routes that are opened
+    // later, so requests to a new peer time out. Another reload repairs that.
+    if (addedMembers.length > 0 && !isAtLeast(peers.version, '2.10.0'))
+      for (const { config, refresh } of ownServers()) if (!hasLeftJetStream(config)) refresh();
+    this.#logRemovals(observation);
+    if (leaving.length > 0) return;
+    const isUnneeded = (server: string): boolean => !peers.listedIds.has(peerIdOf(serverName(cluster, server)));
+    await this.#extraServers.removeSpares(isUnneeded);
+    for (const server of ownServers())
+      if (!this.#isMember(server) && isUnneeded(withRank(validatorOf(server), server.config.routes?.life)))
+        onRemoved?.(validatorOf(server));
+  }
+
+  /** Logs removals only when all departing peers are gone, because a validator may also have run spare servers. */
+  #logRemovals({ leaving, peers }: Observation): void {
+    const { clock, log } = this.#options;
+    if (leaving.length === 0) {
+      for (const server of this.#unloggedRemovals)
+        if (!peers.listedIds.has(peerIdOf(server))) log.info('jetstream_server_removed', { server });
+      this.#unloggedRemovals.clear();
+      this.#pendingSinceMs = undefined;
+      return;
     }
-    return false;
-  }
-
-  /** Removes one peer at a time, after its replicas have moved. */
-  async #removeLeavingPeer(
-    leavingServers: ReadonlyMap<string, KnownServer>,
-    peers: Peers,
-    previousPeers: Peers | undefined,
-  ): Promise<number> {
-    if (previousPeers === undefined) return busyIntervalMs;
-    const { hostSeed, storeSeed } = this.#options;
-    const replicas = Math.min(replicasMax, this.#initialServerCount);
-    const neededIds = await moveReplicas(
-      await this.#connectionFor(storeSeed),
-      leavingServers,
-      peers,
-      previousPeers,
-      replicas,
-      this.#attempt++,
-    );
-    const removableId = [...(peers.ids ?? [])].find((id) => leavingServers.has(id) && !neededIds.has(id));
-    this.#areReplicasMoved = removableId === undefined && neededIds.size === 0;
-    if (removableId !== undefined) {
-      this.#attempt = 0;
-      const systemConnection = await this.#connectionFor(deriveSystemAccountKey(hostSeed).seed);
-      await removePeer(systemConnection, removableId, peers);
-    }
-    return busyIntervalMs;
-  }
-
-  #isLeaderless(): boolean {
-    const nowMs = this.#options.clock.elapsed();
-    this.#leaderlessSinceMs ??= nowMs;
-    return nowMs - this.#leaderlessSinceMs >= leaderlessTimeoutMs;
-  }
-
-  /**
-   * Restores the JetStream quorum after too many validators were removed. It runs the removed validators' servers on
-   * this machine, with their old data if available, until they can be removed as Raft peers. The caller first waits for
-   * all remaining validators, so that a server with the newest data wins the election.
-   */
-  async #startRemovedServers(hostServer: OwnedServer, removedServers: readonly KnownServer[]): Promise<void> {
-    for (const { server, store, validator } of removedServers) {
-      const oldStore = join(dirname(hostServer.directory), validator, store);
-      if (isJetStreamPeer(oldStore)) await this.#extraServers.start(hostServer, server, oldStore);
-    }
-  }
-
-  async #connectionFor(seed: string): Promise<Connection> {
-    const existingConnection = this.#connections.get(seed);
-    if (existingConnection?.isClosed() === false) return existingConnection;
-    const { tls } = this.#options;
-    const ownServers = this.#ownServers;
-    const members = new Set(this.#snapshot.members.map(({ name }) => name));
-    const retainedServers = ownServers.filter(({ config }) => members.has(config.routes?.server ?? ''));
-    const servers = (retainedServers.length > 0 ? retainedServers : ownServers).map(({ url }) => url);
-    const credentials = { servers, seed, node: 'host', echo: false, ...(tls && { tls }) };
-    const connection = await createConnector(credentials, () => busyIntervalMs)();
-    this.#connections.set(seed, connection);
-    if (this.#isClosed) await connection.close();
-    return connection;
+    const names = leaving.map(({ name }) => name);
+    for (const name of names) this.#unloggedRemovals.add(name);
+    this.#pendingSinceMs ??= clock.elapsed();
+    if (clock.elapsed() - this.#pendingSinceMs < slowChangeMs) return;
+    this.#pendingSinceMs = undefined;
+    const reason = this.#check?.reason ?? 'stream replicas are still moving';
+    log.warn('jetstream_change_slow', { reason, leaving: names.join(' ') });
   }
 }

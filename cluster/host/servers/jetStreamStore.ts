@@ -31,7 +31,7 @@ export const listsPeer = (store: string, id: string): boolean => {
 const admissionPath = (store: string): string => join(store, 'admitted');
 
 /**
- * Whether a replacement server in a two-server cluster may run JetStream. Until `admit` writes the marker file, it must
+ * Whether a server that joins an existing cluster may run JetStream. Until `admit` writes the marker file, it must
  * not, because two empty servers could elect each other.
  */
 export const isAdmitted = (store: string): boolean => existsSync(admissionPath(store)) || hasRaftLog(store);

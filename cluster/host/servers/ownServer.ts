@@ -22,7 +22,12 @@ import { messageOf } from '../../errors.ts';
 import { resolveTlsFiles } from '../../files/clusterFiles.ts';
 import { updatedServerFile } from '../../files/membershipFiles.ts';
 import type { NodeFiles } from '../../files/nodeFiles.ts';
-import { prepareServerFile, readServerFile, type ServerJson } from '../../files/servers/serverFile.ts';
+import {
+  configuredServerNames,
+  prepareServerFile,
+  readServerFile,
+  type ServerJson,
+} from '../../files/servers/serverFile.ts';
 import { writeFileAtomic } from '../../files/write.ts';
 import { natsServerName } from '../../status/view.ts';
 import { hostRestartBudget } from '../hostSystem.ts';
@@ -178,7 +183,7 @@ export class OwnServer {
   #manageJetStreamPeers(log: Log): void {
     const {
       dir: directory,
-      config: { nats },
+      config: { cluster, nats },
       memberSeed,
       natsSeed,
     } = this.#files;
@@ -192,6 +197,8 @@ export class OwnServer {
       if (this.#isClosed) return;
       this.#jetStream = JetStreamServers.start({
         ownServers: () => [{ directory, url: this.#serverJson.url, config: this.#buildConfig(), refresh }],
+        cluster,
+        configuredNames: configuredServerNames(this.#files),
         snapshot: this.#snapshot,
         clock: this.#clock,
         log,

@@ -9,7 +9,7 @@ import { toHex } from '../../../protocol/bytes.ts';
 import { sha256 } from '../../../protocol/crypto.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { Timeout } from '../../../timing/timeout.ts';
-import { hasLeftJetStream } from './jetStreamPlan.ts';
+import { hasLeftJetStream } from './serverIdentity.ts';
 
 /**
  * Returns the text of `nats.conf`. It includes a digest of the certificates, so that new certificates trigger a reload.
@@ -75,7 +75,7 @@ const withoutPeerRoutes = (config: ServerConfig): ServerConfig => {
   if (routes === undefined) return config;
   const ownHost = ['0.0.0.0', '::', '[::]'].includes(host) ? '127.0.0.1' : host;
   const address = `${isIPv6(ownHost) ? `[${ownHost}]` : ownHost}:${routes.port}`;
-  return { ...config, routes: { ...routes, others: [address], later: [] } };
+  return { ...config, routes: { ...routes, others: [address] } };
 };
 
 export class ServerReloader {

@@ -22,8 +22,8 @@ import {
   resolveServerTls,
   type ServerJson,
 } from '../../files/servers/serverFile.ts';
-import { withCurrentServerName } from './jetStreamPlan.ts';
 import type { ManagedServer } from './natsServer.ts';
+import { withServerIdentity } from './serverIdentity.ts';
 import { probeServerInfo } from './serverInfo.ts';
 
 /**
@@ -44,7 +44,7 @@ export const validatorServerConfig = (
     dir,
     parameters,
   });
-  return withCurrentServerName({ ...config, systemKey: deriveSystemAccountKey(ownerSeed).publicKey }, membership);
+  return withServerIdentity({ ...config, systemKey: deriveSystemAccountKey(ownerSeed).publicKey }, membership);
 };
 
 interface NatsProcessOptions extends LivenessOptions {

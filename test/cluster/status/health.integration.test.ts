@@ -148,7 +148,9 @@ describe('a cluster on several machines', () => {
     expect(stdout).toMatch(/^site {2}\w+ {2}as seen by validator-2\n/);
     const storageOf = async (dir: string) =>
       (await doctor(dir)).checks.filter(({ name }) => /storage|fsync/.test(name));
-    expect(await storageOf('site')).toMatchObject([{ detail: expect.stringMatching(/^not checked: only validators/) }]);
+    expect(await storageOf('site')).toEqual([]);
+    const copiesCheck = (await doctor('site')).checks.find(({ name }) => name === 'copies');
+    expect(copiesCheck?.detail).toMatch(/only one running machine.*storage 0/);
     await expect
       .poll(() => storageOf('validator-1'))
       .toMatchObject([{ status: 'ok' }, { detail: expect.stringMatching(/^(yes|not supported by nats-server 2\.9)/) }]);

@@ -172,7 +172,7 @@ it('standalone nodes run their own servers, survive the loss of one, and get new
     const { code } = await cli.call('mat', 'grant', '9f3c51d07a2be84466d1c0aa', '--dir', dir);
     return code === 0 || undefined;
   });
-  await waitForPeers(system, 'validator-1', 'validator-2', 'validator-1-spare-6');
+  await waitForPeers(system, 'validator-1', 'validator-2');
 });
 
 const isStarted = ({ action }: Record<string, unknown>): boolean => action === 'started';

@@ -16,7 +16,7 @@ test('one of two departing servers becomes empty, even if each replica moves to 
     return { json: () => ({}) };
   };
   const replicasOn = (server: string) => {
-    const ids = [server, 'new-1'].map(peerIdOf);
+    const ids = [server, 'new-1', 'new-2'].map(peerIdOf);
     return { ids: new Set(ids), lastSeqByPeer: new Map(ids.map((id) => [id, 1])) };
   };
   const step = (attempt: number) => {
@@ -27,7 +27,7 @@ test('one of two departing servers becomes empty, even if each replica moves to 
       ids: new Set(names.map(peerIdOf)),
       streams,
     };
-    return moveReplicas({ request, options: {} } as never, departingServers, peers, peers, 3, attempt);
+    return moveReplicas({ request, options: {} } as never, departingServers, peers as never, peers as never, attempt);
   };
   await step(0);
   expect(await step(1)).toEqual(new Set([peerIdOf('old-2')]));
@@ -50,12 +50,12 @@ const runAttempts = async (seqsAt: (attempt: number) => Record<string, number>, 
       disabled: new Set<string>(),
       ids: new Set([...names, 'offline'].map(peerIdOf)),
       streams,
-    };
+    } as never;
   };
   const connection = { request, options: {} } as never;
   let neededIds: ReadonlySet<string> = new Set();
   for (let attempt = 0; attempt < 5; attempt++)
-    neededIds = await moveReplicas(connection, departingServers, peersAt(attempt + 1), peersAt(attempt), 3, attempt);
+    neededIds = await moveReplicas(connection, departingServers, peersAt(attempt + 1), peersAt(attempt), attempt);
   return { requests, neededIds };
 };
 const replacement = '$JS.API.STREAM.PEER.REMOVE.orders {"peer":"new-1"}';

@@ -11,7 +11,8 @@ import {
 } from '../../../cluster/membership/heldMembership.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import { changeNeedsRecovery } from '../../../protocol/ledger/recovery.ts';
-import { assertKeepsJetStream, diffMemberships } from '../../../protocol/membership/successor.ts';
+import { assertKeepsServer } from '../../../protocol/membership/servers.ts';
+import { diffMemberships } from '../../../protocol/membership/successor.ts';
 import { dealTokenKey } from '../../../protocol/tokens/groupKey.ts';
 import type { BrowserBus } from '../bus.ts';
 import { countText } from '../text.ts';
@@ -31,7 +32,7 @@ interface Props {
   readonly edits: readonly Edit[];
   readonly administrator: AdminSession;
   readonly clusterIdentity: ClusterIdentity;
-  /** The validators that store the cluster's JetStream data. */
+  /** The validators that have a nats-server even if the membership lists no address for them. */
   readonly jetStreamNodes: readonly string[];
   readonly onedits: (edits: readonly Edit[]) => void;
   /** Resolves once the view shows the new membership. */
@@ -54,7 +55,7 @@ let publishResult = $state.raw<{
 const difference = $derived.by(() => {
   try {
     const editedMembership = applyEdits(membership.snapshot, edits);
-    assertKeepsJetStream(jetStreamNodes, membership.snapshot, editedMembership);
+    assertKeepsServer(jetStreamNodes, membership.snapshot, editedMembership);
     return diffMemberships(membership.snapshot, editedMembership);
   } catch (error) {
     return errorText(error);

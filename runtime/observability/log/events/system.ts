@@ -34,8 +34,11 @@ export const storageEvents = {
     'a change of the JetStream servers has taken more than two minutes, because <reason>. Keep these servers running: <leaving>',
     { help: 'Check the other servers with `isochron servers`.' },
   ),
+  jetstream_quorum_lowered: warn(
+    "JetStream's quorum was lowered to <quorum>, so that it can drop the servers of removed or replaced validators",
+  ),
   jetstream_stand_in_started: warn('this validator runs an empty server in place of the lost server <server>', {
-    help: 'That lets JetStream [take in the replacement](membership-reference.md#lost-streams-with-two-validators).',
+    help: 'That lets JetStream [take in the replacement](membership-reference.md#jetstream-quorum).',
   }),
   jetstream_stream_lost: error(
     'the stream <stream> was deleted, because its only replica was on the old disk of a replaced validator. Run: isochron status',

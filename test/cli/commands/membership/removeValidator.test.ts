@@ -9,7 +9,7 @@ import { argumentsOf, commandContext, initCluster } from '../../../support/comma
 import { startClosingServer } from '../../../support/servers/closingServer.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
-test('the last original validator can be removed only after another one has been added again', async () => {
+test('the last validator with a server can be removed only after another one has been added', async () => {
   const dir = join(temporaryDirectory(), 'site');
   await initCluster(dir, { nats: 'tls://v1.example.com:4222,tls://v2.example.com:4222' });
   // The commands first try to reach the cluster, and must not look for it at the example addresses.
@@ -24,11 +24,16 @@ test('the last original validator can be removed only after another one has been
 
   for (const action of ['remove', 'revoke'] as const)
     await expect(change({ action, operand: 'validator-2' })).rejects.toThrow(
-      /last validator that stores JetStream data.*add validator-1 again/,
+      /last validator that stores JetStream data.*add another validator with --server/,
     );
   expect(validators()).toEqual(['validator-2', 'validator-3']);
 
   await change({ action: 'add', operand: 'validator-1', role: 'validator' });
   await change({ action: 'remove', operand: 'validator-2' });
   expect(validators()).toEqual(['validator-1', 'validator-3']);
+
+  await change({ action: 'add', operand: 'validator-4', role: 'validator', server: 'tls://v4.example.com:4222' });
+  await expect(change({ action: 'remove', operand: 'validator-1' })).rejects.toThrow(/only copy.*--accept-loss/);
+  await change({ action: 'remove', operand: 'validator-1', acceptLoss: true });
+  expect(validators()).toEqual(['validator-3', 'validator-4']);
 });

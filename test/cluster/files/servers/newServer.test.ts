@@ -18,8 +18,8 @@ import {
 } from '../../../../cluster/files/servers/serverFile.ts';
 import { dealShares } from '../../../../cluster/files/tokenKey.ts';
 import { writeFilesAtomic } from '../../../../cluster/files/write.ts';
-import { withCurrentServerName } from '../../../../cluster/host/servers/jetStreamPlan.ts';
 import { planLocalServers } from '../../../../cluster/host/servers/ports.ts';
+import { withServerIdentity } from '../../../../cluster/host/servers/serverIdentity.ts';
 import { createRandom, createSeededRandom } from '../../../../runtime/world/random.ts';
 import { sharedCluster, writeCluster } from '../../../support/cluster/clusterFiles.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
@@ -39,7 +39,7 @@ const configOf = (name: string, { config, parameters, snapshot }: ReturnType<typ
   if (file === undefined) throw new Error(`${name} has no server`);
   const tls = resolveServerTls(own, { certFile: 'cert.pem', keyFile: 'cert.key', caFile: 'ca.pem' });
   const about = { cluster: config.cluster, name, membership: snapshot, tls, dir: own, parameters };
-  return withCurrentServerName(clusteredServerConfig(file, about), snapshot);
+  return withServerIdentity(clusteredServerConfig(file, about), snapshot);
 };
 
 it('each server advertises the address that its certificate is valid for', () => {
@@ -98,17 +98,17 @@ it('a validator that joins later gets a server, which the others find through th
 
   const routes = (text: string) => [...text.matchAll(/@(.*)"/g)].map(([, address]) => address);
   expect(routes(natsConfig(configOf('validator-2', next)))).toEqual([
-    'v1.example.com:6222',
     '[2001:db8::3]:6222',
     'berlin.example.com:6300',
+    'v1.example.com:6222',
   ]);
   const own = natsConfig(configOf(name, next));
   expect(routes(own)).toContain('v1.example.com:6222');
-  // JetStream runs only on the initial servers.
-  expect([own.includes('store_dir'), natsConfig(configOf('validator-2', next)).includes('store_dir')]).toEqual([
-    false,
-    true,
-  ]);
+  expect(own).toContain('store_dir');
+  // A route would send the new secret to the machine that has left.
+  const withoutFirst = { ...next, snapshot: { ...snapshot, members: next.snapshot.members.slice(1) } };
+  for (const validator of ['validator-2', name])
+    expect(routes(natsConfig(configOf(validator, withoutFirst)))).not.toContain('v1.example.com:6222');
 
   const authority = new X509Certificate(readFileSync(clusterPaths(dir).authority));
   const paths = nodePaths(clusterPaths(dir).node(name));
@@ -134,4 +134,11 @@ it('the route secret changes only when a validator that knows it leaves', async 
       .routeSecret;
   expect(await secretAfter(true)).toBe(own?.routes.secret);
   expect(await secretAfter(false)).not.toBe(own?.routes.secret);
+});
+
+it('a requested server is refused if all nodes share one', async () => {
+  const found = read();
+  const shared = { ...found, config: { ...found.config, nats: { url: 'tls://nats.example.com:4222' } } };
+  const plan = planNewServer(shared, found.snapshot, 'validator-4', 'tls://v4.example.com:4222', createRandom());
+  await expect(plan).rejects.toThrow('upgrade --own-servers');
 });

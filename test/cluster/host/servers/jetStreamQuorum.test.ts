@@ -1,74 +1,48 @@
-/** Tests that a pair regains its JetStream quorum without ever running two empty servers next to one with data. */
+/** Tests that servers join JetStream without ever running two empty servers next to one with data. */
 import { expect, it } from 'vitest';
-import type { KnownServer } from '../../../../cluster/host/servers/jetStreamPlan.ts';
-import {
-  nextQuorumStep,
-  type QuorumSituation,
-  withoutStaleLeader,
-} from '../../../../cluster/host/servers/jetStreamQuorum.ts';
-import { peerIdOf } from '../../../../storage/jetstream/peers.ts';
+import { type LocalState, nextQuorumStep } from '../../../../cluster/host/servers/jetStreamQuorum.ts';
+import { observe, type Scene, serverNamed } from '../../../support/servers/observations.ts';
 
-interface Case extends Partial<QuorumSituation> {
-  /** The state of the other validator's server, which has the name `other`. */
-  readonly other?: 'waiting' | 'voting' | 'down';
-  readonly hasLeader?: boolean;
-}
+const survivor = { own: '1', replacedPeer: serverNamed('2') };
+const withStandIn = { ...survivor, standIn: serverNamed('2') };
+const empty = (own: string) => ({ own, hasLog: false, hasSuffix: true });
+const waiting = (own: string) => ({ ...empty(own), isWaiting: true });
 
-const stepOf = ({ other = 'waiting', hasLeader = false, ...changes }: Case) =>
-  nextQuorumStep({
-    peers: {
-      answering: new Set([
-        'own',
-        ...(other === 'down' ? [] : ['other']),
-        ...(changes.standIn ? [changes.standIn] : []),
-      ]),
-      disabled: new Set(other === 'waiting' ? ['other'] : []),
-      ids: hasLeader ? new Set() : undefined,
-    },
-    own: { name: 'own', validator: 'validator-1', server: 'validator-1-3' } as KnownServer,
-    isWaiting: false,
-    hasLog: true,
-    isFirst: true,
-    replacementNames: ['other'],
-    standIn: undefined,
-    isLeaderless: !hasLeader,
-    ...changes,
-  });
+const pair = { members: '1 2-3', peers: '1 2', running: '1', waiting: '2-3' };
+const oldPair = { ...pair, state: { canEvacuate: false } };
+const withEmptyVoter = { ...oldPair, running: '1 2-3', waiting: '' };
+const growing = { members: '1 2 3 4', peers: '1 2', waiting: '3-3 4-4' };
+const allLost = { members: '1-3 2-4', peers: '', waiting: '1-3 2-4' };
 
-const waiting = { isWaiting: true, hasLog: false };
-
-it.each<[string, Case, string | undefined]>([
-  ['the survivor starts a stand-in while the replacement waits', {}, 'startStandIn'],
-  ['the survivor first allows for an election', { isLeaderless: false }, undefined],
-  ['a validator that is only down gets no stand-in', { other: 'down' }, undefined],
-  ['a validator that was only removed gets no stand-in', { other: 'down', replacementNames: [] }, undefined],
-  [
-    'a server that has turned JetStream off under its old name gets no stand-in',
-    { replacementNames: ['new'] },
-    undefined,
-  ],
-  ['no stand-in starts next to an empty voter', { other: 'voting' }, undefined],
-  ['a stand-in keeps running while the replacement waits', { standIn: 'old' }, undefined],
-  ['a stand-in stops if another voter appears without a leader', { standIn: 'old', other: 'voting' }, 'stopStandIn'],
-  [
-    'a replacement leaves the stand-in of the same process alone',
-    { ...waiting, standIn: 'old', other: 'voting' },
-    undefined,
-  ],
-  ['a replacement waits for a leader', { ...waiting, other: 'voting' }, undefined],
-  ['a replacement waits for a survivor that is down', { ...waiting, other: 'down' }, undefined],
-  ['a replacement joins a leader', { ...waiting, other: 'voting', hasLeader: true }, 'admit'],
-  ['a replacement that missed the leader waits again', { hasLog: false, other: 'voting' }, 'withdraw'],
-  ['the first of two replacements founds a new group', waiting, 'admit'],
-  ['the founder needs a stand-in too', { hasLog: false }, 'startStandIn'],
-  ['the second of two replacements waits', { ...waiting, isFirst: false }, undefined],
-])('%s', (_, situation, step) => {
-  expect(stepOf(situation)).toBe(step);
-});
-
-it('a leader counts only while a majority of its peers runs JetStream', () => {
-  const ids = new Set(['own', 'old'].map(peerIdOf));
-  const idsWith = (...answering: readonly string[]) =>
-    withoutStaleLeader({ answering: new Set(answering), disabled: new Set(), ids, streams: new Map() }).ids;
-  expect([idsWith('own', 'new'), idsWith('own', 'old')]).toEqual([undefined, ids]);
+it.each<[string, Scene, Partial<LocalState> & { own: string }, string | undefined]>([
+  ['the first of two new servers joins', growing, waiting('3-3'), 'admit'],
+  ['the second new server waits', growing, waiting('4-4'), undefined],
+  ['it waits while the first restarts', { ...growing, waiting: '4-4', isRecent: true }, waiting('4-4'), undefined],
+  ['it skips a server that is down', { ...growing, waiting: '4-4' }, waiting('4-4'), 'admit'],
+  ['no server joins beside another', { ...growing, running: '1 2 4-4', waiting: '3-3' }, waiting('3-3'), undefined],
+  ['a replacement waits for a leader', pair, waiting('2-3'), undefined],
+  ['a leader without a quorum admits nothing', { ...pair, hasLeader: true }, waiting('2-3'), undefined],
+  ['a rescue admits nothing', { ...pair, hasLeader: true, state: { isRescued: true } }, waiting('2-3'), undefined],
+  ['a replacement waits for a survivor that is down', { ...pair, running: '' }, waiting('2-3'), undefined],
+  ['a replacement that missed the leader waits again', withEmptyVoter, empty('2-3'), 'withdraw'],
+  ['a recent server needs no stand-in', pair, survivor, undefined],
+  ['an older survivor starts a stand-in', oldPair, survivor, 'startStandIn'],
+  ['the survivor first allows for an election', { ...oldPair, isRecent: true }, survivor, undefined],
+  ['a validator that is only down gets no stand-in', { ...oldPair, waiting: '' }, survivor, undefined],
+  ['a removed validator gets no stand-in', { ...oldPair, members: '1', waiting: '' }, { own: '1' }, undefined],
+  ['a server that turned JetStream off gets no stand-in', { ...oldPair, waiting: '2' }, survivor, undefined],
+  ['no stand-in starts next to an empty voter', withEmptyVoter, survivor, undefined],
+  ['a stand-in runs while the replacement waits', { ...oldPair, running: '1 2' }, withStandIn, undefined],
+  ['a stand-in stops if a voter appears without a leader', withEmptyVoter, withStandIn, 'stopStandIn'],
+  ['a stand-in stops after the join', { members: '1 2-3', peers: '1 2 2-3' }, withStandIn, 'stopStandIn'],
+  ['the first of two replacements founds a new group', allLost, waiting('1-3'), 'admit'],
+  ['the founder needs a stand-in', { ...allLost, running: '1-3', waiting: '2-4' }, empty('1-3'), 'startStandIn'],
+  ['the second of two replacements waits', allLost, waiting('2-4'), undefined],
+  ['a removed name is given up', { members: '1 2-3', peers: '1', running: '1 2' }, { own: '2' }, 'rename'],
+  ['a name that is still a peer is retained', { members: '1 2-3', peers: '1 2' }, { own: '2' }, undefined],
+])('%s', (_, scene, { own, ...local }, step) => {
+  const observation = observe(scene);
+  const server = observation.members.find(({ name }) => name === serverNamed(own))!;
+  const defaults = { isWaiting: false, hasSuffix: false, hasLog: true, replacedPeer: undefined, standIn: undefined };
+  expect(nextQuorumStep(observation, server, { ...defaults, ...local })).toBe(step);
 });

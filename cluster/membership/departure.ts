@@ -1,0 +1,60 @@
+/** Decides whether taking a validator's disk out of the cluster would destroy the only copy of any data. */
+import { type Snapshot, validatorNamesOf } from '../../protocol/membership/types.ts';
+import type { ValidatorCheck } from './placement.ts';
+
+export interface Departure {
+  readonly action: 'remove' | 'revoke' | 'replace';
+  readonly name: string;
+  /** The membership before the change. */
+  readonly snapshot: Snapshot;
+  readonly configuredNames: readonly string[];
+  /** The checks of the validators that respond, and of `host`. */
+  readonly checks: readonly ValidatorCheck[];
+  /** Whether the validator runs from the cluster directory, which keeps its files. */
+  readonly isLocal: boolean;
+}
+
+export interface Loss {
+  readonly data: string;
+  /** How to avoid the loss. */
+  readonly remedy: string;
+}
+
+const streamData = 'JetStream data, such as keyed actors and singletons';
+const addValidatorRemedy =
+  'First start the other validators or add one with --server, and wait until isochron status shows the data on two machines';
+
+const findStreamLoss = ({ action, checks, configuredNames, name, snapshot }: Departure): Loss | undefined => {
+  const placements = checks.flatMap(({ placement }) => placement ?? []);
+  if (placements.length === 0) {
+    // Without a report, nothing shows that an added validator has ever received data.
+    const knownHolders = validatorNamesOf(snapshot).filter((validator) => configuredNames.includes(validator));
+    const isLast = action !== 'replace' && knownHolders.length === 1 && knownHolders[0] === name;
+    const remedy = 'First start all validators with this version, so that they can report where the data is';
+    return isLast ? { data: streamData, remedy } : undefined;
+  }
+  // A validator that is cut off sees too few copies, so one report of another copy is enough.
+  if (!placements.every(({ soleHolders }) => soleHolders.includes(name))) return undefined;
+  const isWorking = placements.some(({ working }) => working.includes(name));
+  const canHandOver = isWorking && placements.some(({ working }) => working.length > 1);
+  if (action === 'remove' && canHandOver) return undefined;
+  return { data: streamData, remedy: isWorking ? addValidatorRemedy : `If its disk is readable, first start ${name}` };
+};
+
+export const findLoss = (departure: Departure): Loss | undefined => {
+  const { action, checks, isLocal, name, snapshot } = departure;
+  const isOnlyValidator = validatorNamesOf(snapshot).length === 1;
+  if (isOnlyValidator) {
+    const isDiskInUse = !isLocal && checks.some(({ reporter }) => reporter === name);
+    const remedy = 'To keep them, move its directory to the new machine, or first add a second validator';
+    return isDiskInUse ? { data: 'the ledger, the enrolled devices and the stored data', remedy } : undefined;
+  }
+  if (checks.some(({ sharesServer }) => sharesServer)) {
+    const isPrimary = checks.some((check) => check.name === 'deliveries' && check.detail === `served by ${name}`);
+    const remedy = 'To keep them, restore its backups on the next primary afterwards with isochron delivery restore';
+    return isPrimary ? { data: 'the shared secrets and their holders', remedy } : undefined;
+  }
+  // `up` runs a departed validator's server until it has handed over its data.
+  const isHosted = checks.some(({ reporter }) => reporter === 'host');
+  return isLocal && (isHosted || action === 'replace') ? undefined : findStreamLoss(departure);
+};
