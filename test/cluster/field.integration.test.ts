@@ -1,7 +1,7 @@
 // @module-tag slow
 /** A real cluster with an application lives through the faults of a field site, without an operator. */
 import { expect, test } from 'vitest';
-import { FieldSite, type Machine } from '../support/cluster/fieldSite.ts';
+import { type FieldMachine, FieldSite } from '../support/cluster/fieldSite.ts';
 
 test('a site survives a power cut with cold clocks, a full disk, a broken link and a lost disk', {
   tags: ['network-namespaces', 'loop-devices'],
@@ -9,7 +9,7 @@ test('a site survives a power cut with cold clocks, a full disk, a broken link a
 }, async () => {
   const site = await FieldSite.start(3);
   const { device, machines } = site;
-  const [first, second, leader] = site.validators as [Machine, Machine, Machine];
+  const [first, second, leader] = site.validators as [FieldMachine, FieldMachine, FieldMachine];
   const isLedByLeader = ({ term }: Record<string, unknown>) => Number(term) % 256 === Number(leader.name.at(-1));
   /** Keys stay valid for one more epoch, so only a later epoch proves that the device is still served. */
   const isStillServed = () => site.isServed(Number(second.logged('epoch_began').at(-1)?.epoch) + 2);

@@ -4,7 +4,16 @@ import { dirname, join } from 'node:path';
 import { parse } from 'yaml';
 import { cliMainFile } from '../../../cluster/commandText.ts';
 import { type ExpositionSample, parseExposition } from '../../support/exposition.ts';
-import { nodeNames, type Site } from './site.ts';
+import type { Site } from './site.ts';
+
+export const healthPort = 9_464;
+
+/** Fetches `readyz` on the node's own machine, or `metrics` from the workstation. Returns '' without a response. */
+export const fetchProbe = async (site: Site, path: 'readyz' | 'metrics', name: string): Promise<string> => {
+  const { address, host } = site.machine(name);
+  const command = ['curl', '-s', '--noproxy', '*', '-m', '3', `http://${address}:${healthPort}/${path}`];
+  return (await site.run(path === 'readyz' ? host : site.workstation, command)).stdout;
+};
 
 const checkoutDir = join(dirname(cliMainFile), '..', '..');
 const { groups } = parse(readFileSync(join(checkoutDir, 'deploy', 'alerts.yaml'), 'utf8')) as {
@@ -23,7 +32,7 @@ const evaluateComparison = (value: number, operator: string, limit: string): boo
  * Returns the firing alerts without the `Isochron` prefix, such as `NodeDown validator-1`. `for` clauses are ignored.
  */
 export const firingAlerts = async (site: Site): Promise<readonly string[]> => {
-  const scraped = await Promise.all(nodeNames.map((name) => scrapeSamples(site, name)));
+  const scraped = await Promise.all(site.machines.map(({ name }) => scrapeSamples(site, name)));
   const samples = scraped.flat();
   const select = (expression: string): readonly ExpositionSample[] => {
     const [, metric, label = '', labelValue, operator, limit = ''] = comparisonPattern.exec(expression) ?? [];
@@ -45,11 +54,8 @@ export const firingAlerts = async (site: Site): Promise<readonly string[]> => {
     });
 };
 
-const scrapeSamples = async (
-  site: Site,
-  instance: (typeof nodeNames)[number],
-): Promise<readonly ExpositionSample[]> => {
-  const text = await site.fetch('metrics', instance);
+const scrapeSamples = async (site: Site, instance: string): Promise<readonly ExpositionSample[]> => {
+  const text = await fetchProbe(site, 'metrics', instance);
   const nodeSamples = text === '' ? [] : parseExposition(text).flatMap(({ samples }) => samples);
   const up = { name: 'up', labels: { job: 'isochron' }, value: text === '' ? 0 : 1 };
   return [up, ...nodeSamples].map((sample) => ({ ...sample, labels: { ...sample.labels, instance } }));

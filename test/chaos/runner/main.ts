@@ -2,11 +2,13 @@
  * `npm run chaos` injects random faults into a real cluster and checks its invariants (docs/contributing/chaos.md). It exits 0
  * if all held, 1 if one was violated, 2 for an invalid option, and 6 if the cluster could not be started.
  */
+import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { type ExitCode, exitCodes } from '../../../cli/exitCodes.ts';
 import { Output } from '../../../cli/output.ts';
 import { type TableColumn, tableLines } from '../../../cli/render/table.ts';
 import { formatCount, progressBar } from '../../../cli/render/text.ts';
+import { cliMainFile } from '../../../cluster/commandText.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { installCrashHandlers } from '../../../runtime/core/instance/strayErrors.ts';
@@ -16,9 +18,10 @@ import { ChaosError } from './cluster.ts';
 import { chaosInvariants } from './invariants.ts';
 import { type ChaosFault, type ChaosPlan, describeFault, generatePlan, hashPlan, type PlanOptions } from './plan.ts';
 import { type ChaosEvent, type ChaosResult, runChaos } from './run.ts';
+import { generateStory, parseStory, type Story } from './storyPlan.ts';
 
 const usage =
-  'usage: npm run -s chaos -- [--minutes M | --seconds S] [--seed N] [--validators N] [--devices N] [--preset lab|field] [--json] [--keep]\n       npm run -s chaos -- --hosts [--json]';
+  'usage: npm run -s chaos -- [--minutes M | --seconds S] [--seed N] [--validators N] [--devices N] [--preset lab|field] [--json] [--keep]\n       npm run -s chaos -- --hosts [--json]\n       npm run -s chaos -- --story STEP_COUNT|STORY [--seed N] [--from EARLIER_CHECKOUT]';
 
 class UsageError extends Error {}
 
@@ -32,6 +35,8 @@ const options = {
   json: { type: 'boolean', default: false },
   keep: { type: 'boolean', default: false },
   hosts: { type: 'boolean', default: false },
+  story: { type: 'string' },
+  from: { type: 'string' },
   help: { type: 'boolean', default: false },
 } as const;
 
@@ -77,6 +82,31 @@ const parsePlanOptions = (values: ReturnType<typeof parse>): PlanOptions => {
   };
 };
 
+const parseStoryOption = (text: string): Story => {
+  try {
+    return parseStory(text);
+  } catch (error) {
+    throw new UsageError(`--story: ${errorText(error)}`);
+  }
+};
+
+const runStory = async (values: ReturnType<typeof parse>, output: Output, signal: AbortSignal): Promise<ExitCode> => {
+  const { from, story: storyOption = '' } = values;
+  const { seed } = parsePlanOptions(values);
+  const text = /^\d+$/.test(storyOption) ? generateStory(seed, Number(storyOption)) : storyOption;
+  const story = parseStoryOption(text);
+  const { noHosts } = await import('../../support/cluster/hosts.ts');
+  if (noHosts !== undefined) throw new ChaosError(`network namespaces cannot be created on this machine: ${noHosts}`);
+  const { playStory } = await import('./story.ts');
+  const clock = createClock();
+  output.message(`Reproduce with: npm run chaos -- --seed ${seed} --story '${text}'`);
+  const onProgress = (line: string): void => output.message(`${timeText(clock.elapsed())}  ${line}`);
+  const earlierMainFile = from && resolve(from, 'dist/cli/main.js');
+  const claims = await playStory(story, { mainFile: cliMainFile, earlierMainFile, onProgress, seed, signal });
+  output.result({ seed, story: text, claims }, () => `Nothing was lost, and ${formatCount(claims, 'claim')} held.`);
+  return exitCodes.ok;
+};
+
 const runChaosCommand = async (argv: readonly string[]): Promise<ExitCode> => {
   const values = parse(argv);
   const { stdout, stderr, env } = process;
@@ -92,6 +122,7 @@ const runChaosCommand = async (argv: readonly string[]): Promise<ExitCode> => {
   // After an unexpected error, the cluster is stopped before the error is reported.
   installCrashHandlers((error) => stop.abort(error));
   try {
+    if (values.story !== undefined) return await runStory(values, output, stop.signal);
     if (values.hosts) {
       const { runOutages } = await import('./outages.ts');
       return (await runOutages(output, createClock(), stop.signal)) === 0 ? exitCodes.ok : exitCodes.failure;

@@ -2,10 +2,12 @@
  * `npm run chaos -- --hosts` causes a series of outages on five emulated hosts. During each one, it checks that
  * `status`, `doctor`, the probes and the alerts report it correctly (docs/contributing/chaos.md).
  */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Output } from '../../../cli/output.ts';
+import { cliMainFile } from '../../../cluster/commandText.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { delay } from '../../../timing/waiting.ts';
@@ -13,14 +15,19 @@ import { noHosts } from '../../support/cluster/hosts.ts';
 import { wrongClockArgs } from '../../support/faults/clocks.ts';
 import { fillDisk } from '../../support/faults/disks.ts';
 import type { EndFault } from '../../support/faults/lift.ts';
-import { firingAlerts } from './alerts.ts';
+import { freeze } from '../../support/faults/processes.ts';
+import { fetchProbe, firingAlerts, healthPort } from './alerts.ts';
 import { ChaosError } from './cluster.ts';
-import { type NodeName, Site, serverUrl } from './site.ts';
+import { Machine } from './machine.ts';
+import { Site } from './site.ts';
+
+type NodeName = 'validator-1' | 'validator-2' | 'validator-3' | 'device-1';
+type EndOutage = EndFault | (() => Promise<void>);
 
 interface Outage {
   readonly what: string;
   /** Causes the outage. Returns a function that ends it, or nothing if it cannot be undone. */
-  readonly begin: (site: Site, leader: NodeName) => Promise<EndFault | undefined> | EndFault | undefined;
+  readonly begin: (site: Site, leader: NodeName) => Promise<EndOutage | undefined> | EndOutage | undefined;
   /** Patterns that the indicators must match. `{head}` is replaced with the leader at the start of the outage. */
   readonly expected: Readonly<Partial<Record<Indicator, string>>>;
   /** A false diagnosis that no output may contain. */
@@ -44,22 +51,26 @@ const outages: readonly Outage[] = [
   },
   {
     what: 'the leader has lost power',
-    begin: (site, leader) => site.cutPower(leader),
+    begin: async (site, leader) => {
+      await site.machine(leader).halt();
+      return () => site.machine(leader).start();
+    },
     expected: { status: '{head} (is not connected|is not responding)', doctor: '{head}', alerts: 'NodeDown {head}' },
     never: partitioned,
   },
   {
     what: `${second} hangs`,
-    begin: (site) => site.freeze(second),
+    begin: (site) => freeze(site.machine(second).pid),
     expected: { status: second, doctor: second, alerts: `NodeDown ${second}`, [`readyz ${second}`]: '^no answer$' },
     never: partitioned,
   },
   {
     what: `the link between ${first} and the other validators is cut; the admin workstation reaches both sides`,
     begin: (site) => {
-      const { run } = site.host(first);
-      run(blackholeRouteCommands('add'));
-      return () => run(blackholeRouteCommands('del'));
+      const repairs = [second, third].map((name) => site.breakLink(site.machine(first), site.machine(name)));
+      return () => {
+        for (const repair of repairs) repair();
+      };
     },
     expected: { status: 'network partition: .*--nats', doctor: 'partition', [`readyz ${first}`]: 'no tokens' },
   },
@@ -75,7 +86,7 @@ const outages: readonly Outage[] = [
   },
   {
     what: `the disk of ${third} is full`,
-    begin: (site) => fillDisk(site.folder(third)),
+    begin: (site) => fillDisk(site.machine(third).dir),
     expected: {
       status: `${third}: .*full`,
       doctor: `${third}: .*full`,
@@ -86,32 +97,32 @@ const outages: readonly Outage[] = [
   },
   {
     what: `the clock of ${second} is a day ahead`,
-    begin: (site) => {
-      site.cutPower(second);
-      site.start(second, wrongClockArgs(dayMs));
-      return () => site.cutPower(second)();
+    begin: async (site) => {
+      await restart(site.machine(second), wrongClockArgs(dayMs));
+      return () => restart(site.machine(second));
     },
     expected: { status: `${second}'s clock is 24 hours ahead`, doctor: `${second}'s clock` },
   },
   {
     what: `another process is using the server port of ${second}`,
-    begin: (site) => {
-      site.cutPower(second);
-      site.host(second).start(process.execPath, ['-e', "require('net').createServer().listen(4222)"]);
-      site.start(second);
-      return () => site.cutPower(second)();
+    begin: async (site) => {
+      const machine = site.machine(second);
+      await machine.halt();
+      machine.host.start(process.execPath, ['-e', "require('net').createServer().listen(4222)"]);
+      machine.start();
+      return () => restart(machine);
     },
     expected: { status: `${second}: .*port`, doctor: `${second}: .*port`, alerts: `ServerMissing ${second}` },
   },
   {
     what: 'a machine boots from a cloned SD card of device-1',
-    begin: (site) => site.startCopy('device-1', 'safe'),
+    begin: (site) => startClone(site, 'device-1'),
     expected: { status: 'two machines are running as device-1', doctor: 'device-1' },
   },
   {
     what: 'device-1 was removed but keeps running',
     begin: async (site) => {
-      await site.isochron(`membership remove device-1 --yes --dir ${site.dir}`);
+      await isochron(site, 'membership remove device-1 --yes');
       return undefined;
     },
     expected: {
@@ -123,10 +134,37 @@ const outages: readonly Outage[] = [
   },
 ];
 
-const blackholeRouteCommands = (change: 'add' | 'del'): string =>
-  ([second, third] as const)
-    .map((name) => `ip route ${change} blackhole ${new URL(serverUrl(name)).hostname}`)
-    .join(';');
+const restart = async (machine: Machine, nodeArgs: readonly string[] = []): Promise<void> => {
+  await machine.halt();
+  machine.start({ nodeArgs });
+};
+
+/** Starts a copy of a node's disk on the workstation, as if a cloned machine were switched on. */
+const startClone = (site: Site, name: NodeName): EndFault => {
+  const folder = join(site.root, 'clone');
+  cpSync(site.machine(name).dir, folder, { recursive: true, filter: (path) => !path.endsWith('.sock') });
+  const child = site.workstation.start(process.execPath, [cliMainFile, 'node', folder]);
+  return () => void child.kill('SIGKILL');
+};
+
+/** @throws Error if the command writes only to stderr */
+const isochron = async (site: Site, line: string): Promise<string> => {
+  const { stdout, text } = await site.admin(...line.split(' '), '--dir', 'site');
+  if (stdout === '' && text !== '') throw new Error(text.trim());
+  return stdout;
+};
+
+/** Just enough space for a validator's store, log and server. */
+const smallDiskSize = '96m';
+
+const startNodes = (site: Site): void => {
+  mkdirSync(site.machine(third).dir);
+  execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${smallDiskSize}`, 'tmpfs', site.machine(third).dir]);
+  for (const machine of site.machines) {
+    machine.copyDirectory({ health: { host: '0.0.0.0', port: healthPort } });
+    machine.start();
+  }
+};
 
 // ── Reading the indicators ──────────────────────────────────────────────────
 
@@ -135,8 +173,7 @@ interface StatusJson {
   readonly problems: readonly string[];
 }
 
-const fetchStatus = async (site: Site): Promise<StatusJson> =>
-  JSON.parse(await site.isochron(`status --json --dir ${site.dir}`));
+const fetchStatus = async (site: Site): Promise<StatusJson> => JSON.parse(await isochron(site, 'status --json'));
 
 const readIndicator = async (site: Site, indicator: Indicator): Promise<string> => {
   if (indicator === 'status') return (await fetchStatus(site)).problems.join('; ');
@@ -144,13 +181,13 @@ const readIndicator = async (site: Site, indicator: Indicator): Promise<string> 
   if (indicator === 'alerts')
     return (await firingAlerts(site)).filter((alert) => !alert.startsWith('LoopLate')).join('; ');
   if (indicator === 'doctor') {
-    const { checks } = JSON.parse(await site.isochron(`doctor --json --dir ${site.dir}`));
+    const { checks } = JSON.parse(await isochron(site, 'doctor --json'));
     const failedChecks = (checks as { name: string; status: string; detail: string }[]).filter(
       ({ status }) => status !== 'ok',
     );
     return failedChecks.map(({ name, detail }) => `${name}: ${detail}`).join('; ');
   }
-  const text = await site.fetch('readyz', indicator.slice('readyz '.length) as NodeName);
+  const text = await fetchProbe(site, 'readyz', indicator.slice('readyz '.length));
   if (text === '') return 'no answer';
   const { checks } = JSON.parse(text) as { checks: { ready: boolean; reason?: string }[] };
   return checks.flatMap(({ ready, reason }) => (ready ? [] : [reason])).join('; ') || 'ready';
@@ -218,10 +255,11 @@ const waitUntilHealthy = async (site: Site, clock: Clock): Promise<NodeName> => 
  */
 export const runOutages = async (output: Output, clock: Clock, signal: AbortSignal): Promise<number> => {
   if (noHosts !== undefined) throw new ChaosError(`network namespaces cannot be created on this machine: ${noHosts}`);
-  const site = new Site(mkdtempSync(join(tmpdir(), 'isochron-days-')));
+  const site = new Site(mkdtempSync(join(tmpdir(), 'isochron-days-')), cliMainFile, Machine);
   let wrongIndicatorCount = 0;
   try {
-    await site.open();
+    await site.open(3);
+    startNodes(site);
     for (const outage of outages) {
       const leader = await waitUntilHealthy(site, clock);
       signal.throwIfAborted();
@@ -233,10 +271,12 @@ export const runOutages = async (output: Output, clock: Clock, signal: AbortSign
         if (!result.right) wrongIndicatorCount++;
         output.result(result, (paint) => formatIndicatorResult(result, paint));
       }
-      end?.();
+      await end?.();
     }
   } finally {
     await site.close();
+    // The unmount is lazy, because a killed process may still have files open on this disk.
+    for (const { dir, name } of site.machines) if (name === third) spawnSync('umount', ['--lazy', dir]);
     rmSync(site.root, { recursive: true, force: true, maxRetries: 5 });
   }
   return wrongIndicatorCount;

@@ -34,4 +34,4 @@ const feeder = defineActor({
   }),
 });
 
-export const children = () => [keyed(meter), actor(feeder)];
+export const children = ({ role }) => (role === 'validator' ? [keyed(meter), actor(feeder)] : []);

@@ -1,0 +1,217 @@
+/** The operator of a story, who does only what the commands and `status` print. */
+import { appendFileSync, copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import type { HealthReport } from '../../../protocol/health.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { pollUntil } from '../../../timing/waiting.ts';
+import { until } from '../../support/until.ts';
+import { type Machine, updateNodeConfig } from './machine.ts';
+import type { CommandResult, Site } from './site.ts';
+import type { StoryStep } from './storyPlan.ts';
+
+const patience = { intervalMs: 2_000, timeoutMs: 150_000 };
+
+const checkoutOf = (mainFile: string): string => join(mainFile, '../../..');
+
+export class Operator {
+  readonly site: Site;
+  /** The names of the current members. */
+  readonly members = new Set<string>();
+  readonly #clock: Clock;
+  /** The CLI of the release under test. */
+  readonly #mainFile: string;
+  readonly #signal: AbortSignal | undefined;
+
+  constructor(site: Site, clock: Clock, mainFile: string, signal?: AbortSignal) {
+    this.#signal = signal;
+    this.site = site;
+    this.#clock = clock;
+    this.#mainFile = mainFile;
+  }
+
+  get validators(): readonly Machine[] {
+    return [...this.members].filter((name) => name.startsWith('validator')).map((name) => this.site.machine(name));
+  }
+
+  get isUpgraded(): boolean {
+    return this.site.mainFile === this.#mainFile;
+  }
+
+  async run(line: string, interruption?: AbortSignal): Promise<CommandResult> {
+    const { site } = this;
+    const command = [process.execPath, site.mainFile, ...line.split(' '), '--dir', 'site', '--yes'];
+    const result = await site.run(site.workstation, command, interruption ?? this.#signal);
+    this.#signal?.throwIfAborted();
+    const entry = `${new Date(this.#clock.now()).toISOString()} $ ${line} (exit ${result.code})\n${result.text}`;
+    appendFileSync(join(site.root, 'transcript.log'), entry);
+    return result;
+  }
+
+  /** Repeats a command until it succeeds, and returns its output. */
+  async insist(line: string): Promise<string> {
+    let result: CommandResult | undefined;
+    const succeeds = async (): Promise<boolean> => {
+      result = await this.run(line);
+      return result.code === 0;
+    };
+    await pollUntil(this.#clock, succeeds, patience);
+    if (result?.code !== 0) throw new Error(`isochron ${line} keeps failing: ${result?.text}`);
+    return result.stdout.trim();
+  }
+
+  /** Waits until `status` reports no problem, and recovers the ledger if `status` advises that. */
+  async settle(): Promise<HealthReport> {
+    let lastText = '';
+    const readHealthyReport = async (): Promise<HealthReport | undefined> => {
+      const { code, stdout, text } = await this.run('status --check --json');
+      const report: Partial<HealthReport> = stdout === '' ? {} : JSON.parse(stdout);
+      lastText = report.problems?.join('; ') || text;
+      const fixes = report.components?.flatMap(({ findings }) => findings.map(({ fix }) => fix.command?.join(' ')));
+      if (fixes?.includes('ledger recover')) await this.run('ledger recover');
+      return code === 0 && !report.settling ? (report as HealthReport) : undefined;
+    };
+    const report = await pollUntil(this.#clock, readHealthyReport, patience);
+    if (report === undefined) throw new Error(`the cluster does not become healthy: ${lastText}`);
+    return report;
+  }
+
+  deploy(machine: Machine): void {
+    machine.copyDirectory(this.#applicationSettings());
+    machine.start();
+    this.members.add(machine.name);
+  }
+
+  async cutPower(machine: Machine): Promise<void> {
+    machine.unplug();
+    await machine.halt();
+  }
+
+  async destroy(machine: Machine): Promise<void> {
+    await this.cutPower(machine);
+    rmSync(machine.dir, { recursive: true, force: true, maxRetries: 5 });
+  }
+
+  async perform(step: StoryStep): Promise<void> {
+    const { action, flags, name } = step;
+    if (flags.has('dead')) await this.destroy(this.site.machine(name));
+    if (action === 'add') await this.#add(step);
+    else if (action === 'replace') await this.#replace(step);
+    else if (action === 'move') await this.#move(step);
+    else if (action === 'reboot') await this.#reboot();
+    else if (action === 'upgrade') await this.#upgrade();
+    else await this.#dismiss(step);
+  }
+
+  /** Installs the application next to the site's current release, whose library it must import. */
+  #applicationSettings(): object {
+    const folder = join(this.site.root, this.isUpgraded ? 'application' : 'earlier-application');
+    const actors = join(folder, 'actors.mjs');
+    if (existsSync(actors)) return { actors };
+    const checkout = checkoutOf(this.site.mainFile);
+    mkdirSync(join(folder, 'node_modules'), { recursive: true });
+    symlinkSync(checkout, join(folder, 'node_modules/isochron'));
+    symlinkSync(join(checkout, 'node_modules/xstate'), join(folder, 'node_modules/xstate'));
+    copyFileSync(join(checkoutOf(this.#mainFile), 'test/support/cluster/meterActors.mjs'), actors);
+    return { actors };
+  }
+
+  /** Runs the command of a step with its mishap, and returns what it has printed. */
+  async #change(line: string, { flags }: StoryStep): Promise<string> {
+    const readMembership = (): string => readFileSync(join(this.site.root, 'site/membership.json'), 'utf8');
+    const previousMembership = readMembership();
+    const victimName = flags.get('off') ?? flags.get('kill');
+    const victim = victimName === undefined ? undefined : this.site.machine(victimName);
+    if (victim !== undefined && flags.has('off')) await this.cutPower(victim);
+    const interruption = new AbortController();
+    let hasExited = false;
+    const command = this.run(line, interruption.signal).finally(() => {
+      hasExited = true;
+    });
+    await until('the signed change', () => hasExited || readMembership() !== previousMembership || undefined);
+    if (flags.has('interrupt')) interruption.abort();
+    if (victim !== undefined && flags.has('kill')) {
+      await this.cutPower(victim);
+      victim.start();
+    }
+    const { code, text } = await command;
+    if (flags.has('off')) victim?.start();
+    const hasMishap = victim !== undefined || flags.has('interrupt');
+    if (readMembership() === previousMembership || (code !== 0 && !hasMishap))
+      throw new Error(`isochron ${line} failed: ${text}`);
+    const advice = code === 0 ? text : text + (await this.run('status')).text;
+    if (advice.includes('membership push')) await this.insist('membership push site/membership.json');
+    return text;
+  }
+
+  async #add(step: StoryStep): Promise<void> {
+    const machine = await this.site.addMachine(step.name);
+    await this.#change(`membership add ${step.name} --role validator --server ${machine.url}`, step);
+    this.deploy(machine);
+  }
+
+  /** A revoked machine keeps running until the cluster is healthy, as a stolen one would. */
+  async #dismiss(step: StoryStep): Promise<void> {
+    const machine = this.site.machine(step.name);
+    const countRemovals = () => this.site.machines.flatMap((other) => other.logged('jetstream_server_removed')).length;
+    const previousRemovals = countRemovals();
+    const text = await this.#change(`membership ${step.action} ${step.name}`, step);
+    this.members.delete(step.name);
+    if (text.includes('jetstream_server_removed'))
+      await until('the logged removal', () => countRemovals() > previousRemovals || undefined);
+    else if (!text.includes('may be switched off')) await this.settle();
+    if (step.action === 'revoke') this.#assertLockedOut(machine);
+    await this.destroy(machine);
+    if (text.includes('still knows the route secret')) await this.insist('mat redeal');
+  }
+
+  #assertLockedOut(revoked: Machine): void {
+    if (!existsSync(revoked.dir)) return;
+    const secretOf = ({ dir }: Machine): string =>
+      JSON.parse(readFileSync(join(dir, 'server.json'), 'utf8')).routes.secret;
+    if (this.validators.some((machine) => secretOf(machine) === secretOf(revoked)))
+      throw new Error(`the revoked ${revoked.name} still knows the route secret`);
+  }
+
+  async #replace(step: StoryStep): Promise<void> {
+    const oldMachine = this.site.machine(step.name);
+    const machine = await this.site.addMachine(step.name);
+    const isStolen = step.flags.has('stolen');
+    await this.#change(`replace ${step.name} --server ${machine.url}${isStolen ? ' --revoke' : ''}`, step);
+    await this.destroy(oldMachine);
+    this.deploy(machine);
+  }
+
+  async #move(step: StoryStep): Promise<void> {
+    const oldMachine = this.site.machine(step.name);
+    const machine = await this.site.addMachine(step.name);
+    await this.#change(`move ${step.name} ${machine.address}`, step);
+    await oldMachine.halt('SIGTERM');
+    machine.copyDirectory({}, oldMachine.dir);
+    for (const file of ['server.json', 'cert.pem', 'cert.key'])
+      copyFileSync(join(machine.sourceDir, file), join(machine.dir, file));
+    await this.destroy(oldMachine);
+    machine.start();
+  }
+
+  async #reboot(): Promise<void> {
+    const machines = [...this.members].map((name) => this.site.machine(name));
+    await Promise.all(machines.map((machine) => this.cutPower(machine)));
+    for (const machine of machines) machine.start();
+  }
+
+  async #upgrade(): Promise<void> {
+    this.site.mainFile = this.#mainFile;
+    const { text: warning } = await this.run('status');
+    if (!warning.includes('upgrade --check')) throw new Error(`status does not mention the risk: ${warning}`);
+    const { text } = await this.run('upgrade');
+    for (const [, name = ''] of text.matchAll(/systemctl restart isochron@(\S+)/g)) {
+      const machine = this.site.machine(name);
+      await machine.halt('SIGTERM');
+      machine.mainFile = this.#mainFile;
+      updateNodeConfig(machine.dir, this.#applicationSettings());
+      machine.start();
+      await this.settle();
+    }
+    await this.insist('upgrade');
+  }
+}

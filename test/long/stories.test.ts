@@ -1,0 +1,32 @@
+/** Operator stories on separate hosts (docs/contributing/chaos.md). `ISOCHRON_SEED` selects other generated ones. */
+import { describe, expect, test } from 'vitest';
+import { playStory } from '../chaos/runner/story.ts';
+import { generateStory, parseStory } from '../chaos/runner/storyPlan.ts';
+import { mainFile } from '../support/cli.ts';
+import { buildRelease } from '../support/release.ts';
+import { scaled } from './scale.ts';
+
+const firstSeed = Number(process.env.ISOCHRON_SEED ?? 1);
+const seeds = Array.from({ length: scaled(2) }, (_, index) => firstSeed + index);
+
+describe('no data is lost', { tags: 'network-namespaces' }, () => {
+  test.each([
+    '2: add validator-3; add validator-4; add validator-5; remove validator-1; remove validator-2',
+    '2: revoke validator-1; reboot; add validator-1',
+  ])('in the story "%s"', async (text) => {
+    const story = parseStory(text);
+    expect(await playStory(story, { mainFile })).toBe(story.steps.length);
+  });
+
+  test.each(seeds)('in the story of seed %i', async (seed) => {
+    const story = parseStory(generateStory(seed, 3));
+    expect(await playStory(story, { mainFile, seed })).toBe(story.steps.length);
+  });
+
+  test.each([
+    '2: add validator-3; upgrade',
+    '3: add validator-4; remove validator-1; add validator-5; remove validator-2; upgrade',
+  ])('when release 0.7 is upgraded in the story "%s"', async (text) => {
+    expect(await playStory(parseStory(text), { mainFile, earlierMainFile: buildRelease('042908c80') })).toBe(1);
+  });
+});
