@@ -5192,6 +5192,8 @@ components:
           type: string
         state:
           type: string
+        value:
+          description: The state value that `state` describes, if it has nested or parallel states.
         status:
           type: string
           enum:

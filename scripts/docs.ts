@@ -42,4 +42,4 @@ for (const [name, text] of apiPages()) write(name, text);
 mkdirSync(`${docsDirectory}machines`, { recursive: true });
 const layouts = await machineLayouts();
 for (const [name, text] of machineDrawings(layouts)) write(`machines/${name}`, text);
-write('../visualizer/chart/savedLayouts.json', savedLayoutsJson(layouts));
+write('../visualizer/chart/savedLayouts.json', await savedLayoutsJson(layouts));

@@ -76,6 +76,10 @@ const treeNodeFieldsSchema = z.object({
   actor: z.string(),
   label: z.string().optional().describe('For a nats-server: its name in `isochron servers`, if that differs.'),
   state: z.string(),
+  value: z
+    .unknown()
+    .optional()
+    .describe('The state value that `state` describes, if it has nested or parallel states.'),
   status: z.enum(['starting', 'running', 'restarting', 'stopping', 'stopped', 'failed']),
   restarts: z.int(),
   incarnation: z.int(),

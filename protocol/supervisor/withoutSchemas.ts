@@ -14,6 +14,25 @@ const formatParallelRegion = ([region, childValue]: [string, unknown]): string =
   return regionCount === 1 ? `${region}.${stateText(childValue)}` : `${region}(${stateText(childValue)})`;
 };
 
+/** Lists the active states of a state value, parents first. Each is a list of keys, because a key may contain dots. */
+export const activeKeyPaths = (value: unknown): readonly (readonly string[])[] => {
+  if (typeof value === 'string') return [[value]];
+  if (typeof value !== 'object' || value === null) return [];
+  return Object.entries(value).flatMap(([key, substate]) => [
+    [key],
+    ...activeKeyPaths(substate).map((keys) => [key, ...keys]),
+  ]);
+};
+
+/** Whether the state with a path such as `paying.card` is active. Unlike XState's `matches`, it allows dots in keys. */
+export const isPathActive = (path: string, value: unknown): boolean => {
+  if (typeof value !== 'object' || value === null) return value === path;
+  return Object.entries(value).some(
+    ([key, substate]) =>
+      key === path || (path.startsWith(`${key}.`) && isPathActive(path.slice(key.length + 1), substate)),
+  );
+};
+
 /** Maximum number of dead letters in one reply, which is also the number that a node retains. */
 export const deadLettersMax = 1_000;
 /**

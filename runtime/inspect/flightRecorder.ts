@@ -117,6 +117,12 @@ export class FlightRecorder {
     if (this.#archivedEntries.push(evictedEntry) > archivedStepsMax) this.#archivedEntries.shift();
   }
 
+  /** Returns the nested state value that this text describes, if it is the actor's last recorded state. */
+  findNestedValue(state: string | undefined): unknown {
+    const step = this.#lastEntry?.step;
+    return state && step?.state === state && typeof step.value === 'object' ? step.value : undefined;
+  }
+
   /** Records the end of an incarnation. @param killedBy who requested the kill, if it was deliberate */
   addExit(atMs: number, reason: ExitReason, killedBy?: string): void {
     const lastStep = this.#lastEntry?.step;

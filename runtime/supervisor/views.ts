@@ -106,11 +106,13 @@ export const toTreeNode = (state: ChildState, child: Child, nowMs: number): Tree
   const { definition, mailbox } = child;
   const handle = child.current?.unit;
   const view = handle?.view();
+  const value = child.recorder.findNestedValue(view?.state);
   return {
     id: child.id,
     actor: definitionNameOf(definition),
     ...(view?.label !== undefined && { label: view.label }),
     state: view?.state ?? '',
+    ...(value !== undefined && { value }),
     status: childStatusOf(state),
     restarts,
     incarnation,

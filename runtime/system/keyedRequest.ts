@@ -1,6 +1,7 @@
 /** Sends a request to a keyed actor, and applies its `until` and `withinMs` options. */
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import { IsochronError } from '../../protocol/errors.ts';
+import { isPathActive } from '../../protocol/supervisor/withoutSchemas.ts';
 import { DeadlineError } from '../../timing/waiting.ts';
 import { stateNodesOf } from '../core/definition/machineNames.ts';
 import type { RequestOptions, RequestOutcome } from '../core/definition/replies.ts';
@@ -76,5 +77,5 @@ const toStatePredicate = (
   if (typeof until === 'function') return until;
   if (until !== 'done' && !stateNodesOf(machine.root).some(({ path }) => path.join('.') === until))
     throw new TypeError(`\`until\` must be 'done' or a state of the machine, but is '${until}'`);
-  return (view) => view.matches(until);
+  return (view) => isPathActive(until, view.value);
 };

@@ -2,12 +2,18 @@
 // @module-tag slow
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type AnyActor, type AnyStateMachine, createActor, createMachine } from 'xstate';
+import { type AnyActor, type AnyStateMachine, createActor, createMachine, type StateValue } from 'xstate';
 import { allMachines } from '../../cli/allMachines.ts';
 import { createInspect } from '../../client/inspect.ts';
 import { createSharedCli } from '../support/cli.ts';
 import { openBrowser } from '../support/web/browser.ts';
-import { chainMachine, nestedMachine, tangledMachine, workflowMachine } from '../support/web/generatedMachines.ts';
+import {
+  bookingMachine,
+  chainMachine,
+  nestedMachine,
+  tangledMachine,
+  workflowMachine,
+} from '../support/web/generatedMachines.ts';
 import { measureChart } from '../support/web/measureChart.ts';
 import { expectAccessible, visit } from '../support/web/visitor.ts';
 
@@ -16,10 +22,13 @@ const small = { width: 1_280, height: 720 };
 /** The statecharts with the most states, which are the hardest to fit. */
 const mainCharts = [
   ...['election', 'fastSync', 'keyRotation', 'sampler', 'incrementalSync', 'parallelSync', 'beacon'],
-  ...['mat', 'epoch', 'conflictResolver', 'resync', 'gossip', 'membership'],
+  ...['mat', 'epoch', 'conflictResolver', 'resync', 'gossip', 'membership', 'delivery'],
 ];
 const generatedMachines = Object.fromEntries(
-  [chainMachine(60), nestedMachine(8), workflowMachine(60)].map((config) => [config.id, createMachine(config)]),
+  [chainMachine(60), nestedMachine(8), workflowMachine(60), bookingMachine()].map((config) => [
+    config.id,
+    createMachine(config),
+  ]),
 );
 const regions = Object.fromEntries(
   Array.from({ length: 6 }, (_, i) => [`region${i}`, { ...tangledMachine(10), id: `region${i}` }]),
@@ -45,6 +54,9 @@ const otherMachines = {
 };
 const machines: Readonly<Record<string, AnyStateMachine>> = { ...allMachines, ...generatedMachines };
 
+/** The machines whose initial state would leave most of the chart collapsed. */
+const usualStates: Readonly<Record<string, StateValue>> = { election: 'following', sampler: { attached: 'measuring' } };
+
 const cli = createSharedCli();
 const actors = new Map<string, AnyActor>();
 let browser: Browser;
@@ -57,7 +69,10 @@ beforeAll(async () => {
   const inspect = createInspect({ url: new URL(url).origin });
   for (const [name, machine] of Object.entries({ ...machines, ...otherMachines })) {
     // A restored actor runs no entry actions and invokes nothing, so the machines need no effects.
-    const snapshot = machine.resolveState({ value: name === 'election' ? 'leading' : {}, context: {} });
+    const snapshot = machine.resolveState({
+      value: usualStates[name] ?? {},
+      context: name === 'booking' ? bookingMachine().context : {},
+    });
     actors.set(name, createActor(machine, { id: name, snapshot, inspect }).start());
   }
   browser = await openBrowser();
@@ -98,9 +113,8 @@ describe.each([large, small])('in a window of $width × $height', (size) => {
   });
 
   if (size === large)
-    it('at least 10 of the 13 main statecharts, and a chain of 60 states, fit whole', () => {
-      expect(mainCharts.filter((name) => wholeCharts.includes(name)).length).toBeGreaterThanOrEqual(10);
-      expect(wholeCharts).toContain('chain');
+    it('the main statecharts, a chain of 60 states and a machine of 66 nested states fit whole', () => {
+      expect([...mainCharts, 'chain', 'booking'].filter((name) => !wholeCharts.includes(name))).toEqual([]);
     });
 });
 
@@ -120,6 +134,42 @@ it('follows the active state until the user moves the view, and again on request
   await expect.poll(showsActiveState).toBe(true);
   await page.getByRole('button', { name: 'Fit' }).click();
   await expect.poll(async () => (await measureChart(page)).isWhole).toBe(true);
+});
+
+describe('a chart with collapsed states', () => {
+  const waitForState = (path: string, state: 'attached' | 'detached' = 'attached') =>
+    page.locator(`[data-state="${path}"]`).waitFor({ state });
+  const search = async (text: string): Promise<void> => {
+    await page.getByRole('button', { name: 'Search' }).click();
+    await page.getByRole('combobox', { name: 'Actor' }).fill(text);
+    await page.keyboard.press('Enter');
+  };
+
+  it('expands and collapses a state by mouse and by keyboard', async () => {
+    await openChart('booking');
+    await page.getByRole('button', { name: 'Expand Requested.Equipment' }).click();
+    await waitForState('Requested.Equipment.On Hold');
+    await page.getByRole('button', { name: 'Collapse Requested.Equipment' }).press('Enter');
+    await waitForState('Requested.Equipment.On Hold', 'detached');
+    await page.getByRole('button', { name: 'Expand all' }).click();
+    await expect.poll(() => page.locator('[data-state]:not([data-state=""])').count()).toBe(66);
+  });
+
+  it('finds a hidden state and a value deep in the context', async () => {
+    await openChart('booking');
+    await search('v1.2 equipment hold');
+    await page.locator('.chosen[data-state="Services v1.2.Equipment.On Hold"]').waitFor();
+    await search('guest140@');
+    expect(await page.locator('li.found').innerText()).toContain('guest140@example.org');
+  });
+
+  it('opens the state that the actor moves into', async () => {
+    await openChart('booking');
+    actors.get('booking')?.send({ type: 'skip' });
+    await waitForState('Pre Approved.Staff.Waiting Room');
+    await waitForState('Requested.Staff', 'detached');
+    expect(await page.locator('.edge.taken').getAttribute('data-to')).toBe('Pre Approved');
+  });
 });
 
 it('has an accessible legend in both themes', async () => {

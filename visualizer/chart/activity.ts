@@ -1,24 +1,16 @@
 /**
  * Maps a running machine onto its statechart: the active states, the transitions taken and the transitions available.
  */
+
+import { activeKeyPaths } from '../../protocol/supervisor/withoutSchemas.ts';
 import type { ChartLink } from './plan.ts';
 import { flattenStates, type Statechart, StateTree, type Transition } from './statechart.ts';
 
 /** Returns the paths of all active states in a state value, starting with the root's empty path. */
-export const activePaths = (value: unknown): readonly string[] => ['', ...nestedPaths(value, '')];
-
-const nestedPaths = (value: unknown, prefix: string): readonly string[] => {
-  if (typeof value === 'string') return [`${prefix}${value}`];
-  if (typeof value !== 'object' || value === null) return [];
-  return Object.entries(value).flatMap(([key, substate]) => [
-    `${prefix}${key}`,
-    ...nestedPaths(substate, `${prefix}${key}.`),
-  ]);
-};
-
-/** Whether `path` is `ancestorPath` or one of its descendants. */
-export const isInside = (path: string, ancestorPath: string): boolean =>
-  ancestorPath === '' || path === ancestorPath || path.startsWith(`${ancestorPath}.`);
+export const activePaths = (value: unknown): readonly string[] => [
+  '',
+  ...activeKeyPaths(value).map((keys) => keys.join('.')),
+];
 
 /** Whether an event descriptor matches an event type. `*` matches everything, and `a.*` matches `a` and `a.b`. */
 export const matchesEvent = (descriptor: string, event: string): boolean =>
@@ -66,5 +58,14 @@ export const findTransition = (chart: Statechart, taken: ReportedTransition): Tr
 };
 
 /** Whether an edge represents one of the transitions taken. */
-export const isTaken = ({ from, to }: Pick<ChartLink, 'from' | 'to'>, taken: readonly ReportedTransition[]): boolean =>
-  taken.some((transition) => transition.from === from && transition.to.includes(to));
+export const isTaken = (
+  { transitions }: Pick<ChartLink, 'transitions'>,
+  taken: readonly ReportedTransition[],
+): boolean =>
+  definedTransitions(transitions).some(({ from, to }) =>
+    taken.some((report) => report.from === from && to.every((path) => report.to.includes(path))),
+  );
+
+/** Returns the transitions as the machine defines them, even if they are drawn to or from a collapsed state. */
+export const definedTransitions = (transitions: readonly Transition[]): readonly Transition[] =>
+  transitions.flatMap((transition) => transition.standsFor ?? transition);

@@ -57,7 +57,7 @@ interface ForwardEdge {
 }
 
 /** Estimates how many layers each edge spans, by a longest-path layering of the children of each box. */
-const measureSpans = ({ root, links }: ChartPlan): readonly { readonly id: string; readonly span: number }[] => {
+export const measureSpans = ({ root, links }: ChartPlan): readonly { readonly id: string; readonly span: number }[] => {
   const lineages = new Map(lineagesOf(root, []));
   const edges = links.map((link) => toForwardEdge(link, lineages));
   const layers = new Map<Box | undefined, number>();
@@ -76,12 +76,12 @@ const measureSpans = ({ root, links }: ChartPlan): readonly { readonly id: strin
   });
 };
 
-const lineagesOf = (box: Box, ancestors: readonly Box[]): readonly (readonly [string, readonly Box[]])[] => {
+export const lineagesOf = (box: Box, ancestors: readonly Box[]): readonly (readonly [string, readonly Box[]])[] => {
   const lineage = [...ancestors, box];
   return [[box.id, lineage], ...box.children.flatMap((child) => lineagesOf(child, lineage))];
 };
 
-const toForwardEdge = (
+export const toForwardEdge = (
   { id, start, end, isBackEdge }: ChartLink,
   lineages: ReadonlyMap<string, readonly Box[]>,
 ): ForwardEdge => {

@@ -1,6 +1,7 @@
 /** Runs the layered layout of ELK (Eclipse Layout Kernel), then straightens small kinks in the edges. */
 import { type Arrangement, type Point, type Rect, type Route, rectsOverlap, translateArrangement } from './geometry.ts';
 import type { Box, ChartLink, Direction } from './plan.ts';
+import type { SavedLayers } from './shorten.ts';
 
 /** The part of the elkjs API that the layout uses. */
 export interface Elk {
@@ -35,6 +36,8 @@ export interface Variant {
   readonly direction: Direction;
   /** If this is set, a long path wraps like text, aiming for this ratio of width to height. */
   readonly wrapRatio?: number;
+  /** The number of layers to save by turning the main path back (`shorten.ts`). */
+  readonly savedLayers?: SavedLayers;
   readonly seed: number;
   /** Whether to use faster algorithms, which give a less compact drawing. */
   readonly isQuick: boolean;

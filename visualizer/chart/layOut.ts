@@ -10,6 +10,7 @@ import { arrangeBox, type Elk, straightenEdges, type Variant } from './elk.ts';
 import {
   type Arrangement,
   connectsAllLinks,
+  countOverlaps,
   edgesCrossingText,
   layoutCost,
   mergeArrangements,
@@ -20,13 +21,16 @@ import {
   type Route,
   rectsOverlap,
   type Size,
+  scaleToFit,
   textPosition,
   translateArrangement,
   transposeArrangement,
 } from './geometry.ts';
 import { arrangeGrid, arrangeInRows } from './grid.ts';
 import { type Box, buildChartPlan, type ChartLink, type ChartPlan, type Direction, flattenBoxes } from './plan.ts';
+import { findLongBackEdges, findReversedEdges } from './shorten.ts';
 import type { Statechart } from './statechart.ts';
+import { legibleScale } from './text.ts';
 
 export interface Layout {
   readonly name: string;
@@ -95,13 +99,57 @@ export const layOut = async (
     if (best === undefined) break;
     const { plan, arrangement } = best;
     const overlappingEdges = edgesCrossingText(plan.root, arrangement);
-    if (overlappingEdges.length === 0 || correctionRound === effort.correctionRounds)
-      return buildLayout(plan, arrangement);
+    if (overlappingEdges.length === 0 || correctionRound === effort.correctionRounds) {
+      const scale = scaleToFit(arrangement, pane);
+      const isNearMiss = !effort.isQuick && scale < legibleScale && scale > squeezableScaleMin;
+      const squeezed = isNearMiss ? await squeeze(chart, elk, pane, effort, signal) : undefined;
+      return squeezed ?? buildLayout(plan, arrangement);
+    }
     for (const id of overlappingEdges) undrawnEdgeIds.add(id);
   }
   const fallbackPlan = buildChartPlan(chart, 'DOWN', () => true);
   return buildLayout(fallbackPlan, arrangeInRows(fallbackPlan.root), { isSimple: true });
 };
+
+/** A diagram that needs a smaller scale than this to fit cannot be squeezed into its pane. */
+const squeezableScaleMin = 0.66;
+
+/**
+ * Looks for a layout that fits the pane whole, with a shorter main path. If that is not enough, the longest back edges
+ * are listed as text. Returns undefined if nothing fits.
+ */
+const squeeze = async (
+  chart: Statechart,
+  elk: Elk,
+  pane: Size,
+  { attempts }: Effort,
+  signal: AbortSignal | undefined,
+): Promise<Layout | undefined> => {
+  const fullPlan = buildChartPlan(chart, 'DOWN');
+  const longEdgeIds = findLongBackEdges(fullPlan);
+  const sparsePlan = buildChartPlan(chart, 'DOWN', (id) => longEdgeIds.has(id));
+  const whenAborted = waitForAbort(signal);
+  for (let seed = 1; seed <= Math.ceil(attempts / 2); seed += 1) {
+    const plan = seed === 1 ? fullPlan : sparsePlan;
+    let best: ScoredArrangement | undefined;
+    for (const savedLayers of [1, 2, 3, 'outermost'] as const) {
+      if (savedLayers === 'outermost' && (best !== undefined || seed > 2)) break;
+      const attempt = new Arranger(plan, elk, pane).arrange({ direction: 'DOWN', isQuick: false, seed, savedLayers });
+      // As in the first round, a variant for which ELK throws is skipped.
+      const candidate = await Promise.race([attempt.catch(() => undefined), whenAborted]);
+      if (signal?.aborted) return undefined;
+      if (candidate === undefined || !fitsCleanly(plan, candidate.arrangement, pane)) continue;
+      if (best === undefined || candidate.cost < best.cost) best = candidate;
+    }
+    if (best !== undefined) return buildLayout(plan, best.arrangement);
+  }
+  return undefined;
+};
+
+const fitsCleanly = ({ root, links }: ChartPlan, arrangement: Arrangement, pane: Size): boolean =>
+  scaleToFit(arrangement, pane) >= legibleScale &&
+  connectsAllLinks(arrangement, links) &&
+  Object.values(countOverlaps(root, arrangement)).every((count) => count === 0);
 
 interface Attempt extends ScoredArrangement {
   readonly plan: ChartPlan;
@@ -199,7 +247,12 @@ class Arranger {
   }
 
   async #arrangeBox(box: Box, variant: Variant, arrangedBoxes: ReadonlyMap<string, Arrangement>): Promise<Arrangement> {
-    const { links } = this.plan;
+    const reversedIds = variant.savedLayers ? findReversedEdges(this.plan, variant.savedLayers) : undefined;
+    // From here on, a back edge is one that runs against the main direction. The drawing keeps the plan's meaning.
+    const links = this.plan.links.map((link) => ({
+      ...link,
+      isBackEdge: reversedIds?.has(link.id) ?? link.isBackEdge,
+    }));
     const raw = await arrangeBox(box, links, this.#elk, variant, arrangedBoxes);
     const tidied =
       variant.direction === 'DOWN'

@@ -55,6 +55,7 @@ const columns: readonly (readonly (readonly [symbol: string, meaning: string])[]
     [text(textRun('event', 'event'), textRun(' → state', 'target')), 'A transition without an arrow'],
     [timerBadge('+0.5 s'), 'Time since a timer started'],
     [timerBadge('>30 s'), 'A timer has run at least this long'],
+    [text(textRun('name', 'state'), textRun('\u00a0\u00a0\u00a03 states')), 'A collapsed state'],
   ],
 ];
 

@@ -21,7 +21,7 @@ export const renderMermaid = (chart: Statechart): string => {
   });
   const isDrawn = (transition: Transition): boolean => {
     const arrowCount = links.filter(({ transitions }) => transitions.includes(transition)).length;
-    return arrowCount > 0 && arrowCount === transition.to.length + transition.missing.length;
+    return arrowCount > 0 && arrowCount >= transition.to.length + transition.missing.length;
   };
   // Mermaid allows parallel regions only inside a composite state.
   const render = root.state?.type === 'parallel' ? renderState : renderChildStates;
@@ -49,7 +49,7 @@ const assignIds = (root: Box): MermaidIds => {
 
 /** Escapes Mermaid's syntax characters as entity codes such as `#59;`. */
 const escapeText = (text: string): string =>
-  text.replace(/[\s\u00a0]+/g, ' ').replace(/[#;:"<>{}%`\\]/g, (character) => `#${character.charCodeAt(0)};`);
+  text.replace(/[\s\p{Cc}]+/gu, ' ').replace(/[#;:"<>{}%`\\]/g, (character) => `#${character.charCodeAt(0)};`);
 
 const rowsOf = ({ state }: Box, { isDrawn }: Diagram): readonly string[] =>
   state === undefined

@@ -127,7 +127,8 @@ const classifyTransitions = (
       // Regions and initial states are visibly reachable without an edge, and a marker above them would cost space.
       const parent = tree.parentOf(to);
       const isOnlyBranch = state.transitions.every((other) => other === transition || other.event !== transition.event);
-      const isEntry = parent?.type === 'parallel' || (parent?.initial === to && isOnlyBranch);
+      const isRestart = !transition.to.includes(to);
+      const isEntry = !isRestart && (parent?.type === 'parallel' || (parent?.initial === to && isOnlyBranch));
       return { transition, to, displayMode: isEntry ? 'text' : 'inner' };
     }
     return { transition, to, displayMode: isOmittedBackEdge(transition) ? 'text' : 'line' };
@@ -138,10 +139,29 @@ const classifyTransitions = (
       state.transitions.flatMap((transition): readonly TransitionTarget[] =>
         transition.to.length === 0
           ? [{ transition, to: undefined, displayMode: 'text' }]
-          : transition.to.map((to) => classify(state, transition, to)),
+          : transition.to.flatMap((to) => drawnTargets(tree, state, to)).map((to) => classify(state, transition, to)),
       ),
     ]),
   );
+};
+
+/**
+ * Returns the states to which a transition is drawn. A transition to its own source or to an ancestor restarts that
+ * state, which changes the active substates, so it is drawn to the initial ones.
+ */
+const drawnTargets = (tree: StateTree, source: State, to: string): readonly string[] => {
+  if (!tree.isWithin(source.path, to)) return [to];
+  const initialPaths = initialSubstates(tree.at(to));
+  // An ancestor with regions is named instead, because arrows between regions would suggest that the source is left.
+  const isDrawable =
+    to === source.path || (initialPaths.length === 1 && !initialPaths.some((path) => tree.isWithin(source.path, path)));
+  return initialPaths.length > 0 && isDrawable ? initialPaths : [to];
+};
+
+/** Returns the outermost initial substates that have an alternative. Without any, a restart changes no state. */
+const initialSubstates = ({ type, children, initial }: State): readonly string[] => {
+  if (type === 'parallel' || children.length === 1) return children.flatMap(initialSubstates);
+  return initial === undefined ? [] : [initial];
 };
 
 /**
@@ -350,7 +370,8 @@ const stateBox = (id: string, state: State, textRows: readonly Row[], children: 
   const name = textRun(state.key, state.path === '' ? 'machine' : 'state');
   // A parent's text follows its name if one line is enough.
   const inlineRow = isParent && textRows.length === 1 ? textRows[0] : undefined;
-  const title = inlineRow === undefined ? [name] : [name, textRun('\u00a0\u00a0\u00a0'), ...inlineRow.line];
+  const suffix = state.hiddenCount === undefined ? inlineRow?.line : [textRun(hiddenText(state.hiddenCount))];
+  const title = suffix === undefined ? [name] : [name, textRun('\u00a0\u00a0\u00a0'), ...suffix];
   const rows = inlineRow === undefined ? textRows : [];
   const header = titleHeight + (rows.length === 0 ? 0 : rows.length * lineHeight + rowsBottomPadding);
   const widths = [widthOf(title), ...rows.map(({ line, isContinued }) => widthOf(line) + (isContinued ? indent : 0))];
@@ -358,6 +379,8 @@ const stateBox = (id: string, state: State, textRows: readonly Row[], children: 
   const widthMin = isParent ? width : Math.max(width, atomicWidthMin);
   return { id, state, title, rows, children, header, width: widthMin, height: header + 4 };
 };
+
+const hiddenText = (count: number): string => (count === 1 ? '1 state' : `${count} states`);
 
 export const isHistory = (state: State | undefined): boolean =>
   state?.type === 'history' || state?.type === 'deepHistory';

@@ -28,6 +28,8 @@ export interface State {
   readonly transitions: readonly Transition[];
   /** Whether the definition was truncated here, so that some of the state's children or transitions may be missing. */
   readonly isTruncated: boolean;
+  /** For a collapsed state, the number of its hidden descendants (`collapse.ts`). */
+  readonly hiddenCount?: number;
 }
 
 export interface Transition {
@@ -50,6 +52,8 @@ export interface Transition {
   readonly branch: number;
   readonly actions: readonly string[];
   readonly reenter: boolean;
+  /** In a chart with collapsed states, the machine's own transitions that this one represents. */
+  readonly standsFor?: readonly Transition[];
   readonly description: string | undefined;
 }
 
@@ -365,6 +369,11 @@ export class StateTree {
     return parent !== undefined && (parent.path === ancestorPath || this.isInside(parent.path, ancestorPath));
   }
 
+  /** Whether the state is `ancestorPath` or one of its descendants. */
+  isWithin(path: string, ancestorPath: string): boolean {
+    return path === ancestorPath || this.isInside(path, ancestorPath);
+  }
+
   /** Whether the target of a transition comes before its source, in the order of `childrenInOrder`. */
   isBackEdge(from: string, to: string): boolean {
     const sourceLineage = this.lineageOf(from);
@@ -378,3 +387,12 @@ export class StateTree {
     return order.indexOf(sourceBranch) > order.indexOf(targetBranch);
   }
 }
+
+const trees = new WeakMap<Statechart, StateTree>();
+
+/** Returns the hierarchy of a chart. A path cannot be split instead, because a key may contain dots. */
+export const treeOf = (chart: Statechart): StateTree => {
+  const tree = trees.get(chart) ?? new StateTree(chart);
+  trees.set(chart, tree);
+  return tree;
+};

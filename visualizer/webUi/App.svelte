@@ -15,6 +15,7 @@ import ProgramsView from './programs/ProgramsView.svelte';
 import { Programs } from './programs/programs.svelte.ts';
 import { Router, type ViewName } from './router.svelte.ts';
 import Search from './Search.svelte';
+import { searchScope } from './searchScope.svelte.ts';
 import ClusterSequence from './sequence/ClusterSequence.svelte';
 import { Session } from './session.svelte.ts';
 import { durationSummary } from './text.ts';
@@ -248,6 +249,7 @@ const onkeydown = (event: KeyboardEvent): void => {
 {#if isSearching && canSearch}
   <Search
     rows={[...clusterRows, ...programs.rows]}
+    findInView={searchScope.find}
     onselect={(id) => router.open(clusterRows.some((row) => row.id === id) ? 'actors' : 'programs', id)}
     onclose={() => (isSearching = false)}
   />

@@ -1,27 +1,32 @@
 <script lang="ts">
-/** The search dialog for the actors of the cluster and of inspected programs. */
+import type { Finder, SearchResult } from './searchScope.svelte.ts';
+/** The search dialog for the actors of the cluster and of inspected programs, and for the open actor's states and context. */
 import { type ActorRow, createRowMatcher } from './tree/rows.ts';
 
 interface Props {
   readonly rows: readonly ActorRow[];
+  readonly findInView?: Finder | undefined;
   readonly onselect: (id: string) => void;
   readonly onclose: () => void;
 }
-const { rows, onselect, onclose }: Props = $props();
+const { rows, findInView, onselect, onclose }: Props = $props();
 const matchesMax = 50;
 let text = $state('');
 let selectedIndex = $state(0);
 
-const matches = $derived(
-  rows
-    .filter(({ hasChart }) => hasChart)
-    .filter(createRowMatcher(text))
-    .slice(0, matchesMax),
-);
+const toResult = ({ id, title, state }: ActorRow): SearchResult => ({ title, detail: state, open: () => onselect(id) });
+/** Actors that match by name come first, then the open actor's results, and then actors that match only by their state. */
+const matches = $derived.by(() => {
+  const isMatch = createRowMatcher(text);
+  const actors = rows.filter((row) => row.hasChart && isMatch(row)).slice(0, matchesMax);
+  const named = actors.filter((row) => isMatch({ ...row, state: '', status: '', problem: undefined }));
+  const others = actors.filter((row) => !named.includes(row));
+  return [...named.map(toResult), ...(findInView?.(text) ?? []), ...others.map(toResult)];
+});
 
-const selectActor = (id: string | undefined): void => {
-  if (id === undefined) return;
-  onselect(id);
+const select = (result: SearchResult | undefined): void => {
+  if (result === undefined) return;
+  result.open();
   onclose();
 };
 const onkeydown = (event: KeyboardEvent): void => {
@@ -31,7 +36,7 @@ const onkeydown = (event: KeyboardEvent): void => {
     selectedIndex = Math.min(Math.max(selectedIndex + step, 0), matches.length - 1);
     document.getElementById(`found-${selectedIndex}`)?.scrollIntoView({ block: 'nearest' });
   }
-  if (event.key === 'Enter') selectActor(matches[selectedIndex]?.id);
+  if (event.key === 'Enter') select(matches[selectedIndex]);
 };
 </script>
 
@@ -42,27 +47,27 @@ const onkeydown = (event: KeyboardEvent): void => {
     aria-controls="found"
     aria-activedescendant={matches[selectedIndex] && `found-${selectedIndex}`}
     aria-label="Actor"
-    placeholder="Actor, node, application or state"
+    placeholder={findInView ? 'State, context value or another actor' : 'Actor, node, application or state'}
     bind:value={text}
     oninput={() => (selectedIndex = 0)}
     {onkeydown}
   >
-  <div id="found" role="listbox" aria-label="Actors">
-    {#each matches as { id, state, title }, index (id)}
+  <div id="found" role="listbox" aria-label="Results">
+    {#each matches as result, index (index)}
       <div
         id="found-{index}"
         role="option"
         tabindex="-1"
         aria-selected={index === selectedIndex}
-        onclick={() => selectActor(id)}
-        onkeydown={(event) => event.key === 'Enter' && selectActor(id)}
+        onclick={() => select(result)}
+        onkeydown={(event) => event.key === 'Enter' && select(result)}
       >
-        <span class="clip">{title}</span> <span class="dim clip">{state}</span>
+        <span class="clip">{result.title}</span> <span class="dim clip">{result.detail}</span>
       </div>
     {/each}
   </div>
   {#if matches.length === 0}
-    <p class="dim">No actors match your search.</p>
+    <p class="dim">Nothing matches your search.</p>
   {/if}
 </dialog>
 

@@ -1,13 +1,12 @@
 <script lang="ts">
 /** A state such as `attached.measuring.armed`. Parent states are dimmed, and omitted on narrow screens. */
-const { text }: { readonly text: string } = $props();
+import { stateParts } from '../chart/wording.ts';
 
-/** Splitting on a capture group puts the parent paths at the odd indices. */
-const parts = $derived(text.split(/((?:[^\s|().]+\.)+)/));
+const { value }: { readonly value: unknown } = $props();
 </script>
 
-{#each parts as part, index (index)}
-  <span class:parent={index % 2 === 1}>{part}</span>
+{#each stateParts(value) as { text, isParent }, index (index)}
+  <span class:parent={isParent}>{text}</span>
 {/each}
 
 <style>

@@ -2,7 +2,7 @@
 import { askVerb } from '../../bus/askVerb.ts';
 import type { LogLine } from '../../cluster/status/view.ts';
 import { IsochronError, ignoreIsochronError } from '../../protocol/errors.ts';
-import type { PendingWork } from '../../protocol/supervisor/verbs.ts';
+import type { EventReport, PendingWork } from '../../protocol/supervisor/verbs.ts';
 import type { BrowserBus } from './bus.ts';
 import type { ClusterWatch } from './overview/clusterWatch.svelte.ts';
 import type {
@@ -63,10 +63,12 @@ interface HistoryReply {
 
 export class ClusterSource implements ActorDataSource {
   readonly hasQuickEvents = false;
+  readonly logs: ActorDataSource['logs'];
   readonly #bus: BrowserBus;
   readonly #clusterWatch: Pick<ClusterWatch, 'livenessOf'>;
 
-  constructor(bus: BrowserBus, watch: Pick<ClusterWatch, 'livenessOf'>) {
+  constructor(bus: BrowserBus, watch: Pick<ClusterWatch, 'livenessOf'>, { hasLogs }: { readonly hasLogs: boolean }) {
+    this.logs = hasLogs ? (id, sinceMs) => this.#fetchLogs(id, sinceMs) : undefined;
     this.#bus = bus;
     this.#clusterWatch = watch;
   }
@@ -145,12 +147,12 @@ export class ClusterSource implements ActorDataSource {
     };
   }
 
-  async send(id: string, event: ActorEvent): Promise<void> {
+  async send(id: string, event: ActorEvent): Promise<EventReport | undefined> {
     const { node, child, key } = parseActorId(id);
-    await askVerb(this.#bus, node, 'actor.send', { id: child, key, event, by: 'visualizer' });
+    return (await askVerb(this.#bus, node, 'actor.send', { id: child, key, event, by: 'visualizer' })).report;
   }
 
-  async logs(id: string, sinceMs: number): Promise<readonly LogLine[]> {
+  async #fetchLogs(id: string, sinceMs: number): Promise<readonly LogLine[]> {
     return ((await this.#bus.fetchHistory(`logs?of=${id}&since=${sinceMs}`)) ?? []) as readonly LogLine[];
   }
 

@@ -72,7 +72,7 @@ export class Session {
       this.#close();
       const watch = new ClusterWatch(bus, { hasMembers: cluster !== null });
       const messages = cluster === null ? undefined : new ConversationWatch(bus);
-      this.connected = { bus, source: new ClusterSource(bus, watch), watch, messages };
+      this.connected = { bus, source: new ClusterSource(bus, watch, { hasLogs: cluster != null }), watch, messages };
     } catch (error) {
       if (attempt !== this.#attempt) return;
       this.errorMessage = connectionErrorText(error);

@@ -1,6 +1,6 @@
 /** The interface through which the actor view reads actors, implemented for clusters and for inspected programs. */
 import type { LogLine } from '../../cluster/status/view.ts';
-import type { PendingWork } from '../../protocol/supervisor/verbs.ts';
+import type { EventReport, PendingWork } from '../../protocol/supervisor/verbs.ts';
 import type { ReportedTransition } from '../chart/activity.ts';
 
 /** An actor's state at one point in time. */
@@ -108,9 +108,10 @@ export interface ActorDataSource {
   runsOf?(id: string): readonly ProgramRun[];
   /** Subscribes to an actor's envelopes, and survives reconnects. Returns a function that unsubscribes. */
   watch(id: string, listener: (envelope: InspectionEnvelope) => void): () => void;
-  send(id: string, event: ActorEvent): Promise<void>;
-  /** Returns the log lines of an actor or a node since a time, oldest first. Programs have no logs. */
-  logs?(id: string, sinceMs: number): Promise<readonly LogLine[]>;
+  /** Resolves with what the event did, if the source knows that. */
+  send(id: string, event: ActorEvent): Promise<EventReport | undefined>;
+  /** Returns the log lines of an actor or a node since a time, oldest first. Applications write their own logs. */
+  readonly logs?: ((id: string, sinceMs: number) => Promise<readonly LogLine[]>) | undefined;
   /** Returns the timers, tasks and child machines in a durable actor's stored state. */
   pending?(id: string): Promise<PendingWork | undefined>;
   /** Resolves with undefined if the actor does not support previews. */

@@ -222,7 +222,9 @@ const tailActorEvents = async (
   await watchActors(connection, context, target, ({ id, atMs, type, event, state, envelope }) => {
     const text = () => {
       const cause =
-        event === undefined ? paint('bold', type) : `${paint('bold', plain(eventText(event)))} ${fieldsText(event)}`;
+        event === undefined
+          ? paint('bold', type.replace('@xstate.actor', 'snapshot'))
+          : `${paint('bold', plain(eventText(event)))} ${fieldsText(event)}`;
       const stateSuffix = state === undefined ? '' : ` ${paint('green', `→ ${plain(state)}`)}`;
       return `${paint('dim', timeText(atMs))} ${paint('cyan', plain(id))} ${cause.trimEnd()}${stateSuffix}`;
     };

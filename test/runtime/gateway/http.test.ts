@@ -56,6 +56,23 @@ describe('requests', () => {
     expect(await post('{"type":"crash"}')).toEqual({ status: 500, outcome: 'failed', reason: 'crashed' });
   });
 
+  it('reports that every guard rejected an event, also to a retry', async () => {
+    const machine = createMachine({ on: { pay: { guard: ({ event }) => event.card === true } } });
+    const order = defineActor({ name: 'order', machine, durable: { version: 1 }, operable: ['pay'] });
+    const deployment = createDeployment('a local store');
+    const { system } = await deployment.start([keyed(order)]);
+    const handler = httpHandler(system, { order }, { authorize: () => true });
+    const pay = async (card: boolean) => {
+      const headers = { ...jsonType, 'idempotency-key': String(card) };
+      const init = { method: 'POST', headers, body: JSON.stringify({ type: 'pay', card }) };
+      return (await deployment.settle(handler(new Request('http://app/api/order/a', init)))).json();
+    };
+    for (const _ of ['first attempt', 'retry']) {
+      expect(await pay(false)).toMatchObject({ outcome: 'handled', ignored: true });
+      expect(await pay(true)).not.toHaveProperty('ignored');
+    }
+  });
+
   it('decodes the key, and converts values that JSON lacks', async () => {
     const { system, deployment, call } = await setUp();
     const note = [new Date(0), new Set([1n]), new Map([['k', Uint8Array.of(255)]]), new Error('declined')];

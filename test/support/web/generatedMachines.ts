@@ -57,3 +57,36 @@ export const tangledMachine = (size: number, jumps = 1) => ({
     ]),
   ),
 });
+
+const departments = ['Requested', 'Pre Approved', 'Services v1.2', 'Approved', 'Checked In', 'Checked Out'];
+
+const reviewStates = (next: string) => ({
+  initial: 'Waiting Room',
+  states: {
+    'Waiting Room': { on: { assign: 'In Review' }, after: { 60000: 'Escalated' } },
+    'In Review': { on: { approve: { guard: 'isComplete', target: next }, query: 'On Hold' } },
+    'On Hold': { on: { answer: 'In Review' } },
+    Escalated: { on: { assign: 'In Review', decline: '#stage0' } },
+  },
+});
+
+/** A booking workflow of 66 states on three levels, whose names contain spaces and dots. */
+export const bookingMachine = () => ({
+  id: 'booking',
+  initial: 'Requested',
+  context: { guests: range(150).map((i) => ({ name: `Guest ${i}`, email: `guest${i}@example.org` })) },
+  states: Object.fromEntries(
+    departments.map((name, i) => [
+      name,
+      {
+        id: `stage${i}`,
+        initial: 'Staff',
+        on: { skip: `#stage${(i + 1) % departments.length}` },
+        states: {
+          Staff: reviewStates(`#stage${i}.Equipment`),
+          Equipment: reviewStates(`#stage${(i + 1) % departments.length}`),
+        },
+      },
+    ]),
+  ),
+});

@@ -7,13 +7,20 @@ import { allMachines } from '../../../cli/allMachines.ts';
 import { toPlainDefinition } from '../../../runtime/observability/plain.ts';
 import { machineDrawings, machineLayouts } from '../../../scripts/reference/machineDrawings.ts';
 import { chartSvg } from '../../../visualizer/chart/chartSvg.ts';
+import { collapsedForms } from '../../../visualizer/chart/collapse.ts';
 import type { Elk, ElkGraph } from '../../../visualizer/chart/elk.ts';
-import { connectsAllLinks, countOverlaps, type PaneShape, panes } from '../../../visualizer/chart/geometry.ts';
+import {
+  connectsAllLinks,
+  countOverlaps,
+  type PaneShape,
+  panes,
+  scaleToFit,
+} from '../../../visualizer/chart/geometry.ts';
 import { type Layout, layOut } from '../../../visualizer/chart/layOut.ts';
 import { indent } from '../../../visualizer/chart/plan.ts';
 import { findSavedLayout } from '../../../visualizer/chart/savedLayouts.ts';
 import { flattenStates, readStatechart } from '../../../visualizer/chart/statechart.ts';
-import { widthOf } from '../../../visualizer/chart/text.ts';
+import { legibleScale, widthOf } from '../../../visualizer/chart/text.ts';
 import { chainMachine, tangledMachine } from '../../support/web/generatedMachines.ts';
 
 const none = { labelsOnLabels: 0, labelsOnStates: 0, linesOnLabels: 0, linesOnStates: 0 };
@@ -158,6 +165,15 @@ test.each(Object.entries(allMachines))(
     expect(findSavedLayout(readStatechart(toPlainDefinition(config), name))).toBeDefined();
   },
 );
+
+test('election fits whole in each of its states, once the others are collapsed (run npm run docs)', () => {
+  const chart = readStatechart(toPlainDefinition(allMachines.election?.config), 'election');
+  for (const [expanded, form] of collapsedForms(chart)) {
+    const layout = findSavedLayout(form) as Layout;
+    expect(scaleToFit(layout, panes.landscape), expanded).toBeGreaterThanOrEqual(legibleScale);
+    expect(overlapsIn(layout)).toEqual(none);
+  }
+});
 
 test('a saved layout is not used for another version of its statechart', () => {
   const config = { ...allMachines.beacon?.config, on: { added: { actions: 'log' } } };

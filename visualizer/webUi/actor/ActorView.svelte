@@ -4,18 +4,20 @@ import { type Snippet, untrack } from 'svelte';
 import { errorText } from '../../../protocol/errors.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { activePaths, availableTransitions, findTransition } from '../../chart/activity.ts';
-import type { Layout } from '../../chart/layOut.ts';
 import { flattenStates, readStatechart, type Statechart } from '../../chart/statechart.ts';
 import { guardText } from '../../chart/wording.ts';
 import RunsView from '../programs/RunsView.svelte';
 import type { Router } from '../router.svelte.ts';
 import StateName from '../StateName.svelte';
+import { type Finder, searchScope } from '../searchScope.svelte.ts';
 import type { ActorDataSource, ActorLiveness } from '../source.ts';
+import { valueText } from '../text.ts';
 import type { ActorRow } from '../tree/rows.ts';
 import ChartView from './diagram/ChartView.svelte';
-import { requestLayout } from './diagram/layouts.ts';
+import { Folding } from './diagram/folding.svelte.ts';
 import Outline from './diagram/Outline.svelte';
 import type { Selection } from './diagram/selection.ts';
+import { findFields, findStates } from './findInActor.ts';
 import ContextPane from './panes/ContextPane.svelte';
 import Details from './panes/Details.svelte';
 import { listEventChoices } from './panes/eventDraft.ts';
@@ -77,8 +79,7 @@ let recorder = $state.raw(new StepRecorder());
 /** The machine definition from an opened trace file. */
 let tracedActor = $state.raw<TracedActor>();
 let errorMessage = $state.raw('');
-let layout = $state.raw<Layout>();
-let isLayoutFinal = $state.raw(false);
+let foundKeys = $state.raw<readonly string[]>();
 let selection = $state.raw<Selection>();
 let view = $state.raw('chart');
 let pane = $state.raw('context');
@@ -96,6 +97,7 @@ $effect(() => {
   recorder = next;
   tracedActor = undefined;
   selection = undefined;
+  foundKeys = undefined;
   errorMessage = '';
   eventType = '';
   return next.follow(source, id);
@@ -130,20 +132,13 @@ const chart = $derived.by((): Statechart | undefined => {
 const layoutKey = $derived(JSON.stringify([actorInfo?.actor, actorInfo?.definition]));
 let paneWidth = $state.raw(0);
 let paneHeight = $state.raw(0);
-const paneShape = $derived(paneWidth < paneHeight ? 'portrait' : 'landscape');
-// The effect tracks `layoutKey` instead of `chart`, so that reloading an unchanged definition does not restart the layout.
-$effect(() => {
-  const key = layoutKey;
-  const currentChart = untrack(() => chart);
-  layout = undefined;
-  return (
-    currentChart &&
-    requestLayout(key, currentChart, paneShape, (next, { isFinal }) => {
-      layout = next;
-      isLayoutFinal = isFinal;
-    })
-  );
+const folding = new Folding({
+  chart: () => chart,
+  definitionKey: () => layoutKey,
+  active: () => active,
+  pane: () => ({ width: paneWidth, height: paneHeight }),
 });
+const layout = $derived(folding.layout);
 /** Repeated events are collapsed to keep state changes visible, so collapsing is off for a machine without states. */
 const hasStates = $derived((chart?.root.children.length ?? 0) > 0);
 let collapsesRepeats = $derived(hasStates);
@@ -223,14 +218,41 @@ $effect(() => {
 const selectInChart = (next: Selection | undefined): void => {
   selection = next;
   if (next !== undefined) pane = 'details';
+  if (next?.kind === 'state') folding.reveal(next.path);
 };
+const showState = (path: string): void => {
+  if (view !== 'list') view = 'chart';
+  selectInChart({ kind: 'state', path });
+};
+const showField = (keys: readonly string[]): void => {
+  pane = 'context';
+  foundKeys = keys;
+};
+const find: Finder = (query) => [
+  ...(chart === undefined ? [] : findStates(chart, query)).map((path) => ({
+    title: path,
+    detail: active.includes(path) ? 'active state' : 'state',
+    open: () => showState(path),
+  })),
+  ...findFields(snapshot?.context, query).map((field) => ({
+    title: ['context', ...field.keys].join('.'),
+    detail: valueText(field.value),
+    open: () => showField(field.keys),
+  })),
+];
+$effect(() => {
+  searchScope.find = find;
+  return () => {
+    searchScope.find = undefined;
+  };
+});
 /** Selects a step. For another actor's step or a log entry, selects this actor's last step before that time. */
 const selectStep = (target: Step | { readonly atMs: number }): void => {
   const stepIndex = recorder.steps.indexOf(target as Step);
   recorder.selectStep(stepIndex >= 0 ? stepIndex : recorder.steps.findLastIndex(({ atMs }) => atMs <= target.atMs));
 };
 /** Replays a simulated machine up to the selected step, and continues from there. */
-const continueFromStep = (): Promise<void> =>
+const continueFromStep = (): Promise<unknown> =>
   source.send(id, { type: 'xstate.init', until: recorder.step?.atMs }).catch((error) => {
     errorMessage = errorText(error);
   });
@@ -277,7 +299,7 @@ const finishQuickEvent = (message: string): void => {
     <header>
       <h1 class="clip" {title}>{title}</h1>
       {#if snapshot !== undefined}
-        <strong class="state clip" title={stateText(value)}><StateName text={stateText(value)} /></strong>
+        <strong class="state clip" title={stateText(value)}><StateName {value} /></strong>
         {#if snapshot.status === 'error' && isRunning}
           <span class="bad clip" title={errorSummary(snapshot.error)}>{errorSummary(snapshot.error)}</span>
         {:else if snapshot.status !== 'active'}
@@ -297,7 +319,7 @@ const finishQuickEvent = (message: string): void => {
         {title}
         {actorInfo}
         {chart}
-        {layout}
+        layout={folding.fullLayout}
         {theme}
         {active}
         steps={recorder.steps}
@@ -328,7 +350,7 @@ const finishQuickEvent = (message: string): void => {
     {/if}
     <div
       class="main"
-      aria-busy={view === 'chart' && layout !== undefined && !isLayoutFinal}
+      aria-busy={view === 'chart' && layout !== undefined && !folding.isFinal}
       bind:clientWidth={paneWidth}
       bind:clientHeight={paneHeight}
     >
@@ -362,7 +384,8 @@ const finishQuickEvent = (message: string): void => {
       {:else if layout !== undefined && chart !== undefined}
         <ChartView
           {layout}
-          description={chart.root.description}
+          {chart}
+          {folding}
           {theme}
           {active}
           {taken}
@@ -385,7 +408,10 @@ const finishQuickEvent = (message: string): void => {
       {:else if liveness.kind === 'down'}
         <section class="panel empty">
           <h2>{liveness.subject ?? ownerId} {liveness.text}</h2>
-          <p>The statechart will appear when the actor is running again. The Log tab shows its last messages.</p>
+          <p>
+            The statechart will appear when the actor is running again.
+            {source.logs ? 'The Log tab shows its last messages.' : ''}
+          </p>
         </section>
       {:else if recorder.errorMessage === ''}
         <p class="dim">Loading the actor…</p>
@@ -438,7 +464,7 @@ const finishQuickEvent = (message: string): void => {
         {:else if pane === 'log' && source.logs !== undefined}
           <LogList {source} {id} atMs={selectedStep?.atMs} onselect={(atMs) => selectStep({ atMs })} />
         {:else if snapshot !== undefined}
-          <ContextPane {recorder} {snapshot} onfollow={(path) => (filterText = `.${path}`)} />
+          <ContextPane {recorder} {snapshot} {foundKeys} onfollow={(path) => (filterText = `.${path}`)} />
         {/if}
       </section>
     </section>

@@ -9,7 +9,7 @@ import type { Step } from './timeline/history.ts';
 interface Props {
   readonly types: readonly string[];
   readonly steps: readonly Step[];
-  readonly send: (event: ActorEvent) => Promise<void>;
+  readonly send: (event: ActorEvent) => Promise<unknown>;
   /** Opens the send form, for an event that needs a payload. */
   readonly onopenform: (type: string) => void;
   /** Called after sending, with the error message or an empty string. */

@@ -1,6 +1,7 @@
 <script lang="ts">
 /** Lists the dead letters of keyed actors, which are kept until an operator retries or discards them. */
 import { errorText } from '../../../protocol/errors.ts';
+import { resendText } from '../../../protocol/supervisor/reportText.ts';
 import { eventText } from '../../chart/wording.ts';
 import type { Router } from '../router.svelte.ts';
 import StackTrace from '../StackTrace.svelte';
@@ -39,8 +40,8 @@ const runAction = async (letter: ListedDeadLetter, action: () => Promise<string>
 };
 const resend = (letter: ListedDeadLetter): Promise<void> =>
   runAction(letter, async () => {
-    const { outcome, reason } = await source.resend(letter.number);
-    return outcome === 'failed' ? `failed again: ${reason}` : outcome;
+    const reply = await source.resend(letter.number);
+    return `${reply.outcome === 'refused' ? 'refused: ' : ''}${resendText(reply)}`;
   });
 const discard = (letter: ListedDeadLetter): Promise<void> =>
   runAction(letter, () => source.discard(letter.number).then(() => ''));

@@ -33,7 +33,8 @@ export class ClusterWatch {
     const find = hasMembers ? undefined : () => bus.programs();
     this.#gatherer = new Gatherer({ bus, clock: Date, find });
     // Load the timeline from before this page was opened. It is available only if `isochron up` serves the UI.
-    void bus.fetchHistory('timeline').then((history) => {
+    const whenLoaded = hasMembers ? bus.fetchHistory('timeline') : Promise.resolve(undefined);
+    void whenLoaded.then((history) => {
       if (history !== undefined) this.timeline.prependHistory(history as TimelineHistory);
       return this.#poll();
     });

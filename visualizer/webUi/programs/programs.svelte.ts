@@ -149,7 +149,7 @@ export class Programs implements ActorDataSource {
     return () => void listeners.delete(listener);
   }
 
-  async send(actor: string, event: ActorEvent): Promise<void> {
+  async send(actor: string, event: ActorEvent): Promise<undefined> {
     await request('programs/events', { actor, event });
   }
 

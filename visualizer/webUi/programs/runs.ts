@@ -163,6 +163,7 @@ const newRow = (
     title: `${run.name}/${name}`,
     depth,
     state,
+    value,
     messages,
     parentGroupId,
     status: status === 'active' ? activeStatus : status,

@@ -1,6 +1,6 @@
 <script lang="ts">
+import { shortStateText } from '../../chart/wording.ts';
 /** One supervisor or actor in the supervision tree. */
-import { stripParentStates } from '../actor/timeline/readSteps.ts';
 import { cpuText, durationText, fileSizeText } from '../text.ts';
 import { type Branch, exitText, isSupervisor } from './branches.ts';
 import type { Consequence } from './prediction.ts';
@@ -29,7 +29,7 @@ const statusTones: Readonly<Record<string, string>> = {
 const stateLabel = $derived.by(() => {
   if (status === 'restarting' && startsInMs !== undefined) return `restarts in ${durationText(startsInMs)}`;
   if (status !== 'running') return status;
-  return branch.hasKeys ? state || 'keyed actors' : stripParentStates(state);
+  return branch.hasKeys ? state || 'keyed actors' : shortStateText(branch.value ?? state);
 });
 /** What is happening matters more than what would happen. */
 const badge = $derived(incident ?? consequence);

@@ -81,6 +81,8 @@ const outcomeOf = ({ status, uptimeMs, crashedAgoMs = 0 }: Branch): string => {
   return status === 'running' ? `restarted ${durationSummary(uptimeMs)} ago` : status;
 };
 const nameOf = (branchId: string): string => branchId.slice(branchId.lastIndexOf('/') + 1);
+
+const paneTitles: readonly (typeof pane)[] = $derived(source.logs === undefined ? ['Crashes'] : ['Crashes', 'Log']);
 </script>
 
 <article>
@@ -149,7 +151,7 @@ const nameOf = (branchId: string): string => branchId.slice(branchId.lastIndexOf
       </section>
     {/if}
     <nav class="tabs" aria-label="History">
-      {#each ['Crashes', 'Log'] as const as title (title)}
+      {#each paneTitles as title (title)}
         <button class="quiet" aria-pressed={pane === title} onclick={() => (pane = title)}>{title}</button>
       {/each}
     </nav>

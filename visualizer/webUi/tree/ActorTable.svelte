@@ -2,7 +2,7 @@
 /** A virtualised, filterable and sortable table of actors. */
 import { untrack } from 'svelte';
 import { MediaQuery } from 'svelte/reactivity';
-import { stripParentStates } from '../actor/timeline/readSteps.ts';
+import { shortStateText } from '../../chart/wording.ts';
 import type { Router, ViewName } from '../router.svelte.ts';
 import StateName from '../StateName.svelte';
 import { countText, cpuText, durationSummary, fileSizeText, formatNumber } from '../text.ts';
@@ -191,7 +191,8 @@ const cellText = (amount: number, format: Column['text']): string => (amount ===
                 {#if view === 'programs' && row.depth === 0}
                   {row.state}
                 {:else}
-                  <StateName text={row.problem === undefined ? row.state : stripParentStates(row.state)} />
+                  {@const value = row.value ?? row.state}
+                  <StateName value={row.problem === undefined ? value : shortStateText(value)} />
                 {/if}
               </span>
               {#if row.problem !== undefined}

@@ -122,10 +122,10 @@ $effect(() => {
             </tr>
           </thead>
           <tbody>
-            {#each letters as { atMs, event, reason, stack, to }, index (index)}
+            {#each letters as { atMs, event, key, reason, stack, to }, index (index)}
               <tr>
                 <td>{timeOfDay(atMs)}</td>
-                <td>{to}</td>
+                <td>{key === undefined ? to : `${to} (key ${key})`}</td>
                 <td>{reason}</td>
                 <td>
                   <code>{JSON.stringify(event) ?? ''}</code>

@@ -13,6 +13,8 @@ export interface ActorRow {
   readonly title: string;
   readonly depth: number;
   readonly state: string;
+  /** The state value that `state` describes, if it is known. */
+  readonly value?: unknown;
   readonly status: string;
   readonly restarts: number;
   /** The number of queued messages. */
@@ -134,6 +136,7 @@ const buildRow = (
     controller,
     hasKeys,
     usage: child.usage,
+    value: child.value,
     title: id,
     name: id.slice(id.lastIndexOf('/') + 1),
     lastExit: lastExit?.detail ?? lastExit?.type,

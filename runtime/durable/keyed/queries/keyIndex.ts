@@ -6,6 +6,7 @@
  * Trade-off: it takes about 300 bytes for each actor, and the first query waits until all records have been read.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { isPathActive } from '../../../../protocol/supervisor/withoutSchemas.ts';
 import type { RecordVisitor } from '../../../../storage/actorStorage.ts';
 import { isPageToken } from '../../../../storage/tokens.ts';
 import type { AnyDefinition } from '../../../core/definition/define.ts';
@@ -168,7 +169,9 @@ export class KeyIndex implements RecordVisitor {
   }
 }
 
-const isInState = (state: string, value: unknown): boolean => value !== null && matchesState(state, value as never);
+/** A dot in a state's key may be written as it is, or escaped with a backslash as in XState. */
+const isInState = (state: string, value: unknown): boolean =>
+  value !== null && (isPathActive(state, value) || (state.includes('\\') && matchesState(state, value as never)));
 
 /** An error lists at most this many states, because a machine may have hundreds. */
 const statesShownMax = 30;

@@ -2,6 +2,7 @@
 /** Overlays on the diagram: enlarged state names when zoomed out, the guards taken, and running timers. */
 import type { ReportedTransition } from '../../../chart/activity.ts';
 import { isTaken } from '../../../chart/activity.ts';
+import { rectsOverlap } from '../../../chart/geometry.ts';
 import type { PlacedBox, PlacedLink } from '../../../chart/layOut.ts';
 import { dateTimeText, durationSummary } from '../../text.ts';
 import type { RunningTimer } from '../timeline/timers.ts';
@@ -26,7 +27,7 @@ const charWidth = 0.62;
 const inset = 12;
 const nameWidthFactorMax = 2;
 
-const names = $derived(
+const allNames = $derived(
   boxes.flatMap(({ box, x, y, width, height }) => {
     const { state } = box;
     if (!isZoomedOut || state === undefined || state.path === '' || state.key === '') return [];
@@ -41,9 +42,23 @@ const names = $derived(
     const position = isParent
       ? { x: x + inset, y: y + size, anchor: 'start' }
       : { x: x + width / 2, y: y + height / 2 + size * 0.35, anchor: 'middle' };
-    return [{ ...position, size, path: state.path, name }];
+    const textWidth = name.length * size * charWidth;
+    const area = {
+      x: position.x - (isParent ? 0 : textWidth / 2),
+      y: position.y - size,
+      width: textWidth,
+      height: size,
+    };
+    return [{ ...position, size, path: state.path, name, area }];
   }),
 );
+/** A name that would cover another is omitted. Active states take precedence. */
+const names = $derived.by(() => {
+  const shown: typeof allNames = [];
+  for (const name of allNames.toSorted((a, b) => Number(active.includes(b.path)) - Number(active.includes(a.path))))
+    if (!shown.some(({ area }) => rectsOverlap(area, name.area))) shown.push(name);
+  return shown;
+});
 
 const guardLabels = $derived(
   guards.flatMap(({ text, ...taken }) => {

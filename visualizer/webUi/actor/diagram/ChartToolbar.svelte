@@ -5,19 +5,27 @@
  */
 import { legendSvg } from '../../../chart/legend.ts';
 import Description from '../Description.svelte';
+import type { Folding } from './folding.svelte.ts';
 import type { Viewport } from './viewport.svelte.ts';
 
 interface Props {
   readonly description: string | undefined;
   readonly theme: 'light' | 'dark';
   readonly viewport: Viewport;
+  readonly folding: Folding;
   readonly onfollow: () => void;
 }
-const { description, theme, viewport, onfollow }: Props = $props();
+const { description, theme, viewport, folding, onfollow }: Props = $props();
 
 let openPanel = $state.raw<'description' | 'legend'>();
 const toggle = (panel: typeof openPanel) => (): void => {
   openPanel = openPanel === panel ? undefined : panel;
+};
+const hasCollapsed = $derived(folding.collapsed.length > 0);
+const toggleAll = (): void => {
+  onfollow();
+  if (hasCollapsed) folding.expandAll();
+  else folding.collapseInactive();
 };
 const onkeydown = ({ key }: KeyboardEvent): void => {
   if (key === 'Escape') openPanel = undefined;
@@ -38,6 +46,9 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
   {/if}
   {#if viewport.isMovedByUser}
     <button class="quiet follow" title="Follow the active state (F)" onclick={onfollow}>Follow</button>
+  {/if}
+  {#if hasCollapsed || folding.hasInactiveCompounds}
+    <button class="quiet" onclick={toggleAll}>{hasCollapsed ? 'Expand all' : 'Collapse inactive'}</button>
   {/if}
   <button class="quiet" aria-expanded={openPanel === 'legend'} onclick={toggle('legend')}>Legend</button>
   <button class="quiet" aria-label="Zoom out" title="Zoom out (-)" onclick={viewport.zoomOut}>−</button>
@@ -67,6 +78,7 @@ button {
   min-width: 28px;
   padding: 2px 9px;
   color: var(--dim);
+  white-space: nowrap;
 }
 
 button[aria-expanded="true"] {

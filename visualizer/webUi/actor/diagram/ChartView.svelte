@@ -1,15 +1,17 @@
 <script lang="ts">
 /** The interactive statechart. It highlights active states, and supports panning, zooming and keyboard navigation. */
 import { untrack } from 'svelte';
-import type { ReportedTransition } from '../../../chart/activity.ts';
-import { isTaken } from '../../../chart/activity.ts';
+import { definedTransitions, isTaken, type ReportedTransition } from '../../../chart/activity.ts';
 import { chartSvg } from '../../../chart/chartSvg.ts';
 import type { Size } from '../../../chart/geometry.ts';
 import type { Layout } from '../../../chart/layOut.ts';
+import { type Statechart, treeOf } from '../../../chart/statechart.ts';
 import type { RunningTimer } from '../timeline/timers.ts';
 import ChartMarks from './ChartMarks.svelte';
 import ChartToolbar from './ChartToolbar.svelte';
 import { followCamera, isFullyVisible } from './camera.ts';
+import FoldButtons from './FoldButtons.svelte';
+import type { Folding } from './folding.svelte.ts';
 import { followStates, noFollowedStates } from './followedStates.ts';
 import Minimap from './Minimap.svelte';
 import {
@@ -25,7 +27,8 @@ import { Viewport } from './viewport.svelte.ts';
 
 interface Props {
   readonly layout: Layout;
-  readonly description: string | undefined;
+  readonly chart: Statechart;
+  readonly folding: Folding;
   readonly theme: 'light' | 'dark';
   readonly active: readonly string[];
   /** The transitions that led to the current state. */
@@ -42,7 +45,8 @@ interface Props {
 }
 const {
   layout,
-  description,
+  chart,
+  folding,
   theme,
   active,
   taken,
@@ -64,6 +68,7 @@ let hoveredItem = $state.raw<Selection>();
 /** The state that receives focus from the Tab key (roving tabindex). */
 let focusedPath = $state.raw('');
 
+const tree = $derived(treeOf(chart));
 const svg = $derived(chartSvg(layout, { theme }));
 const boxes = $derived(layout.boxes.filter(({ box }) => box.state !== undefined));
 const boxesByPath = $derived(new Map(boxes.map((placedBox) => [placedBox.box.state?.path ?? '', placedBox])));
@@ -76,6 +81,8 @@ const stateElements = (): readonly SVGElement[] => [
 const edgeElements = (): readonly SVGElement[] => [...(diagramElement?.querySelectorAll<SVGElement>('.edge') ?? [])];
 const pathOf = ({ dataset }: SVGElement): string => dataset.state ?? '';
 const edgeEnds = ({ dataset: { from = '', to = '' } }: SVGElement) => ({ from, to });
+const linkOf = ({ dataset }: SVGElement) =>
+  layout.links.find(({ from, to }) => from === dataset.from && to === dataset.to) ?? { transitions: [] };
 
 // ── Highlighting ────────────────────────────────────────────────────────────
 // `void svg` makes an effect run again whenever the SVG is replaced.
@@ -85,7 +92,7 @@ $effect(() => {
   // With the role `img`, screen readers would not expose the individual states.
   diagramElement?.querySelector('svg')?.setAttribute('role', 'group');
   for (const element of stateElements()) {
-    const parentPath = pathOf(element).split('.').slice(0, -1).join('.');
+    const parentPath = tree.parentOf(pathOf(element))?.path ?? '';
     element.setAttribute('role', 'button');
     if (parentPath !== '') element.setAttribute('aria-description', `in ${parentPath}`);
   }
@@ -101,13 +108,14 @@ $effect(() => {
     element.classList.toggle('chosen', isSelected);
     element.classList.toggle('planned', path !== '' && !activeStates.has(path) && previewedPaths.includes(path));
     element.setAttribute('aria-pressed', String(isSelected));
-    element.tabIndex = path === focusedPath ? 0 : -1;
+    element.tabIndex = path === (boxesByPath.has(focusedPath) ? focusedPath : '') ? 0 : -1;
   }
 });
 
 $effect(() => {
   void svg;
-  const highlightedPaths = highlightedItem && highlightedStates(highlightedItem, [...boxesByPath.keys()], layout.links);
+  const highlightedPaths =
+    highlightedItem && highlightedStates(tree, highlightedItem, [...boxesByPath.keys()], layout.links);
   for (const element of stateElements()) {
     const path = pathOf(element);
     element.classList.toggle('dim', highlightedPaths?.has(path) === false && !active.includes(path));
@@ -115,17 +123,17 @@ $effect(() => {
   for (const element of edgeElements())
     element.classList.toggle(
       'dim',
-      highlightedItem !== undefined && !touchesSelection(highlightedItem, edgeEnds(element)),
+      highlightedItem !== undefined && !touchesSelection(tree, highlightedItem, edgeEnds(element)),
     );
 });
 
 $effect(() => {
   void svg;
-  for (const element of edgeElements()) element.classList.toggle('taken', isTaken(edgeEnds(element), taken));
+  for (const element of edgeElements()) element.classList.toggle('taken', isTaken(linkOf(element), taken));
 });
 
 $effect(() => {
-  const edges = edgeElements().filter((element) => isTaken(edgeEnds(element), flashedTransitions));
+  const edges = edgeElements().filter((element) => isTaken(linkOf(element), flashedTransitions));
   // Transitions listed inside a state have no edge, so the state flashes instead.
   const textTransitions = flashedTransitions.filter(
     (transition) => !layout.links.some((link) => isTaken(link, [transition])),
@@ -149,10 +157,22 @@ const flash = (element: Element): void => {
 
 // ── Viewport ────────────────────────────────────────────────────────────────
 
+const activeKey = $derived(active.join());
+/** The state that was last collapsed or expanded. It stays in view until the machine moves. */
+let chosenPath = $state.raw<string>();
+$effect(() => {
+  void activeKey;
+  chosenPath = undefined;
+});
+
 let followed = noFollowedStates;
 const areasToShow = $derived.by(() => {
   followed = followStates(followed, activeAtomicPaths(layout, active), performance.now());
-  return activeAreas(layout, active, followed.paths);
+  const chosenBox = chosenPath === undefined ? undefined : boxesByPath.get(chosenPath);
+  return [
+    ...(chosenBox === undefined ? [] : [chosenBox.text, chosenBox]),
+    ...activeAreas(layout, active, followed.paths),
+  ];
 });
 /** The layout and the pane size that the camera was last set for. */
 let framed: { readonly layout: Layout; readonly size: Size } | undefined;
@@ -175,6 +195,7 @@ $effect(() => {
 
 const follow = (): void => {
   framed = undefined;
+  chosenPath = undefined;
   viewport.isMovedByUser = false;
 };
 
@@ -183,12 +204,25 @@ $effect(() => {
   if (box !== undefined) untrack(() => viewport.scrollIntoView(box));
 });
 
+$effect(() => {
+  folding.isHeld = viewport.isMovedByUser;
+});
+
+const toggle = (path: string): void => {
+  follow();
+  hoveredItem = undefined;
+  chosenPath = path;
+  onselect(undefined);
+  folding.toggle(path);
+};
+
 // ── Selection ───────────────────────────────────────────────────────────────
 
 const selectionAt = (target: EventTarget | null): Selection | undefined => {
   const element = (target as Element | null)?.closest<SVGElement>('[data-state], .edge');
   if (!element) return undefined;
-  if (element.classList.contains('edge')) return { kind: 'edge', ...edgeEnds(element) };
+  if (element.classList.contains('edge'))
+    return { kind: 'edge', ...edgeEnds(element), transitions: definedTransitions(linkOf(element).transitions) };
   return pathOf(element) === '' ? undefined : { kind: 'state', path: pathOf(element) };
 };
 
@@ -246,7 +280,7 @@ const keyHandler =
 
 <!-- svelte-ignore a11y_no_noninteractive_element_interactions -->
 <section class="frame" aria-label="Statechart" onkeydown={keyHandler(zoomKeys)}>
-  <ChartToolbar {description} {theme} {viewport} onfollow={follow} />
+  <ChartToolbar description={chart.root.description} {folding} {theme} {viewport} onfollow={follow} />
   {#if layout.isSimple}
     <p class="notice">This statechart is too large to draw arrows, so transitions are listed inside their states.</p>
   {/if}
@@ -285,6 +319,7 @@ const keyHandler =
           {isZoomedOut}
           scale={viewport.camera.scale}
         />
+        <FoldButtons {boxes} ontoggle={toggle} />
       </div>
     </section>
     {#if isZoomedOut}

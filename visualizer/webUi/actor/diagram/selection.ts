@@ -1,37 +1,38 @@
 /** The selection in a statechart diagram: what it highlights, and where the arrow keys move it. */
-import { isInside } from '../../../chart/activity.ts';
 import type { Rect } from '../../../chart/geometry.ts';
 import type { Layout, PlacedBox, PlacedLink } from '../../../chart/layOut.ts';
+import type { StateTree, Transition } from '../../../chart/statechart.ts';
 
 /** A selected state or edge. */
 export type Selection =
   | { readonly kind: 'state'; readonly path: string }
-  | { readonly kind: 'edge'; readonly from: string; readonly to: string };
+  | { readonly kind: 'edge'; readonly from: string; readonly to: string; readonly transitions: readonly Transition[] };
 
 type EdgeEnds = Pick<PlacedLink, 'from' | 'to'>;
 
 /** Whether an edge starts or ends inside the selection. */
-export const touchesSelection = (selection: Selection, { from, to }: EdgeEnds): boolean => {
+export const touchesSelection = (tree: StateTree, selection: Selection, { from, to }: EdgeEnds): boolean => {
   if (selection.kind === 'edge') return from === selection.from && to === selection.to;
-  return isInside(from, selection.path) || isInside(to, selection.path);
+  return tree.isWithin(from, selection.path) || tree.isWithin(to, selection.path);
 };
 
 /** Returns the states that are not dimmed: the selection, the states connected to it, and their ancestors. */
 export const highlightedStates = (
+  tree: StateTree,
   selection: Selection,
   states: readonly string[],
   edges: readonly EdgeEnds[],
 ): Set<string> => {
   const connectedPaths = edges
-    .filter((edge) => touchesSelection(selection, edge))
+    .filter((edge) => touchesSelection(tree, selection, edge))
     .flatMap(({ from, to }) => [from, to]);
-  const selectedStates = selection.kind === 'state' ? states.filter((path) => isInside(path, selection.path)) : [];
+  const selectedStates = selection.kind === 'state' ? states.filter((path) => tree.isWithin(path, selection.path)) : [];
   const highlightedPaths = [
     ...connectedPaths,
     ...selectedStates,
     ...(selection.kind === 'state' ? [selection.path] : []),
   ];
-  return new Set(states.filter((path) => highlightedPaths.some((descendant) => isInside(descendant, path))));
+  return new Set(states.filter((path) => highlightedPaths.some((descendant) => tree.isWithin(descendant, path))));
 };
 
 export const activeAtomicPaths = ({ boxes }: Layout, active: readonly string[]): readonly string[] =>

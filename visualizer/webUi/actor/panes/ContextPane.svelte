@@ -8,10 +8,12 @@ import ValueTree from './ValueTree.svelte';
 interface Props {
   readonly recorder: StepRecorder;
   readonly snapshot: ActorSnapshot;
+  /** The context field that a search has found. */
+  readonly foundKeys: readonly string[] | undefined;
   /** Filters the event list to the changes of one field, such as `cart.total`. */
   readonly onfollow: (path: string) => void;
 }
-const { recorder, snapshot, onfollow }: Props = $props();
+const { recorder, snapshot, foundKeys, onfollow }: Props = $props();
 
 const step = $derived(recorder.step);
 const isContextMissing = $derived(step?.isRecorded === true && snapshot.context === undefined);
@@ -41,6 +43,7 @@ const stack = $derived(applicationStackOf(snapshot.error));
       previousValue={recorder.previousStep?.snapshot.context}
       highlightsChanges={recorder.previousStep?.snapshot.context !== undefined}
       {onfollow}
+      {foundKeys}
     />
   {/if}
 </ul>
@@ -50,7 +53,9 @@ const stack = $derived(applicationStackOf(snapshot.error));
     {isContextMissing ? 'The context was not recorded for this step.' : ''}
   </p>
 {/if}
-{#if step?.isContextStale}
+{#if step?.isContextStale && snapshot.status === 'error'}
+  <p class="dim">This is the last context that was seen before the crash.</p>
+{:else if step?.isContextStale}
   <p class="warn">The event rate is high, so the context shown is slightly older than the state.</p>
 {/if}
 

@@ -1,6 +1,6 @@
 <script lang="ts">
 /** Shows the definition of the selected state or transition. */
-import { flattenStates, type Statechart, type Transition } from '../../../chart/statechart.ts';
+import { flattenStates, type Statechart } from '../../../chart/statechart.ts';
 import { guardText, triggerText } from '../../../chart/wording.ts';
 import { dateTimeText, durationText } from '../../text.ts';
 import Description from '../Description.svelte';
@@ -22,11 +22,7 @@ const selection = $derived<Selection>(chosen ?? { kind: 'state', path: '' });
 
 const states = $derived(flattenStates(chart.root));
 const state = $derived(selection.kind === 'state' ? states.find(({ path }) => path === selection.path) : undefined);
-const transitions = $derived.by((): readonly Transition[] => {
-  if (selection.kind !== 'edge') return state?.transitions ?? [];
-  const { from, to } = selection;
-  return states.find(({ path }) => path === from)?.transitions.filter((transition) => transition.to.includes(to)) ?? [];
-});
+const transitions = $derived(selection.kind === 'edge' ? selection.transitions : (state?.transitions ?? []));
 const sourceStates = $derived(
   state === undefined
     ? []
@@ -90,6 +86,9 @@ const sections = $derived([
   {#each transitions as transition, i (i)}
     {@const { to, missing, actions, description, kind } = transition}
     <li>
+      {#if selection.kind === 'edge' && transition.from !== selection.from}
+        {@render stateLink(transition.from)}:
+      {/if}
       <span class={kind}>{triggerText(transition)}</span>
       <span class="dim">{guardText(transition)}</span>
       {#each to as path (path)}

@@ -2,6 +2,7 @@
 /** The form for sending an event. It previews the resulting state before the event is sent. */
 import { untrack } from 'svelte';
 import { errorText } from '../../../../protocol/errors.ts';
+import { reportText } from '../../../../protocol/supervisor/reportText.ts';
 import { stateText } from '../../../../protocol/supervisor/withoutSchemas.ts';
 import { activePaths, availableTransitions } from '../../../chart/activity.ts';
 import type { Statechart } from '../../../chart/statechart.ts';
@@ -104,13 +105,15 @@ const showPreview = (result: EventPreview | undefined): void => {
   onpreview(result?.changed === true ? activePaths(result.value) : []);
 };
 
+let hasNoEffect = $state.raw(false);
 const send = async (event: ActorEvent): Promise<void> => {
   isSending = true;
   confirmation = '';
   errorMessage = '';
   try {
-    await source.send(actorInfo.id, event);
-    confirmation = `${event.type} was sent.`;
+    const report = await source.send(actorInfo.id, event);
+    hasNoEffect = report !== undefined && ['rejected', 'unhandled', 'failed'].includes(report.effect);
+    confirmation = `${event.type} was sent${report === undefined ? '' : `: ${reportText(report)}`}.`;
     onsent();
   } catch (error) {
     errorMessage = errorText(error);
@@ -201,7 +204,7 @@ const optionLabel = ({ type: name, isHandled }: EventChoice): string =>
         Send
       </button>
       {#if confirmation !== ''}
-        <span class="good" role="status">{confirmation}</span>
+        <span class={hasNoEffect ? 'warn' : 'good'} role="status">{confirmation}</span>
       {/if}
     </div>
   </form>

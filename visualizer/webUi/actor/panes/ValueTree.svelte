@@ -3,6 +3,7 @@
  * A collapsible tree for any JSON value, which highlights the changes since the actor's previous step. Consecutive
  * snapshots share their unchanged parts, so `!==` is enough to detect a change.
  */
+import { untrack } from 'svelte';
 import { valueText } from '../../text.ts';
 import ValueTree from './ValueTree.svelte';
 
@@ -18,6 +19,8 @@ interface Props {
   /** Filters the event list to the changes of one field, such as `cart.total`. */
   readonly onfollow?: ((path: string) => void) | undefined;
   readonly path?: string;
+  /** The keys that lead from this value to a search result. A new array reveals that field. */
+  readonly foundKeys?: readonly string[] | undefined;
 }
 const {
   name,
@@ -28,6 +31,7 @@ const {
   isCollapsed = false,
   onfollow,
   path = '',
+  foundKeys,
 }: Props = $props();
 
 /** The number of entries shown initially. */
@@ -60,6 +64,18 @@ const removedKeys = $derived(
     : [],
 );
 
+const isFound = $derived(foundKeys?.length === 0);
+const nestedFoundKeys = $derived(foundKeys?.slice(1));
+let element = $state.raw<HTMLElement>();
+$effect(() => {
+  if (foundKeys === undefined) return;
+  const [key = ''] = foundKeys;
+  isOpenedByUser = true;
+  showsFullText = true;
+  visibleCount = untrack(() => Math.max(visibleCount, keys.indexOf(key) + 1));
+  if (isFound) element?.scrollIntoView({ block: 'nearest' });
+});
+
 const scalarText = (item: unknown): string => (typeof item === 'string' ? JSON.stringify(item) : String(item));
 const shownText = $derived.by(() => {
   if (isContainer(value)) return '';
@@ -70,7 +86,7 @@ const shownText = $derived.by(() => {
 </script>
 
 {#if isContainer(value) && keys.length + removedKeys.length > 0}
-  <li class:changed={isChanged && !isExpanded}>
+  <li class:changed={isChanged && !isExpanded} class:found={isFound} bind:this={element}>
     <button class="quiet fold clip" aria-expanded={isExpanded} onclick={() => (isOpenedByUser = !isExpanded)}>
       <span class="arrow" aria-hidden="true">{isExpanded ? '▾' : '▸'}</span><span class="key">{name}</span>
       {#if !isExpanded}
@@ -92,6 +108,7 @@ const shownText = $derived.by(() => {
             {onfollow}
             path={path === '' ? key : `${path}.${key}`}
             depth={depth + 1}
+            foundKeys={foundKeys?.[0] === key ? nestedFoundKeys : undefined}
           />
         {/each}
         {#each removedKeys.slice(0, entriesPerPage) as key (key)}
@@ -109,7 +126,7 @@ const shownText = $derived.by(() => {
     {/if}
   </li>
 {:else}
-  <li class:changed={isChanged}>
+  <li class:changed={isChanged} class:found={isFound} bind:this={element}>
     {#if onfollow !== undefined && path !== ''}
       <button class="quiet key" title="Show all changes to this field" onclick={() => onfollow(path)}>{name}</button>
     {:else}
@@ -141,6 +158,10 @@ ul {
 }
 .changed {
   background: var(--accent-ground);
+}
+.found {
+  outline: 2px solid var(--active);
+  outline-offset: -2px;
 }
 .fold {
   display: block;

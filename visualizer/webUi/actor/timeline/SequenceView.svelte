@@ -3,14 +3,13 @@ import { type Counted, collapseRepeats, identifyStep, type StepIdentity } from '
 /** A sequence diagram of the messages between actors and the states that they entered. */
 import { readStatechart, type Statechart } from '../../../chart/statechart.ts';
 import { textRun, widthOf } from '../../../chart/text.ts';
-import { enteredStatesText } from '../../../chart/wording.ts';
+import { enteredStatesText, shortEnteredText } from '../../../chart/wording.ts';
 import Search from '../../Search.svelte';
 import type { ActorDataSource } from '../../source.ts';
 import { eventFieldsText, preciseTimeText } from '../../text.ts';
 import type { ActorRow } from '../../tree/rows.ts';
 import Rows from '../Rows.svelte';
 import type { Step } from './history.ts';
-import { stripParentStates } from './readSteps.ts';
 import { StepRecorder } from './recorder.svelte.ts';
 import {
   buildSequenceMessages,
@@ -241,7 +240,7 @@ const selectedMessage = $derived(selected && collapsedMessages.find(({ step }) =
                 class:before={end < start || (start === end && kind !== 'begin')}
                 style:left={`${end}px`}
                 title={state}
-                >{stripParentStates(state)}</span
+                >{shortEnteredText(before, step.snapshot.value)}</span
               >
             {/if}
           </button>

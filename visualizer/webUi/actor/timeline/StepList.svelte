@@ -2,11 +2,11 @@
 import { type Counted, collapseRepeats, identifyStep, type StepIdentity } from '../../../chart/repeats.ts';
 /** The filterable list of the events that an actor has handled. */
 import type { Statechart } from '../../../chart/statechart.ts';
-import { enteredStatesText, eventText } from '../../../chart/wording.ts';
+import { enteredStatesText, eventText, shortEnteredText } from '../../../chart/wording.ts';
 import { eventFieldsText, preciseTimeText, valueText } from '../../text.ts';
 import Rows from '../Rows.svelte';
 import type { Step } from './history.ts';
-import { createStepFilter, fieldAt, stepOutcomeOf, stripParentStates } from './readSteps.ts';
+import { createStepFilter, fieldAt, stepOutcomeOf } from './readSteps.ts';
 
 interface Props {
   readonly chart: Statechart | undefined;
@@ -144,7 +144,9 @@ const hideEventType = (type: string): void => {
           <span class="state">{change}</span>
         {:else}
           {#if state !== ''}
-            <span class="state entered" title={state}>→ {stripParentStates(state)}</span>
+            <span class="state entered" title={state}
+              >→ {shortEnteredText(previousStep?.snapshot.value, step.snapshot.value)}</span
+            >
           {/if}
           <span class="fields">{event === undefined ? '' : eventFieldsText(event)}</span>
         {/if}

@@ -95,9 +95,6 @@ export const lastStateChangeAt = (steps: readonly Step[], index: number): number
   return changeIndex;
 };
 
-/** Removes the parent states from state paths: `attached.measuring.armed` becomes `armed`. */
-export const stripParentStates = (states: string): string => states.replace(/[^\s|().]+\./g, '');
-
 // ── Context fields ───────────────────────────────────────────────────────────
 
 /** Reads a field by a dot-separated path, such as `cart.total`. */

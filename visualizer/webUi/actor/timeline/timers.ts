@@ -1,8 +1,8 @@
 /** Derives an actor's running timers from its recorded steps. */
 
 import type { ReportedTransition } from '../../../chart/activity.ts';
-import { activePaths, isInside } from '../../../chart/activity.ts';
-import { flattenStates, type State, type Statechart } from '../../../chart/statechart.ts';
+import { activePaths } from '../../../chart/activity.ts';
+import { flattenStates, type State, type Statechart, type StateTree, treeOf } from '../../../chart/statechart.ts';
 import type { Step } from './history.ts';
 
 export interface RunningTimer {
@@ -134,16 +134,13 @@ export const reenters = (chart: Statechart, taken: ReportedTransition, path: str
       transition.to.length === to.length &&
       transition.to.every((path) => to.includes(path)),
   );
-  const staysInside = isExternal !== true && to.every((target) => isInside(target, from));
-  const domain = staysInside ? from : commonAncestor([from, ...to]);
-  return path !== domain && isInside(path, domain);
+  const tree = treeOf(chart);
+  const staysInside = isExternal !== true && to.every((target) => tree.isWithin(target, from));
+  return tree.isInside(path, staysInside ? from : commonAncestor(tree, from, to));
 };
 
-/** Returns the least common ancestor of the states. */
-const commonAncestor = (paths: readonly string[]): string => {
-  let parent = parentOf(paths[0] ?? '');
-  while (!paths.every((path) => path !== parent && isInside(path, parent)) && parent !== '') parent = parentOf(parent);
-  return parent;
+/** Returns the least common ancestor of a source state and its targets. */
+const commonAncestor = (tree: StateTree, from: string, to: readonly string[]): string => {
+  const parent = tree.parentOf(from)?.path ?? '';
+  return parent === '' || to.every((path) => tree.isInside(path, parent)) ? parent : commonAncestor(tree, parent, to);
 };
-
-const parentOf = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('.')));

@@ -1,11 +1,10 @@
 import { expect, test } from 'vitest';
 import { readStatechart } from '../../../../../visualizer/chart/statechart.ts';
-import { enteredStatesText, eventText } from '../../../../../visualizer/chart/wording.ts';
+import { enteredStatesText, eventText, shortStateText } from '../../../../../visualizer/chart/wording.ts';
 import {
   createStepFilter,
   errorSummary,
   stepOutcomeOf,
-  stripParentStates,
   transitionsBetweenSteps,
 } from '../../../../../visualizer/webUi/actor/timeline/readSteps.ts';
 import {
@@ -95,7 +94,7 @@ test('a step names the leaf state that it entered, or the parallel state if it e
 });
 
 test('state paths are shortened to their leaf states', () => {
-  expect(['attached.measuring.armed', 'up(a.idle | b.busy)', 'idle'].map(stripParentStates)).toEqual([
+  expect([{ attached: { measuring: 'armed' } }, { up: { a: 'idle', b: 'busy' } }, 'idle'].map(shortStateText)).toEqual([
     'armed',
     'up(idle | busy)',
     'idle',
