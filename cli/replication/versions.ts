@@ -98,10 +98,15 @@ export const restorePaths = async (context: Context, args: Arguments<'replicate'
     return { folder, pathArgument, request: { path, atMs, ...(destination === undefined ? {} : { to: destination }) } };
   });
   let hasGaps = false;
+  let isComplete = true;
   for (const { folder, pathArgument, request } of targets) {
     const preview = await callReplica(folder, { ask: 'preview', ...request }, context);
     showGaps(context, preview);
     hasGaps ||= preview.gaps?.length !== 0;
+    if (removeLater && preview.isPartial) {
+      output.warn('--remove-later will remove nothing, because some files from that time are unknown');
+      isComplete = false;
+    }
     if (args.dryRun) showPreview(context, pathArgument, preview, removeLater && preview.isPartial !== true);
   }
   if (args.dryRun) return exitCodes.ok;
@@ -111,7 +116,6 @@ export const restorePaths = async (context: Context, args: Arguments<'replicate'
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
-  let isComplete = true;
   for (const { folder, request } of targets) {
     const timer = clock.after(progressNoticeDelayMs, () =>
       output.message('waiting for file contents from other replicas'),

@@ -5,7 +5,7 @@
  * `due` while the winner still has to be written, and `done` afterwards. A `region` is the name of a replica.
  */
 
-import { type ChangeEvent, changeIdOf, type FileMetadata, isSameContent } from '../messages/change.ts';
+import { type ChangeEvent, changeIdOf, type FileMetadata, isSameContent, isSameFile } from '../messages/change.ts';
 import { mergeClocks, type VectorClock } from '../messages/clocks.ts';
 import type { ChangeDate } from '../messages/lifetime.ts';
 import { repositoryOf } from '../messages/paths.ts';
@@ -57,7 +57,10 @@ export const baseClockOf = ({ conflict, disk, versions, writeState }: FileRecord
   const [winner] = versions;
   if (disk === undefined) return winner.file.kind === 'deleted' ? winner.clock : {};
   const closesConflict = conflict === 'decided' && writeState === 'done';
-  const supersededVersions = versions.filter((version) => closesConflict || isOnDisk(version.file, disk));
+  // A duplicate of the written winner counts even if its mtime differs, or the disk has rounded that time.
+  const wasSeen = (file: FileMetadata): boolean =>
+    isOnDisk(file, disk) || (writeState === 'done' && isSameFile(file, winner.file));
+  const supersededVersions = versions.filter(({ file }) => closesConflict || wasSeen(file));
   return supersededVersions.reduce((clock, version) => mergeClocks(clock, version.clock), disk.clock);
 };
 

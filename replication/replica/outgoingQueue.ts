@@ -127,6 +127,15 @@ export class OutgoingQueue {
     this.#tables.change('DELETE FROM queue WHERE number IN (SELECT value FROM json_each(?))', rowIdsJson);
   }
 
+  /**
+   * Moves the deletions below a directory ahead of the file that replaces it. If that file arrived first, the other
+   * replicas would take the directory's contents for a concurrent change. Git's files keep their own order.
+   */
+  expediteBelow(folder: string): void {
+    const sql = "UPDATE queue SET priority = ? WHERE path > ? AND path < ? AND path NOT GLOB '*.git/*'";
+    this.#tables.change(sql, priorityOf('CREATE'), ...pathRangeOf(folder));
+  }
+
   postpone(rowId: number, untilMs: number): void {
     const sql = 'UPDATE queue SET attempts = attempts + 1, next_at = ? WHERE number = ?';
     this.#tables.change(sql, Math.floor(untilMs), rowId);

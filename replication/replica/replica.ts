@@ -172,6 +172,9 @@ export class Replica {
       record,
     );
     if (record !== undefined && overwritesUnseenWinner(record, change)) this.#createConflictCopy(record.versions[0]);
+    const mayReplaceDirectory = record !== undefined && record.disk?.kind !== 'file';
+    if (mayReplaceDirectory && ['file', 'link'].includes(change.file.kind))
+      this.records.queue.expediteBelow(record.path);
     this.#storeAndEnqueue(record, change, toDiskRecord(scannedFile, clock), scannedFile.date);
     if (change.type === 'DELETE') this.#closeConflictIfLastCopy(change.file.path);
     return change;
@@ -219,12 +222,22 @@ export class Replica {
     const queued = record === undefined ? [] : this.records.queue.listForPath(record.path);
     const supersededEntries = queued.filter((entry) => supersedes(undatedChange, entry.change));
     if (supersededEntries.length > 0) this.records.queue.remove(supersededEntries);
-    const predecessors = (record?.versions ?? []).filter((version) => supersedes(undatedChange, version));
+    const predecessors = record === undefined ? [] : this.#predecessorsOf(undatedChange, record);
     const lifetime = createLifetime(date, predecessors.map(startOf), supersededEntries[0]?.change.lifetime);
     const change = { ...undatedChange, lifetime };
     if (record !== undefined) this.history.timeline.record(change, record.versions, disk?.hash);
     this.#storeVersions(record, addVersion(record?.versions, change), disk);
     this.records.queue.add(change, this.#clock.now());
+  }
+
+  #predecessorsOf(change: ChangeEvent, { disk, path, versions }: FileRecord): readonly ChangeEvent[] {
+    const isReplaced = (version: ChangeEvent): boolean => supersedes(change, version);
+    if (disk === undefined || versions.some(isReplaced)) return versions.filter(isReplaced);
+    // The user has edited a version whose successor has been received, but not written yet.
+    return this.history.timeline
+      .withContent(path, disk.hash)
+      .filter(({ clock }) => dominatesOrEquals(change.clock, clock))
+      .slice(0, 1);
   }
 
   /** Returns the vector clock of a new local change: `base`, with this replica's counter advanced. */

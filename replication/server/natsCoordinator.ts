@@ -136,7 +136,9 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
   async read(from: number, to: number): Promise<readonly StoredMessage[]> {
     const { manager } = await this.getHandles();
     const sequences = Array.from({ length: to - from + 1 }, (_, i) => from + i);
-    const messages = await mapConcurrently(sequences, (seq) => manager.streams.getMessage(this.stream, { seq }));
+    const messages = await mapConcurrently(sequences, (seq) =>
+      this.#acrossReloads(() => manager.streams.getMessage(this.stream, { seq })),
+    );
     await this.#checkDeleted(sequences.filter((_, i) => messages[i] === null));
     return messages.filter((message) => message !== null).map(toStoredMessage);
   }

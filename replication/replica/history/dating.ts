@@ -34,10 +34,12 @@ export const dateUnwatchedChanges = ({ disk, replica: { history, records } }: Lo
   // The files of a new replica enter the sync group together, however old they are.
   if (scannedAtMs === undefined && records.newestFiles(1).length === 0) return () => ({ sinceMs: startMs });
   const fromMs = Math.min(scannedAtMs ?? 0, startMs);
+  // The watcher would have reported an earlier change, so an older ctime belongs to a file that was moved here.
+  const runningUntilMs = Math.max(fromMs, Number(records.metadata(caughtUpAtKey) ?? 0));
   // A deleted file, and a file in a renamed directory, leave their trace only in an ancestor's change time.
   const estimate = (path: string): number => {
     const changedAtMs = disk.changedAtMs(path) ?? 0;
-    if (changedAtMs > fromMs) return Math.min(changedAtMs, history.nowMs);
+    if (changedAtMs > runningUntilMs) return Math.min(changedAtMs, history.nowMs);
     return path === '' ? startMs : estimate(parentOf(path));
   };
   return (path) => ({ sinceMs: estimate(path), unwatched: [fromMs, history.nowMs] });

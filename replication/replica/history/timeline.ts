@@ -173,6 +173,11 @@ export class Timeline {
     return this.#query('path = ? AND since >= ?', path, timeMs).map(({ version }) => version);
   }
 
+  /** Returns the replaced versions of a path with this content, newest first. */
+  withContent(path: string, hash: string): readonly ChangeEvent[] {
+    return this.#query('path = ? AND hash = ? ORDER BY since DESC', path, hash).map(({ version }) => version);
+  }
+
   has(path: string, sinceMs: number): boolean {
     return this.ensureTable().row('SELECT 1 FROM timeline WHERE path = ? AND since = ?', path, sinceMs) !== undefined;
   }

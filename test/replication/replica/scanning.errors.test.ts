@@ -1,4 +1,6 @@
 /** An error in one path stops nothing else, and a replica that cannot sync at all tells the others. */
+import type { FolderContext } from '../../../replication/replica/context.ts';
+import { scanAll } from '../../../replication/replica/scanning.ts';
 import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -53,6 +55,21 @@ it('a directory whose ignored files block its replacement is named until they ar
   rmSync(join(there, 'data/cache'));
   await exchange(us);
   expect(treeOf(there)).toEqual(treeOf(here));
+});
+
+it("a directory's earlier deletions are sent before the file that replaces it", async () => {
+  const { here, eu } = createPair();
+  const scan = () => scanAll(eu.world, eu.site as FolderContext, new AbortController().signal);
+  mkdirSync(join(here, 'lib'));
+  writeFileSync(join(here, 'lib/old'), 'old');
+  await exchange(eu);
+  writeFileSync(join(here, 'other'), 'other');
+  rmSync(join(here, 'lib'), { recursive: true });
+  await scan();
+  writeFileSync(join(here, 'lib'), 'file');
+  await scan();
+  const batch = eu.site.replica.records.queue.listReady(clock.now(), 9, 'priority');
+  expect(batch.map(({ change }) => change.file.path)).toEqual(['other', 'lib/old', 'lib']);
 });
 
 it.each(['stat', 'isDeleted'] as const)('a path whose %s fails is named, kept, and delays no other', async (method) => {

@@ -64,3 +64,13 @@ test('a file is recorded as written only after its directory has been flushed', 
   await apply(fileOf('remote'));
   expect([...statesDuringFlush, records.file('a.txt')?.writeState]).toEqual(['due', 'done']);
 });
+
+test('a local deletion also replaces an identical concurrent version with another mtime', async () => {
+  const { apply, site } = setUp();
+  const { replica } = site;
+  const duplicate = toWire(changeOf('asia', 1, { ...fileOf('same'), modifiedMs: 5 }));
+  await replica.receive([{ region: 'asia', changes: [duplicate], storedMs: 1 }], { stream: 's', sequence: 1 });
+  await apply(fileOf('same'), 2);
+  await replica.recordLocalChanges([{ file: fileOf(undefined), stamp: '' }]);
+  expect(replica.records.file('a.txt')?.versions).toMatchObject([{ type: 'DELETE' }]);
+});
