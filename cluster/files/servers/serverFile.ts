@@ -200,8 +200,8 @@ interface ConfiguredDirectory {
 }
 
 /**
- * Returns the validators whose servers `init` wrote to `isochron.json`, in a cluster or node directory. A validator that
- * was added later also finds its own server in that list.
+ * Returns the validators whose servers `init` wrote to `isochron.json`, in a cluster or node directory. A validator
+ * that was added later also finds its own server in that list.
  */
 export const configuredServerNames = ({ config: { name, nats }, dir }: ConfiguredDirectory): readonly string[] => {
   const ownServer = nats.servers && readServerFile(dir);

@@ -95,7 +95,7 @@ const nextReplicaCount = (
   const target = replicaCountFor(workingMembers.length + Number(isOnSecondVoterOnly));
   // Before 2.15, two empty replicas could outvote the complete one.
   if (configured < target) return peers.canEvacuate ? target : configured + 1;
-  // JetStream returns no replica to an evacuated peer whose validator was added again, unless the count is raised later.
+  // JetStream avoids an evacuated peer even if its validator was added again. A new count resets that.
   const arePeersUnchanged = workingMembers.every(({ id }) => previousPeers?.ids?.has(id));
   if (peers.canEvacuate && ids.size < target && arePeersUnchanged) return ids.size;
   return configured > members.length && !isOnSecondVoterOnly ? Math.max(members.length, ids.size) : configured;

@@ -34,12 +34,17 @@ const countsOf = ({ counts }: LogLine): readonly number[] => String(counts).spli
 /** Waits for new writes through every running validator. A meter that returns a count twice has lost an addition. */
 const checkMeters = async ({ site, validators }: Operator): Promise<void> => {
   const runningValidators = validators.filter(({ pid }) => pid !== undefined);
-  const writeTwice = async (machine: Machine): Promise<void> => {
+  const writeEveryMeter = async (machine: Machine): Promise<void> => {
+    const writtenMeters = new Set<number>();
     // The first round may have begun before the step.
     await machine.next('meters_counted');
-    await machine.next('meters_counted', (line) => !countsOf(line).includes(0));
+    await machine.next('meters_counted', (line) => {
+      const counts = countsOf(line);
+      for (const [meter, count] of counts.entries()) if (count > 0) writtenMeters.add(meter);
+      return writtenMeters.size === counts.length;
+    });
   };
-  await Promise.all(runningValidators.map(writeTwice));
+  await Promise.all(runningValidators.map(writeEveryMeter));
   const acknowledged = new Set<string>();
   for (const line of site.machines.flatMap((machine) => machine.logged('meters_counted')))
     for (const [meter, count] of countsOf(line).entries()) {

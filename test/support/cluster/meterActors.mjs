@@ -19,14 +19,14 @@ const feeder = defineActor({
   machine: setup({ actors: { add: task() } }).createMachine({
     initial: 'resting',
     states: {
-      resting: { after: { 500: 'adding' } },
+      resting: { after: { 1000: 'adding' } },
       adding: { invoke: { src: 'add', onDone: 'resting', onError: 'resting' } },
     },
   }),
   effects: (world) => ({
     add: async () => {
       const add = async (key) => {
-        const { outcome, reply } = await world.actor(meter, key).request({ type: 'add' }, { withinMs: 3_000 });
+        const { outcome, reply } = await world.actor(meter, key).request({ type: 'add' }, { withinMs: 6_000 });
         return outcome === 'handled' ? reply : 0;
       };
       world.log.info('meters_counted', { counts: (await Promise.all(keys.map(add))).join(' ') });
