@@ -129,7 +129,9 @@ export const readOrBuildReplicaConfig = (folder: string, settings: ReplicaSettin
   if (isReplicated(folder)) {
     const existingFile = readReplicaConfig(folder);
     if (region !== undefined && region !== existingFile.region)
-      throw new UsageError(`--region: this folder is already named '${existingFile.region}', not '${region}'`);
+      throw new UsageError(
+        `--region: this folder is already named '${existingFile.region}', not '${region}'; to join under a new name, move .isochron/ out of it`,
+      );
     if (share !== undefined && share !== existingFile.share)
       throw new UsageError(`--share: this folder already belongs to '${existingFile.share}', not to '${share}'`);
     if (isEncrypted && existingFile.shareKey === undefined)

@@ -61,7 +61,7 @@ export const distributeNewKey = async (
 const unprovenNote = (name: string): string =>
   `The server lists '${name}', which has not proved that it is a member, so it did not get the new key. If it belongs to the group, invite it again; otherwise remove it.`;
 
-/** Returns the active replicas that cannot learn a new key (up to 0.3), or cannot prove their own (readers up to 0.7). */
+/** Returns the active replicas that cannot learn a new key (up to 0.3), or prove their own (readers up to 0.7). */
 const findOutdated = async (
   coordinator: Coordinator,
   names: readonly string[],

@@ -21,7 +21,7 @@ import { evictionCandidates, evictVersions } from './history/retention.ts';
 import { mirrorRemoteLocks } from './openDocuments.ts';
 import { scanAll, scanChanged } from './scanning.ts';
 import { exchangeState, publishOutage } from './stateExchange.ts';
-import { isReadOnlyReplica } from './status.ts';
+import { isReadOnlyReplica, lockoutKey } from './status.ts';
 import { collectGarbage } from './transfer/garbageCollection.ts';
 import { createPeerSource } from './transfer/peerTransfer.ts';
 import { fetchMessages, joinShare, mergeFetchedChanges } from './transfer/receiving.ts';
@@ -94,6 +94,19 @@ const freeDiskSpace = async ({ clock, log }: ActorWorld, context: FolderContext)
   }
 };
 
+/** Joins the sync group, and remembers whether it rejects this replica. */
+const connect = async (world: ActorWorld, context: ReplicaContext): Promise<void> => {
+  const { records, tables } = context.replica;
+  try {
+    await joinShare(world, context);
+  } catch (error) {
+    if (error instanceof ReplicationError && ['KEY_DIFFERS', 'LOGIN_OVER'].includes(error.code))
+      await tables.write(() => records.setMetadata(lockoutKey, error.message));
+    throw error;
+  }
+  if (records.metadata(lockoutKey) !== undefined) await tables.write(() => records.removeMetadata(lockoutKey));
+};
+
 /** Sends local changes and the replica's state. Returns true if another round is needed immediately. */
 const push = async (world: ActorWorld, context: ReplicaContext, signal: AbortSignal): Promise<boolean> => {
   const hasMoreWork = await (isReadOnlyReplica(context) ? pushAsReader : pushAsWriter)(world, context, signal);
@@ -151,7 +164,7 @@ const defineReplicationActor = (context: ReplicaContext) =>
         };
         signal.addEventListener('abort', stopAll, { once: true });
       },
-      connect: () => joinShare(world, context),
+      connect: () => connect(world, context),
       fetch: () => fetchMessages(world, context),
       detect: () => mergeFetchedChanges(world, context),
       apply: async (_input, signal) => {

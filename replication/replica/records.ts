@@ -9,7 +9,7 @@
  * - Version 0.4 added `isIgnored` to the `disk` column, and these `meta` keys: `knownDisks` (disk IDs by mount point),
  *   `serverLostAt`, `clockRightAt` (when the server last confirmed the clock, in Unix ms) and `lockCopies` (hashes of
  *   mirrored lock files, by path). Version 0.5 added `unstored` and `unstoredBackfilled` (transfer/pendingUploads.ts).
- *   Version 0.8 added the `timeline` table, `scannedAt`, `caughtUpAt` (history/dating.ts) and `removalRevision`.
+ *   Version 0.8 added the `timeline` table, `scannedAt`, `caughtUpAt`, `lockout` and `removalRevision`.
  *   Each version ignores the keys that it does not know.
  * - Changes are CBOR, as defined in change.ts. Optional markers that start with `#` in the list of spared versions
  *   carry the permissions, the content clock and the lifetime.

@@ -41,7 +41,7 @@ import {
 import { hashOf } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { isGitInternal, isSafeToDiscard } from '../messages/gitFiles.ts';
-import { type ChangeDate, createLifetime, resetLifetime } from '../messages/lifetime.ts';
+import { type ChangeDate, createLifetime, earliestStartOf, resetLifetime } from '../messages/lifetime.ts';
 import { withSuffix } from '../messages/paths.ts';
 import {
   addVersion,
@@ -351,6 +351,8 @@ export class Replica {
       return versions;
     const hasPredecessor = localVersion.type !== 'CREATE' || Object.keys(localVersion.clock).length > 1;
     if (localVersion.file.kind === 'deleted' || hasPredecessor) return versions;
+    // The history needs the older of the two, which shows since when the file has existed.
+    if (localVersion.lifetime && earliestStartOf(localVersion.lifetime) < startOf(change)) return versions;
     if (dominatesOrEquals(change.clock, localVersion.clock) || dominatesOrEquals(localVersion.clock, change.clock))
       return versions;
     const queued = this.records.queue

@@ -156,11 +156,15 @@ const isTransferActive = (
     ? records.queue.listForPath(path).length > 0 || pendingUploads.some((upload) => upload.path === path)
     : (records.file(path)?.writeState ?? 'done') !== 'done';
 
+/** Metadata key for the reason why the sync group rejects this replica. It is shown while the replica is stopped. */
+export const lockoutKey = 'lockout';
+
 const problemsMax = 100;
 const pendingUploadsShownMax = 10;
 export const buildReplicaStatus = (context: StatusContext, nowMs: number): RegionStatus => {
   const { disk, replica } = context;
   const peerViews = [...(context.peers?.values() ?? [])].map((peer) => ({ ...peer, isRunning: isOnline(peer, nowMs) }));
+  const lockout = replica.records.metadata(lockoutKey);
   const bytesMax = archiveBytesMax({ disk, replica });
   const pendingUploads = listLocalPendingUploads(replica);
   return {
@@ -180,7 +184,9 @@ export const buildReplicaStatus = (context: StatusContext, nowMs: number): Regio
     moving: [...(context.transfers?.values() ?? [])].filter((transfer) =>
       isTransferActive(replica, pendingUploads, transfer),
     ),
-    failures: [...new Set(context.failures?.values())].map(simplifyErrorText),
+    failures: [...new Set(context.failures?.values() ?? (typeof lockout === 'string' ? [lockout] : []))].map(
+      simplifyErrorText,
+    ),
     doubted: context.deletionGuard?.heldCount ?? 0,
     troubles: replica.records.rejections.list(problemsMax).map((rejection) => {
       const remedy = remedyFor(rejection);

@@ -8,7 +8,7 @@ import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import type { ChangeEvent, FileMetadata } from '../messages/change.ts';
 import { isLarge, takeBatch } from '../messages/content.ts';
 import { ReplicationError, withoutPathPrefix } from '../messages/errors.ts';
-import { gitWriteOrder, isGitObject, parentOf, repositoryOf } from '../messages/paths.ts';
+import { gitWriteOrder, isGitObject, joinPath, parentOf, repositoryOf } from '../messages/paths.ts';
 import { CaseRenames } from './caseRenames.ts';
 import type { FolderContext } from './context.ts';
 import { type DiskEntry, isDiskFull, type TargetFile } from './disk.ts';
@@ -305,21 +305,55 @@ class FolderWriter {
     }
     const entry = disk.stat(path);
     const record = replica.records.file(path);
-    const hasSyncedFiles = entry?.kind === 'folder' && disk.list(path, () => undefined).length > 0;
+    const hasSyncedFiles =
+      entry?.kind === 'folder' && !this.#childrenOf(path).every((child) => this.#isKeptDirectory(child));
     if (hasSyncedFiles || entry?.stamp !== record?.disk?.stamp) scheduleRescan(this.#world, this.#context, path);
-    else if (entry?.kind === 'folder') await this.#keepIgnoredFiles(path, record?.versions[0].file);
+    else if (entry?.kind === 'folder' && record?.writeState === 'due')
+      await this.#keepIgnoredFiles(path, record.versions[0].file);
     return false;
   }
 
   /** Keeps a directory that holds only ignored files. Its deletion is not retried, but its replacement is reported. */
-  async #keepIgnoredFiles(path: string, replacement: FileMetadata | undefined): Promise<void> {
+  async #keepIgnoredFiles(path: string, replacement: FileMetadata): Promise<void> {
     const { records, tables } = this.#context.replica;
-    if (replacement?.kind === 'deleted') await tables.write(() => records.holdBack([path]));
-    else if (replacement?.kind !== 'folder')
+    if (replacement.kind === 'deleted') {
+      await tables.write(() => records.holdBack([path]));
+      // This counts as progress, because a file that replaces an ancestor can now be reported as blocked.
+      this.#writtenCount++;
+    } else if (this.#removeKeptDirectories(path)) this.#writtenCount++;
+    else if (replacement.kind !== 'folder')
       throw new ReplicationError(
         'PATH_INVALID',
         `${path}: it has become a file on another computer, but the folder here contains ignored files`,
       );
+  }
+
+  #childrenOf(folder: string): readonly string[] {
+    return this.#context.disk.list(folder, () => undefined).map((name) => joinPath(folder, name));
+  }
+
+  /** Whether a deleted directory was kept for its ignored files. */
+  #isKeptDirectory(path: string): boolean {
+    const { disk, replica } = this.#context;
+    const record = replica.records.file(path);
+    return (
+      record?.writeState === 'held back' &&
+      record.versions[0].file.kind === 'deleted' &&
+      disk.stat(path)?.kind === 'folder'
+    );
+  }
+
+  /** Removes the kept directories below `folder` whose ignored files are gone. Returns whether a child was removed. */
+  #removeKeptDirectories(folder: string): boolean {
+    const { disk } = this.#context;
+    let hasRemoved = false;
+    for (const path of this.#childrenOf(folder).filter((child) => this.#isKeptDirectory(child))) {
+      this.#removeKeptDirectories(path);
+      if (!disk.remove(path, disk.stat(path)?.stamp ?? '', undefined)) continue;
+      scheduleRescan(this.#world, this.#context, path);
+      hasRemoved = true;
+    }
+    return hasRemoved;
   }
 
   /** Creates or updates the directory, symlink or file. Returns undefined if the write must wait. */

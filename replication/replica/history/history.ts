@@ -3,7 +3,7 @@
  * in the archive, `.isochron/versions/`. A row of that table is *undated* if the timeline lacks its version. Such a row
  * comes from release 0.7 or earlier, from an open conflict, or from an edit that no scan has seen.
  *
- * The column `number` is the row ID, `until` the time at which a version left this disk, and `needed` the time from which
+ * The column `number` is the row ID, `until` the time when a version left this disk, and `needed` the time from which
  * its retention period counts. `file` holds its metadata as CBOR. The other columns match the fields of `OldVersion`.
  */
 
@@ -263,7 +263,7 @@ export class VersionHistory {
     return new Set([...datedPaths, ...this.#tables.rows(sql, path, ...pathRangeOf(path), timeMs).map(String)]);
   }
 
-  /** Returns the first version of a path that left this disk at or after a time, unless the timeline accounts for it. */
+  /** Returns the first version of a path that left this disk at or after a time, unless the timeline has it. */
   firstUndatedAfter(path: string, timeMs: number): FileMetadata | undefined {
     const predatesTimeline = 'until < (SELECT min(until) FROM timeline WHERE timeline.path = version.path)';
     const condition = `path = ? AND until >= ? AND (${undatedSql} OR ${predatesTimeline}) ORDER BY until LIMIT 1`;

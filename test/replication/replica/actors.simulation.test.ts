@@ -39,7 +39,8 @@ it('replicas that resolve conflicts at different times create the same copies, e
 it('nothing is lost, and every restore is exact or announced as incomplete', { timeout }, async () => {
   const totals = { exact: 0, announced: 0, inPlace: 0, reinvited: 0, crashes: 0 };
   // In seed 43, a file replaces a directory that holds a decided conflict. In 215, an outdated file is edited.
-  for (const seed of [1, 2, 3, 4, 5, 6, 43, 215]) {
+  // In 412, two replicas create the same directory.
+  for (const seed of [1, 2, 3, 4, 5, 6, 43, 215, 412]) {
     const result = await simulateUsers(seed);
     expect(result.violations, `seed ${seed}`).toEqual([]);
     for (const name of Object.keys(totals) as (keyof typeof totals)[]) totals[name] += result[name];

@@ -1,9 +1,10 @@
 /** An error in one path stops nothing else, and a replica that cannot sync at all tells the others. */
-import type { FolderContext } from '../../../replication/replica/context.ts';
-import { scanAll } from '../../../replication/replica/scanning.ts';
+
 import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import type { FolderContext } from '../../../replication/replica/context.ts';
+import { scanAll } from '../../../replication/replica/scanning.ts';
 import { buildReplicaStatus } from '../../../replication/replica/status.ts';
 import { diskError } from '../../support/faults/disks.ts';
 import { clock, createPair, exchange, resolvingPair } from '../../support/replication/members.ts';
@@ -42,20 +43,23 @@ it('a file and a nested directory that were created concurrently under one name 
   expect(treeOf(here)).toEqual(treeOf(there));
 });
 
-it('a directory whose ignored files block its replacement is named until they are gone', async () => {
-  const { here, there, eu, us } = createPair();
-  writeFileSync(join(here, '.isochronignore'), 'cache');
-  mkdirSync(join(here, 'data'));
-  await exchange(eu, us);
-  writeFileSync(join(there, 'data/cache'), '');
-  rmSync(join(here, 'data'), { recursive: true });
-  writeFileSync(join(here, 'data'), 'file');
-  await exchange(eu, us);
-  expect(buildReplicaStatus(us.site, clock.now()).troubles).toMatchObject([{ path: 'data' }]);
-  rmSync(join(there, 'data/cache'));
-  await exchange(us);
-  expect(treeOf(there)).toEqual(treeOf(here));
-});
+it.each(['data', 'data/x/y'])(
+  'an ignored file in %s blocks a replacement visibly, until it is gone',
+  async (folder) => {
+    const { here, there, eu, us } = createPair();
+    writeFileSync(join(here, '.isochronignore'), 'cache');
+    mkdirSync(join(here, folder), { recursive: true });
+    await exchange(eu, us);
+    writeFileSync(join(there, folder, 'cache'), '');
+    rmSync(join(here, 'data'), { recursive: true });
+    writeFileSync(join(here, 'data'), 'file');
+    await exchange(eu, us);
+    expect(buildReplicaStatus(us.site, clock.now()).troubles).toMatchObject([{ path: 'data' }]);
+    rmSync(join(there, folder, 'cache'));
+    await exchange(us);
+    expect(treeOf(there)).toEqual(treeOf(here));
+  },
+);
 
 it("a directory's earlier deletions are sent before the file that replaces it", async () => {
   const { here, eu } = createPair();
@@ -107,4 +111,32 @@ it('the others see that a replica has lost its folder, and that it has recovered
   expect(await viewLater()).toEqual([true, expect.stringContaining('its disk is not mounted')]);
   renameSync(`${folder}-moved`, folder);
   expect(await viewLater()).toEqual([true, undefined]);
+});
+
+it('the status of a stopped replica shows its removal, until it has synced again', { tags: 'slow' }, async () => {
+  const group = new SimulatedGroup({
+    seed: 1,
+    strategy: 'lww',
+    shareKey: '07'.repeat(32),
+    clockErrorMs: 0,
+    rescanMinMs: minuteMs,
+  });
+  onTestFinished(() => group.close());
+  group.server.isReliable = true;
+  for (let count = 0; count < 2; count++) await group.add();
+  const [remover, member] = [group.replicas[0]!, group.replicas[1]!];
+  const { replica } = member.context!;
+  const failuresLater = async () => {
+    await group.clock.advance(10_000);
+    return buildReplicaStatus({ replica, share: 'files' }, group.clock.now()).failures;
+  };
+  expect(await failuresLater()).toEqual([]);
+  await group.remove(member, remover);
+  // On a user's own server, the member can still log in.
+  member.isRemoved = false;
+  expect(await failuresLater()).toEqual([expect.stringContaining('has removed this folder')]);
+  await group.finish(member.stop());
+  await member.acceptInvitation(remover);
+  await member.start();
+  expect(await failuresLater()).toEqual([]);
 });
