@@ -63,6 +63,7 @@ export const chooseTarget = async (
   name: CommandName,
   ids: readonly string[],
 ): Promise<Target> => {
+  if (preferred.kind === 'local' && preferred.isSelected && changingCommands.includes(name)) return preferred;
   const { chooseTargetById } = await import('../cluster/targetById.ts');
   const { target, otherApplications } = await chooseTargetById(context, preferred, ids);
   if (otherApplications.length > 0 && !context.output.json) {
@@ -73,6 +74,9 @@ export const chooseTarget = async (
   }
   return target;
 };
+
+/** These commands can change their target, so they never reach a cluster if the user has selected an application. */
+const changingCommands: readonly CommandName[] = ['dead-letters', 'kill', 'restart', 'send', 'start', 'stop'];
 
 /** These commands show an application without further arguments. */
 const overviewCommands: readonly CommandName[] = ['dead-letters', 'ps', 'status', 'tail', 'top', 'tree', 'viz'];

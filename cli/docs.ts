@@ -82,7 +82,7 @@ const targetSection = [
   '| `NATS_URL` | The applications on that server |',
   '| None | The local applications |',
   '',
-  'A cluster and local applications can run side by side, and `isochron ls` lists both. If only one of them has the ID on the command line, the command addresses that one, as in `isochron inspect shop/poller`. This does not apply if you select a target with `--dir`, `--nats` or their variables.',
+  'A cluster and local applications can run side by side, and `isochron ls` lists both. If only one of them has the ID on the command line, the command addresses that one, as in `isochron inspect shop/poller`. This does not apply if you select a target with `--dir`, `--nats` or their variables. With `ISOCHRON_INSPECT` set, only commands that cannot change anything fall back to the cluster.',
   '',
   "A command exits 2 if several running clusters match a name or URL, or if `--nats` matches no running cluster and no application responds there. A command warns if it addresses something other than what `ISOCHRON_INSPECT` or `NATS_URL` specifies. If a command does not apply to the selected application, it reports that and exits 2. It exits 6 if it needs a cluster and finds only an application, or if `stop`, `start`, `restart`, `kill` or `explain` is given a whole process of an application. Most commands need the operator's key, so in a node's directory they print the command line to run instead.",
   '',

@@ -43,7 +43,10 @@ export const scopes: Readonly<Record<CommandName, Scope>> = {
   keys: { ...cluster, acceptsNode: true, advice: 'to list its keyed actors, run: isochron ps --keyed NAME' },
   kill: all,
   ledger: cluster,
-  logs: { ...cluster, advice: 'it writes its own log, by default to stderr; to follow its actors, run: isochron tail' },
+  logs: {
+    ...cluster,
+    advice: 'it writes its own log, by default to stderr; to follow an actor, run: isochron tail ID',
+  },
   ls: { ...none, ignoresServer: true },
   mat: cluster,
   membership: cluster,

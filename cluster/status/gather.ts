@@ -14,7 +14,7 @@ import type { MemberRole } from '../../protocol/roles.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { VerbRequest } from '../../protocol/verbs.ts';
 import {
-  applicationRootName,
+  asApplicationRoot,
   type ClusterView,
   isNatsServer,
   isResponding,
@@ -117,7 +117,7 @@ export class Gatherer {
     const { bus, clock } = this.#options;
     const fetchProcess = async ({ name }: MemberView): Promise<NodeView> => {
       const { value, trouble } = await settleRequest(this.#fetchTree(name, selection));
-      const tree = value && { ...value.tree, actor: applicationRootName };
+      const tree = value && asApplicationRoot(value.tree);
       const clusterFields = { role: undefined, process: undefined, epoch: undefined, election: undefined };
       return { name, isApplication: true, tree, trouble, ...clusterFields };
     };

@@ -84,6 +84,13 @@ export const natsServerName = 'nats-server';
 /** What commands show as the role and definition of an application's root, which the runtime calls a node. */
 export const applicationRootName = 'application';
 
+/** A root supervisor is `restarting` whenever one of its children is, but the application itself keeps running. */
+export const asApplicationRoot = (root: TreeNode): TreeNode => ({
+  ...root,
+  actor: applicationRootName,
+  ...(root.status === 'restarting' && { status: 'running', state: 'running' }),
+});
+
 export const isNatsServer = (id: string): boolean => /^nats-server(-\d+)?$/.test(id);
 
 /**

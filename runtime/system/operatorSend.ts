@@ -8,7 +8,7 @@ import { UnitStateError } from '../core/errors.ts';
 import { withCaller } from '../core/messaging/caller.ts';
 import { requestReport } from '../core/messaging/eventReports.ts';
 import type { CallResult } from '../core/messaging/keyedActors.ts';
-import { isRejectedAtStart } from '../durable/keyed/queries/initialView.ts';
+import { findRejectionAtStart } from '../durable/keyed/queries/initialView.ts';
 import { tokenOf } from '../durable/record.ts';
 import { decodeCallReply, toPublicOutcome } from '../durable/requests.ts';
 import type { World } from '../world/world.ts';
@@ -125,9 +125,10 @@ const checkFirstEvent = async (tree: RunningTree, world: World, { id, key, event
     (view) => view === undefined,
     () => false,
   );
-  if (isNew && isRejectedAtStart(definition, key, world, event))
+  const rejection = isNew ? findRejectionAtStart(definition, key, world, event) : undefined;
+  if (rejection !== undefined)
     throw new UnitStateError(
       id,
-      `did not accept the event ${event.type} for the key '${key}': that key has no actor, and none was created`,
+      `did not accept the event ${event.type} for the key '${key}': ${reportText(rejection)}; that key has no actor, and none was created`,
     );
 };

@@ -93,12 +93,13 @@ test.each(['thread', 'process', 'sole', 'order --key A'])('send %s prints what e
 });
 
 test('status names a crash loop, and the dead letters lead to its cause and move the order on', async () => {
+  expect(await textOf('send order --key B pay', 3)).toMatch(/every guard rejected it.*none was created/);
   await textOf('send order --key B touch', 0);
   for (let crashes = 0; crashes < 5; crashes++) await textOf('send order --key B pay --data {"card":"bad"}', 3);
   expect(await textOf('status shop --check', 3)).toMatch(
     /keeps crashing for the key 'B'.*inspect shop\/order --key B/s,
   );
-  expect(await textOf('inspect order --key B', 0)).toMatch(/^key +B$/m);
+  expect(await textOf('inspect order --key B', 0)).toMatch(/^key +B$.*on pay \[/ms);
   expect(await textOf('dead-letters order', 0)).toMatch(/\(key B\).*order\.mjs:\d/s);
   expect(await textOf('dead-letters order --key B --resend all --data {"card":""}', 1)).toContain(
     '0 dead letters handled, 5 refused',

@@ -280,7 +280,7 @@ const nameOf = (value: unknown): string => {
 };
 
 /** Returns the name of a guard. `and`, `or` and `not` are spelled out if the definition includes their operands. */
-const guardName = (guard: unknown): string => {
+export const guardName = (guard: unknown): string => {
   const name = nameOf(guard);
   const parts = asArray(asRecord(guard).guards).map((part) => {
     const text = guardName(part);

@@ -18,15 +18,26 @@ interface Row {
   /** The number of steps that the flight recorder has dropped before this one. */
   readonly gap: number;
   readonly payload: string;
+  readonly isIgnored: boolean;
 }
 
 /** @param isKeyed whether the steps are a keyed actor's event history, whose payloads are shown */
 export const historyLines = (steps: readonly HistoryStep[], isKeyed: boolean, paint: Paint): readonly string[] => {
   const allRows = steps.map((step, i): Row => {
     const gap = isKeyed ? 0 : step.number - (steps[i - 1]?.number ?? 0) - 1;
-    return { step, previous: gap === 0 ? steps[i - 1] : undefined, gap, payload: isKeyed ? payloadText(step) : '' };
+    const previous = gap === 0 ? steps[i - 1] : undefined;
+    // The flight recorder does not record which transitions were taken.
+    return {
+      step,
+      previous,
+      gap,
+      payload: isKeyed ? payloadText(step) : '',
+      isIgnored: isKeyed && tookNoTransition(step),
+    };
   });
-  const rows = collapseRepeats(allRows, ({ step, previous, payload }) => identifyStep(step, previous, payload));
+  const rows = collapseRepeats(allRows, ({ step, previous, payload, isIgnored }) =>
+    identifyStep(step, previous, `${payload} ${isIgnored}`),
+  );
   const shownRows = isKeyed ? rows.slice(-keyedLinesMax) : rows;
   const omittedCount = rows.slice(0, -shownRows.length).reduce((sum, { count }) => sum + count, 0);
   return [
@@ -38,20 +49,24 @@ export const historyLines = (steps: readonly HistoryStep[], isKeyed: boolean, pa
   ];
 };
 
+const tookNoTransition = ({ event, taken, snapshot }: HistoryStep): boolean =>
+  event !== undefined && !event.type.startsWith('xstate.') && taken.length === 0 && snapshot.error === undefined;
+
 const payloadText = ({ event }: HistoryStep): string => {
   const { type: _, ...data } = event ?? {};
   return Object.keys(data).length === 0 ? '' : ` ${eventJson(data)}`;
 };
 
 const stepLine = (
-  { step: { atMs, event, snapshot }, previous, payload, count }: Counted<Row>,
+  { step: { atMs, event, snapshot }, previous, payload, isIgnored, count }: Counted<Row>,
   paint: Paint,
 ): string => {
   const cause = `${event === undefined ? 'started' : eventText(event)}${payload}`;
   // Of a parallel state, only the regions that changed are named.
   const before = event === undefined ? undefined : previous?.snapshot.value;
   const state = enteredStatesText(before, snapshot.value) || stateText(snapshot.value);
-  const outcome = snapshot.error === undefined ? state : `failed: ${snapshot.error}`;
+  const result = isIgnored ? `no transition, still ${state}` : state;
+  const outcome = snapshot.error === undefined ? result : `failed: ${snapshot.error}`;
   const repeats = count === 1 ? '' : paint('dim', `  ×${count}`);
   return `${dateTimeText(atMs)}  ${plain(cause)} → ${plain(withoutStackTrace(outcome))}${repeats}`;
 };

@@ -15,7 +15,7 @@ import {
 import { commandOn, connectTarget, type OperatorConnection } from '../../../cluster/connect.ts';
 import { UnknownIdError } from '../../../cluster/errors.ts';
 import { resolveKeyedAddress } from '../../../cluster/keyedRouting.ts';
-import { applicationRootName } from '../../../cluster/status/view.ts';
+import { applicationRootName, asApplicationRoot } from '../../../cluster/status/view.ts';
 import { errorText, IsochronError, ignoreIsochronError } from '../../../protocol/errors.ts';
 import type { HistoryStep, PendingWork, TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
@@ -49,7 +49,7 @@ const inspectNode = async (output: Output, connection: Connection, address: Acto
   const { id } = address;
   const nodeTree = await fetchNodeTree(connection, id);
   const root = await fetchProcessNode(connection, address, nodeTree);
-  const processNode = connection.isApplication ? { ...root, actor: applicationRootName } : root;
+  const processNode = connection.isApplication ? asApplicationRoot(root) : root;
   const tree = nodeTree ?? processNode;
   const extraFields = await fetchNodeFields(connection, id, nodeTree);
   output.result({ unit: { ...processNode, ...extraFields, children: [] }, tree: nodeTree ?? null }, (paint) => {

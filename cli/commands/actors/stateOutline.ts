@@ -1,4 +1,6 @@
 /** Reads a statechart's JSON definition, to print its states as an outline. */
+
+import { guardName } from '../../../visualizer/chart/statechart.ts';
 import type { Paint } from '../../output.ts';
 import { plain, wrapHanging } from '../../render/text.ts';
 
@@ -58,10 +60,16 @@ const lookUpActiveState = (
 };
 
 const listTriggers = (state: JsonObject): readonly string[] => [
-  ...objectKeys(state.on),
+  ...Object.entries(isObject(state.on) ? state.on : {}).map(([type, branches]) => `${type}${guardsText(branches)}`),
   ...objectKeys(state.after).map((delay) => `after ${delay}`),
   ...(state.always === undefined ? [] : ['always']),
 ];
+
+/** Names an event's guards, unless a branch without a guard accepts it in any case. */
+const guardsText = (branches: unknown): string => {
+  const guards = [branches].flat().map((branch) => (isObject(branch) ? branch.guard : undefined));
+  return guards.length > 0 && guards.every(Boolean) ? ` [${guards.map(guardName).join(' or ')}]` : '';
+};
 
 /** Additional indentation of wrapped lines. */
 const wrapIndent = '      ';

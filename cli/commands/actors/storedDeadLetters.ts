@@ -172,7 +172,7 @@ const resendAll = async (
 const resentLine = (letter: ResentLetter): string => {
   const status = {
     handled: '',
-    refused: ' was refused, and is still stored',
+    refused: ' was refused, and is still stored unchanged',
     failed: ' is still stored',
     unknown: ' is still stored',
   };

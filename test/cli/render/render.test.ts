@@ -271,6 +271,13 @@ describe('a statechart outline', () => {
     ]);
   });
 
+  it('names the guards that can reject an event', () => {
+    const on = { pay: [{ guard: 'isEnough' }, { guard: { type: 'isFree' } }], ask: [{ guard: 'isKnown' }, {}] };
+    expect(stateLines({ states: { open: { on } } }, 'open', unpainted)).toEqual([
+      '▶ open  on pay [isEnough or isFree], ask',
+    ]);
+  });
+
   it('wraps descriptions on a narrow terminal', () => {
     const waits = { states: { idle: { states: { a: { description: 'Waits for whoever comes by.' } } } } };
     expect(stateLines(waits, { idle: 'a' }, unpainted, 32)).toEqual([

@@ -1,8 +1,9 @@
 /** Tests which actors are reported as having a problem, and why. */
 import { expect, it } from 'vitest';
 import { healthReportOf } from '../../../cluster/status/health.ts';
+import { asApplicationRoot } from '../../../cluster/status/view.ts';
 import type { ProgramEnvelope } from '../../../protocol/programs/reports.ts';
-import { actorProblemOf } from '../../../protocol/supervisor/problems.ts';
+import { actorProblemOf, problemsOf } from '../../../protocol/supervisor/problems.ts';
 import { actorWarnings, clusterWarnings } from '../../../visualizer/webUi/overview/warnings.ts';
 import { buildRows } from '../../../visualizer/webUi/programs/runs.ts';
 import { buildActorRows } from '../../../visualizer/webUi/tree/rows.ts';
@@ -23,6 +24,13 @@ it('reports the worst problem of each actor, ranking down above blocked, behind 
     { rank: 2, text: 'is behind: 101 messages queued' },
     { rank: 1, text: 'was restarted 3 times: error(CRASH): no route', sinceMs: 4_000 },
   ]);
+});
+
+it('reports a restarting actor, but not its application', () => {
+  const children = [childOf('shop/poller', { status: 'restarting' })];
+  const root = asApplicationRoot(childOf('shop', { actor: 'node', status: 'restarting', children }));
+  expect(root.status).toBe('running');
+  expect(problemsOf([root]).map(({ text }) => text)).toEqual(['shop/poller is down and restarting']);
 });
 
 it('reports a growing mailbox before it is large', () => {

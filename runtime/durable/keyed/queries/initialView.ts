@@ -1,11 +1,13 @@
 /** Computes the state in which a keyed actor would start, without running its actions, tasks or timers. */
 
 import type { AnyEventObject, AnyMachineSnapshot } from 'xstate';
+import type { EventReport } from '../../../../protocol/supervisor/verbs.ts';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
 import type { ActorWorld, AnyDefinition } from '../../../core/definition/define.ts';
 import { withBoundEffects } from '../../../core/machine/engine.ts';
 import type { MachineView } from '../../../core/machine/view.ts';
 import { getInitialSnapshot } from '../../../core/machine/xstate.ts';
+import { isEventHandled } from '../../../core/machine/xstatePrivate.ts';
 import { validateEvent } from '../../../core/messaging/validateEvent.ts';
 import { silentLog } from '../../../observability/log/log.ts';
 import type { World } from '../../../world/world.ts';
@@ -26,21 +28,22 @@ export const initialViewOf = (definition: AnyDefinition, key: string, world: Wor
   }
 };
 
-/** Returns whether an actor that has just started would reject the event. It returns false if that is unknown. */
-export const isRejectedAtStart = (
+/** Returns why an actor that has just started would reject the event, or undefined if it might accept it. */
+export const findRejectionAtStart = (
   definition: AnyDefinition,
   key: string,
   world: World,
   rawEvent: AnyEventObject,
-): boolean => {
+): EventReport | undefined => {
   const event = validateEvent(definition, rawEvent, silentLog);
-  if (event === undefined) return true;
-  if (definition.defers?.includes(event.type)) return false;
+  if (event === undefined) return { effect: 'failed', reason: 'invalid' };
+  if (definition.defers?.includes(event.type)) return undefined;
   const snapshot = initialViewOf(definition, key, world) as AnyMachineSnapshot | undefined;
   try {
-    return snapshot?.machine.getTransitionData(snapshot, event).length === 0;
+    if (snapshot === undefined || snapshot.machine.getTransitionData(snapshot, event).length > 0) return undefined;
+    return { effect: isEventHandled(snapshot, event.type) ? 'rejected' : 'unhandled', from: snapshot.value };
   } catch {
     // A guard has thrown. The real dispatch reports that, and stores the event as a dead letter.
-    return false;
+    return undefined;
   }
 };

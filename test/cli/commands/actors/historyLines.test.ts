@@ -35,9 +35,20 @@ test('an incident stays visible after many routine steps', () => {
 test("a keyed actor's events are repeats only if their payloads are equal", () => {
   const steps = Array.from({ length: 30 }, (_, i): HistoryStep => {
     const event = i < 25 ? { type: 'add', item: i } : { type: 'ping' };
-    return { type: '@xstate.snapshot', number: i + 1, atMs: 0, event, taken: [], snapshot: { value: 'open' } };
+    const taken = [{ from: 'open', to: [], event: event.type }];
+    return { type: '@xstate.snapshot', number: i + 1, atMs: 0, event, taken, snapshot: { value: 'open' } };
   });
   const lines = print(steps, true);
   expect(lines[0]).toBe('… 6 earlier steps; see --json');
   expect(lines.slice(-2)).toEqual(['add {"item":24} → open', 'ping → open  ×5']);
+});
+
+test('an event that took no transition differs from one that kept the state', () => {
+  const step = { type: '@xstate.snapshot', atMs: 0, event: { type: 'pay' }, snapshot: { value: 'open' } } as const;
+  const taken = [{ from: 'open', to: [], event: 'pay' }];
+  const steps = [taken, taken, []].map((transitions, i) => ({ ...step, number: i + 1, taken: transitions }));
+  expect(print(steps, true).slice(-2)).toEqual([
+    expect.stringContaining('pay → open'),
+    'pay → no transition, still open',
+  ]);
 });
