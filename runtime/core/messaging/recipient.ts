@@ -89,6 +89,8 @@ export interface StoredEvent {
    */
   readonly origin: EventOrigin & { readonly isSettled: boolean };
   readonly event: AnyEventObject;
+  /** Whether the event was read from its sender's record, so that an earlier process may have died of it. */
+  readonly isRedelivered?: boolean;
   /**
    * Whether this process may still send the event. After a long pause, another process may have taken over the sender.
    */

@@ -129,6 +129,8 @@ export class Activation<R extends Runner> {
    * this is true.
    */
   #hasCompletedBatch = false;
+  /** The outboxes that have delivered a new event since a crash. */
+  #outboxesSinceCrash: Set<string> | undefined;
   /** Releases the process-wide lock under which suspected poison messages run one at a time. */
   #releaseSuspectLock: (() => void) | undefined;
   #delayedCommit: DelayedCommit | undefined;
@@ -474,7 +476,8 @@ export class Activation<R extends Runner> {
     const deduplication = origins.length === 0 ? undefined : record.origins;
     deduplication?.checkFences(fences);
     const isNew = deduplication?.checkWhichAreNew(origins) ?? [];
-    const mayBePoisonMessage = batch.isRepeated === true || (ownership.followsCrash && !this.#hasCompletedBatch);
+    const mayBePoisonMessage =
+      batch.isRepeated === true || (ownership.followsCrash && this.#isFirstSinceCrash(batch, isNew));
     const checkpoint = mayBePoisonMessage ? this.checkpoint(runner) : undefined;
     const outcomes = events.map((): EventOutcome => true);
     const results = needsResults(batch) ? events.map((): EventResult => ({})) : undefined;
@@ -508,6 +511,15 @@ export class Activation<R extends Runner> {
       }
       throw new UnitStateError(this.#options.id, 'cannot store its dead letters');
     });
+  }
+
+  /** An outbox repeats a poison message after every restart, so it is suspected even if another sender came first. */
+  #isFirstSinceCrash({ origins = [] }: Batch, isNew: readonly boolean[]): boolean {
+    if (origins.length === 0) return !this.#hasCompletedBatch;
+    this.#outboxesSinceCrash ??= new Set();
+    const knownCount = this.#outboxesSinceCrash.size;
+    for (const [index, { from }] of origins.entries()) if (isNew[index] !== false) this.#outboxesSinceCrash.add(from);
+    return this.#outboxesSinceCrash.size > knownCount || !this.#hasCompletedBatch;
   }
 
   /**

@@ -307,6 +307,7 @@ class OutboxEntry implements StoredEvent {
   readonly stored: StoredEntry;
   /** Resolves with whether the event was handled, or with true if the outbox closes while the event is stored. */
   readonly outcome: Promise<boolean>;
+  readonly isRedelivered: boolean;
   phase: DeliveryPhase;
   readonly #outbox: Outbox;
   resolve: (isHandled: boolean) => void = () => {};
@@ -317,6 +318,7 @@ class OutboxEntry implements StoredEvent {
     this.to = to;
     this.origin = { from, number, isSettled: false };
     this.stored = stored;
+    this.isRedelivered = phase === 'stored';
     this.phase = phase;
     this.#outbox = outbox;
     this.outcome = new Promise((resolve) => {

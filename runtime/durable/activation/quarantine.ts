@@ -3,8 +3,8 @@
  * process too.
  *
  * A *crash mark* is a note in the actor's record that a process has started handling an event. It is removed when the
- * handler returns. Marking every event would double the writes, so only *suspects* are marked: retried events, and each
- * actor's first event after a crash.
+ * handler returns. Marking every event would double the writes, so only *suspects* are marked: retried events, and
+ * after a crash, each actor's first batch and the first that it receives from each outbox.
  *
  * An event is quarantined as a dead letter once two processes have died with its mark in place. Including the first,
  * unmarked attempt, a poison message therefore causes three crashes.

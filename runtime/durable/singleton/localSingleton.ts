@@ -206,14 +206,14 @@ export class LocalSingleton implements ChildHandle {
     const [, firstSender = ''] = this.#actor.record.outbox.serialize()?.[0] ?? [];
     if (firstSender.startsWith(restoredSenderPrefix) && firstSender !== origin.from) return undefined;
     const settled = this.#receivedOrigins.filter(({ isSettled }) => isSettled);
-    // Treat an incarnation's first event as a possible poison message (`isRepeated`), because such a message is
-    // redelivered after the restart.
+    // A poison message returns after a restart of the process or of this child. Both kinds of event are therefore
+    // suspects (`isRepeated`): one that an outbox has reloaded, and an incarnation's first.
     const batch = {
       ...this.#createBatch(event),
       origins: [origin],
       settled,
       traces: [traceparent],
-      isRepeated: this.#receivedOrigins.length === 0,
+      isRepeated: stored.isRedelivered === true || this.#receivedOrigins.length === 0,
     };
     this.#receivedOrigins = [...this.#receivedOrigins.filter(({ isSettled }) => !isSettled), origin];
     // After a rejection, the sender's outbox delivers the event to the next incarnation.
