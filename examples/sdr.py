@@ -39,6 +39,8 @@ HALF_DUPLEX_REFUSAL = (
 
 
 def make_pipe(directory, name):
+    if os.path.exists(directory) and not os.path.isdir(directory):
+        sys.exit(f"{directory} exists, but is not a directory")
     # Raw samples reveal the channel, so only this user may open the pipes.
     os.makedirs(directory, mode=0o700, exist_ok=True)
     path = os.path.join(directory, name)
@@ -344,6 +346,8 @@ def parse_options():
     options = parser.parse_args()
     if options.device is not None and len(options.directories) > 1:
         parser.error("--device takes one directory; start the flowgraph once for each radio")
+    if len({os.path.realpath(directory) for directory in options.directories}) < len(options.directories):
+        parser.error("each radio needs a directory of its own")
     if not (options.rate > 0 and options.block > 0):
         parser.error("--rate and --block must be positive")
     return options

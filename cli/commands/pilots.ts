@@ -23,6 +23,8 @@ export const run = async (context: Context, args: Arguments<'pilots'>): Promise<
   const metaFile = `${basePath}.sigmf-meta`;
   const dataFile = `${basePath}.sigmf-data`;
   guardAgainstOverwrite(metaFile, dataFile);
+  if (args.out === '-')
+    context.output.warn("a SigMF recording has two files, so '-' is used as their name instead of standard output");
   const connection = await connectOperator(context);
   const plan = restrictToSlot(await fetchPilotPlan(connection), args.slot);
   const sender = findSender(connection, args.node, basename(basePath));
@@ -86,7 +88,10 @@ const restrictToSlot = (plan: PilotPlan, slot: number | undefined): PilotPlan =>
   throw new UsageError(`--slot: expected a planned slot, ${plan.pilotSlots.join(' or ')}, got ${slot}`);
 };
 
-/** Prevents `--out` from overwriting a recording by mistake. ¶ @throws FileError */
+/**
+ * Prevents `--out` from overwriting a recording by mistake.
+ * @throws FileError
+ */
 const guardAgainstOverwrite = (metaFile: string, dataFile: string): void => {
   const existingFile = [metaFile, dataFile].find((file) => existsSync(file));
   if (existingFile === undefined || (existsSync(metaFile) && readFileSync(metaFile, 'utf8').includes(pilotRecorder)))

@@ -201,6 +201,7 @@ test('two nodes measure each other through their sinks and sources, but a lone o
   expect(JSON.parse((await pilots('-o', 'device-1')).stdout)).toMatchObject({ node: 'device-1' });
   expect(JSON.parse((await pilots('--node', 'validator-1')).stdout)).toMatchObject({ node: 'validator-1' });
   expect(await pilots()).toMatchObject({ code: 0, stderr: expect.stringContaining('do not identify their sender') });
+  expect((await pilots('--out=-')).stderr).toContain('instead of standard output');
   expect(await pilots('--node', 'device-9')).toMatchObject({ code: 4 });
 });
 
