@@ -18,7 +18,7 @@ const deferredEventsMax = 1_024;
  */
 const recordedAttemptsMax = 2;
 
-interface DeferredEvent {
+export interface DeferredEvent {
   readonly event: AnyEventObject;
   /** The encoded event, or undefined if it exists only in memory. */
   readonly stored: StoreValue | undefined;
@@ -156,7 +156,7 @@ const encodedEvents = (entries: readonly DeferredEvent[]): readonly StoreValue[]
   entries.map(({ stored }) => stored).filter((stored) => stored !== undefined);
 
 /** Decodes a copy, because `decodeState` mutates its argument and the original will be stored again. */
-const decodeEntry = (stored: StoreValue): DeferredEvent => {
+export const decodeEntry = (stored: StoreValue): DeferredEvent => {
   const { event, attempts = 0 } = decodeState(structuredClone(stored)) as unknown as DeferredEvent;
   return { event: hideCaller(event), stored, attempts };
 };

@@ -12,10 +12,12 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import { findBlockingFinding } from '../../core/evolution/findings.ts';
 import { matchForRestore, type StateEntry } from '../../core/evolution/matchStored.ts';
 import { type TaskKeys, taskKeysSuffix } from '../../core/evolution/taskKeys.ts';
+import { decodeEntry } from '../../core/instance/deferredEvents.ts';
 import type { DelayedEvent, PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
+import { isEventHandled } from '../../core/machine/xstatePrivate.ts';
 import type { EventSchedules } from '../../core/schedules/declared.ts';
 import { findDueScheduledEvent, nextScheduledMs } from '../../core/schedules/pending.ts';
-import type { StagingStore } from '../../core/state/durable.ts';
+import { deferredEventsSuffix, type StagingStore } from '../../core/state/durable.ts';
 import { policiesOf, restoredDelayMs } from '../../core/state/restore.ts';
 import {
   collectTimers,
@@ -36,7 +38,7 @@ const skewMinMs = 1_000;
 
 /** Work that would run if the machine started now. */
 export interface DueWork {
-  /** The event of a schedule or timer, or the pseudo-event for the machine's tasks. */
+  /** A deferred event, the event of a schedule or timer, or the pseudo-event for the machine's tasks. */
   readonly event: AnyEventObject;
   /** How long after the start the work runs. A singleton's timer may begin its full delay again. */
   readonly delayMs: number;
@@ -195,14 +197,30 @@ export class StoredMachine {
     return this.#tasks.some((task) => !this.#isIdempotent(task));
   }
 
-  /** The work that would run first if the machine started now: a due schedule, a due timer, or its tasks. */
+  /** The work that would run first if the machine started now: a deferred event, a due schedule or timer, or its tasks. */
   get dueWork(): DueWork | undefined {
     if (this.#record.finalState !== undefined || this.#record.unreadableReason !== undefined) return undefined;
+    const deferredWork = this.#findReleasedEvent();
+    if (deferredWork !== undefined) return deferredWork;
     this.#adjustForClockJump();
     const { every } = this.#definition;
     const nowMs = this.#clock.now();
     const scheduled = every && findDueScheduledEvent(every as EventSchedules, this.store, this.#id, nowMs);
     return scheduled === undefined ? (this.#findDueTimer(nowMs) ?? this.#findTasks()) : { ...scheduled, delayMs: 0 };
+  }
+
+  /** Returns the oldest deferred event that the stored state handles. It remains if the process died during its replay. */
+  #findReleasedEvent(): DueWork | undefined {
+    if (!this.#record.hasDeferredEvents) return undefined;
+    const { state } = matchForRestore(this.#definition, this.#stateEntry, this.#idempotencyKeys);
+    if (state === undefined) return undefined;
+    const snapshot = this.#definition.machine.resolveState({ value: state.value, context: state.context } as never);
+    const key = this.#record.stateKey + deferredEventsSuffix;
+    const entries = this.store.get(key) as readonly StoreValue[];
+    const events = entries.map((entry) => decodeEntry(entry).event);
+    const index = events.findIndex(({ type }) => isEventHandled(snapshot, type));
+    const event = events[index];
+    return event && { event, delayMs: 0, skip: () => this.store.put(key, entries.toSpliced(index, 1)) };
   }
 
   #findDueTimer(nowMs: number): DueWork | undefined {

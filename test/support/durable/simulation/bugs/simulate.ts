@@ -77,7 +77,10 @@ class Simulation {
       onLocalDeadLetter: () => this.#onDeadLetter(),
       onDeath: ({ id }) => {
         this.#environment.trace('DEATH', id);
-        if (++this.#deaths === deathsMax + 1) this.#environment.violated(`${id} keeps killing processes`);
+        if (++this.#deaths <= deathsMax) return;
+        this.#environment.violated(`${id} keeps killing processes`);
+        // Hundreds of further restarts would only slow the run down.
+        this.#environment.hasBugs = false;
       },
       trace: (...words) => onTrace?.(`${clock.elapsed().toFixed(0)} ${words.map(text).join(' ')}`),
       violated: (message) => this.#violations.push(`at ${clock.elapsed().toFixed(0)} ms: ${message}`),
