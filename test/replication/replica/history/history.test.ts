@@ -46,7 +46,9 @@ const write = (folder: string, path: string, text: string): void => {
   const file = join(folder, path);
   mkdirSync(dirname(file), { recursive: true });
   writeFileSync(file, text);
-  utimesSync(file, clock.now() / 1_000, clock.now() / 1_000);
+  // Without the extra fraction, the conversion to seconds can round down into the previous millisecond.
+  const seconds = (clock.now() + 0.1) / 1_000;
+  utimesSync(file, seconds, seconds);
 };
 
 const restore = ({ site }: Member, request: RestoreRequest) =>

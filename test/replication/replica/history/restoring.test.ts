@@ -172,7 +172,7 @@ it('every listed version can be restored by its time, including the loser of a c
 
 it('thinning keeps the start of each hour exact, and announces the times in between', async () => {
   const { eu, save } = await setUp();
-  await clock.advance(3_600_000 - (clock.now() % 3_600_000) + 1);
+  await clock.advance(3_600_000 - (clock.now() % 3_600_000) + 1_000);
   const hourMs = clock.now() - 1;
   const thinnedMs = await save('plan', 'one');
   await save('plan', 'two');
