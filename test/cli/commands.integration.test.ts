@@ -189,7 +189,7 @@ describe('tail', () => {
   it('streams the events of an actor with the resulting states', async () => {
     const { code, stdout } = await cli.call('tail', 'live.device-1.epoch', '-n', '3');
     expect(code).toBe(0);
-    expect(stdout).toMatch(/^[\d:.]{12} device-1\/epoch @xstate\.actor → \S+/);
+    expect(stdout).toMatch(/^[\d:.]{12} device-1\/epoch snapshot → \S+/);
   });
 
   it('streams all actors of a node', async () => {
