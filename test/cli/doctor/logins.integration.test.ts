@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { expect, it, onTestFinished } from 'vitest';
 import type { ServerConfig } from '../../../bus/nats/serverConfig.ts';
 import { loginsCheck } from '../../../cli/doctor/logins.ts';
+import { probeAnonymousLogin } from '../../../cluster/host/servers/loginProbe.ts';
 import { startNatsServer } from '../../../cluster/host/servers/natsServer.ts';
 import { createClock } from '../../../index.ts';
 import { generateNkey } from '../../../protocol/identity/identity.ts';
@@ -19,6 +20,12 @@ const start = async (config: ServerConfig | string) => {
   return server;
 };
 
+/** nats-server opens its route port only after it has logged that it is ready. */
+const waitUntilRoutePortOpens = (port: number) =>
+  expect
+    .poll(() => probeAnonymousLogin({ kind: 'route', host: '127.0.0.1', port, hasTls: false }, clock))
+    .toMatch(/admits|rejects/);
+
 it.for([
   ['without JetStream', {}],
   ['with only a system account', { accounts: [{ name: '$SYS', users: [{ name: 'system', natsKey: systemKey }] }] }],
@@ -27,6 +34,7 @@ it.for([
   const routes = { server: 'validator-3', port, secret: 'a'.repeat(64), others: [] };
   const config = { cluster: 'test', users: clusterLogins(), systemKey, routes, port: -1, websocketPort: -1 };
   const server = await start({ ...config, ...shape });
+  await waitUntilRoutePortOpens(port);
   expect(await loginsCheck([{ ...server, routes }], clock)).toMatchObject({
     status: 'ok',
     detail: expect.stringContaining('3 ports of 1 server'),
@@ -38,6 +46,7 @@ it('names each open port, and does not pass a server that is down', { tags: 'nat
   const server = await start(
     `listen: "127.0.0.1:-1"\nwebsocket { listen: "127.0.0.1:-1", no_tls: true }\ncluster { name: c, listen: "127.0.0.1:${port}" }`,
   );
+  await waitUntilRoutePortOpens(port);
   const { detail, status } = await loginsCheck([{ ...server, routes: { port } }], clock);
   expect([status, detail.match(/\(\w+\)/g)]).toEqual(['warn', ['(client)', '(websocket)', '(route)']]);
   await server.stop();
