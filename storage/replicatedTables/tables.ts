@@ -18,6 +18,7 @@
 import type { BusRandom } from '../../bus/bus.ts';
 import { StoreError } from '../errors.ts';
 import type { Row, SqlValue, Tables } from '../store.ts';
+import { wasLogBypassed, watchForBypass } from './bypass.ts';
 import type { SqlCommand } from './commands.ts';
 import { LogEntries, type LogEntriesOptions } from './logEntries.ts';
 import {
@@ -96,6 +97,8 @@ export interface ReplicatedTablesOptions extends LogEntriesOptions {
   readonly assertWriter: () => void;
   /** Resolves when enough other nodes have reached this position. Changes are acknowledged only then. */
   readonly onStored?: (position: LogPosition) => Promise<void>;
+  /** Whether an earlier release would write to the local tables directly after a rollback. */
+  readonly mayLogBeBypassed?: () => boolean;
   /** Called before this node appends commands to the log. */
   readonly onAppend?: (commands: readonly SqlCommand[]) => void;
   /** Called when this node has recovered entries that the log had lost. */
@@ -221,6 +224,7 @@ export class ReplicatedTables implements Tables {
   }
 
   async #catchUp(target: LogPosition | undefined): Promise<boolean> {
+    if (wasLogBypassed(this)) await this.#adoptDirectWrites();
     if (target !== undefined && (await this.#replayTo(target))) return true;
     const { copy: snapshot, newest } = await this.#options.log.readState();
     let lostCount = 0;
@@ -229,6 +233,13 @@ export class ReplicatedTables implements Tables {
     const isInSync = snapshot !== undefined && this.position !== undefined && lostCount === 0;
     this.#syncState = isInSync ? 'inSync' : { lost: lostCount };
     return newest !== undefined;
+  }
+
+  /** Counts direct writes as one entry that the log has lost, so that the next writer recovers them from this node. */
+  async #adoptDirectWrites(): Promise<void> {
+    const { localTables, random } = this.#options;
+    const { position } = this;
+    await localTables.write(() => this.#setAppliedSeq(this.#appliedSeq(), position && nextPosition(position, random)));
   }
 
   /** Applies the next entries without reading the log's state. Returns whether the tables have reached `target`. */
@@ -454,6 +465,7 @@ export class ReplicatedTables implements Tables {
   }
 
   #setAppliedSeq(at: number, position: LogPosition | undefined): void {
+    if (this.#options.mayLogBeBypassed?.()) watchForBypass(this.#options.localTables);
     const values = { log_at: at, log_position: position === undefined ? '' : `${at} ${formatPosition(position)}` };
     const sql = 'INSERT INTO meta VALUES (?, ?) ON CONFLICT DO UPDATE SET value = excluded.value';
     for (const row of Object.entries(values)) this.#options.localTables.change(sql, ...row);

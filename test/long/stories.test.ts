@@ -25,6 +25,7 @@ describe('no data is lost', { tags: 'network-namespaces' }, () => {
 
   test.each([
     '2: add validator-3; upgrade',
+    '2: upgrade unchecked; rollback; upgrade unchecked; remove validator-1',
     '3: add validator-4; remove validator-1; add validator-5; remove validator-2; upgrade',
   ])('when release 0.7 is upgraded in the story "%s"', async (text) => {
     expect(await playStory(parseStory(text), { mainFile, earlierMainFile: buildRelease('042908c80') })).toBe(1);

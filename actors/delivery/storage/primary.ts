@@ -340,6 +340,10 @@ class LeasedPrimary implements DeliveryPrimary {
     const hasLogEntries = await tables.catchUp().catch(() => false);
     const seedValidator = hasLogEntries || tables.position ? undefined : lowestRankedValidator(this.#world);
     const source = (await this.#replicas.findFurthestAhead(tables.position)) ?? seedValidator;
+    // During an upgrade that follows a rollback, the log has entries, but the earlier release still serves without it.
+    const fixedPrimary = lowestRankedValidator(this.#world);
+    if (hasLogEntries && tables.position && this.#replicas.ignoresLog(fixedPrimary))
+      throw notPrimaryError(fixedPrimary);
     if (source !== undefined && source !== this.#world.identity.name) {
       const position = await this.#replicas.catchUp(source, { copy: true });
       // Up to 0.7, the primary of a pair uploads nothing. Starting from empty tables would later overwrite its own.
@@ -434,6 +438,7 @@ class LeasedPrimary implements DeliveryPrimary {
       version: deliverySchema.length,
       random,
       commands: deliveryCommands(identity.cluster, config.systemKey),
+      mayLogBeBypassed: () => this.#jetStream.replicas < 3,
       doPeersSupportCommands: () => this.#replicas.allSupportCommands(),
       onRefused: (reason) => log.error('delivery_entry_refused', { reason }),
       assertWriter: () => {

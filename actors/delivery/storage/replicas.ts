@@ -55,6 +55,7 @@ export class Replicas {
   readonly #skipUntilMs = new Map<string, number>();
   /** Whether each validator understands named commands in the log (0.4 and later), according to its last reply. */
   readonly #supportsCommands = new Map<string, boolean>();
+  readonly #hasPosition = new Map<string, boolean>();
   readonly #warnings: BurstLog;
   #newestPosition: LogPosition | undefined;
 
@@ -76,6 +77,7 @@ export class Replicas {
   async findFurthestAhead(ownPosition: LogPosition | undefined): Promise<string | undefined> {
     const { clock } = this.#world;
     const positions = new Map<string, LogPosition | undefined>();
+    this.#hasPosition.clear();
     const queryMajority = (): Promise<boolean> => {
       const names = this.#peerNames();
       const results = names.map(async (name) => positions.set(name, await this.catchUp(name)));
@@ -94,7 +96,13 @@ export class Replicas {
     const options = { timeoutMs: request.copy ? copyTimeoutMs : requestTimeoutMs };
     const { commands = false, position } = await askVerb(this.#world.bus, name, 'delivery.follow', request, options);
     this.#supportsCommands.set(name, commands);
+    this.#hasPosition.set(name, position !== undefined);
     return parsePosition(position);
+  }
+
+  /** Returns whether the other validator of a pair had no position in the log, even after it was told to catch up. */
+  ignoresLog(name: string): boolean {
+    return this.#peerNames().length === 1 && this.#hasPosition.get(name) === false;
   }
 
   /**

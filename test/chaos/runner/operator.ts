@@ -20,6 +20,7 @@ export class Operator {
   readonly #clock: Clock;
   /** The CLI of the release under test. */
   readonly #mainFile: string;
+  readonly #initialMainFile: string;
   readonly #signal: AbortSignal | undefined;
 
   constructor(site: Site, clock: Clock, mainFile: string, signal?: AbortSignal) {
@@ -27,6 +28,7 @@ export class Operator {
     this.site = site;
     this.#clock = clock;
     this.#mainFile = mainFile;
+    this.#initialMainFile = site.mainFile;
   }
 
   get validators(): readonly Machine[] {
@@ -99,6 +101,7 @@ export class Operator {
     else if (action === 'move') await this.#move(step);
     else if (action === 'reboot') await this.#reboot();
     else if (action === 'upgrade') await this.#upgrade();
+    else if (action === 'rollback') await this.#rollBack();
     else await this.#dismiss(step);
   }
 
@@ -199,6 +202,19 @@ export class Operator {
     for (const machine of machines) machine.start();
   }
 
+  #startOnSiteRelease(machine: Machine): void {
+    machine.mainFile = this.site.mainFile;
+    updateNodeConfig(machine.dir, this.#applicationSettings());
+    machine.start();
+  }
+
+  async #rollBack(): Promise<void> {
+    this.site.mainFile = this.#initialMainFile;
+    const machines = [...this.members].map((name) => this.site.machine(name));
+    await Promise.all(machines.map((machine) => machine.halt('SIGTERM')));
+    for (const machine of machines) this.#startOnSiteRelease(machine);
+  }
+
   async #upgrade(): Promise<void> {
     this.site.mainFile = this.#mainFile;
     const { text: warning } = await this.run('status');
@@ -207,9 +223,7 @@ export class Operator {
     for (const [, name = ''] of text.matchAll(/systemctl restart isochron@(\S+)/g)) {
       const machine = this.site.machine(name);
       await machine.halt('SIGTERM');
-      machine.mainFile = this.#mainFile;
-      updateNodeConfig(machine.dir, this.#applicationSettings());
-      machine.start();
+      this.#startOnSiteRelease(machine);
       await this.settle();
     }
     await this.insist('upgrade');

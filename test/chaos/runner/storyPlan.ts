@@ -4,7 +4,7 @@
  */
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 
-const actions = ['add', 'remove', 'revoke', 'replace', 'move', 'reboot', 'upgrade'] as const;
+const actions = ['add', 'remove', 'revoke', 'replace', 'move', 'reboot', 'upgrade', 'rollback'] as const;
 const flagPattern = /^(dead|stolen|interrupt|unchecked|(off|kill)=\S+)$/;
 
 export interface StoryStep {
@@ -23,7 +23,7 @@ export interface Story {
 const parseStep = (text: string): StoryStep => {
   const [verb, ...words] = text.split(/\s+/);
   const action = actions.find((candidate) => candidate === verb);
-  const name = action === 'reboot' || action === 'upgrade' ? '' : words.shift();
+  const name = action === 'reboot' || action === 'upgrade' || action === 'rollback' ? '' : words.shift();
   if (action === undefined || name === undefined || !words.every((word) => flagPattern.test(word)))
     throw new Error(`'${text}' is not a step of a story`);
   const flags = words.map((word) => word.split('=')).map(([flag = '', value = '']) => [flag, value] as const);

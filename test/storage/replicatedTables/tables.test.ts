@@ -305,6 +305,28 @@ test('the next writer recovers entries that the log lost from a node that still 
   ]);
 });
 
+test.each(["INSERT INTO item (name) VALUES ('direct')", "UPDATE item SET name = 'direct'", 'DELETE FROM item'])(
+  'a write that bypassed the log during a rollback is replicated afterwards: %s',
+  async (sql) => {
+    const log = new MemoryLog();
+    const own = onDisk();
+    const writer = await begin(log);
+    const replica = nodeOf(log, own, 1, { mayLogBeBypassed: () => true });
+    await replica.catchUp();
+    await add(writer, 'old');
+    await replica.catchUp();
+    await replica.catchUp();
+    expect(replica.position).toEqual(writer.position);
+    await own.write(() => own.change(sql));
+    const expectedNames = namesIn(own);
+    await replica.catchUp();
+    expect(findReplicaAhead(writer.position, new Map([['replica', replica.position]]))).toBe('replica');
+    await replica.writeSnapshot();
+    await writer.catchUp();
+    expect([namesIn(writer), namesIn(replica)]).toEqual([expectedNames, expectedNames]);
+  },
+);
+
 test('a running writer continues without data loss when the log loses its newest entries', async () => {
   const log = new MemoryLog();
   const first = await begin(log);
