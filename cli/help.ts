@@ -1,6 +1,7 @@
 /** Renders `--help` for the whole CLI, a command or a subcommand. Commander does the layout and wrapping. */
 
 import { Argument, Command, Help, Option } from 'commander';
+import { loginOptions } from './loginOptions.ts';
 import { scopeText } from './manifest/scopes.ts';
 import {
   type ArgumentSpec,
@@ -59,9 +60,11 @@ const buildHelpCommand = (name: string, { args = [], description, options = [] }
 };
 
 const commandHelp = (spec: CommandSpec): Command => {
+  // Folder sync often uses a NATS server of the user's own, so its help repeats the global options for logging in.
+  const options = [...(spec.options ?? []), ...(spec.name === 'replicate' ? loginOptions : [])];
   const command = takesOnlySubcommands(spec)
     ? buildHelpCommand(spec.name, { ...spec, args: [] }).usage('<subcommand> [options]')
-    : buildHelpCommand(spec.name, spec);
+    : buildHelpCommand(spec.name, { ...spec, options });
   for (const { name, alias, summary } of spec.subcommands ?? []) {
     const entry = new Command(name).summary(summary).helpGroup('Subcommands:');
     command.addCommand(alias === undefined ? entry : entry.alias(alias));
