@@ -87,6 +87,8 @@ export class ServerKeys {
    * last call, the key is rotated instead, because that validator still knows it.
    */
   async shareDiskKey(validators: readonly Pick<Member, 'kexKey'>[]): Promise<void> {
+    // A node that has just been removed knows no validators. A key for none of them would make all data unreadable.
+    if (validators.length === 0) return;
     const kexKeyByEntry = new Map(validators.map(({ kexKey }) => [sealedDiskKeyEntry(kexKey), kexKey]));
     if (listSealedEntries(this.#tables).some((name) => !kexKeyByEntry.has(name)))
       return this.rotateDiskKey([...kexKeyByEntry.values()]);

@@ -442,7 +442,9 @@ class LeasedPrimary implements DeliveryPrimary {
       doPeersSupportCommands: () => this.#replicas.allSupportCommands(),
       onRefused: (reason) => log.error('delivery_entry_refused', { reason }),
       assertWriter: () => {
-        if (!('lease' in this.#role) || this.#role.lease.fence === undefined)
+        // A removed validator no longer knows its replicas, so it could not wait for a majority of them.
+        const isRemoved = this.#world.facts.get(membersFact) === null;
+        if (isRemoved || !('lease' in this.#role) || this.#role.lease.fence === undefined)
           throw new DeliveryError('DELIVERY_AWAY', 'another validator is the primary for deliveries');
       },
       onStored: (position) => this.#replicas.waitForMajority(position),

@@ -75,6 +75,17 @@ test('a key cannot be registered under two names', async () => {
   tables.close();
 });
 
+test('a primary that has just been removed leaves the disk key readable', async () => {
+  const { desk, kexSecret, secretOf, shareAsBefore, sign, tables } = site();
+  for (const name of ['alice', 'bob']) await sign(name, newKey());
+  const id = await shareAsBefore('secret');
+  const { keys } = await desk();
+  await keys.shareDiskKey([{ kexKey: createKeyAgreement(kexSecret).publicKey }]);
+  await keys.shareDiskKey([]);
+  expect(await secretOf(id)).toBe('secret');
+  tables.close();
+});
+
 test('the disk key is rotated when a validator leaves, and older backups can still be restored', async () => {
   const { daily, desk, kexSecret, secretOf, shareAsBefore, sign, tables } = site();
   for (const name of ['alice', 'bob']) await sign(name, newKey());
