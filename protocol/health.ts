@@ -49,6 +49,11 @@ export const healthCheckSchema = z.object({
   placement: placementSchema.optional().describe('Where the stored data is.'),
   sharesServer: z.boolean().optional().describe('Whether all nodes use one nats-server.'),
   threshold: z.int().optional().describe('The number of validators that must sign a token.'),
+  needsRecovery: z.boolean().optional().describe('Whether the ledger is waiting for an administrator.'),
+  routeSecret: z
+    .object({ formerHolders: namesSchema, validatorSet: z.string() })
+    .optional()
+    .describe('The removed validators that know the route secret, and the ranks of the current ones.'),
 });
 export type HealthCheck = z.infer<typeof healthCheckSchema>;
 

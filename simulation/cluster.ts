@@ -129,7 +129,7 @@ export class SimulatedCluster {
   readonly parameters: Parameters;
   /** The generated keys and signed membership of all nodes. */
   readonly material: ClusterMaterial;
-  /** @internal Deals a new token key with the cluster's threshold. */
+  /** @internal Deals a new token key. */
   readonly dealTokenKey: TokenKeyDealer;
   /** @internal Shows invariants the keys that nodes derive, and what they write and log. */
   readonly taps = new NodeTaps();

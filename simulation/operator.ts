@@ -4,6 +4,7 @@
  *
  * Membership changes add and remove a *spare* member, which is never started.
  */
+
 import { keyring } from '../actors/identity/keyring.ts';
 import { nextRecoveryStep } from '../actors/ledger/recoveryStep.ts';
 import type { SignedSnapshot } from '../actors/membership/currentSnapshot.ts';
@@ -14,6 +15,7 @@ import { ignoreIsochronError } from '../protocol/errors.ts';
 import { computeTokenRequestProof } from '../protocol/identity/featureKeys.ts';
 import { needsSystemKey, signRecovery } from '../protocol/ledger/recovery.ts';
 import { generateLocalMac, generateNodeMaterial, toPublicMember } from '../protocol/material.ts';
+import { planChange } from '../protocol/membership/plan.ts';
 import { signSnapshot } from '../protocol/membership/sign.ts';
 import {
   nextRank,
@@ -25,6 +27,7 @@ import {
 import { type Member, type Snapshot, type SnapshotFields, validatorNamesOf } from '../protocol/membership/types.ts';
 import { verifySnapshot } from '../protocol/membership/verify.ts';
 import { nkeySigner } from '../protocol/nkeys.ts';
+import { readShareHeader } from '../protocol/tokens/groupKey.ts';
 import type { GivenRequest, Verb, VerbReply } from '../protocol/verbs.ts';
 import { createSeededRandom } from '../runtime/world/random.ts';
 import type { SimulatedCluster } from './cluster.ts';
@@ -124,9 +127,7 @@ export class SimulatedOperator {
     const node = generateNodeMaterial({ ...previousMaterial, rank }, random);
     const revokesOldKeys = true;
     const change = withUpdatedMember(this.#membership, toPublicMember(node), revokesOldKeys);
-    const tokenKey = node.role === 'validator' ? this.#cluster.dealTokenKey(change.members, random) : undefined;
-    const keyFields = tokenKey && { groupKey: tokenKey.groupKey, tokenShares: tokenKey.tokenShares };
-    this.#cluster.replaceKeys(node, this.#publish({ ...change, ...keyFields }));
+    this.#cluster.replaceKeys(node, this.#publish(change));
   }
 
   /** Removes a member, as `isochron membership remove` does. */
@@ -166,9 +167,15 @@ export class SimulatedOperator {
     return { envelope, snapshot: this.#lastSignedMembership };
   }
 
-  /** Signs a change, pushes it to every node and returns its envelope. Unreachable nodes fetch it later. */
-  #publish(change: Partial<SnapshotFields>): unknown {
-    const { envelope } = this.#sign(change);
+  /** Plans and signs a change, pushes it to every node and returns its envelope. Unreachable nodes fetch it later. */
+  #publish(change: Pick<SnapshotFields, 'members' | 'revoked'>): unknown {
+    const [share] = this.#cluster.material.nodes.flatMap(({ groupShare }) => (groupShare ? [groupShare] : []));
+    const facts = { configuredNames: [], isLocal: true, observedThreshold: share && readShareHeader(share).threshold };
+    const { secrets } = planChange(this.#membership, change, facts);
+    const random = (length: number): Uint8Array => this.#random.bytes(length);
+    const tokenKey = secrets && this.#cluster.dealTokenKey(change.members, random, secrets.threshold);
+    const keyFields = tokenKey && { groupKey: tokenKey.groupKey, tokenShares: tokenKey.tokenShares };
+    const { envelope } = this.#sign({ ...change, ...keyFields });
     for (const node of this.#cluster.nodes)
       void this.ask(node, 'membership.push', { envelope }).catch(ignoreIsochronError);
     return envelope;

@@ -51,6 +51,11 @@ const membershipSubcommands = [
         summary: "public URL of a new validator's nats-server, such as tls://v4.example.com:4222",
         value: text('url'),
       },
+      {
+        name: 'threshold',
+        summary: 'number of validators required to sign a token from now on',
+        value: integerInRange(1, validatorsMax),
+      },
       ...signingOptions,
     ],
     examples: { 'isochron membership add device-2 --role device': 'add a device to the running cluster' },
@@ -58,7 +63,7 @@ const membershipSubcommands = [
   {
     name: 'remove',
     summary: 'remove a member',
-    description: `Removes a member and disconnects it. Removing a validator also replaces the token signing key, and moves its stored data to the other validators. The command says when the machine may be switched off, and exits 1 if the data is still moving after 90 seconds. ${confirmationNote}`,
+    description: `Removes a member and disconnects it. Removing a validator also moves its stored data to the other validators, replaces the token signing key and the route secret, and lets the ledger continue without it. The command says when the machine may be switched off, and exits 1 if the data is still moving after 90 seconds. ${confirmationNote}`,
     json: changeJsonHelp,
     args: [memberArgument],
     options: [...signingOptions, acceptLossOption],
@@ -72,6 +77,15 @@ const membershipSubcommands = [
     args: [memberArgument],
     options: [...signingOptions, acceptLossOption],
     examples: { 'isochron membership revoke device-2': 'lock out a stolen device' },
+  },
+  {
+    name: 'apply',
+    summary: 'finish an interrupted or incomplete change',
+    description:
+      "Performs the steps that are still due: it delivers a saved membership, authorises the validators to continue the ledger, and replaces the route secret once a removed validator's data has moved. It waits up to a minute for each step, and exits 1 unless the change is complete. You can safely repeat it. On a terminal it asks for confirmation.",
+    json: '{cluster, complete, reason}',
+    options: [{ name: 'wait', summary: 'wait without a timeout' }, ...signingOptions],
+    examples: { 'isochron membership apply': 'do what isochron status reports as due' },
   },
   {
     name: 'push',
@@ -199,6 +213,7 @@ export const membershipCommands = [
     args: [{ name: 'node', summary: 'the node name', required: true, value: text('node', 'node') }],
     options: [
       { name: 'revoke', summary: 'generate new keys and permanently revoke the old ones' },
+      { name: 'wait', summary: 'wait until the new validator is running, and then finish the change' },
       acceptLossOption,
       {
         name: 'server',

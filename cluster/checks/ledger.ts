@@ -162,7 +162,8 @@ export class LedgerMonitor implements Monitor {
     if (status?.votes !== true) return unknown('catching up');
     if (status.nextSet?.needsRecovery === true) {
       const reason = 'the ledger cannot commit blocks: too many of its validators were removed or have new keys';
-      return problem('failed', reason, { advice: 'authorise the current validators', command: ['ledger', 'recover'] });
+      const fix = { advice: 'authorise the current validators', command: ['ledger', 'recover'] };
+      return { ...problem('failed', reason, fix), needsRecovery: true };
     }
     if (!this.#isLeader || !this.#notCommittingFault.isPresent) return ok(`height ${status.height}`);
     if (!this.#notCommittingFault.isConfirmed) return unknown(`retrying block ${status.height + 1}`);

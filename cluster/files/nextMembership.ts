@@ -23,14 +23,13 @@ import { verifySuccessor } from '../../protocol/membership/verify.ts';
 import { decodeNkeySeed, nkeySigner } from '../../protocol/nkeys.ts';
 import { ownValue } from '../../protocol/ownValue.ts';
 import { groupKeyOverlapEpochs, validatorsOf } from '../../protocol/tokens/groupKey.ts';
-import type { Random } from '../../runtime/world/world.ts';
 import { FileError } from '../errors.ts';
 import type { VerifiedMembership } from '../membership/heldMembership.ts';
 import { type ClusterFiles, clusterPaths, readNkey } from './clusterFiles.ts';
 import { readLoginPublicKeys } from './membershipFiles.ts';
 import { nodePaths } from './nodeFiles.ts';
 import { readText, withFileErrors } from './read.ts';
-import { type DealtShares, dealShares } from './tokenKey.ts';
+import type { DealtShares } from './tokenKey.ts';
 import { type PendingFile, secretFile } from './write.ts';
 
 /** An administrator's signing key, and its authorisation by the system key if the key file contains one. */
@@ -285,8 +284,6 @@ export interface RedealResult {
   readonly validators: number;
   /** How long validators still accept tokens signed with the old key. */
   readonly overlapMs: number;
-  /** Nodes that must restart to use the new key. */
-  readonly restart: readonly string[];
 }
 
 interface RedealRequest {
@@ -295,23 +292,25 @@ interface RedealRequest {
   readonly currentMembership: VerifiedMembership;
   /** The signing time in Unix milliseconds. */
   readonly nowMs: number;
-  readonly threshold?: number | undefined;
+  readonly tokenKey: DealtShares;
   /** Whether the current key may have been stolen. It then has no grace period. */
   readonly isRevoked?: boolean;
 }
 
 /**
  * Prepares a membership with a new token key, without writing anything.
- * @throws FileError without the admin key; GroupKeyError for an impossible threshold
+ * @throws FileError without the admin key
  */
-export const redealCluster = async (
-  { files, currentMembership, nowMs, threshold, isRevoked = false }: RedealRequest,
-  random: Random,
-): Promise<{ readonly result: RedealResult; readonly next: SignedMembership }> => {
+export const redealCluster = ({
+  files,
+  currentMembership,
+  nowMs,
+  tokenKey,
+  isRevoked = false,
+}: RedealRequest): { readonly result: RedealResult; readonly next: SignedMembership } => {
   const { dir, config, parameters } = files;
   const { snapshot } = currentMembership;
   const admin = readNkey(clusterPaths(dir).key('admin'));
-  const tokenKey = await dealShares({ files, currentMembership }, snapshot.members, random, { threshold });
   const change = isRevoked ? withRevokedGroupKey(snapshot) : {};
   const next = signNextMembership({ files, currentMembership, admin, nowMs, tokenKey }, change);
   const validators = validatorsOf(snapshot.members).map(({ name }) => name);
@@ -324,8 +323,6 @@ export const redealCluster = async (
     thresholdBefore: tokenKey.thresholdBefore ?? null,
     validators: validators.length,
     overlapMs: isRevoked ? 0 : groupKeyOverlapEpochs(parameters) * snapshot.deltaTMs,
-    // Raising the threshold from 1 needs a restart, because nodes that started with 1 run no threshold-signing actor.
-    restart: tokenKey.threshold > 1 && tokenKey.thresholdBefore === 1 ? validators : [],
   };
   return { result: redealResult, next };
 };

@@ -2,14 +2,16 @@
  * Generates a new threshold key for signing admission tokens, and deals (splits) it into one share per validator. The
  * signed membership carries the encrypted shares, together with the secret for the routes between the nats-servers.
  */
+
 import { existsSync } from 'node:fs';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
-import type { Member } from '../../protocol/membership/types.ts';
+import { type SecretsPlan, withPlannedRoutes } from '../../protocol/membership/plan.ts';
+import type { Member, Snapshot } from '../../protocol/membership/types.ts';
 import {
-  adjustThreshold,
   type DealtTokenKey,
   dealTokenKey,
   defaultThreshold,
+  GroupKeyError,
   readShareHeader,
   validatorsOf,
 } from '../../protocol/tokens/groupKey.ts';
@@ -18,29 +20,20 @@ import type { VerifiedMembership } from '../membership/heldMembership.ts';
 import { type ClusterFiles, clusterPaths } from './clusterFiles.ts';
 import { readRouteSecret } from './membershipFiles.ts';
 import { nodePaths } from './nodeFiles.ts';
-import { readBytes, withFileErrors } from './read.ts';
+import { readBytes } from './read.ts';
 import { routeSecretBytes } from './servers/serverPlan.ts';
 import { type PendingFile, secretFile } from './write.ts';
 
 export interface DealtShares extends DealtTokenKey {
-  /** The previous threshold, or undefined if no share was available to read it from. */
+  /** The previous threshold, or undefined if it is unknown. */
   readonly thresholdBefore: number | undefined;
   /**
    * The key share files to write for validators whose directories are on this machine. Every validator can also decrypt
    * its share from the membership.
    */
   readonly drafts: readonly PendingFile[];
-  /** The NATS route secret in hex. */
-  readonly routeSecret: string;
-}
-
-interface DealOptions {
-  /**
-   * The number of validators that must sign together. By default, `adjustThreshold` derives it from the current one.
-   */
-  readonly threshold?: number | undefined;
-  /** Whether to keep the route secret. It must change if a validator that knows it has left. */
-  readonly keepsRoutes?: boolean;
+  /** The NATS route secret in hex, or undefined if it stays the same and cannot be decrypted here. */
+  readonly routeSecret: string | undefined;
 }
 
 /**
@@ -54,22 +47,21 @@ export const dealShares = async (
   }: { readonly files: Pick<ClusterFiles, 'dir'>; readonly currentMembership: VerifiedMembership },
   members: readonly Member[],
   random: Random,
-  { threshold: requestedThreshold, keepsRoutes: keepsRouteSecret = false }: DealOptions = {},
+  plan: SecretsPlan,
 ): Promise<DealtShares> => {
-  const currentSecret = keepsRouteSecret ? readRouteSecret(dir, currentMembership.snapshot) : undefined;
-  const routeSecret = currentSecret ?? toHex(random.bytes(routeSecretBytes));
-  const validators = validatorsOf(members);
-  const localValidators = validators.filter(({ name }) => existsSync(clusterPaths(dir).node(name)));
-  const shareFile = ({ name }: Member): string => nodePaths(clusterPaths(dir).node(name)).matShare;
-  const currentShareHeader = readCurrentThreshold(localValidators.map(shareFile));
-  const threshold =
-    requestedThreshold ??
-    (currentShareHeader &&
-      adjustThreshold(currentShareHeader.threshold, currentShareHeader.validators, validators.length));
-  const tokenKey = await dealTokenKey(members, (length) => random.bytes(length), threshold, fromHex(routeSecret));
-  const shareFiles = localValidators.map((node) => secretFile(shareFile(node), tokenKey.shares.get(node.name) ?? ''));
-  return { ...tokenKey, thresholdBefore: currentShareHeader?.threshold, drafts: shareFiles, routeSecret };
+  const { snapshot } = currentMembership;
+  const currentSecret = plan.keepsRouteSecret ? readRouteSecret(dir, snapshot) : undefined;
+  const dealtSecret = currentSecret ?? toHex(random.bytes(routeSecretBytes));
+  const tokenKey = await dealTokenKey(members, (length) => random.bytes(length), plan.threshold, fromHex(dealtSecret));
+  const tokenShares = withPlannedRoutes(snapshot, { members }, plan, tokenKey.tokenShares, currentSecret !== undefined);
+  const drafts = validatorsOf(members)
+    .filter(({ name }) => existsSync(clusterPaths(dir).node(name)))
+    .map(({ name }) => secretFile(shareFile(dir, name), tokenKey.shares.get(name) ?? ''));
+  const routeSecret = tokenShares.routes === tokenKey.tokenShares.routes ? dealtSecret : undefined;
+  return { ...tokenKey, tokenShares, thresholdBefore: plan.thresholdBefore, drafts, routeSecret };
 };
+
+const shareFile = (dir: string, name: string): string => nodePaths(clusterPaths(dir).node(name)).matShare;
 
 /** Returns advice for a threshold below the default, or undefined if the threshold is fine. */
 export const thresholdAdvice = (
@@ -82,8 +74,14 @@ export const thresholdAdvice = (
   return `the token threshold is ${threshold} of ${validators} validators, so both sides of a network partition could issue tokens; raise it to a majority with: ${command}`;
 };
 
-/** Reads the current threshold and validator count, or returns undefined if there is no share to read them from. */
-const readCurrentThreshold = (files: readonly string[]): ReturnType<typeof readShareHeader> | undefined => {
-  const file = files.find((candidate) => existsSync(candidate));
-  return file === undefined ? undefined : withFileErrors(file, () => readShareHeader(readBytes(file)));
+/** Reads the threshold from a share in the cluster directory. A damaged share is skipped, so that it can be replaced. */
+export const readLocalThreshold = (dir: string, { members }: Pick<Snapshot, 'members'>): number | undefined => {
+  for (const { name } of validatorsOf(members)) {
+    try {
+      if (existsSync(shareFile(dir, name))) return readShareHeader(readBytes(shareFile(dir, name))).threshold;
+    } catch (error) {
+      if (!(error instanceof GroupKeyError)) throw error;
+    }
+  }
+  return undefined;
 };

@@ -2,6 +2,7 @@
  * Applies membership changes to `host`, the supervisor process of `isochron up`: it starts the nodes of new members and
  * stops those of removed members. A snapshot is one signed version of the membership.
  */
+
 import { existsSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { handleOffer, handlePush, type SnapshotReceiver } from '../../actors/membership/snapshotUpdates.ts';
@@ -9,7 +10,7 @@ import type { Bus, BusRequest } from '../../bus/bus.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { envelopeSchema } from '../../protocol/membership/envelope.ts';
 import { assertExtendsSnapshot, isSuccessor } from '../../protocol/membership/successor.ts';
-import type { Snapshot } from '../../protocol/membership/types.ts';
+import type { Member, Snapshot } from '../../protocol/membership/types.ts';
 import { verifyAllowingSlowClock, verifySuccessor } from '../../protocol/membership/verify.ts';
 import type { VerbRequest } from '../../protocol/verbs.ts';
 import type { ProgramDefinition } from '../../runtime/supervisor/tree.ts';
@@ -17,6 +18,7 @@ import type { System } from '../../runtime/system/system.ts';
 import type { Log } from '../../runtime/world/world.ts';
 import { StoreError } from '../../storage/errors.ts';
 import type { Clock } from '../../timing/clock.ts';
+import { Timeout } from '../../timing/timeout.ts';
 import { messageOf, systemCodeOf } from '../errors.ts';
 import { type ClusterFiles, clusterPaths } from '../files/clusterFiles.ts';
 import { prepareMembershipFiles } from '../files/membershipFiles.ts';
@@ -134,23 +136,23 @@ interface JoinOptions {
 }
 
 /**
- * Starts or restarts the members that are new or have different keys, addresses or ranks, if their directories are in
- * the cluster directory. A node that cannot start is logged and does not affect the others.
+ * Starts or restarts each member whose entry differs from the one that it runs with, if its directory is in the cluster
+ * directory. A node that cannot start is logged and does not affect the others. Returns whether all have started.
+ * @param runningEntries the entry with which each node was started, which this function keeps up to date
  */
 export const startJoinedNodes = async (
   { loadedCluster, system, log, defineProcess, startServer }: JoinOptions,
   { members }: Pick<Snapshot, 'members'>,
-  previous: Pick<Snapshot, 'members'>,
-): Promise<void> => {
-  const previousMembers = new Map(previous.members.map((member) => [member.name, member]));
+  runningEntries: Map<string, Member>,
+): Promise<boolean> => {
+  let isComplete = true;
+  for (const name of runningEntries.keys())
+    if (!members.some((member) => member.name === name)) runningEntries.delete(name);
   const host = system.supervisor('host');
-  for (const { addresses, name, peerId, rank } of members) {
+  for (const member of members) {
+    const { name } = member;
     const dir = clusterPaths(loadedCluster.dir).node(name);
-    const previousMember = previousMembers.get(name);
-    const isUnchanged =
-      previousMember?.peerId === peerId &&
-      previousMember.rank === rank &&
-      isDeepStrictEqual(previousMember.addresses, addresses);
+    const isUnchanged = isDeepStrictEqual(runningEntries.get(name), member);
     if (isUnchanged || !existsSync(nodePaths(dir).config)) continue;
     try {
       const configFile = mergeClusterConfig(dir, name, loadedCluster);
@@ -159,9 +161,35 @@ export const startJoinedNodes = async (
       await startServer(node);
       if (system.has(system.idOf(name))) host.command('command.restart', name);
       else host.add(defineHostChild(defineProcess(node), loadedCluster.config.preset));
+      runningEntries.set(name, member);
       log.info('node_joined', { name });
     } catch (error) {
+      isComplete = false;
       log.error('node_not_started', { name, ...errorLogFields(error) });
     }
   }
+  return isComplete;
+};
+
+const startRetryMs = 10_000;
+
+/** Runs `startJoinedNodes` for one membership at a time, and again until every node of the newest one has started. */
+export const keepNodesStarted = (options: JoinOptions & { readonly clock: Clock }, initialMembership: MemberList) => {
+  const runningEntries = new Map(initialMembership.members.map((member) => [member.name, member]));
+  const retry = new Timeout(options.clock);
+  let newestMembership: MemberList | undefined;
+  let lastRun = Promise.resolve();
+  const follow = (membership: MemberList): void => {
+    newestMembership = membership;
+    retry.cancel();
+    lastRun = lastRun.then(async () => {
+      const isComplete = await startJoinedNodes(options, membership, runningEntries);
+      if (!isComplete && membership === newestMembership) retry.start(startRetryMs, () => follow(membership));
+    });
+  };
+  const stop = (): void => {
+    newestMembership = undefined;
+    retry.cancel();
+  };
+  return { follow, stop };
 };

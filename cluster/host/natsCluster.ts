@@ -23,7 +23,7 @@ import { isNatsServer } from '../status/view.ts';
 import { createHostSeedSelector, followHostSeed, type HostSeedSelector } from './hostKey.ts';
 import { createHostSystem, defineHostChild } from './hostSystem.ts';
 import { LogFiles } from './logFiles.ts';
-import { followMembership, startJoinedNodes, stopRemovedNodes } from './membershipChanges.ts';
+import { followMembership, keepNodesStarted, stopRemovedNodes } from './membershipChanges.ts';
 import { registerHealthResponder } from './nodeHealth.ts';
 import { defineNodeProcess, type NodeProcessOptions } from './nodeProcess.ts';
 import type { RunningCluster } from './runningCluster.ts';
@@ -150,6 +150,10 @@ const runCluster = (context: ClusterContext): NatsCluster => {
     system,
   );
   registerHealthResponder(context, system, serverManager.checks);
+  const nodeStarter = keepNodesStarted(
+    { loadedCluster, system, log, clock, defineProcess: defineJoiningNode, startServer: serverManager.startServer },
+    loadedCluster.snapshot,
+  );
   followMembership({
     loadedCluster,
     bus,
@@ -159,9 +163,7 @@ const runCluster = (context: ClusterContext): NatsCluster => {
       serverManager.updateMembership(snapshot);
       stopRemovedNodes(system, stoppedNodes, snapshot, previous);
       for (const [name, proxy] of proxies) if (!snapshot.members.some((member) => member.name === name)) proxy.close();
-      const { startServer } = serverManager;
-      const options = { loadedCluster, system, log, defineProcess: defineJoiningNode, startServer };
-      void startJoinedNodes(options, snapshot, previous);
+      nodeStarter.follow(snapshot);
     },
   });
   log.info('starting', { cluster: loadedCluster.config.cluster, nats, pid: process.pid });
@@ -169,6 +171,7 @@ const runCluster = (context: ClusterContext): NatsCluster => {
   const shutdown = treeExit.promise.then(async (reason) => {
     log.info('ended', { reason: describeExit(reason) });
     for (const proxy of proxies.values()) proxy.close();
+    nodeStarter.stop();
     await serverManager.stop();
     // The servers have already stopped, so draining the connection may fail.
     await bus.drain().catch(() => undefined);
@@ -189,6 +192,7 @@ const runCluster = (context: ClusterContext): NatsCluster => {
     ended: shutdown,
     stop: async () => {
       stoppedNodes.close();
+      nodeStarter.stop();
       system.stop();
       await shutdown;
     },

@@ -2,6 +2,7 @@
  * The health checks of a node process, and the HTTP probes that serve them (docs/health.md). A check with
  * `ready: false` fails the readiness probe, and a ready check with a `reason` is a warning.
  */
+
 import { clockFact, clusterNow, membersFact, presenceFact } from '../../actors/facts.ts';
 import { oldFormPeers, refusesOldForm } from '../../actors/identity/keyExchange.ts';
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
@@ -19,6 +20,7 @@ import {
   type Tolerance,
 } from '../../protocol/health.ts';
 import { describeDueRenewal } from '../../protocol/membership/expiry.ts';
+import { validatorSetId } from '../../protocol/membership/servers.ts';
 import type { Members } from '../../protocol/membership/types.ts';
 import { crashLoopsOf, inspectCommandOf } from '../../protocol/supervisor/problems.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
@@ -39,7 +41,13 @@ import type { Metrics } from '../../runtime/world/world.ts';
 import { findAnyFileOwnershipError } from '../../storage/sqlite/fileClaim.ts';
 import type { HealthJson } from '../files/configSchema.ts';
 import { readDiskSpace } from '../files/diskSpace.ts';
-import { duplicateNameCheckPrefix, findStoppedChildren, startChildFix, summarizeChecks } from '../status/health.ts';
+import {
+  duplicateNameCheckPrefix,
+  findStoppedChildren,
+  showLogFix,
+  startChildFix,
+  summarizeChecks,
+} from '../status/health.ts';
 import { toleranceOf, unknownTolerance } from '../status/tolerance.ts';
 import { formatNameList } from '../status/view.ts';
 
@@ -164,10 +172,20 @@ export const runNodeChecks = (
     ...checkRevocations(world, system),
     ...checkLostRevocations(system),
     ...checkAuthorisation(world, system),
+    ...checkRouteSecret(system),
     // Keys cannot be late any more, but monitoring systems may expect the check.
     checkResult('keys', undefined),
     ...checkForwardSecrecy(world, system),
   ];
+};
+
+/** Reports the facts from which `membership/nextStep.ts` derives whether the route secret can be replaced yet. */
+const checkRouteSecret = (system: NodeSystem): readonly HealthCheck[] => {
+  const snapshot = currentSnapshot(system)?.snapshot;
+  const formerHolders = [...(snapshot?.tokenShares?.formerHolders ?? [])];
+  if (snapshot === undefined || formerHolders.length === 0) return [];
+  const routeSecret = { formerHolders, validatorSet: validatorSetId(snapshot) };
+  return [{ name: 'route secret', ready: true, reason: 'a removed validator knows the route secret', routeSecret }];
 };
 
 const checkAuthorisation = ({ clock }: HealthCheckWorld, system: NodeSystem): readonly HealthCheck[] => {
@@ -305,14 +323,8 @@ const checkSigning = (
       `cannot sign tokens: ${stoppedActor.id} is ${stoppedActor.status}`,
       startChildFix(stoppedActor.id),
     );
-  // A node that started with a threshold of 1 has no `signer` actor, so it must restart to use a higher threshold.
-  if (threshold > 1 && !actors.some(({ id }) => id.endsWith('/signer'))) {
-    const restartFix = { advice: 'restart each validator in turn', command: ['restart', identity.name] };
-    return signingFailure(
-      `cannot sign tokens: the threshold was raised to ${threshold} after this node started`,
-      restartFix,
-    );
-  }
+  if (threshold > 1 && !actors.some(({ id }) => id.endsWith('/signer')))
+    return signingFailure('cannot sign tokens: the signer has not started', showLogFix(identity.name));
   const connectedNames = new Set([identity.name, ...(system.facts.get(presenceFact)?.connected ?? [])]);
   const missingNames = members.validators.flatMap(({ name }) => (connectedNames.has(name) ? [] : name)).sort();
   const { length: validatorCount } = members.validators;

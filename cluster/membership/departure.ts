@@ -1,6 +1,8 @@
 /** Decides whether taking a validator's disk out of the cluster would destroy the only copy of any data. */
+import { evacuationVersionMin } from '../../bus/nats/versions.ts';
+import { validatorsWithServer } from '../../protocol/membership/servers.ts';
 import { type Snapshot, validatorNamesOf } from '../../protocol/membership/types.ts';
-import type { ValidatorCheck } from './placement.ts';
+import type { ValidatorCheck } from './nextStep.ts';
 
 export interface Departure {
   readonly action: 'remove' | 'revoke' | 'replace';
@@ -57,4 +59,18 @@ export const findLoss = (departure: Departure): Loss | undefined => {
   // `up` runs a departed validator's server until it has handed over its data.
   const isHosted = checks.some(({ reporter }) => reporter === 'host');
   return isLocal && (isHosted || action === 'replace') ? undefined : findStreamLoss(departure);
+};
+
+/** Whether a handover can be watched. `up` needs no watching, because it stops the server itself. */
+export const canWatchHandover = ({ checks, isLocal }: Departure): boolean =>
+  checks.some(({ placement, reporter }) => placement !== undefined && !(reporter === 'host' && isLocal));
+
+/** Returns why the one remaining server could never take over from a removed validator, if that is so. */
+export const findShrinkObstacle = (departure: Departure): string | undefined => {
+  const { action, checks, configuredNames, name, snapshot } = departure;
+  const servers = validatorsWithServer(snapshot, configuredNames);
+  const shrinksPair = action === 'remove' && servers.length === 2 && servers.some((member) => member.name === name);
+  return shrinksPair && canWatchHandover(departure) && checks.some(({ placement }) => placement?.canRunAlone === false)
+    ? `a single nats-server cannot continue without ${name} before version ${evacuationVersionMin}. First upgrade nats-server or add another validator; if the machine has failed, use isochron replace`
+    : undefined;
 };

@@ -10,12 +10,10 @@ import { compareSnapshots } from '../../protocol/membership/successor.ts';
 import {
   type ExtensionField,
   extensionFields,
-  type Member,
   type Snapshot,
   validatorNamesOf,
 } from '../../protocol/membership/types.ts';
 import { issuerClockSkewMs, type SnapshotExpectations, verifySnapshot } from '../../protocol/membership/verify.ts';
-import { adjustThreshold } from '../../protocol/tokens/groupKey.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { pollUntil } from '../../timing/waiting.ts';
 
@@ -158,21 +156,14 @@ export const listOutdatedNodes = async (
 /** The context of a validator's `mat` actor, which issues admission tokens. */
 const matContextSchema = z.object({ threshold: z.int().min(1) });
 
-/**
- * Returns how many validators will have to co-sign a token with this member list, or undefined if no validator replies.
- */
-export const fetchTokenThreshold = async (
-  bus: Requester,
-  currentSnapshot: Snapshot,
-  members: readonly Member[],
-): Promise<number | undefined> => {
-  const validators = validatorNamesOf({ members });
+/** Returns how many validators must co-sign a token, or undefined if no validator replies. */
+export const fetchTokenThreshold = (bus: Requester, snapshot: Snapshot): Promise<number | undefined> => {
+  const validators = validatorNamesOf(snapshot);
   const requests = validators.map(async (name) => {
     const { context } = await askVerb(bus, name, 'actor.snapshot', { id: `${name}/mat` });
     return matContextSchema.parse(context).threshold;
   });
-  const threshold = await Promise.any(requests).catch(() => undefined);
-  return threshold && adjustThreshold(threshold, validatorNamesOf(currentSnapshot).length, validators.length);
+  return Promise.any(requests).catch(() => undefined);
 };
 
 /** Checks whether the node received and rejected the snapshot, as opposed to not receiving it. */

@@ -5,9 +5,11 @@
 
 import { membersFact } from '../../actors/facts.ts';
 import { currentSnapshot, type SignedSnapshot } from '../../actors/membership/currentSnapshot.ts';
+import { signer } from '../../actors/tokens/signer.ts';
 import type { NodeWorld } from '../../actors/world.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { readShareHeader } from '../../protocol/tokens/groupKey.ts';
+import { actor } from '../../runtime/supervisor/tree.ts';
 import type { System } from '../../runtime/system/system.ts';
 import { messageOf } from '../errors.ts';
 import { decryptKeyShare, type NodeFiles, nodePaths } from '../files/nodeFiles.ts';
@@ -22,6 +24,8 @@ export const followTokenKey = (files: NodeFiles, { identity, log }: NodeWorld, s
   const share = identity.groupShare();
   if (share === undefined) return;
   let activeGroupKey = toHex(readShareHeader(share).groupKey);
+  const initialThreshold = readShareHeader(share).threshold;
+  let hasAddedSigner = false;
   system.facts.hear(membersFact, () => {
     const membership = currentSnapshot(system);
     const newGroupKey = membership && toHex(membership.snapshot.groupKey);
@@ -36,7 +40,14 @@ export const followTokenKey = (files: NodeFiles, { identity, log }: NodeWorld, s
     if (currentShare === undefined || toHex(readShareHeader(currentShare).groupKey) !== newGroupKey) return;
     activeGroupKey = newGroupKey;
     log.info('token_key_changed', { seq: membership.snapshot.seq });
-    system.supervisor(identity.name).command('command.restart', 'identity');
+    const root = system.supervisor(identity.name);
+    root.command('command.restart', 'identity');
+    // The signer is added to the root, because `identity` would lose an added child whenever it restarts.
+    if (hasAddedSigner) root.command('command.restart', signer.name);
+    else if (initialThreshold === 1 && readShareHeader(currentShare).threshold > 1) {
+      root.add(actor(signer));
+      hasAddedSigner = true;
+    }
   });
 };
 

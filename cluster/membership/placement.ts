@@ -5,8 +5,9 @@ import { ignoreIsochronError } from '../../protocol/errors.ts';
 import type { HealthCheck } from '../../protocol/health.ts';
 import { validatorSetId } from '../../protocol/membership/servers.ts';
 import { type Snapshot, validatorNamesOf } from '../../protocol/membership/types.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { pollUntil } from '../../timing/waiting.ts';
-import type { Caller } from '../findCluster.ts';
+import { reloadStep, type ValidatorCheck } from './nextStep.ts';
 
 const requestTimeoutMs = 2_000;
 const pollIntervalMs = 500;
@@ -15,11 +16,10 @@ const moveTimeoutMs = 90_000;
 /** A validator needs less time than this to observe the placement after a start or a membership change. */
 const observationTimeoutMs = 5_000;
 
-export type ValidatorCheck = HealthCheck & { readonly reporter: string };
-type Waiter = Pick<Caller, 'clock'> & { readonly signal: AbortSignal };
+type Waiter = { readonly clock: Clock; readonly signal: AbortSignal };
 
 /** Returns the checks of `host` and of the validators that respond, without placements of other memberships. */
-const fetchChecks = async (bus: Bus, snapshot: Snapshot): Promise<readonly ValidatorCheck[]> => {
+export const fetchChecks = async (bus: Pick<Bus, 'ask'>, snapshot: Snapshot): Promise<readonly ValidatorCheck[]> => {
   const fetchFrom = async (reporter: string): Promise<readonly ValidatorCheck[]> => {
     const request = askVerb(bus, reporter, 'supervisor.tree', {}, { timeoutMs: requestTimeoutMs });
     const { checks = [] } = (await request.catch(ignoreIsochronError)) ?? {};
@@ -59,4 +59,18 @@ export const waitForPlacement = async (
   if (await pollUntil(clock, isSettled, { intervalMs: pollIntervalMs, timeoutMs: moveTimeoutMs, signal })) return;
   const [obstacle] = checks.flatMap(({ reason, warning }) => reason ?? warning ?? []);
   return obstacle ?? 'too few validators are responding';
+};
+
+const reloadPollMs = 100;
+const reloadTimeoutMs = 15_000;
+
+/** Waits until the reachable nats-servers have reloaded. Returns undefined then, and otherwise the obstacle. */
+export const awaitReloads = async ({ clock, signal }: Waiter, bus: Bus, snapshot: Snapshot) => {
+  let step: ReturnType<typeof reloadStep>;
+  const isDecided = async (): Promise<boolean> => {
+    step = reloadStep(await fetchChecks(bus, snapshot));
+    return step?.type !== 'wait';
+  };
+  await pollUntil(clock, isDecided, { intervalMs: reloadPollMs, timeoutMs: reloadTimeoutMs, signal });
+  return step?.reason;
 };

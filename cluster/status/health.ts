@@ -22,6 +22,7 @@ import {
 } from '../../protocol/health.ts';
 import { crashLoopsOf } from '../../protocol/supervisor/problems.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
+import { reloadCheckName, routeSecretFindings } from '../membership/nextStep.ts';
 import { ledgerQuorum, toleranceOf } from './tolerance.ts';
 import {
   type ClusterView,
@@ -50,6 +51,8 @@ const componentByCheckName = new Map<string, ComponentName>([
   ['nats-server', 'routes'],
   ['server version', 'routes'],
   ['routes', 'routes'],
+  ['route secret', 'routes'],
+  [reloadCheckName, 'routes'],
   ['signing', 'tokens'],
   ['revocations', 'tokens'],
   ['forward secrecy', 'tokens'],
@@ -200,7 +203,7 @@ const unavailableNodeFix = ({ name, process, tree }: NodeView): Fix => {
   if (tree !== undefined) return stoppedActor === undefined ? showLogFix(name) : startChildFix(stoppedActor.id);
   if (process === undefined)
     return {
-      advice: `check its machine and network, then run on that machine: sudo systemctl restart isochron@${name}`,
+      advice: `check its machine and network. If all validators have moved since it last ran, copy membership.json into its directory. Then run on that machine: sudo systemctl restart isochron@${name}`,
     };
   return process.status === 'stopped' ? startChildFix(name) : showLogFix(name);
 };
@@ -272,9 +275,14 @@ const routesHealth = (view: ClusterView): ComponentResult => {
         fix: status === 'stopped' ? startChildFix(id) : showLogFix(id),
       };
     });
+  const findings = [
+    ...serverFindings,
+    ...groupFindings(reports.filter(({ routeSecret }) => routeSecret === undefined)),
+    ...routeSecretFindings([...reports, ...collectReports(view, 'nodes')]),
+  ];
   const routeReports = reports.filter(({ name }) => name === 'routes');
   return {
-    ...toComponentResult([...serverFindings, ...groupFindings(reports)], statusWithoutFindings(routeReports, [])),
+    ...toComponentResult(findings, statusWithoutFindings(routeReports, [])),
     ...groupWarnings(reports),
   };
 };

@@ -1,15 +1,16 @@
 /** The operator's view of a cluster's NATS servers: which ones should exist, and which have routes to which. */
+
 import { existsSync } from 'node:fs';
 import { createConnector } from '../../bus/nats/credentials.ts';
 import { isServerNamed, serverName } from '../../bus/nats/serverConfig.ts';
 import { fetchServerStats, type ServerStats } from '../../bus/nats/serverStats.ts';
 import { IsochronError, ignoreIsochronError } from '../../protocol/errors.ts';
-import { toServerUrls } from '../../protocol/membership/multiaddr.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { type ClusterFiles, clusterPaths, readNkey, resolveTlsFiles } from '../files/clusterFiles.ts';
 import { nodePaths } from '../files/nodeFiles.ts';
-import { deriveSystemAccountKey, initialValidatorNames } from '../files/servers/serverFile.ts';
+import { serverUrlsOf } from '../files/servers/currentServers.ts';
+import { deriveSystemAccountKey } from '../files/servers/serverFile.ts';
 import { probeServerInfo, type ServerInfoMessage } from '../host/servers/serverInfo.ts';
 import { natsServerName } from './view.ts';
 
@@ -49,9 +50,9 @@ const expectedServers = (
 ): readonly ExpectedServer[] => {
   const { cluster, nats } = config;
   if (nats.servers === undefined) return [{ name: natsServerName, url: nats.url, server: `isochron-${cluster}` }];
-  const initialValidators = initialValidatorNames(nats.servers.length);
-  return members.flatMap(({ addresses, name, role }) => {
-    const url = nats.servers?.[initialValidators.indexOf(name)] ?? addresses.flatMap(toServerUrls)[0];
+  return members.flatMap((member) => {
+    const { name, role } = member;
+    const [url] = serverUrlsOf(member, nats);
     return role !== 'validator' || url === undefined ? [] : [{ name, url, server: serverName(cluster, name) }];
   });
 };

@@ -50,10 +50,16 @@ const memberJson = (member: Member): MemberJson => ({
   addresses: [...member.addresses],
 });
 
-const sharesJson = ({ routes, sealed, template }: TokenShares): NonNullable<SnapshotJson['token_shares']> => ({
+const sharesJson = ({
+  formerHolders,
+  routes,
+  sealed,
+  template,
+}: TokenShares): NonNullable<SnapshotJson['token_shares']> => ({
   template: toBase64(template),
   sealed: sealedJson(sealed),
   ...(routes === undefined ? {} : { routes: sealedJson(routes) }),
+  ...(formerHolders?.length ? { former_holders: [...formerHolders] } : {}),
 });
 
 const sealedJson = (sealed: ReadonlyMap<string, Uint8Array>): Record<string, string> =>

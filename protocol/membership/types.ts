@@ -133,7 +133,12 @@ export const snapshotSchema = z.object({
   rank_max: rankSchema.nullish(),
   logins: z.object({ operator: nkeySchema, viewer: nkeySchema, host: nkeySchema.exactOptional() }).nullish(),
   token_shares: z
-    .object({ template: base64Schema, sealed: sealedByValidatorSchema, routes: sealedByValidatorSchema.nullish() })
+    .object({
+      template: base64Schema,
+      sealed: sealedByValidatorSchema,
+      routes: sealedByValidatorSchema.nullish(),
+      former_holders: z.array(nameSchema).nullish(),
+    })
     .nullish(),
   settings: z
     .object({
@@ -232,6 +237,8 @@ export interface TokenShares {
   readonly sealed: ReadonlyMap<string, Uint8Array>;
   /** The NATS route secret, sealed for each validator. Undefined while the secret from `init` is in use. */
   readonly routes?: ReadonlyMap<string, Uint8Array> | undefined;
+  /** The removed validators that still know the route secret. Releases up to 0.7 do not record them. */
+  readonly formerHolders?: readonly string[] | undefined;
 }
 
 /** A verified membership. */

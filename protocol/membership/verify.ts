@@ -279,10 +279,16 @@ const validateOperatorKeys = (logins: Logins, members: readonly Member[], revoke
   return logins;
 };
 
-const parseTokenShares = ({ routes, sealed, template }: NonNullable<SnapshotJson['token_shares']>): TokenShares => ({
+const parseTokenShares = ({
+  former_holders: formerHolders,
+  routes,
+  sealed,
+  template,
+}: NonNullable<SnapshotJson['token_shares']>): TokenShares => ({
   template: fromBase64(template, 'token_shares.template'),
   sealed: parseSealedValues(sealed),
   ...(routes ? { routes: parseSealedValues(routes) } : {}),
+  ...(formerHolders ? { formerHolders } : {}),
 });
 
 const parseSealedValues = (sealed: Readonly<Record<string, string>>): ReadonlyMap<string, Uint8Array> =>

@@ -47,7 +47,7 @@ const majorityOf = (validators: number): number => Math.floor(validators / 2) + 
 
 /**
  * Returns the signing threshold for a new number of validators. A majority threshold remains a majority. A threshold of
- * 1 is never raised, because switching to threshold signing would stop token issuance until the validators restart.
+ * 1 is raised only on request, because a validator that is cut off could then no longer issue tokens.
  */
 export const adjustThreshold = (oldThreshold: number, validatorsBefore: number, validators: number): number => {
   if (oldThreshold === 1 || oldThreshold < majorityOf(validatorsBefore)) return Math.min(oldThreshold, validators);
@@ -276,18 +276,18 @@ export const dealTokenKey = async (
   return sealShares(validators, dealing, random, routeSecret);
 };
 
-export type TokenKeyDealer = (members: readonly Member[], random: RandomBytes) => DealtTokenKey;
+export type TokenKeyDealer = (members: readonly Member[], random: RandomBytes, threshold: number) => DealtTokenKey;
 
 /** Returns a synchronous `dealTokenKey` for the simulator, whose faults cannot wait for a module to load. */
-export const loadTokenKeyDealer = async (threshold: number): Promise<TokenKeyDealer> => {
-  const frost = threshold === 1 ? undefined : await loadFrost();
-  return (members, random) => {
+export const loadTokenKeyDealer = async (initialThreshold: number): Promise<TokenKeyDealer> => {
+  const frost = initialThreshold === 1 ? undefined : await loadFrost();
+  return (members, random, threshold) => {
     const validators = validatorsOf(members);
     const { length: count } = validators;
     const dealing =
-      frost === undefined || count === 1
+      frost === undefined || threshold === 1
         ? dealSeedShares(count, random)
-        : dealFrostShares(frost, count, Math.min(threshold, count), random);
+        : dealFrostShares(frost, count, threshold, random);
     return sealShares(validators, dealing, random, random(secretBytes));
   };
 };

@@ -137,6 +137,7 @@ test.each([
   const numberOf = (text: string) => Number(text.at(-1));
   let [side] = sides;
   let moves = 0;
+  let status: BusStatus = connected;
   const ask = async (to: string) => {
     if (!side?.includes(numberOf(to))) throw new IsochronError('NO_RESPONDERS', 503, 'no responders');
     return { lateMs: 0, heard: true };
@@ -152,7 +153,7 @@ test.each([
           .toSorted()
           .map((number) => `validator-${number}`),
       servers: () => [],
-      bus: { status: () => connected, ask: ask as Bus['ask'] },
+      bus: { status: () => status, ask: ask as Bus['ask'] },
       findRunningServer: async (name) => `nats://127.0.0.1:500${numberOf(name)}`,
       reconnect: ([url = '']) => {
         moves++;
@@ -163,6 +164,14 @@ test.each([
   );
   await clock.advance(3_600_000);
   expect(moves).toBe(moveCount);
+
+  // After an outage, earlier contacts say nothing about a membership that it may have missed.
+  status = { type: 'reconnecting' } as BusStatus;
+  await clock.advance(60_000);
+  [side] = sides;
+  status = connected;
+  await clock.advance(3_600_000);
+  expect(moves).toBe(2 * moveCount);
 });
 
 test.each([

@@ -225,11 +225,11 @@ it('keeps updating after all NATS servers were restarted', async () => {
   await page.close();
 });
 
-it('adds a node with an admin bundle, and revokes it', async () => {
+it('adds a node with an admin bundle, changes its MAC address, and revokes it', async () => {
   const { systemKey } = JSON.parse(readFileSync(join(dir, 'isochron.json'), 'utf8'));
   const identity = ['--cluster', 'lab', '--system-pubkey', systemKey, '--nats', nats];
   const { request } = JSON.parse((await cli.call('join', 'device-9', ...identity, '--json')).stdout);
-  cli.start(['node', 'device-9']);
+  const node = cli.start(['node', 'device-9']);
   const page = await open(`${viewer}&view=members`);
   await page.getByRole('button', { name: 'Change members' }).click();
   await page.getByLabel('Admin bundle').fill(readFileSync(join(dir, 'admin-bundle.txt'), 'utf8'));
@@ -239,6 +239,12 @@ it('adds a node with an admin bundle, and revokes it', async () => {
   await page.getByRole('button', { name: 'Sign and publish' }).click();
   const row = page.locator('[data-member="device-9"]');
   await row.getByText('healthy').waitFor();
+  await page.getByRole('button', { name: /(Edit|Change) device-9/ }).click();
+  await page.getByRole('textbox', { name: /MAC/ }).fill('02:00:5e:10:00:09');
+  await page.keyboard.press('Enter');
+  await page.getByRole('button', { name: 'Sign and publish' }).click();
+  await expect.poll(() => JSON.stringify(node.lines())).toMatch(/identity_changed.*"action":"started"/s);
+  await row.getByText('02:00:5e:10:00:09').waitFor({ state: 'attached' });
   await page.getByRole('button', { name: 'Revoke device-9' }).click();
   await page.getByText('2 keys will be permanently revoked').waitFor();
   // Both clicks happen in one task, so the second edit is staged while the first is being published.
@@ -312,7 +318,9 @@ it('removes a validator and replaces the token key, refuses to remove the last o
   await page.getByRole('button', { name: 'Undo validator-2' }).click();
   await page.getByRole('button', { name: 'Sign and publish' }).click();
   await page.locator('[data-member="validator-1"]').waitFor({ state: 'detached' });
-  await page.getByText('isochron ledger recover').waitFor();
+  await page.getByText('isochron membership apply').waitFor();
+  expect(await cli.call('membership', 'apply', '--yes')).toMatchObject({ code: 0 });
+  await page.getByText('The last change is not complete').waitFor({ state: 'detached' });
   await expect.poll(share).not.toBe(before);
   const grant = () => cli.call('mat', 'grant', '9f3c51d07a2be84466d1c0aa');
   await expect.poll(grant, { timeout: browserTimeoutMs }).toMatchObject({ code: 0 });

@@ -36,6 +36,7 @@ import {
   resolveServers,
 } from '../../../cluster/membership/joining.ts';
 import { followCertificates, followTokenKey } from '../../../cluster/membership/keyUpdates.ts';
+import { followOwnEntry } from '../../../cluster/membership/ownEntry.ts';
 import { maintainConnection } from '../../../cluster/reconnect.ts';
 import { serveNode } from '../../../cluster/service/serve.ts';
 import { openNodeWorld } from '../../../cluster/world.ts';
@@ -56,7 +57,26 @@ import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 
+/** Restarts the node in this process whenever its identity changes, because it may have no service manager. */
 export const run = async (context: Context, args: Arguments<'node'>): Promise<ExitCode | undefined> => {
+  for (;;) {
+    const stop = new AbortController();
+    const stopNode = (): void => stop.abort(context.signal.reason);
+    context.signal.addEventListener('abort', stopNode, { once: true });
+    if (context.signal.aborted) stopNode();
+    const cleanups: Parameters<Context['onExit']>[0][] = [];
+    const onExit: Context['onExit'] = (cleanup) => {
+      cleanups.push(cleanup);
+      context.onExit(() => (cleanups.includes(cleanup) ? cleanup() : undefined));
+    };
+    const exitCode = await runNode({ ...context, signal: stop.signal, onExit }, args, stopNode);
+    if (context.signal.aborted || !stop.signal.aborted || exitCode !== exitCodes.ok) return exitCode;
+    context.signal.removeEventListener('abort', stopNode);
+    for (let cleanup = cleanups.pop(); cleanup !== undefined; cleanup = cleanups.pop()) await cleanup();
+  }
+};
+
+const runNode = async (context: Context, args: Arguments<'node'>, restart: () => void): Promise<ExitCode> => {
   const { clock, cwd, env, signal } = context;
   const parent = connectToParent(env);
   const dir = resolve(cwd, args.dir);
@@ -71,7 +91,7 @@ export const run = async (context: Context, args: Arguments<'node'>): Promise<Ex
   const { askOwnNode, urls, world } = nodeRuntime;
   const { log } = world;
   const exitCode = deferred<ExitCode>();
-  installCrashHandlers((error) => {
+  const removeCrashHandlers = installCrashHandlers((error) => {
     log.error('crashed', { reason: messageOf(error), stack: error instanceof Error ? error.stack : undefined });
     exitCode.resolve(exitCodes.failure);
   });
@@ -80,6 +100,13 @@ export const run = async (context: Context, args: Arguments<'node'>): Promise<Ex
   context.onExit(watchdog.stop);
   const system = await createActors(files, nodeRuntime, context, exitCode.resolve);
   signal.addEventListener('abort', () => void drainAndStop(world, system), { once: true });
+  // `isochron up` restarts its nodes itself.
+  let isRestarting = false;
+  if (!parent.isPresent)
+    followOwnEntry(files, { log, serverUrl: nodeRuntime.server?.url, system }, () => {
+      isRestarting = true;
+      restart();
+    });
   context.onExit(await serveNode({ files, world, system, askOwnNode, env }));
   if (ports !== undefined) {
     const { serveDelivery } = await import('../../../cluster/delivery/serve.ts');
@@ -99,7 +126,7 @@ export const run = async (context: Context, args: Arguments<'node'>): Promise<Ex
     () => undefined,
   );
   if (signal.aborted) system.stop();
-  return exitCode.promise;
+  return exitCode.promise.finally(() => isRestarting && removeCrashHandlers());
 };
 
 type NodeRuntime = Awaited<ReturnType<typeof openNodeRuntime>>;

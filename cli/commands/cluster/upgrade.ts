@@ -40,7 +40,8 @@ import type { Arguments } from '../../arguments.ts';
 import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
-import { confirmAndApplyMembership, loadAdministrator, signChange } from '../membership/signedChange.ts';
+import { confirmAndApplyMembership } from '../membership/signedChange.ts';
+import { loadAdministrator, signChange } from '../membership/signing.ts';
 
 interface OutdatedReport {
   /** Requests that the nats-server forbids. */

@@ -1,7 +1,5 @@
 /** Protects the stored data when a validator leaves: refuses to destroy the only copy, and waits for the handover. */
 import { existsSync } from 'node:fs';
-import { evacuationVersionMin } from '../../../bus/nats/versions.ts';
-import { UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths } from '../../../cluster/files/clusterFiles.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { configuredServerNames } from '../../../cluster/files/servers/serverFile.ts';
@@ -10,10 +8,7 @@ import { type Departure, findLoss } from '../../../cluster/membership/departure.
 import type { Membership } from '../../../cluster/membership/members.ts';
 import { fetchValidatorChecks, waitForPlacement } from '../../../cluster/membership/placement.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
-import { validatorsWithServer } from '../../../protocol/membership/servers.ts';
-import type { Snapshot } from '../../../protocol/membership/types.ts';
 import type { Context } from '../../context.ts';
-import type { ChangeOutcome } from './signedChange.ts';
 
 export const observeDeparture = async (
   context: Context,
@@ -43,33 +38,18 @@ export const assertKeepsData = ({ output }: Context, departure: Departure, accep
   output.warn(risk);
 };
 
-/** Whether the command can watch a handover. `up` needs no watching, because it stops the server itself. */
-export const canWatchHandover = ({ checks, isLocal }: Departure): boolean =>
-  checks.some(({ placement, reporter }) => placement !== undefined && !(reporter === 'host' && isLocal));
-
-/** @throws UsageError if the one remaining server could never take over */
-export const assertCanShrink = ({ checks, configuredNames, name, snapshot }: Departure): void => {
-  const isPair = validatorsWithServer(snapshot, configuredNames).length === 2;
-  if (isPair && checks.some(({ placement }) => placement?.canRunAlone === false))
-    throw new UsageError(
-      `a single nats-server cannot continue without ${name} before version ${evacuationVersionMin}. First upgrade nats-server or add another validator; if the machine has failed, use isochron replace`,
-    );
-};
-
-/** Waits until the members of `snapshot` have all data of a removed validator. */
+/** Waits until the current members have all data of the removed validators, and returns whether they do. */
 export const watchHandover = async (
   context: Context,
-  { connection, files }: Membership,
-  snapshot: Snapshot,
-  name: string,
-): Promise<ChangeOutcome> => {
-  context.output.message(`Moving the stored data to the other validators; keep ${name} running.`);
+  { connection, currentMembership: { snapshot }, files }: Membership,
+  names: string,
+): Promise<boolean> => {
+  context.output.message(`Moving the stored data to the other validators; keep ${names} running.`);
   const obstacle = connection ? await waitForPlacement(context, connection.bus, snapshot) : 'no validator is reachable';
-  if (obstacle === undefined)
-    return { isComplete: true, text: `The other validators have all stored data, so ${name} may be switched off.` };
-  const command = commandFor(context, files.dir, ['status', '--check']);
-  return {
-    isComplete: false,
-    text: `The handover is not complete: ${obstacle}. It continues by itself. Start any validator that is down, and keep ${name} running until this command succeeds: ${command}`,
-  };
+  if (obstacle === undefined) return true;
+  const command = commandFor(context, files.dir, ['membership', 'apply']);
+  context.output.warn(
+    `The handover is not complete: ${obstacle}. It continues by itself. Start any validator that is down, and keep ${names} running until this command succeeds: ${command}`,
+  );
+  return false;
 };

@@ -42,7 +42,13 @@ const loadSubcommand = async ({ action, operand }: Arguments<'membership'>): Pro
   return (await import('./membershipChange.ts')).changeActions[action];
 };
 
-const actionsWithoutOperand: readonly Arguments<'membership'>['action'][] = ['show', 'status', 'renew', 'new-logins'];
+const actionsWithoutOperand: readonly Arguments<'membership'>['action'][] = [
+  'show',
+  'status',
+  'apply',
+  'renew',
+  'new-logins',
+];
 
 /** Adds the system key to the context if `--deputy` was given. */
 export const applyDeputyOption = async (

@@ -17,10 +17,10 @@ import { loadOrGenerateKeys, prepareNewNodeFiles } from '../../../cluster/files/
 import type { Administrator, LoginKeys } from '../../../cluster/files/nextMembership.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { planNewServer } from '../../../cluster/files/servers/newServer.ts';
-import { configuredServerNames } from '../../../cluster/files/servers/serverFile.ts';
-import { dealShares, thresholdAdvice } from '../../../cluster/files/tokenKey.ts';
+import { thresholdAdvice } from '../../../cluster/files/tokenKey.ts';
 import { secretFile } from '../../../cluster/files/write.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
+import { canWatchHandover, findShrinkObstacle } from '../../../cluster/membership/departure.ts';
 import { type Membership, openMembership } from '../../../cluster/membership/members.ts';
 import {
   findUndeliveredMembership,
@@ -32,7 +32,6 @@ import { generateNkey } from '../../../protocol/identity/identity.ts';
 import { toPublicMember } from '../../../protocol/material.ts';
 import { envelopeSchema } from '../../../protocol/membership/envelope.ts';
 import { decodeJoinRequest, isJoinRequest } from '../../../protocol/membership/joinRequest.ts';
-import { assertKeepsServer, validatorsWithServer } from '../../../protocol/membership/servers.ts';
 import {
   assertExtendsSnapshot,
   isSuccessor,
@@ -40,21 +39,31 @@ import {
   withoutMember,
   withRevokedMember,
 } from '../../../protocol/membership/successor.ts';
-import { type ExtensionField, MembershipError, type Snapshot } from '../../../protocol/membership/types.ts';
+import {
+  type ExtensionField,
+  MembershipError,
+  type Snapshot,
+  validatorNamesOf,
+} from '../../../protocol/membership/types.ts';
 import { isName, reservedNames } from '../../../protocol/roles.ts';
+import { defaultThreshold } from '../../../protocol/tokens/groupKey.ts';
 import type { Arguments } from '../../arguments.ts';
+import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { parseMacOption } from '../../manifest/values.ts';
-import { assertCanShrink, assertKeepsData, canWatchHandover, observeDeparture, watchHandover } from './departure.ts';
+import { applyDueSteps } from './apply.ts';
+import { assertKeepsData, observeDeparture } from './departure.ts';
+import { confirmAndApplyMembership } from './signedChange.ts';
 import {
   checkedSigningTime,
-  confirmAndApplyMembership,
   findOutdatedNodes,
   loadAdministrator,
+  observeThreshold,
+  planValidatorChange,
   rejectIfOutdated,
   signChange,
-} from './signedChange.ts';
+} from './signing.ts';
 
 /** Checks the name of a new member. ¶ @throws UsageError if the name is invalid, reserved or already in use */
 const assertNameAvailable = (name: string, { members }: Snapshot): void => {
@@ -80,6 +89,8 @@ const add = async (context: Context, args: Arguments<'membership'>): Promise<Exi
   const admin = loadAdministrator(context, args, membership);
   if (args.server !== undefined && (isJoinRequest(operand) || args.role === 'device'))
     context.output.warn('--server has no effect, because only validators run a nats-server');
+  if (args.threshold !== undefined && args.role !== 'validator')
+    throw new UsageError('--threshold applies only when you add a validator');
   const addNode = isJoinRequest(operand) ? addFromJoinRequest : addWithNewKeys;
   return addNode(context, membership, admin, { ...args, operand });
 };
@@ -126,10 +137,9 @@ const addWithNewKeys = async (context: Context, membership: Membership, admin: A
     addresses: server?.addresses ?? [],
   });
   if (role === 'validator') await rejectIfOutdated(membership, 'token_shares');
-  const tokenKey =
-    role === 'validator'
-      ? await dealShares(membership, change.members, context.random, { keepsRoutes: true })
-      : undefined;
+  const threshold = role === 'validator' ? await chooseThreshold(context, membership, args.threshold) : undefined;
+  const { plan, tokenKey } =
+    role === 'validator' ? await planValidatorChange(context, membership, { ...change, threshold }) : {};
   const nextMembership = signChange(context, membership, admin, change, { tokenKey });
   const node = { ...nodeKeys, groupShare: tokenKey?.shares.get(name) };
   const dir = clusterPaths(files.dir).node(name);
@@ -144,9 +154,25 @@ const addWithNewKeys = async (context: Context, membership: Membership, admin: A
       ...(isRemote ? [copyInstruction] : []),
       ...(thresholdHint === undefined ? [] : [`once ${name} is running: ${thresholdHint}`]),
     ],
+    followUp: plan && { admin, plan, newValidator: name },
     ...(!isRemote && { nodeToStart: { name, command: commandText(['node', dir]) } }),
     ...(signers && { notes: [`Tokens are now signed by ${signers.threshold} of ${signers.validators} validators.`] }),
   });
+};
+
+/** On a terminal, offers to raise a threshold of 1 once there are enough validators to tolerate a failure. */
+const chooseThreshold = async (context: Context, membership: Membership, requestedThreshold: number | undefined) => {
+  if (requestedThreshold === 1 || (await observeThreshold(membership)) !== 1) return requestedThreshold;
+  if (requestedThreshold !== undefined) {
+    await rejectIfOutdated(membership, 'storage');
+    return requestedThreshold;
+  }
+  const validatorCount = validatorNamesOf(membership.currentMembership.snapshot).length + 1;
+  const majority = defaultThreshold(validatorCount);
+  if (majority === 1 || context.globals.yes || context.stdin.isTTY !== true) return undefined;
+  if ((await findOutdatedNodes(membership, 'storage')).length > 0) return undefined;
+  const offer = `Any one validator can sign tokens alone. Require ${majority} of ${validatorCount} from now on?`;
+  return (await confirm(context, offer)) ? majority : undefined;
 };
 
 /**
@@ -213,18 +239,14 @@ const removeOrRevoke = async (
     );
   if (isRevoked) await assertStillMember(context, membership, name);
   const fields = (isRevoked ? withRevokedMember : withoutMember)(currentMembership.snapshot, name);
-  const configuredNames = configuredServerNames(files);
-  assertKeepsServer(configuredNames, currentMembership.snapshot, fields);
   const admin = loadAdministrator(context, args, membership);
   if (currentMembership.snapshot.members.every((member) => member.name !== name || member.role !== 'validator'))
     return confirmAndApplyMembership(context, membership, signChange(context, membership, admin, fields));
+  const { plan, tokenKey } = await planValidatorChange(context, membership, fields);
   const departure = await observeDeparture(context, membership, isRevoked ? 'revoke' : 'remove', name);
   assertKeepsData(context, departure, args.acceptLoss);
-  // A revoked validator is disconnected at once, while a removed one needs its routes to hand over its data.
-  const servingValidators = validatorsWithServer(currentMembership.snapshot, configuredNames);
-  const handsOver = !isRevoked && servingValidators.some((member) => member.name === name);
-  const isWatched = handsOver && canWatchHandover(departure);
-  if (isWatched) assertCanShrink(departure);
+  const obstacle = findShrinkObstacle(departure);
+  if (obstacle !== undefined) throw new UsageError(obstacle);
   // A departing validator keeps its share of the token signing key, so that key must be rotated.
   const outdatedNodes = (await findOutdatedNodes(membership, 'routes')).filter(
     (node) => node !== 'host' && node !== name,
@@ -236,10 +258,7 @@ const removeOrRevoke = async (
       next: [followUp],
     });
   }
-  const tokenKey = await dealShares(membership, fields.members, context.random, { keepsRoutes: handsOver });
   const signedMembership = signChange(context, membership, admin, fields, { tokenKey });
-  const isRemote = !isLoopback(hostAndPort(files.config.nats.url).host);
-  const nextSteps = handsOver && isRemote ? routeSecretSteps(name, files.dir, isWatched) : [];
   const lowerThreshold = commandFor(context, files.dir, ['mat', 'redeal', '--threshold', '1']);
   const needsBoth = tokenKey.threshold === 2 && tokenKey.shares.size === 2;
   const notes = needsBoth
@@ -247,16 +266,10 @@ const removeOrRevoke = async (
     : [];
   return confirmAndApplyMembership(context, membership, {
     ...signedMembership,
-    next: nextSteps,
     notes,
-    ...(isWatched && { watch: () => watchHandover(context, membership, signedMembership.snapshot, name) }),
+    followUp: { admin, plan, watchesHandover: plan.draining.length > 0 && canWatchHandover(departure) },
   });
 };
-
-const routeSecretSteps = (name: string, dir: string, isWatched: boolean): readonly string[] => [
-  ...(isWatched ? [] : [`keep ${name} running until a validator has logged jetstream_server_removed`]),
-  `${commandText(['mat', 'redeal', dir])}    # after the handover, because ${name} still knows the route secret`,
-];
 
 const removeMember = (context: Context, args: Arguments<'membership'>): Promise<ExitCode> =>
   removeOrRevoke(context, args, { isRevoked: false });
@@ -358,7 +371,7 @@ const handOverCluster = async (context: Context, args: Arguments<'membership'>):
     rollbackMembershipFile === undefined
       ? currentMembership.snapshot
       : readMembership(resolve(context.cwd, rollbackMembershipFile), files.config).snapshot;
-  const tokenKey = await dealShares(membership, members, context.random);
+  const { tokenKey } = await planValidatorChange(context, membership, { members, rotatesSecrets: true });
   const change = { members, revoked: revoked.slice(-revokedKeysMax) };
   const nextMembership = signChange(context, membership, admin, change, {
     isHandOver: true,
@@ -394,6 +407,7 @@ const warnAboutStaleHolderSignatures = async (context: Context): Promise<void> =
 
 export const changeActions = {
   add,
+  apply: applyDueSteps,
   remove: removeMember,
   revoke: revokeMember,
   push: pushSignedMembership,

@@ -14,7 +14,6 @@ import { prepareMovedServerFiles } from '../../../cluster/files/servers/movedSer
 import { type NewServer, planNewServer } from '../../../cluster/files/servers/newServer.ts';
 import { readServerFile } from '../../../cluster/files/servers/serverFile.ts';
 import { planServer } from '../../../cluster/files/servers/serverPlan.ts';
-import { dealShares } from '../../../cluster/files/tokenKey.ts';
 import type { PendingFile } from '../../../cluster/files/write.ts';
 import { type Membership, openMembership } from '../../../cluster/membership/members.ts';
 import { toPublicMember } from '../../../protocol/material.ts';
@@ -24,13 +23,8 @@ import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import type { ExitCode } from '../../exitCodes.ts';
 import { assertKeepsData, observeDeparture } from './departure.ts';
-import {
-  confirmAndApplyMembership,
-  loadAdministrator,
-  type MembershipChange,
-  rejectIfOutdated,
-  signChange,
-} from './signedChange.ts';
+import { confirmAndApplyMembership, type MembershipChange } from './signedChange.ts';
+import { loadAdministrator, planValidatorChange, rejectIfOutdated, signChange } from './signing.ts';
 
 /**
  * Rebuilds a node's directory. Its existing keys are reused if they are available, because the ledger identifies the
@@ -44,6 +38,7 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
   const member = getMemberByName(snapshot, args.node);
   const { addresses, mac, name, role } = member;
   if (role === 'client') throw new UsageError(`${name} is a client application, not a node`);
+  if (args.wait && role !== 'validator') throw new UsageError('--wait applies only when you replace a validator');
   const isRevoked = args.revoke;
   const nodeKeys = loadOrGenerateKeys(files, snapshot, { name, role, mac, hasNewKeys: isRevoked }, context.random);
   const relocation = await relocateServer(context, membership, member, args.server);
@@ -54,10 +49,7 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
   const updatedMember = { ...toPublicMember(nodeKeys), addresses: relocation?.server.addresses ?? addresses };
   const change = withUpdatedMember(snapshot, updatedMember, isRevoked);
   if (role === 'validator') await rejectIfOutdated(membership, isRevoked ? 'routes' : 'token_shares');
-  const tokenKey =
-    role === 'validator'
-      ? await dealShares(membership, change.members, context.random, { keepsRoutes: !isRevoked })
-      : undefined;
+  const { plan, tokenKey } = role === 'validator' ? await planValidatorChange(context, membership, change) : {};
   const signedMembership = signChange(context, membership, admin, change, { tokenKey });
   const node = { ...nodeKeys, groupShare: tokenKey?.shares.get(name) };
   const previousKeyFiles = preparePreviousKeyFiles(files, node, context.clock.now());
@@ -72,6 +64,7 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
   return confirmAndApplyMembership(context, membership, {
     ...signedMembership,
     drafts: [...pendingFiles, ...(relocation?.drafts(pendingFiles) ?? [])],
+    followUp: plan && { admin, plan, newValidator: name, waits: args.wait },
     ...nextSteps(
       membership,
       name,

@@ -1,110 +1,23 @@
-/** The steps common to all membership changes: sign, show the difference, confirm, distribute and report the result. */
+/** The steps common to all signed membership changes: show the plan, confirm, distribute and report the result. */
 
-import { resolve } from 'node:path';
-import { callerName } from '../../../cluster/connect.ts';
-import { UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths } from '../../../cluster/files/clusterFiles.ts';
-import {
-  type Administrator,
-  readAdministrator,
-  type SignedMembership,
-  signNextMembership,
-} from '../../../cluster/files/nextMembership.ts';
+import type { SignedMembership } from '../../../cluster/files/nextMembership.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
-import { listOutdatedNodes, type PushResult, signingTime } from '../../../cluster/membership/heldMembership.ts';
+import type { PushResult } from '../../../cluster/membership/heldMembership.ts';
 import { type Membership, type ReplaceResult, replaceMembership } from '../../../cluster/membership/members.ts';
 import { pushCommandWords } from '../../../cluster/membership/undelivered.ts';
-import { formatClockOffset, problemSentences } from '../../../cluster/status/view.ts';
+import { formatNameList, problemSentences } from '../../../cluster/status/view.ts';
 import { equalBytes } from '../../../protocol/crypto.ts';
-import { IsochronError } from '../../../protocol/errors.ts';
-import { changeNeedsRecovery } from '../../../protocol/ledger/recovery.ts';
+import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
+import type { ChangePlan } from '../../../protocol/membership/plan.ts';
 import { diffMemberships, type MembershipDiff } from '../../../protocol/membership/successor.ts';
-import type { ExtensionField, Snapshot, SnapshotFields } from '../../../protocol/membership/types.ts';
-import { issuerClockSkewMs } from '../../../protocol/membership/verify.ts';
-import type { Arguments } from '../../arguments.ts';
+import type { Snapshot } from '../../../protocol/membership/types.ts';
 import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { formatCount } from '../../render/text.ts';
+import { type FollowUp, finishChange } from './finish.ts';
 import { isRevocation, revocationWarnings } from './revocationWarnings.ts';
-
-/**
- * Returns the validators whose release is too old to support this membership field. The list includes `host` if the
- * `isochron up` process is too old as well.
- */
-export const findOutdatedNodes = async (
-  { connection, currentMembership }: Membership,
-  changedField: ExtensionField,
-): Promise<readonly string[]> =>
-  connection === undefined ? [] : listOutdatedNodes(connection.bus, currentMembership, callerName(), changedField);
-
-/** @throws UsageError while nodes are running that cannot apply the change */
-export const rejectIfOutdated = async (membership: Membership, changedField: ExtensionField): Promise<void> => {
-  const outdatedNodes = await findOutdatedNodes(membership, changedField);
-  if (outdatedNodes.length === 0) return;
-  throw new UsageError(
-    `${outdatedNodes.join(', ')}: restart with this version first; an earlier version ${incompatibilityTextByField[changedField]}`,
-  );
-};
-
-/**
- * For each membership field, the consequence for a node that is too old to support it. Release 0.3 added `logins` and
- * `token_shares`, release 0.4 added `routes`, and release 0.7 added `revocation`.
- */
-const incompatibilityTextByField: Readonly<Record<ExtensionField, string>> = {
-  logins: 'would not accept the new operator and viewer keys',
-  token_shares: 'would not find its new share of the token key',
-  routes: 'would not find the new nats-server route secret',
-  revocation: 'would keep accepting the keys and tokens of a revoked member until they expire',
-  host_login: 'would keep accepting the old keys/host.nk',
-  storage: 'would not move the stored data',
-};
-
-const clockOffText = (localMs: number, referenceMs: number, reference: string): string =>
-  `this machine's clock reads ${new Date(localMs).toISOString().slice(0, 16)} UTC, ${formatClockOffset(localMs - referenceMs)} ${reference}`;
-
-/**
- * Returns the signing time in Unix ms, and tells the user if the local clock disagrees with the cluster.
- * @throws IsochronError with the code `CLOCK_OFF` if no outage can explain the difference
- */
-export const checkedSigningTime = (
-  { clock, output }: Context,
-  { currentMembership, time: clusterTime }: Membership,
-): number => {
-  const localMs = clock.now();
-  const nowMs = signingTime(localMs, clusterTime);
-  const isClockOff = Math.abs(localMs - nowMs) > issuerClockSkewMs;
-  if (isClockOff && clusterTime?.isUninterrupted) {
-    const message = clockOffText(localMs, nowMs, 'the cluster; nothing was signed. Set the clock, then try again');
-    throw new IsochronError('CLOCK_OFF', 409, message, { details: { offMs: localMs - nowMs } });
-  }
-  if (isClockOff) output.message(clockOffText(localMs, nowMs, 'the cluster time; the change is dated in cluster time'));
-  const lastIssuedAtMs = Number(currentMembership.snapshot.issuedAtNs / 1_000_000n);
-  if (clusterTime === undefined && lastIssuedAtMs > nowMs + issuerClockSkewMs)
-    output.message(clockOffText(localMs, lastIssuedAtMs, 'the last membership change'));
-  return nowMs;
-};
-
-export const signChange = (
-  context: Context,
-  membership: Membership,
-  admin: Administrator,
-  change: Partial<SnapshotFields>,
-  extraOptions: Partial<
-    Pick<Parameters<typeof signNextMembership>[0], 'isHandOver' | 'people' | 'settings' | 'tokenKey'>
-  > = {},
-): SignedMembership => {
-  const { files, currentMembership } = membership;
-  return signNextMembership(
-    { files, currentMembership, admin, nowMs: checkedSigningTime(context, membership), ...extraOptions },
-    change,
-  );
-};
-
-export interface ChangeOutcome {
-  readonly isComplete: boolean;
-  readonly text: string;
-}
 
 /** A signed membership that replaces the current one. */
 export interface MembershipChange extends SignedMembership {
@@ -116,18 +29,9 @@ export interface MembershipChange extends SignedMembership {
   readonly notes?: readonly string[];
   /** A final line that describes what happens automatically. */
   readonly closingLine?: string;
-  /** Waits for the effect of the change once it has been delivered. The command fails if that is incomplete. */
-  readonly watch?: () => Promise<ChangeOutcome>;
+  /** It is set for a change of the validators. */
+  readonly followUp?: FollowUp | undefined;
 }
-
-export const loadAdministrator = (
-  { cwd }: Context,
-  args: Partial<Pick<Arguments<'membership'>, 'adminKey'>>,
-  { files }: Membership,
-): Administrator => {
-  const keyFile = args.adminKey;
-  return readAdministrator(keyFile === undefined ? clusterPaths(files.dir).key('admin') : resolve(cwd, keyFile));
-};
 
 const formatDifference = ({
   added,
@@ -153,11 +57,28 @@ const adminLines = (before: Snapshot, after: Snapshot): readonly string[] => {
   return [`  ~ signed by ${after.issuerPeerId}${isHandOver ? '; all earlier administrator keys become invalid' : ''}`];
 };
 
-const recoveryLines = (context: Context, dir: string, before: Snapshot, after: Snapshot): readonly string[] => {
-  if (!changeNeedsRecovery(before, after)) return [];
-  return [
-    `When every validator is running, resume the ledger with: ${commandFor(context, dir, ['ledger', 'recover'])}`,
-  ];
+const planLines = ({ draining, needsLedgerRecovery, secrets }: ChangePlan): readonly string[] => [
+  ...(secrets && secrets.threshold !== secrets.thresholdBefore
+    ? [`  ~ the token threshold: ${secrets.threshold}`]
+    : []),
+  ...(secrets?.keepsRouteSecret === false ? ['  ~ the route secret of the nats-servers'] : []),
+  ...draining.map((name) => `  then: move the stored data off ${name}`),
+  ...(needsLedgerRecovery ? ['  then: authorise the current validators to continue the ledger'] : []),
+  ...(secrets?.formerHolders.length ? ['  then: replace the route secret of the nats-servers'] : []),
+];
+
+/** Explains how absent members find the cluster again after a validator's address has gone. */
+const lostAddressLines = (dir: string, before: Snapshot, after: Snapshot, absentNames: readonly string[]) => {
+  const urlsOf = ({ members }: Snapshot) => members.flatMap(({ addresses }) => addresses.flatMap(toServerUrls));
+  const remainingUrls = urlsOf(before).filter((url) => urlsOf(after).includes(url));
+  if (absentNames.length === 0 || remainingUrls.length === urlsOf(before).length) return undefined;
+  const names = formatNameList(absentNames);
+  const remedy = `copy ${clusterPaths(dir).membership} into its node directory, and restart it`;
+  return remainingUrls.length === 0
+    ? [`  No remaining address is known to ${names}. For each node, ${remedy}.`]
+    : [
+        `  ${names} can return only through ${remainingUrls.join(' or ')}. If a node was already off before that address was assigned, ${remedy}.`,
+      ];
 };
 
 /** Shows the difference, asks for confirmation, writes the files and sends the membership to all nodes. */
@@ -169,9 +90,15 @@ export const confirmAndApplyMembership = async (
   const { output } = context;
   const { connection, files, currentMembership } = membership;
   const difference = diffMemberships(currentMembership.snapshot, change.snapshot);
-  const lines = [...formatDifference(difference), ...adminLines(currentMembership.snapshot, change.snapshot)];
+  const lines = [
+    ...formatDifference(difference),
+    ...adminLines(currentMembership.snapshot, change.snapshot),
+    ...(change.followUp ? planLines(change.followUp.plan) : []),
+  ];
   const { seq } = change.snapshot;
-  const shownLines = lines.length === 0 ? ['  no changes to the members'] : lines;
+  const isResent = equalBytes(currentMembership.snapshot.hash, change.snapshot.hash);
+  const unchangedLine = isResent ? '  already saved; it will be sent to the nodes' : '  no changes to the members';
+  const shownLines = lines.length === 0 ? [unchangedLine] : lines;
   output.message([`Membership version ${seq} of cluster ${files.config.cluster}:`, ...shownLines].join('\n'));
   if (!(await confirm(context, 'Replace the membership?'))) {
     output.message('cancelled; nothing was changed');
@@ -191,23 +118,28 @@ export const confirmAndApplyMembership = async (
     ({ node, error }) => error === null || !isUnreachable(error) || !departingNodes.has(node),
   );
   const isRunning = connection !== undefined;
-  const outcome = isUndelivered ? undefined : await change.watch?.();
-  if (outcome?.isComplete === false) output.warn(outcome.text);
+  const nextLines = nextStepLines(
+    { ...change, next: [...(change.next ?? []), ...(needsManualServerReload ? [serverHint(files.dir)] : [])] },
+    hasHost,
+  ).map((line) => output.rewriteCommands(line));
+  const waits = change.followUp?.waits === true;
+  if (waits) output.message(nextLines.join('\n'));
+  const outcome = await finishChange(context, { ...membership, currentMembership: change }, change.followUp, result);
+  const absentNames = reportedResults.flatMap(({ error, node }) =>
+    error !== null && isUnreachable(error) && !difference.changed.some(({ name }) => name === node) ? node : [],
+  );
+  const returnLines = lostAddressLines(files.dir, currentMembership.snapshot, change.snapshot, absentNames);
   output.result(
     { cluster: files.config.cluster, seq, running: isRunning, ...names, nodes: pushResultsJson(pushResults) },
     () =>
       [
-        ...pushResultLines({ nodes: reportedResults, isUndelivered }, isRunning),
-        ...(outcome?.isComplete ? [outcome.text] : []),
+        ...pushResultLines({ nodes: reportedResults, isUndelivered }, isRunning, returnLines),
         ...(change.notes ?? []),
-        ...nextStepLines(
-          { ...change, next: [...(change.next ?? []), ...(needsManualServerReload ? [serverHint(files.dir)] : [])] },
-          hasHost,
-        ).map((line) => output.rewriteCommands(line)),
-        ...recoveryLines(context, files.dir, currentMembership.snapshot, change.snapshot),
+        ...(waits ? [] : nextLines),
+        ...outcome.lines,
       ].join('\n'),
   );
-  return outcome?.isComplete === false ? exitCodes.failure : exitCode;
+  return outcome.hasFailed ? exitCodes.failure : exitCode;
 };
 
 /**
@@ -237,9 +169,10 @@ export const pushResultsJson = (pushResults: readonly PushResult[]) =>
 export const pushResultLines = (
   { isUndelivered, nodes: pushResults }: Pick<ReplaceResult, 'isUndelivered' | 'nodes'>,
   isRunning: boolean,
+  returnLines: readonly string[] = ['  Unreachable nodes will fetch it from the others when they reconnect.'],
 ): readonly string[] => [
   isUndelivered ? 'No node has confirmed the new membership.' : resultLine(pushResults, isRunning),
-  ...pushProblemLines(pushResults, isUndelivered),
+  ...pushProblemLines(pushResults, isUndelivered ? [] : returnLines),
 ];
 
 /**
@@ -259,15 +192,13 @@ const resultLine = (pushResults: readonly PushResult[], isRunning: boolean): str
   return `${updatedCount} of ${formatCount(pushResults.length, 'node')} have the new membership.`;
 };
 
-const pushProblemLines = (pushResults: readonly PushResult[], isUndelivered: boolean): readonly string[] => {
+const pushProblemLines = (pushResults: readonly PushResult[], returnLines: readonly string[]): readonly string[] => {
   const unreachable = pushResults.flatMap(({ node, error }) =>
     error !== null && isUnreachable(error) ? [{ name: node, problem: `${node} is not responding` }] : [],
   );
   return [
     ...problemSentences(unreachable).map((problem) => `  ${problem}`),
-    ...(unreachable.length === 0 || isUndelivered
-      ? []
-      : ['  Unreachable nodes will fetch it from the others when they reconnect.']),
+    ...(unreachable.length === 0 ? [] : returnLines),
     ...pushResults.flatMap(({ node, error }) =>
       error === null || isUnreachable(error) ? [] : `  ${node}: ${error.message}`,
     ),

@@ -21,21 +21,26 @@ interface ClusterDirectory {
   readonly config: { readonly cluster: string; readonly systemKey: string; readonly nats: ServerUrls };
 }
 
+/** Returns the URLs of a validator's server. `isochron.json` counts only for a validator that `init` created. */
+export const serverUrlsOf = (
+  { addresses, name, rank }: Member,
+  { servers = [], url: mainUrl }: ServerUrls,
+): readonly string[] => {
+  const index = initialValidatorNames(servers.length).indexOf(name);
+  // A connection uses TLS for either all of its servers or none.
+  const listedUrls = addresses
+    .flatMap(toServerUrls)
+    .filter((url) => url.startsWith('tls:') === mainUrl.startsWith('tls:'));
+  // A validator gets a new rank when it is added again or replaced, which may have happened at another address.
+  const hasOriginalRank = rank === undefined || rank === index + 1;
+  const configuredUrl = servers[index];
+  return configuredUrl !== undefined && (hasOriginalRank || listedUrls.length === 0) ? [configuredUrl] : listedUrls;
+};
+
 export const readCurrentServers = (directory: ClusterDirectory): ServerUrls => {
   const { servers: configuredUrls, url: mainUrl } = directory.config.nats;
   if (configuredUrls === undefined) return { url: mainUrl };
-  const originalNames = initialValidatorNames(configuredUrls.length);
-  // A connection uses TLS for either all of its servers or none.
-  const hasSameScheme = (url: string): boolean => url.startsWith('tls:') === mainUrl.startsWith('tls:');
-  const urlsOf = ({ addresses, name, rank }: Member): readonly string[] => {
-    const index = originalNames.indexOf(name);
-    const listedUrls = addresses.flatMap(toServerUrls).filter(hasSameScheme);
-    // A validator gets a new rank when it is added again or replaced, which may have happened at another address.
-    const hasOriginalRank = rank === undefined || rank === index + 1;
-    const configuredUrl = configuredUrls[index];
-    return configuredUrl !== undefined && (hasOriginalRank || listedUrls.length === 0) ? [configuredUrl] : listedUrls;
-  };
-  const memberUrls = readValidators(directory).flatMap(urlsOf);
+  const memberUrls = readValidators(directory).flatMap((member) => serverUrlsOf(member, directory.config.nats));
   const urls = memberUrls.length > 0 ? memberUrls : configuredUrls;
   const isMainUrlOutdated = configuredUrls.includes(mainUrl) && !urls.includes(mainUrl);
   const firstUrl = isMainUrlOutdated ? (urls[0] ?? mainUrl) : mainUrl;

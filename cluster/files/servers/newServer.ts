@@ -5,7 +5,6 @@
 
 import { existsSync } from 'node:fs';
 import { isLoopback } from '../../../bus/nats/servers.ts';
-import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
 import type { Random } from '../../../runtime/world/world.ts';
 import { UsageError } from '../../errors.ts';
@@ -16,6 +15,7 @@ import { nodePaths, tlsFiles } from '../nodeFiles.ts';
 import type { PendingFile } from '../write.ts';
 import { defaultRoutePort, hostAndPort } from './addresses.ts';
 import { issueAddedServerCertificate } from './certificateFiles.ts';
+import { serverUrlsOf } from './currentServers.ts';
 import {
   initialValidatorNames,
   type KnownServer,
@@ -87,8 +87,7 @@ export const planNewServer = async (
 /** Returns the existing server URL of a member whose directory is missing here. */
 const urlOfMissingNode = ({ config }: ClusterFiles, members: Snapshot['members'], name: string): string | undefined => {
   const member = members.find((candidate) => candidate.name === name);
-  const index = initialValidatorNames(config.nats.servers?.length ?? 0).indexOf(name);
-  return member && (member.addresses.flatMap(toServerUrls)[0] ?? config.nats.servers?.[index]);
+  return member && serverUrlsOf(member, config.nats)[0];
 };
 
 /** Picks a free port if the other servers are on this machine. */

@@ -2,6 +2,7 @@
  * Runs the nats-servers of `isochron up` under `host`, its root supervisor: one per validator, or a single server for
  * the whole cluster. A server restarts on the same ports, so that its clients can reconnect.
  */
+
 import type { ServerConfig } from '../../../bus/nats/serverConfig.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
 import type { ChildDefinition } from '../../../runtime/supervisor/tree.ts';
@@ -25,10 +26,10 @@ import {
 import { natsServerName } from '../../status/view.ts';
 import type { HostSeedSelector } from '../hostKey.ts';
 import type { LogFiles } from '../logFiles.ts';
-import { JetStreamServers } from './jetStreamServers.ts';
-import { type ManagedServer, startNatsServer } from './natsServer.ts';
+import type { ManagedServer } from './natsServer.ts';
+import { HostedServer, ServerHost } from './serverHost.ts';
 import { withServerIdentity } from './serverIdentity.ts';
-import { parseLogLine, validatorServerConfig } from './supervisedServer.ts';
+import { validatorServerConfig } from './supervisedServer.ts';
 
 export interface ServerPlan {
   /** The server's id among the children of `host`. */
@@ -40,6 +41,7 @@ export interface ServerPlan {
   /** The URL from the configuration. */
   readonly url: string;
   readonly config: ServerConfig;
+  readonly membership: Snapshot;
 }
 
 /** Lists the servers that `up` must run. */
@@ -53,6 +55,7 @@ export const planServers = (loadedCluster: LoadedCluster): readonly ServerPlan[]
         id: natsServerName,
         directory: loadedCluster.dir,
         url: loadedCluster.config.nats.url,
+        membership: loadedCluster.snapshot,
         config: withHostKey(singleServerConfig(loadedCluster, loadedCluster.users, undefined), loadedCluster.hostSeed),
       },
     ];
@@ -68,7 +71,7 @@ const planValidatorServer = (
   const file = node.config.nats.servers && readServerFile(node.dir);
   if (file === undefined) return undefined;
   const config = withHostKey(validatorServerConfig(node, file, node.snapshot, hostSeed), hostSeed);
-  return { id, validator: node.config.name, directory: node.dir, url: file.url, config };
+  return { id, validator: node.config.name, directory: node.dir, url: file.url, config, membership: node.snapshot };
 };
 
 /** A running server, with a function that restarts it on the same ports. */
@@ -76,12 +79,9 @@ export interface StartedServer extends ServerPlan {
   /** The server's first process, which was started before its supervisor. */
   readonly firstIncarnation: ManagedServer;
   readonly restart: () => Promise<ManagedServer>;
-  /** Makes the running server reload its current configuration. */
-  readonly refresh: ManagedServer['refresh'];
-  /**
-   * Allows only the members and operators of this membership to connect. The restriction also applies after a restart.
-   */
-  readonly applyMembership: (membership: Snapshot, hostSeed: string, routeSecret?: string) => void;
+  readonly hosted: HostedServer;
+  /** Sets the membership and the secrets from which the server's configuration is built. */
+  readonly setMembership: (membership: Snapshot, hostSeed: string, routeSecret?: string) => void;
 }
 
 /**
@@ -97,35 +97,19 @@ export const startServers = async (
     plans.map(async (plan) => {
       const log = logs.get(plan.id);
       let { config } = plan;
-      let runningServer: ManagedServer | undefined;
-      const restart = async (): Promise<ManagedServer> => {
-        const onLog = (line: string): void => {
-          const { level, text } = parseLogLine(line);
-          log.writeEntry(level, 'server_log', { line: text });
-        };
-        runningServer = await startNatsServer({ ...plan, config, clock, onLog });
-        // Reloads the configuration, because the membership may have changed while the server was starting.
-        runningServer.reload(config);
-        return runningServer;
-      };
-      const firstIncarnation = await restart();
-      const applyMembership = (membership: Snapshot, hostSeed: string, routeSecret?: string): void => {
-        config = withHostKey(withMembership(config, membership, routeSecret), hostSeed);
-        config = withServerIdentity(config, membership);
-        runningServer?.reload(config);
-      };
-      // With TLS, clients must use the name in the server's certificate instead of its listen address.
-      return {
+      let { membership } = plan;
+      const hosted = new HostedServer({
         ...plan,
-        get config() {
-          return config;
-        },
-        url: plan.url.startsWith('tls://') ? plan.url : firstIncarnation.url,
-        firstIncarnation,
-        restart,
-        refresh: () => runningServer?.refresh(),
-        applyMembership,
+        clock,
+        buildConfig: () => withServerIdentity(config, membership),
+        onLog: ({ level, text }) => log.writeEntry(level, 'server_log', { line: text }),
+      });
+      const firstIncarnation = await hosted.start();
+      const setMembership = (snapshot: Snapshot, hostSeed: string, routeSecret?: string): void => {
+        config = withHostKey(withMembership(config, snapshot, routeSecret), hostSeed);
+        membership = snapshot;
       };
+      return { ...plan, url: hosted.url, firstIncarnation, hosted, restart: () => hosted.start(), setMembership };
     }),
   );
   const servers = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
@@ -167,12 +151,15 @@ export const manageServers = (
   system: System,
 ) => {
   const servers = new Set(initialServers);
+  const serverHost = new ServerHost();
+  for (const { hosted } of servers) serverHost.servers.add(hosted);
   const findServer = (validator: string): StartedServer | undefined =>
     [...servers].find(({ config }) => config.routes?.server === validator);
   const removeServer = async (validator: string): Promise<void> => {
     const server = findServer(validator);
     if (server === undefined) return;
     servers.delete(server);
+    serverHost.servers.delete(server.hosted);
     const host = system.supervisor('host');
     await new Promise<void>((resolve) => {
       host.command('command.stop', server.id, ({ type }) => {
@@ -182,9 +169,8 @@ export const manageServers = (
     });
   };
   let { hostSeed, snapshot: membership } = loadedCluster;
-  const startJetStream = () =>
-    JetStreamServers.start({
-      ownServers: () => [...servers],
+  const manageStorage = (): void =>
+    serverHost.manageStorage({
       cluster: loadedCluster.config.cluster,
       configuredNames: configuredServerNames(loadedCluster),
       nodesDirectory: clusterPaths(loadedCluster.dir).nodes,
@@ -195,29 +181,24 @@ export const manageServers = (
       hostSeed,
       storeSeed: hostStoreKey(hostSeed).seed,
       onRemoved: (validator) => void removeServer(validator),
-      onRenamed: (validator) =>
-        findServer(validator)?.applyMembership(
-          membership,
-          hostSeed,
-          membershipRouteSecret(loadedCluster.dir, membership),
-        ),
     });
   const startMonitor = () => monitorRoutes({ ...loadedCluster, hostSeed }, servers, () => membership, system, clock);
-  let jetStream = startJetStream();
+  manageStorage();
   let routesMonitor = startMonitor();
-  const stop = () => Promise.all([routesMonitor.close(), jetStream?.stop()]);
+  const stop = () => Promise.all([routesMonitor.close(), serverHost.stop()]);
   const updateMembership = (snapshot: Snapshot): void => {
     membership = snapshot;
     if (selectHostSeed(snapshot) !== hostSeed) {
       hostSeed = selectHostSeed(snapshot);
       switchHostSeed(hostSeed);
       // Both log in with keys that are derived from the host key.
-      void stop();
-      [jetStream, routesMonitor] = [startJetStream(), startMonitor()];
+      void routesMonitor.close();
+      routesMonitor = startMonitor();
+      manageStorage();
     }
     const routeSecret = membershipRouteSecret(loadedCluster.dir, snapshot);
-    for (const { applyMembership } of servers) applyMembership(snapshot, hostSeed, routeSecret);
-    jetStream?.updateMembership(snapshot);
+    for (const { setMembership } of servers) setMembership(snapshot, hostSeed, routeSecret);
+    serverHost.follow(snapshot);
   };
   /** Starts or restarts the server of a validator that has joined, if that validator has one. */
   const startServer = async (node: NodeFiles): Promise<void> => {
@@ -231,10 +212,11 @@ export const manageServers = (
     if (plan === undefined) return;
     for (const server of await startServers([plan], logs, clock)) {
       servers.add(server);
+      serverHost.servers.add(server.hosted);
       system.supervisor('host').add(defineChild(server));
     }
   };
-  const checks = () => [...routesMonitor.checks(), ...(jetStream?.checks() ?? [])];
+  const checks = () => [...routesMonitor.checks(), ...serverHost.checks()];
   return { updateMembership, startServer, stop, checks };
 };
 

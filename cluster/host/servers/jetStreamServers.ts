@@ -42,7 +42,7 @@ const graceMs = 10_000;
 /** A warning is logged each time that a change of peers has been pending for this many ms. */
 const slowChangeMs = 120_000;
 
-interface JetStreamServersOptions extends JetStreamAdminOptions {
+export interface JetStreamServersOptions extends JetStreamAdminOptions {
   /** Returns the servers that this process currently runs. */
   readonly ownServers: () => readonly OwnedServer[];
   readonly configuredNames: readonly string[];

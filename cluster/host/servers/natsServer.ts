@@ -20,7 +20,7 @@ import { systemCodeOf } from '../../errors.ts';
 import { secretFile, writeFileAtomic } from '../../files/write.ts';
 import { findNatsServer } from '../../install/findNatsServer.ts';
 import { DiskRecovery } from './diskRecovery.ts';
-import { renderNatsConf, ServerReloader } from './serverReloader.ts';
+import { type ReloadStatus, renderNatsConf, ServerReloader } from './serverReloader.ts';
 
 /** The startup timeout. JetStream needs several seconds to recover a full store. */
 const startTimeoutMs = 15_000;
@@ -54,6 +54,8 @@ export interface ManagedServer {
   readonly exited: Promise<ExitReason>;
   /** Applies a new configuration. Only the connections of removed users are closed. */
   reload(config: ServerConfig): void;
+  /** Returns undefined after the server has exited. */
+  reloadStatus(): ReloadStatus | undefined;
   /** Reloads the current configuration. */
   refresh(): void;
   /** Sends SIGTERM, followed by SIGKILL after 5 s. Resolves when the server has exited. */
@@ -80,8 +82,10 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
     options.onLog?.('nats-server: restarting, because JetStream has stopped and the disk accepts writes again');
     void serverProcess.stop();
   });
+  let reloader: ServerReloader | undefined;
   const onLog = (line: string): void => {
     diskRecovery.onLogLine(line);
+    reloader?.onLogLine(line);
     options.onLog?.(line);
   };
   const serverProcess = new WatchedProcess(binary, ['-c', configFile], { ...options, onLog });
@@ -97,17 +101,18 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
       }
       return sendSignal(listeningServer.pid, 'SIGHUP');
     };
-    const reloader = new ServerReloader(options.clock, config, applyConfig);
+    reloader = new ServerReloader(options.clock, config, applyConfig);
     let hasExited = false;
     void serverProcess.exited.then(() => {
       hasExited = true;
-      reloader.stop();
+      reloader?.stop();
+      reloader = undefined;
     });
     const fixedSettings = describeFixedSettings(typeof config === 'string' ? {} : config);
     const reload = (newConfig: ServerConfig): void => {
       // Skip the reload after an exit: a new server may be using the configuration file, and the PID may be reused.
       if (hasExited) return;
-      if (describeFixedSettings(newConfig) === fixedSettings) reloader.scheduleReload(newConfig);
+      if (describeFixedSettings(newConfig) === fixedSettings) reloader?.scheduleReload(newConfig);
       else void serverProcess.stop();
     };
     const refresh = (): void => {
@@ -118,6 +123,7 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
       configFile,
       exited: serverProcess.exited,
       reload,
+      reloadStatus: () => reloader?.status,
       refresh,
       stop: () => serverProcess.stop(),
     };

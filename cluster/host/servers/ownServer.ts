@@ -9,7 +9,7 @@ import { membersFact } from '../../../actors/facts.ts';
 import { currentSnapshot } from '../../../actors/membership/currentSnapshot.ts';
 import type { NodeWorld } from '../../../actors/world.ts';
 import { BusOptionError, NatsServerMissingError, PortInUseError } from '../../../bus/errors.ts';
-import { type ServerConfig, serverName } from '../../../bus/nats/serverConfig.ts';
+import { serverName } from '../../../bus/nats/serverConfig.ts';
 import type { HealthCheck } from '../../../protocol/health.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
@@ -31,11 +31,11 @@ import {
 import { writeFileAtomic } from '../../files/write.ts';
 import { natsServerName } from '../../status/view.ts';
 import { hostRestartBudget } from '../hostSystem.ts';
-import { JetStreamServers } from './jetStreamServers.ts';
-import { type ManagedServer, startNatsServer } from './natsServer.ts';
+import type { ManagedServer } from './natsServer.ts';
 import { isPortFree } from './ports.ts';
+import { HostedServer, ServerHost } from './serverHost.ts';
 import { probeServerInfo } from './serverInfo.ts';
-import { defineNatsProcess, parseLogLine, validatorServerConfig } from './supervisedServer.ts';
+import { defineNatsProcess, validatorServerConfig } from './supervisedServer.ts';
 
 /** The interval between checks for a free port, in ms. */
 const pollMs = 1_000;
@@ -65,7 +65,8 @@ export class OwnServer {
   #waitAbort = new AbortController();
   readonly #firstAttempt: Promise<void>;
   #log: Log | undefined;
-  #jetStream: JetStreamServers | undefined;
+  readonly #host = new ServerHost();
+  readonly #hostedServer: HostedServer;
   #isClosed = false;
 
   private constructor(files: NodeFiles, file: ServerJson, clock: Clock) {
@@ -73,6 +74,14 @@ export class OwnServer {
     this.#serverJson = file;
     this.#clock = clock;
     this.#snapshot = files.snapshot;
+    this.#hostedServer = new HostedServer({
+      directory: files.dir,
+      url: file.url,
+      clock,
+      buildConfig: () => validatorServerConfig(files, this.#serverJson, this.#snapshot, files.natsSeed),
+      onLog: ({ level, text }) => (this.#log as UncheckedLog | undefined)?.[level]('server_log', { line: text }),
+    });
+    this.#host.servers.add(this.#hostedServer);
     let resolveFirstAttempt = (): void => undefined;
     this.#firstAttempt = new Promise((resolve) => {
       resolveFirstAttempt = resolve;
@@ -99,7 +108,7 @@ export class OwnServer {
   }
 
   checks(): readonly HealthCheck[] {
-    return this.#jetStream?.checks() ?? [];
+    return this.#host.checks();
   }
 
   get url(): string {
@@ -116,7 +125,7 @@ export class OwnServer {
   async stop(): Promise<void> {
     this.#isClosed = true;
     this.#waitAbort.abort();
-    await this.#jetStream?.stop();
+    await this.#host.stop();
     // A server that failed to start needs no stopping.
     const server = await this.#server.catch(() => undefined);
     await server?.stop();
@@ -155,17 +164,8 @@ export class OwnServer {
       this.#snapshot = membership.snapshot;
       if (membership.snapshot.seq > this.#files.snapshot.seq) this.#warnOutdatedConfig();
       this.#updateServerFile();
-      this.#jetStream?.updateMembership(membership.snapshot);
-      this.#reload();
+      this.#host.follow(membership.snapshot);
     });
-  }
-
-  #reload(): void {
-    // The server's supervisor reports a failed start, and the restart uses the new configuration.
-    void this.#server.then(
-      (server) => server.reload(this.#buildConfig()),
-      () => undefined,
-    );
   }
 
   /**
@@ -187,16 +187,9 @@ export class OwnServer {
       memberSeed,
       natsSeed,
     } = this.#files;
-    // A server that failed to start needs no refresh.
-    const refresh = (): void =>
-      void this.#server.then(
-        (server) => server.refresh(),
-        () => undefined,
-      );
     const startManaging = (): void => {
       if (this.#isClosed) return;
-      this.#jetStream = JetStreamServers.start({
-        ownServers: () => [{ directory, url: this.#serverJson.url, config: this.#buildConfig(), refresh }],
+      this.#host.manageStorage({
         cluster,
         configuredNames: configuredServerNames(this.#files),
         snapshot: this.#snapshot,
@@ -205,7 +198,6 @@ export class OwnServer {
         tls: resolveTlsFiles(directory, nats.tls),
         hostSeed: natsSeed,
         storeSeed: memberSeed,
-        onRenamed: () => this.#reload(),
       });
     };
     void this.#server.then(startManaging, () => undefined);
@@ -235,7 +227,7 @@ export class OwnServer {
     const { signal } = this.#waitAbort;
     for (;;) {
       try {
-        const server = await this.#startNow();
+        const server = await this.#hostedServer.start();
         if (this.#unavailability !== undefined) this.#log?.info('nats_server_started', { url: this.#serverJson.url });
         this.#unavailability = undefined;
         return server;
@@ -266,21 +258,5 @@ export class OwnServer {
     const [, host = '', port] = /^\[?(.*?)\]?:(\d+)$/.exec(String(error.details.address)) ?? [];
     do await sleepUnlessAborted(this.#clock, this.#unavailability?.isExternal ? slowPollMs : pollMs, signal);
     while (!signal.aborted && !(await isPortFree(Number(port), host)));
-  }
-
-  #startNow(): Promise<ManagedServer> {
-    return startNatsServer({
-      directory: this.#files.dir,
-      config: this.#buildConfig(),
-      clock: this.#clock,
-      onLog: (line) => {
-        const { level, text } = parseLogLine(line);
-        (this.#log as UncheckedLog | undefined)?.[level]('server_log', { line: text });
-      },
-    });
-  }
-
-  #buildConfig(): ServerConfig {
-    return validatorServerConfig(this.#files, this.#serverJson, this.#snapshot, this.#files.natsSeed);
   }
 }

@@ -2,8 +2,10 @@
  * Applies configuration changes to a running nats-server. Reloads are debounced and retried. After some changes, the
  * server also renews its routes (its connections to the other servers), to work around lost subscriptions.
  */
+
 import { existsSync, readFileSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
+import { isDeepStrictEqual } from 'node:util';
 import { natsConfig, type ServerConfig } from '../../../bus/nats/serverConfig.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import { sha256 } from '../../../protocol/crypto.ts';
@@ -78,11 +80,21 @@ const withoutPeerRoutes = (config: ServerConfig): ServerConfig => {
   return { ...config, routes: { ...routes, others: [address] } };
 };
 
+export interface ReloadStatus {
+  /** Whether the server has yet to confirm the newest configuration. */
+  readonly isPending: boolean;
+  /** Why the last reload failed, until one succeeds. */
+  readonly failure: string | undefined;
+}
+
 export class ServerReloader {
   /** Replaces the configuration of the running server. Returns false if that must be retried. */
   readonly #applyConfig: (text: string) => boolean;
   #configText: string;
   #config: ServerConfig | undefined;
+  #isScheduled = false;
+  #isUnconfirmed = false;
+  #failure: string | undefined;
   #needsRouteRenewal = false;
   #areRoutesDropped = false;
   readonly #nextStep: Timeout;
@@ -102,6 +114,7 @@ export class ServerReloader {
     const renewalIndex = routeRenewalIndex(newConfig);
     this.#needsRouteRenewal ||= (hasRemovedUser || hasNewSecret) && renewalIndex !== undefined;
     this.#areRoutesDropped = false;
+    this.#isScheduled ||= !isDeepStrictEqual(this.#config, newConfig);
     this.#config = newConfig;
     this.#nextStep.start(reloadAfterMs, () => {
       if (this.#reload() && this.#needsRouteRenewal)
@@ -109,6 +122,26 @@ export class ServerReloader {
           this.#renewRoutes(),
         );
     });
+  }
+
+  get status(): ReloadStatus {
+    return { isPending: this.#isScheduled || this.#isUnconfirmed, failure: this.#failure };
+  }
+
+  /** Learns the outcome of a reload, which nats-server reports only in its log. */
+  onLogLine(line: string): void {
+    const [outcome, failure] =
+      /^\[\d+\] \S+ \S+ \[(?:INF\] Reloaded server configuration|ERR\] Failed to reload server configuration: (.*))/.exec(
+        line,
+      ) ?? [];
+    const config = this.#config;
+    if (outcome === undefined || config === undefined) return;
+    this.#isUnconfirmed = false;
+    this.#failure = failure;
+    if (failure === undefined) return;
+    // The same text must be applied again, because the cause may be in another file, such as a certificate's key.
+    this.#configText = '';
+    this.#nextStep.start(retryAfterMs, () => this.scheduleReload(config));
   }
 
   stop(): void {
@@ -133,9 +166,13 @@ export class ServerReloader {
       // A reload would otherwise restart JetStream on a removed peer, which would then look like a current one.
       isJetStreamDisabled: config.isJetStreamDisabled || hasLeftJetStream(config),
     });
-    const isApplied = text === this.#configText || this.#applyConfig(text);
-    if (isApplied) this.#configText = text;
-    else this.#nextStep.start(retryAfterMs, () => this.scheduleReload(config));
-    return isApplied;
+    this.#isScheduled = false;
+    if (text === this.#configText) return true;
+    this.#isUnconfirmed = this.#applyConfig(text);
+    this.#configText = this.#isUnconfirmed ? text : '';
+    if (this.#isUnconfirmed) return true;
+    this.#failure = 'nats.conf cannot be written';
+    this.#nextStep.start(retryAfterMs, () => this.scheduleReload(config));
+    return false;
   }
 }

@@ -51,7 +51,7 @@ it('a validator that was down catches up from the others and votes again', async
   }
 });
 
-it('after a validator gets new keys, status names `ledger recover`, which continues the same chain', async () => {
+it('after a validator gets new keys, `replace` continues the same chain', async () => {
   const cli = createCli();
   const dir = join(cli.root, 'lab');
   await cli.call('init', dir, '--validators', '2', '--devices', '0');
@@ -62,9 +62,9 @@ it('after a validator gets new keys, status names `ledger recover`, which contin
   try {
     const hash = await until('the first block', firstHash);
     expect(await recover()).toMatchObject({ recovered: false });
-    expect((await call('replace', 'validator-1', '--revoke', '--yes')).stdout).toContain('ledger recover');
-    await until('the advice', async () => (await call('status')).stdout.includes('ledger recover') || undefined);
-    expect(await recover()).toMatchObject({ recovered: true });
+    expect((await call('replace', 'validator-1', '--revoke', '--yes')).stderr).toContain('The ledger continues');
+    expect((await call('status')).stdout).not.toContain('ledger recover');
+    expect(await recover()).toMatchObject({ recovered: false });
     expect(await until('the first block', firstHash)).toBe(hash);
   } finally {
     await cli.call('down', dir);

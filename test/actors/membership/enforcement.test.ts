@@ -1,4 +1,5 @@
 /** Tests each condition of the rule that a node accepts nothing that derives from a revoked member's keys. */
+
 import { describe, expect, test } from 'vitest';
 import { currentKeysFact } from '../../../actors/facts.ts';
 import { keyRotation } from '../../../actors/identity/keyRotation.ts';
@@ -20,6 +21,8 @@ import {
 import { Members, type Snapshot } from '../../../protocol/membership/types.ts';
 import { encodeNkeyPublic } from '../../../protocol/nkeys.ts';
 import { SimulatedOperator } from '../../../simulation/operator.ts';
+import { StoreError } from '../../../storage/errors.ts';
+import { createMemoryStore, type StoreImage } from '../../../storage/memory/store.ts';
 import { filled, firstSnapshot, macOf, startMs, TestNode } from '../../support/cluster/testNode.ts';
 import { claimOf, settled, startSimulatedCluster, verdict } from '../../support/cluster/tokens.ts';
 
@@ -65,6 +68,33 @@ const admit = async (node: TestNode, deviceMac = toHex(macOf('device-1'))) => {
 };
 const everything = { keys: true, newToken: true, token: 'ok' };
 const nothing = { keys: false, newToken: false, token: 'revoked' };
+
+test.each(['lose', 'keep'] as const)('a revocation survives a crash at each of its writes (%s)', async (fate) => {
+  const change = withRevokedMember(firstSnapshot, 'device-1');
+  const images: StoreImage[] = [];
+  for (let crashAtWrite = 1; crashAtWrite === images.length + 1; crashAtWrite++) {
+    let remainingWrites = Number.POSITIVE_INFINITY;
+    const store = createMemoryStore({
+      onWrite: () => {
+        if (--remainingWrites !== 0) return;
+        images.push(store.crash(fate));
+        throw new StoreError('STORE_FAILED', 'memory', 'killed');
+      },
+    });
+    const node = enforcing(new TestNode('validator-2', { store }));
+    const accepted = await admit(node);
+    await node.clock.advance(100);
+    remainingWrites = crashAtWrite;
+    node.setMembers(change);
+    remainingWrites = Number.POSITIVE_INFINITY;
+    const image = images[crashAtWrite - 1];
+    if (image === undefined) continue;
+    const restarted = node.restart({ store: createMemoryStore({ image }) });
+    restarted.setMembers(change);
+    expect(await accepted(enforcing(restarted)), `write ${crashAtWrite}`).toEqual(nothing);
+  }
+  expect(images.length).toBeGreaterThan(1);
+});
 
 describe.each<[string, Change]>([
   ['revoked', withRevokedMember(firstSnapshot, 'device-1')],

@@ -2,10 +2,12 @@
  * Redealing the group key in a cluster directory, and how long the old key stays valid. It uses real files but no
  * processes.
  */
+
 import { copyFileSync, readFileSync, renameSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { acceptedGroupKeys, updateGroupKeys } from '../../../actors/tokens/groupKeys.ts';
+import { planValidatorChange } from '../../../cli/commands/membership/signing.ts';
 import { directoryChecks } from '../../../cli/doctor/directory.ts';
 import {
   clusterPaths,
@@ -31,6 +33,7 @@ import { FactBoard } from '../../../runtime/core/messaging/facts.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
+import { commandContext } from '../../support/commandContext.ts';
 import { wrongClock } from '../../support/faults/clocks.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
@@ -41,7 +44,11 @@ const nats = { url: 'nats://127.0.0.1:4999', websocketPort: 5999 };
 const redeal = async (dir: string, threshold?: number, nowMs = clock.now()) => {
   const files = readClusterFiles(dir);
   const currentMembership = readClusterMembership(files);
-  const { next, result: redealt } = await redealCluster({ files, currentMembership, nowMs, threshold }, random);
+  const { snapshot: stored } = currentMembership;
+  const membership = { files, currentMembership, stored, connection: undefined, time: undefined };
+  const intent = { members: stored.members, threshold, rotatesSecrets: true };
+  const { tokenKey } = await planValidatorChange({ ...commandContext().context, random }, membership, intent);
+  const { next, result: redealt } = redealCluster({ files, currentMembership, nowMs, tokenKey });
   const { drafts, envelope, routeSecret, snapshot } = next;
   writeFilesAtomic(files.dir, [
     ...drafts,
@@ -64,7 +71,6 @@ describe('mat redeal', () => {
     const before = await shareIn(dir, 'validator-1');
     const redealt = await redeal(dir);
     expect(redealt).toMatchObject({ seq: 2, threshold: 2, validators: 3, overlapMs: 10_000 });
-    expect(redealt.restart).toEqual([]);
     // This verifies that all shares, memberships and keys are consistent.
     const { snapshot } = await loadCluster(dir);
     expect(toHex(snapshot.groupKey)).toBe(redealt.groupKey);

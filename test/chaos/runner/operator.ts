@@ -11,12 +11,19 @@ import type { StoryStep } from './storyPlan.ts';
 
 const patience = { intervalMs: 2_000, timeoutMs: 150_000 };
 
+/** `membership push` is run earlier, and `isochron node` is how every machine starts. */
+const printedCommandPattern = /: (?:npx )?isochron (?!membership push|node)(.+?)(?: --dir \S+)?$/gm;
+
 const checkoutOf = (mainFile: string): string => join(mainFile, '../../..');
 
 export class Operator {
   readonly site: Site;
   /** The names of the current members. */
   readonly members = new Set<string>();
+  /** The commands that were necessary after the command of the current step. */
+  readonly followUps: string[] = [];
+  /** What the command of the current step has printed. */
+  #printedText = '';
   readonly #clock: Clock;
   /** The CLI of the release under test. */
   readonly #mainFile: string;
@@ -61,7 +68,7 @@ export class Operator {
     return result.stdout.trim();
   }
 
-  /** Waits until `status` reports no problem, and recovers the ledger if `status` advises that. */
+  /** Waits until `status` reports no problem, and finishes a change if `status` advises that. */
   async settle(): Promise<HealthReport> {
     let lastText = '';
     const readHealthyReport = async (): Promise<HealthReport | undefined> => {
@@ -69,7 +76,11 @@ export class Operator {
       const report: Partial<HealthReport> = stdout === '' ? {} : JSON.parse(stdout);
       lastText = report.problems?.join('; ') || text;
       const fixes = report.components?.flatMap(({ findings }) => findings.map(({ fix }) => fix.command?.join(' ')));
-      if (fixes?.includes('ledger recover')) await this.run('ledger recover');
+      const fix = ['membership apply', 'ledger recover'].find((line) => fixes?.includes(line));
+      if (fix !== undefined) {
+        this.followUps.push(fix);
+        await this.run(fix);
+      }
       return code === 0 && !report.settling ? (report as HealthReport) : undefined;
     };
     const report = await pollUntil(this.#clock, readHealthyReport, patience);
@@ -95,6 +106,8 @@ export class Operator {
 
   async perform(step: StoryStep): Promise<void> {
     const { action, flags, name } = step;
+    this.followUps.length = 0;
+    this.#printedText = '';
     if (flags.has('dead')) await this.destroy(this.site.machine(name));
     if (action === 'add') await this.#add(step);
     else if (action === 'replace') await this.#replace(step);
@@ -103,6 +116,17 @@ export class Operator {
     else if (action === 'upgrade') await this.#upgrade();
     else if (action === 'rollback') await this.#rollBack();
     else await this.#dismiss(step);
+    if (this.isUpgraded) await this.#runPrintedCommands();
+  }
+
+  async #runPrintedCommands(): Promise<void> {
+    for (const [, line = ''] of this.#printedText.matchAll(printedCommandPattern)) {
+      // Another threshold is only a suggestion, for a cluster that is running.
+      if (line.includes('--threshold')) await this.settle();
+      else this.followUps.push(line);
+      const { code, text } = await this.run(line);
+      if (code !== 0) throw new Error(`the printed command '${line}' failed: ${text}`);
+    }
   }
 
   /** Installs the application next to the site's current release, whose library it must import. */
@@ -119,7 +143,7 @@ export class Operator {
   }
 
   /** Runs the command of a step with its mishap, and returns what it has printed. */
-  async #change(line: string, { flags }: StoryStep): Promise<string> {
+  async #change(line: string, { flags }: StoryStep, onDelivered?: () => Promise<void>): Promise<string> {
     const readMembership = (): string => readFileSync(join(this.site.root, 'site/membership.json'), 'utf8');
     const previousMembership = readMembership();
     const victimName = flags.get('off') ?? flags.get('kill');
@@ -136,13 +160,23 @@ export class Operator {
       await this.cutPower(victim);
       victim.start();
     }
+    if (onDelivered !== undefined) {
+      const isDelivered = ({ dir, pid }: Machine): boolean =>
+        pid !== undefined && readFileSync(join(dir, 'membership.json'), 'utf8') === readMembership();
+      await until('the delivered change', () => hasExited || this.validators.some(isDelivered) || undefined);
+      await onDelivered();
+    }
     const { code, text } = await command;
+    this.#printedText = text;
     if (flags.has('off')) victim?.start();
     const hasMishap = victim !== undefined || flags.has('interrupt');
     if (readMembership() === previousMembership || (code !== 0 && !hasMishap))
       throw new Error(`isochron ${line} failed: ${text}`);
     const advice = code === 0 ? text : text + (await this.run('status')).text;
-    if (advice.includes('membership push')) await this.insist('membership push site/membership.json');
+    if (advice.includes('membership push')) {
+      this.followUps.push('membership push');
+      await this.insist('membership push site/membership.json');
+    }
     return text;
   }
 
@@ -162,26 +196,34 @@ export class Operator {
     if (text.includes('jetstream_server_removed'))
       await until('the logged removal', () => countRemovals() > previousRemovals || undefined);
     else if (!text.includes('may be switched off')) await this.settle();
-    if (step.action === 'revoke') this.#assertLockedOut(machine);
-    await this.destroy(machine);
     if (text.includes('still knows the route secret')) await this.insist('mat redeal');
+    await this.cutPower(machine);
+    if (this.isUpgraded) {
+      await this.settle();
+      this.#assertLockedOut(machine);
+    }
+    await this.destroy(machine);
   }
 
-  #assertLockedOut(revoked: Machine): void {
-    if (!existsSync(revoked.dir)) return;
+  #assertLockedOut(former: Machine): void {
+    if (!existsSync(former.dir)) return;
     const secretOf = ({ dir }: Machine): string =>
       JSON.parse(readFileSync(join(dir, 'server.json'), 'utf8')).routes.secret;
-    if (this.validators.some((machine) => secretOf(machine) === secretOf(revoked)))
-      throw new Error(`the revoked ${revoked.name} still knows the route secret`);
+    if (this.validators.some((machine) => secretOf(machine) === secretOf(former)))
+      throw new Error(`the former validator ${former.name} still knows the route secret`);
   }
 
   async #replace(step: StoryStep): Promise<void> {
     const oldMachine = this.site.machine(step.name);
     const machine = await this.site.addMachine(step.name);
     const isStolen = step.flags.has('stolen');
-    await this.#change(`replace ${step.name} --server ${machine.url}${isStolen ? ' --revoke' : ''}`, step);
-    await this.destroy(oldMachine);
-    this.deploy(machine);
+    const line = `replace ${step.name} --server ${machine.url}${isStolen ? ' --revoke' : ''}`;
+    const swapMachines = async (): Promise<void> => {
+      await this.destroy(oldMachine);
+      this.deploy(machine);
+    };
+    if (this.isUpgraded && !step.flags.has('interrupt')) await this.#change(`${line} --wait`, step, swapMachines);
+    else await this.#change(line, step).then(swapMachines);
   }
 
   async #move(step: StoryStep): Promise<void> {

@@ -98,6 +98,7 @@ const play = async (operator: Operator, story: Story, { onProgress, seed = 1 }: 
     const backup = await operator.insist(`delivery create secret --threshold 2 --to ${holders.join()}`);
     await operator.perform(step);
     const report = await operator.settle();
+    onProgress?.(`  healthy after ${['one command', ...new Set(operator.followUps)].join(', then ')}`);
     const victim = operator.validators[Math.floor(random.fraction() * operator.validators.length)];
     if (victim !== undefined && operator.isUpgraded && !step.flags.has('unchecked')) {
       onProgress?.(`  testing the claim of status on the disk of ${victim.name}`);

@@ -46,7 +46,7 @@ it('adding a third validator needs a manual redeal, which add and doctor both re
   expect(await run('doctor')).not.toContain('token threshold');
 });
 
-it('a running cluster that grows checks the routes of the new server, and asks for restarts after the redeal', async () => {
+it('a running cluster that grows checks the routes of the new server, and raises the threshold without a restart', async () => {
   const cli = createCli();
   await initCluster(join(cli.root, 'lab'), { validators: 2, devices: 0 });
   await cli.start(['up', 'lab', '--json']).line('ready');
@@ -66,7 +66,10 @@ it('a running cluster that grows checks the routes of the new server, and asks f
   // `membership add` recommends the redeal only once the new validator is running.
   await shows('synchronized  3 of 3 nodes');
   await run('mat', 'redeal', '--threshold', '2');
-  await shows('the threshold was raised to 2 after this node started');
-  await run('restart', 'validator-1', 'validator-2', 'validator-3');
   await shows('ok: signed by 2 of 3 validators');
+  const grant = () => until('a token', () => run('mat', 'grant', '9f3c51d07a2be84466d1c0aa').then(() => true));
+  await grant();
+  // The signers that were added while the nodes ran must load each later share too.
+  await run('mat', 'redeal');
+  await grant();
 });

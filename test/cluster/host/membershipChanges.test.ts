@@ -11,7 +11,7 @@ import {
   readNkey,
 } from '../../../cluster/files/clusterFiles.ts';
 import { signNextMembership } from '../../../cluster/files/nextMembership.ts';
-import { followMembership, startJoinedNodes } from '../../../cluster/host/membershipChanges.ts';
+import { followMembership, keepNodesStarted, startJoinedNodes } from '../../../cluster/host/membershipChanges.ts';
 import { createClock } from '../../../index.ts';
 import { snapshotSummaryOf, withoutMember } from '../../../protocol/membership/successor.ts';
 import { verbs } from '../../../protocol/verbs.ts';
@@ -88,8 +88,24 @@ test('a replaced validator is restarted for its new rank, even if it keeps its k
   const host = { command: (...command: string[]) => commands.push(command) };
   const system = { supervisor: () => host, has: () => true, idOf: (name: string) => name };
   const options = { loadedCluster, system, log: recordingLog([]), startServer: async () => {} };
-  await startJoinedNodes(options as never, snapshot, { members: previous });
+  await startJoinedNodes(options as never, snapshot, new Map(previous.map((member) => [member.name, member])));
   expect(commands).toEqual([['command.restart', 'validator-2']]);
+});
+
+test('a node that could not start is retried without another change', async () => {
+  const loadedCluster = readClusterFiles(made);
+  const { snapshot } = readClusterMembership(loadedCluster);
+  const clock = createVirtualClock();
+  const lines: Line[] = [];
+  const system = { supervisor: () => ({ command: () => {} }), has: () => true, idOf: (name: string) => name };
+  const startServer = async () => {
+    if (lines.length === 0) throw new Error('the port is in use');
+  };
+  const options = { clock, loadedCluster, system, log: recordingLog(lines), startServer };
+  keepNodesStarted(options as never, { members: snapshot.members.slice(1) }).follow(snapshot);
+  await expect
+    .poll(() => clock.advance(10_000).then(() => JSON.stringify(lines)))
+    .toMatch(/node_not_started.*node_joined/);
 });
 
 test("a node that joins a running cluster is started with the cluster's actors module", { tags: 'slow' }, async () => {
@@ -105,7 +121,7 @@ test("a node that joins a running cluster is started with the cluster's actors m
   const system = { supervisor: () => host, has: () => true, idOf: (name: string) => name };
   const options = { loadedCluster, system, log: recordingLog([]), startServer: async () => {} };
   const members = snapshot.members.filter(({ name }) => name !== 'validator-2');
-  await startJoinedNodes(options as never, snapshot, { members });
+  await startJoinedNodes(options as never, snapshot, new Map(members.map((member) => [member.name, member])));
   expect(modules).toEqual(['../../actors.mjs']);
 });
 

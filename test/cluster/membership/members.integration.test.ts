@@ -5,7 +5,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'no
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { askVerb } from '../../../bus/askVerb.ts';
-import { checkedSigningTime } from '../../../cli/commands/membership/signedChange.ts';
+import { checkedSigningTime } from '../../../cli/commands/membership/signing.ts';
 import { readAdministrator, signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
 import { createClock } from '../../../index.ts';

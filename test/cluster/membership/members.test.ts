@@ -66,7 +66,8 @@ test.each(['loses', 'wins'])('a change that only one validator accepts, and that
   let held = readClusterMembership(readClusterFiles(dir)).snapshot;
   const change = prepare(async (node, verb) => {
     if (verb === 'membership.status') return statusOf(held);
-    if (verb !== 'membership.push') throw new IsochronError('UNKNOWN_VERB', 404, verb);
+    // The request to `operator` only probes the permissions.
+    if (verb !== 'membership.push' || node === 'operator') throw new IsochronError('UNKNOWN_VERB', 404, verb);
     held = outcome === 'wins' ? change.next.snapshot : other;
     if (node === 'validator-1') throw new IsochronError('MEMBERSHIP_FORKED', 400, 'it has another change');
     return { taken: true, seq: held.seq };

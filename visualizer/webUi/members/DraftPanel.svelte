@@ -2,18 +2,14 @@
 /** Shows pending membership changes for review, signs and publishes them, and reports each node's result. */
 import {
   fetchClusterTime,
-  fetchTokenThreshold,
-  listOutdatedNodes,
   type PushResult,
   pushMembership,
   signingTime,
   type VerifiedMembership,
 } from '../../../cluster/membership/heldMembership.ts';
 import { errorText } from '../../../protocol/errors.ts';
-import { changeNeedsRecovery } from '../../../protocol/ledger/recovery.ts';
 import { assertKeepsServer } from '../../../protocol/membership/servers.ts';
 import { diffMemberships } from '../../../protocol/membership/successor.ts';
-import { dealTokenKey } from '../../../protocol/tokens/groupKey.ts';
 import type { BrowserBus } from '../bus.ts';
 import { countText } from '../text.ts';
 import {
@@ -22,9 +18,9 @@ import {
   applyEdits,
   type ClusterIdentity,
   type Edit,
-  removedValidators,
   signEdits,
 } from './members.svelte.ts';
+import { auditName, planEdits } from './planEdits.ts';
 
 interface Props {
   readonly bus: BrowserBus;
@@ -49,7 +45,7 @@ let publishResult = $state.raw<{
   readonly nodes: readonly PushResult[];
   /** Validators that are too old to read a new token key share from the membership, and must be upgraded first. */
   readonly outdatedNodes: readonly string[];
-  readonly needsLedgerRecovery: boolean;
+  readonly draining: readonly string[];
 }>();
 
 const difference = $derived.by(() => {
@@ -75,9 +71,6 @@ const addMember = (event: SubmitEvent): void => {
   }
 };
 
-const randomBytes = (length: number): Uint8Array => crypto.getRandomValues(new Uint8Array(length));
-const auditName = 'admin page';
-
 const publish = async (): Promise<void> => {
   // Both props can change while the requests below are pending. Sign only what the administrator has reviewed.
   const current = membership;
@@ -87,18 +80,7 @@ const publish = async (): Promise<void> => {
   try {
     const nowMs = signingTime(Date.now(), await fetchClusterTime(bus, Date.now()));
     const editedMembership = applyEdits(current.snapshot, reviewedEdits);
-    const removesValidator = removedValidators(current.snapshot, editedMembership).length > 0;
-    const outdatedNodes = removesValidator
-      ? (await listOutdatedNodes(bus, current, auditName, 'routes')).filter((name) => name !== 'host')
-      : [];
-    const needsNewKey = removesValidator && outdatedNodes.length === 0;
-    const tokenKey = needsNewKey
-      ? await dealTokenKey(
-          editedMembership.members,
-          randomBytes,
-          await fetchTokenThreshold(bus, current.snapshot, editedMembership.members),
-        )
-      : undefined;
+    const { draining, outdatedNodes, tokenKey } = await planEdits(bus, current, editedMembership, jetStreamNodes);
     const next = signEdits(current, reviewedEdits, administrator, clusterIdentity, { nowMs, tokenKey });
     const push = { envelope: next.envelope, currentSnapshot: current.snapshot, next: next.snapshot, by: auditName };
     const { isRefused, nodes } = await pushMembership(bus, push);
@@ -106,8 +88,7 @@ const publish = async (): Promise<void> => {
       errorMessage = `The nodes rejected this change: ${nodes.find(({ error }) => error !== null)?.error?.message}`;
       return;
     }
-    const needsLedgerRecovery = changeNeedsRecovery(current.snapshot, next.snapshot);
-    publishResult = { seq: next.snapshot.seq, nodes, outdatedNodes, needsLedgerRecovery };
+    publishResult = { seq: next.snapshot.seq, nodes, outdatedNodes, draining };
     await onpublished();
     if (nodes.some(({ error }) => error === null)) onedits(edits.filter((edit) => !reviewedEdits.includes(edit)));
   } catch (error) {
@@ -169,12 +150,9 @@ const publish = async (): Promise<void> => {
         invalidate the removed validator's share of the token key.
       </p>
     {/if}
-    {#if publishResult.needsLedgerRecovery}
-      <p class="warn">
-        The ledger has lost its quorum. When every validator is running, resume it with
-        <code>isochron ledger recover</code>.
-      </p>
-    {/if}
+    {#each publishResult.draining as name (name)}
+      <p class="warn">Keep {name} running until <code>isochron membership apply</code> succeeds.</p>
+    {/each}
     <ul class="difference">
       {#each publishResult.nodes.filter(({ error }) => error !== null) as { node, error } (node)}
         <li class="bad">{node}: {error?.message}</li>

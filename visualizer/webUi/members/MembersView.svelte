@@ -141,6 +141,14 @@ const onsubmit = (event: SubmitEvent): void => {
           with the system key.
         </p>
       {/if}
+      {#if watcher !== undefined && watcher.step.type !== 'done'}
+        <p class="warn" role="status">
+          The last change is not complete: {watcher.step.reason}.
+          {#if watcher.step.type === 'recoverLedger' || watcher.step.type === 'rotateRouteSecret'}
+            Run <code>isochron membership apply</code> on the admin workstation.
+          {/if}
+        </p>
+      {/if}
       {#if administrator === undefined}
         <button onclick={() => openDialog('bundle')}>Change members…</button>
       {:else}

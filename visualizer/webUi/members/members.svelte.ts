@@ -1,10 +1,13 @@
 /** Tracks the current membership, and builds and signs changes to it. */
+
 import { askVerb } from '../../../bus/askVerb.ts';
 import {
   fetchMembership,
   fetchNewestMembership,
   type VerifiedMembership,
 } from '../../../cluster/membership/heldMembership.ts';
+import { type MembershipStep, nextMembershipStep } from '../../../cluster/membership/nextStep.ts';
+import { fetchChecks } from '../../../cluster/membership/placement.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import type { Signer } from '../../../protocol/cryptoTypes.ts';
 import { errorText, ignoreIsochronError } from '../../../protocol/errors.ts';
@@ -40,6 +43,8 @@ export class MembershipWatcher {
   membership = $state.raw<VerifiedMembership>();
   /** The status of each reachable member, by name. It is undefined until the first poll completes. */
   statuses = $state.raw<ReadonlyMap<string, MembershipStatusReply>>();
+  /** What is still due after the last change. */
+  step = $state.raw<MembershipStep>({ type: 'done' });
   errorMessage = $state('');
   readonly #bus: BrowserBus;
   readonly #expectedIdentity: ClusterIdentity;
@@ -81,6 +86,8 @@ export class MembershipWatcher {
       const hash = toHex(snapshot.hash);
       if (statuses.size === 0 || [...statuses.values()].some((status) => status.snapshot?.hash !== hash))
         await this.read();
+      // The table already shows the validators that do not respond.
+      this.step = nextMembershipStep([], await fetchChecks(this.#bus, snapshot));
       this.errorMessage = '';
     } catch (error) {
       this.errorMessage = errorText(error);
@@ -168,13 +175,6 @@ export const applyEdits = (fields: SnapshotFields, edits: readonly Edit[]): Snap
   for (const edit of edits) editedFields = { ...editedFields, ...edit.apply(editedFields) };
   return editedFields;
 };
-
-/**
- * Returns the validators that are missing from `next`. They still hold shares of the token signing key, so that key
- * must be rotated.
- */
-export const removedValidators = ({ members }: SnapshotFields, next: SnapshotFields): readonly Member[] =>
-  members.filter(({ name, role }) => role === 'validator' && next.members.every((member) => member.name !== name));
 
 /** The inputs to the next membership version, apart from the edits. */
 interface SigningOptions {

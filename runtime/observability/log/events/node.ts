@@ -91,6 +91,10 @@ export const identityEvents = {
   signer_left_out: warn('the signer <signer> was excluded, because its signature share was missing or invalid', {
     fields: ['reason', 'error'],
   }),
+  identity_changed: info('the node restarts, because membership <seq> gives it a new rank or MAC address'),
+  identity_not_stored: error(
+    'the node cannot store its new rank or MAC address; fix the cause and restart it: <reason>',
+  ),
   token_key_changed: info('this validator stored its share of the token signing key of the membership <seq>'),
   token_share_not_stored: error('the new share of the token signing key could not be stored: <reason>'),
   revocations_not_fetched: debug('the revoked tokens could not be fetched: <error>'),

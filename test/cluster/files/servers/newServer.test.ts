@@ -129,9 +129,15 @@ it('the route secret changes only when a validator that knows it leaves', async 
     readServerFile(clusterPaths(dir).node('validator-1')),
     { snapshot: found.snapshot, envelope: {} },
   ];
-  const secretAfter = async (keepsRoutes: boolean) =>
-    (await dealShares({ files: found, currentMembership }, found.snapshot.members, createRandom(), { keepsRoutes }))
-      .routeSecret;
+  const secretAfter = async (keepsRouteSecret: boolean) =>
+    (
+      await dealShares({ files: found, currentMembership }, found.snapshot.members, createRandom(), {
+        threshold: 1,
+        thresholdBefore: 1,
+        keepsRouteSecret,
+        formerHolders: [],
+      })
+    ).routeSecret;
   expect(await secretAfter(true)).toBe(own?.routes.secret);
   expect(await secretAfter(false)).not.toBe(own?.routes.secret);
 });

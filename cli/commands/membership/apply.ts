@@ -1,0 +1,133 @@
+/** `isochron membership apply` performs the steps that are due after a change. Other commands end with the same steps. */
+import type { Administrator } from '../../../cluster/files/nextMembership.ts';
+import { commandFor } from '../../../cluster/findCluster.ts';
+import { type Membership, openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
+import { type MembershipStep, nextMembershipStep } from '../../../cluster/membership/nextStep.ts';
+import { fetchChecks } from '../../../cluster/membership/placement.ts';
+import { findUndeliveredMembership } from '../../../cluster/membership/undelivered.ts';
+import { RecoveryError } from '../../../protocol/ledger/recovery.ts';
+import { envelopeSchema } from '../../../protocol/membership/envelope.ts';
+import { validatorNamesOf } from '../../../protocol/membership/types.ts';
+import { delay } from '../../../timing/waiting.ts';
+import type { Arguments } from '../../arguments.ts';
+import { confirm } from '../../confirm.ts';
+import type { Context } from '../../context.ts';
+import { type ExitCode, exitCodes } from '../../exitCodes.ts';
+import { driveRecovery } from './recovery.ts';
+import { findOutdatedNodes, loadAdministrator, planValidatorChange, signChange } from './signing.ts';
+
+const pollIntervalMs = 500;
+/** How long to wait for each step to become possible. It allows for a restart and an election. */
+export const stepTimeoutMs = 60_000;
+
+interface ApplyOptions {
+  readonly admin: Administrator;
+  /** Whether to ask the ledger itself, because its health check can be ten seconds old. */
+  readonly checksLedger: boolean;
+  readonly timeoutMs: number;
+}
+
+const rotateRouteSecret = async (context: Context, admin: Administrator): Promise<void> => {
+  // Another administrator may have changed the members in the meantime.
+  const membership = await openMembership(context);
+  const { members, tokenShares } = membership.currentMembership.snapshot;
+  if (!tokenShares?.formerHolders?.length) return;
+  context.output.message('Replacing the route secret.');
+  const { tokenKey } = await planValidatorChange(context, membership, { members, rotatesSecrets: true });
+  await replaceMembership(context, membership, signChange(context, membership, admin, {}, { tokenKey }));
+};
+
+/** Returns the obstacle, unless the ledger can continue. */
+const recoverLedger = async (context: Context, membership: Membership, admin: Administrator) => {
+  try {
+    const result = await driveRecovery(context, membership, admin, 'confirmed');
+    if (result?.wasRecovered) context.output.message('The ledger continues with the current validators.');
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof RecoveryError)) throw error;
+    return error.message;
+  }
+};
+
+/** Observes the cluster until there is no need to wait, or the time is up. */
+export const awaitStep = async (
+  { clock, output, signal }: Context,
+  { connection, currentMembership: { snapshot } }: Membership,
+  {
+    timeoutMs,
+    validators,
+    isAwaited,
+  }: {
+    readonly timeoutMs: number;
+    readonly validators: readonly string[];
+    readonly isAwaited: (step: MembershipStep) => boolean;
+  },
+): Promise<MembershipStep> => {
+  if (connection === undefined) return { type: 'wait', reason: 'the cluster is not running' };
+  const deadlineMs = clock.elapsed() + timeoutMs;
+  const reasonCounts = new Map<string, number>();
+  for (;;) {
+    const step = nextMembershipStep(validators, await fetchChecks(connection.bus, snapshot));
+    if (step.type === 'done' || !isAwaited(step) || clock.elapsed() >= deadlineMs) return step;
+    const count = (reasonCounts.get(step.reason) ?? 0) + 1;
+    reasonCounts.set(step.reason, count);
+    if (count === pollsBeforeMessage && step.type === 'wait') output.message(`waiting: ${step.reason}`);
+    await delay(clock, pollIntervalMs, signal);
+  }
+};
+
+/** A reload or a reconnection takes fewer polls than this, and is not worth a message. */
+const pollsBeforeMessage = 4;
+
+/** Performs each due step once, and observes its effect. Returns why the change is incomplete, if it is. */
+export const performDueSteps = async (
+  context: Context,
+  membership: Membership,
+  { admin, checksLedger, timeoutMs }: ApplyOptions,
+): Promise<string | undefined> => {
+  const validators = validatorNamesOf(membership.currentMembership.snapshot);
+  const awaitedTypes = new Set<MembershipStep['type']>(['wait']);
+  const isAwaited = ({ type }: MembershipStep): boolean => awaitedTypes.has(type);
+  for (;;) {
+    const step = await awaitStep(context, membership, { timeoutMs, validators, isAwaited });
+    if (step.type !== 'done' && (step.type === 'repair' || isAwaited(step))) return step.reason;
+    if (step.type === 'rotateRouteSecret') {
+      awaitedTypes.add(step.type);
+      await rotateRouteSecret(context, admin);
+      continue;
+    }
+    if (step.type === 'done' && (!checksLedger || awaitedTypes.has('recoverLedger'))) return undefined;
+    awaitedTypes.add('recoverLedger');
+    const obstacle = await recoverLedger(context, membership, admin);
+    if (obstacle !== undefined) return obstacle;
+  }
+};
+
+export const applyDueSteps = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
+  const { output } = context;
+  const membership = await openMembership(context);
+  const { connection, currentMembership, files } = membership;
+  const admin = loadAdministrator(context, args, membership);
+  const names = validatorNamesOf(currentMembership.snapshot).join(', ');
+  const question = `Deliver the membership, replace the route secret and continue the ledger with ${names}, as needed?`;
+  if (connection !== undefined && !(await confirm(context, question))) {
+    output.message('cancelled; nothing was changed');
+    return exitCodes.failure;
+  }
+  if (connection !== undefined && (await findUndeliveredMembership(connection)) !== undefined) {
+    output.message(`Sending membership version ${currentMembership.snapshot.seq} to the nodes.`);
+    const envelope = envelopeSchema.parse(currentMembership.envelope);
+    await replaceMembership(context, membership, { ...currentMembership, envelope, drafts: [] });
+  }
+  const outdatedNodes = await findOutdatedNodes(membership, 'storage');
+  const timeoutMs = args.wait ? Number.POSITIVE_INFINITY : stepTimeoutMs;
+  const obstacle =
+    (await performDueSteps(context, membership, { admin, checksLedger: true, timeoutMs })) ??
+    (outdatedNodes.length > 0 ? `an earlier release on ${outdatedNodes.join(', ')} cannot report what is due` : null);
+  output.result({ cluster: files.config.cluster, complete: obstacle === null, reason: obstacle }, () =>
+    obstacle === null
+      ? 'The membership is in effect, and no step is due.'
+      : `The change is not complete: ${obstacle}. For advice, run: ${commandFor(context, files.dir, ['status'])}`,
+  );
+  return obstacle === null ? exitCodes.ok : exitCodes.failure;
+};

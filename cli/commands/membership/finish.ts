@@ -1,0 +1,101 @@
+/** Observes the effect of a delivered membership change, and performs the steps that follow from it. */
+import type { Administrator } from '../../../cluster/files/nextMembership.ts';
+import { commandFor } from '../../../cluster/findCluster.ts';
+import type { Membership, ReplaceResult } from '../../../cluster/membership/members.ts';
+import { awaitReloads } from '../../../cluster/membership/placement.ts';
+import type { ChangePlan } from '../../../protocol/membership/plan.ts';
+import { validatorNamesOf } from '../../../protocol/membership/types.ts';
+import type { Context } from '../../context.ts';
+import { performDueSteps, stepTimeoutMs } from './apply.ts';
+import { watchHandover } from './departure.ts';
+
+export interface FollowUp {
+  readonly admin: Administrator;
+  readonly plan: ChangePlan;
+  /** Whether the validators report the progress of a handover. */
+  readonly watchesHandover?: boolean;
+  /** The validator that must start from a new directory before the remaining steps are possible. */
+  readonly newValidator?: string;
+  /** Whether to wait for validators that are down, however long that takes. */
+  readonly waits?: boolean;
+}
+
+export interface ChangeOutcome {
+  /** Whether the command must fail. A step that `membership apply` can perform later does not make it fail. */
+  readonly hasFailed: boolean;
+  readonly lines: readonly string[];
+}
+
+/** Warns if a nats-server has rejected the change, and returns whether one has. */
+export const warnIfRejected = async (context: Context, { connection, currentMembership }: Membership) => {
+  const reason = connection && (await awaitReloads(context, connection.bus, currentMembership.snapshot));
+  if (reason !== undefined) context.output.warn(`the change is not in effect everywhere: ${reason}`);
+  return reason !== undefined;
+};
+
+/** Lists the steps as commands that work with validators of every release. */
+const manualSteps = (context: Context, dir: string, { draining, needsLedgerRecovery, secrets }: ChangePlan) => [
+  ...(secrets?.formerHolders.length && draining.length > 0
+    ? [
+        `Keep ${draining.join(', ')} running until a validator has logged jetstream_server_removed.`,
+        `It still knows the route secret, so then run: ${commandFor(context, dir, ['mat', 'redeal'])}`,
+      ]
+    : []),
+  ...(needsLedgerRecovery
+    ? [`When every validator is running, resume the ledger with: ${commandFor(context, dir, ['ledger', 'recover'])}`]
+    : []),
+];
+
+const performFollowUp = async (
+  context: Context,
+  membership: Membership,
+  { admin, newValidator, plan, waits = false }: FollowUp,
+  { hasHost, nodes }: ReplaceResult,
+): Promise<ChangeOutcome> => {
+  const { dir } = membership.files;
+  if (nodes.some(({ ignores, node }) => ignores?.includes('storage') && isValidator(membership, node)))
+    return { hasFailed: false, lines: manualSteps(context, dir, plan) };
+  if (!waits && !plan.needsLedgerRecovery && !plan.secrets?.formerHolders.length)
+    return { hasFailed: false, lines: [] };
+  // A script starts the missing validators only after this command has returned.
+  const isUp = (name: string): boolean =>
+    name === newValidator ? hasHost : nodes.some(({ error, node }) => node === name && error === null);
+  const absentNames = validatorNamesOf(membership.currentMembership.snapshot).filter((name) => !isUp(name));
+  const command = commandFor(context, dir, ['membership', 'apply']);
+  if (absentNames.length > 0 && !waits)
+    return { hasFailed: false, lines: [`When every validator is running, finish the change with: ${command}`] };
+  const timeoutMs = waits ? Number.POSITIVE_INFINITY : stepTimeoutMs;
+  const obstacle = await performDueSteps(context, membership, {
+    admin,
+    checksLedger: plan.needsLedgerRecovery,
+    timeoutMs,
+  });
+  if (obstacle === undefined) return { hasFailed: false, lines: [] };
+  return { hasFailed: waits, lines: [`A step is still due: ${obstacle}. Finish the change with: ${command}`] };
+};
+
+const isValidator = ({ currentMembership }: Membership, name: string): boolean =>
+  validatorNamesOf(currentMembership.snapshot).includes(name);
+
+/** @param membership the cluster with the new membership as its current one */
+export const finishChange = async (
+  context: Context,
+  membership: Membership,
+  followUp: FollowUp | undefined,
+  result: ReplaceResult,
+): Promise<ChangeOutcome> => {
+  const failure = { hasFailed: true, lines: [] };
+  if (await warnIfRejected(context, membership)) return failure;
+  if (followUp === undefined) return { hasFailed: false, lines: [] };
+  const names = followUp.plan.draining.join(', ');
+  const isWatched = followUp.watchesHandover === true && !result.isUndelivered;
+  if (isWatched && !(await watchHandover(context, membership, names))) return failure;
+  const { hasFailed, lines } = await performFollowUp(context, membership, followUp, result);
+  if (isWatched)
+    return {
+      hasFailed,
+      lines: [`The other validators have all stored data, so ${names} may be switched off.`, ...lines],
+    };
+  const mustRun = membership.connection === undefined && names !== '' && followUp.plan.secrets?.formerHolders.length;
+  return { hasFailed, lines: mustRun ? [`Start ${names} too, so that it can hand over its data.`, ...lines] : lines };
+};

@@ -1,0 +1,28 @@
+/** Which step follows from the validators' reports. */
+import { expect, test } from 'vitest';
+import { nextMembershipStep, reloadCheckName, routeSecretFindings } from '../../../cluster/membership/nextStep.ts';
+
+const exposed = { name: 'route secret', routeSecret: { formerHolders: ['validator-1'], validatorSet: '2' } };
+const storage = (placement?: object) => ({ name: 'jetstream', placement });
+const drained = storage({ isSettled: true, validatorSet: '2' });
+
+test.each<[string, string, object[]]>([
+  ['nothing is due', 'done', [drained]],
+  ['a validator is silent', 'wait', []],
+  ['the data has moved', 'rotateRouteSecret', [exposed, drained]],
+  ['no placement is reported', 'wait', [exposed]],
+  ['one placement is still unknown', 'wait', [exposed, drained, storage()]],
+  ['the data is moving', 'wait', [exposed, storage({ isSettled: false, validatorSet: '2' })]],
+  ['the placement predates the removal', 'wait', [exposed, storage({ isSettled: true, validatorSet: '1,2' })]],
+  ['the ledger is paused during a handover', 'recoverLedger', [exposed, { name: 'ledger', needsRecovery: true }]],
+  ['a server is reloading', 'wait', [{ name: reloadCheckName }]],
+  [
+    'a server has rejected its configuration',
+    'repair',
+    [exposed, drained, { name: reloadCheckName, reason: 'no key' }],
+  ],
+])('if %s, the step is %s', (_, type, reports) => {
+  const checks = reports.map((report) => ({ name: '', ready: true, reporter: 'validator-2', ...report }));
+  expect(nextMembershipStep(['validator-2'], checks).type).toBe(type);
+  expect(routeSecretFindings(checks)).toHaveLength(Number(reports.includes(exposed)));
+});
