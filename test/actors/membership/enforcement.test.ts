@@ -85,7 +85,11 @@ test.each(['lose', 'keep'] as const)('a revocation survives a crash at each of i
     const accepted = await admit(node);
     await node.clock.advance(100);
     remainingWrites = crashAtWrite;
-    node.setMembers(change);
+    try {
+      node.setMembers(change);
+    } catch (error) {
+      if (remainingWrites > 0) throw error;
+    }
     remainingWrites = Number.POSITIVE_INFINITY;
     const image = images[crashAtWrite - 1];
     if (image === undefined) continue;

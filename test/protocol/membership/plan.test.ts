@@ -2,11 +2,12 @@
 import { randomBytes } from 'node:crypto';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { createSigner } from '../../../protocol/crypto.ts';
 import { planChange, withPlannedRoutes } from '../../../protocol/membership/plan.ts';
 import { nextRank, withMember, withoutMember, withRevokedMember } from '../../../protocol/membership/successor.ts';
 import { type SnapshotFields, validatorNamesOf } from '../../../protocol/membership/types.ts';
 import { dealTokenKey, validatorsOf } from '../../../protocol/tokens/groupKey.ts';
-import { firstSnapshot } from '../../support/cluster/testNode.ts';
+import { filled, firstSnapshot } from '../../support/cluster/testNode.ts';
 
 const configuredNames = Array.from({ length: 20 }, (_, index) => `validator-${index}`);
 const facts = { configuredNames, isLocal: false, observedThreshold: 1 };
@@ -16,7 +17,13 @@ const intentOf = (current: SnapshotFields, action: string) => {
   const rank = nextRank(current);
   if (action === 'rotate') return { members: current.members, rotatesSecrets: true };
   if (action === 'add' || second === undefined)
-    return withMember(current, { ...first!, name: `validator-${rank}`, peerId: `U${rank}`, rank });
+    return withMember(current, {
+      ...first!,
+      name: `validator-${rank}`,
+      peerId: `U${rank}`,
+      peerKey: createSigner(filled(32, 100 + rank)).publicKey,
+      rank,
+    });
   return (action === 'remove' ? withoutMember : withRevokedMember)(current, first!.name);
 };
 
