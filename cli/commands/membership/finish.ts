@@ -1,6 +1,8 @@
 /** Observes the effect of a delivered membership change, and performs the steps that follow from it. */
+
 import type { Administrator } from '../../../cluster/files/nextMembership.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
+import { connectIfRunning } from '../../../cluster/membership/adminCredentials.ts';
 import type { Membership, ReplaceResult } from '../../../cluster/membership/members.ts';
 import { awaitReloads } from '../../../cluster/membership/placement.ts';
 import type { ChangePlan } from '../../../protocol/membership/plan.ts';
@@ -77,13 +79,23 @@ const performFollowUp = async (
 const isValidator = ({ currentMembership }: Membership, name: string): boolean =>
   validatorNamesOf(currentMembership.snapshot).includes(name);
 
-/** @param membership the cluster with the new membership as its current one */
+/** Connects to a current validator, because the first connection may lead to a server that the change has cut off. */
+const reconnect = async (context: Context, membership: Membership): Promise<Membership> => {
+  const { connection, currentMembership, files } = membership;
+  if (connection === undefined) return membership;
+  return { ...membership, connection: (await connectIfRunning(context, files, currentMembership)) ?? connection };
+};
+
+/** @param changed the cluster with the new membership as its current one */
 export const finishChange = async (
   context: Context,
-  membership: Membership,
+  changed: Membership,
   followUp: FollowUp | undefined,
   result: ReplaceResult,
 ): Promise<ChangeOutcome> => {
+  const { logins } = changed.currentMembership.snapshot;
+  const hasNewLogin = logins?.operator !== changed.stored.logins?.operator;
+  const membership = followUp !== undefined || hasNewLogin ? await reconnect(context, changed) : changed;
   const failure = { hasFailed: true, lines: [] };
   if (await warnIfRejected(context, membership)) return failure;
   if (followUp === undefined) return { hasFailed: false, lines: [] };

@@ -37,6 +37,15 @@ export const completeReplicas = ({ peers, previousPeers }: Observation, stream: 
   return [...(replicas?.ids ?? [])].filter((id) => (replicas?.lastSeqByPeer.get(id) ?? -1) >= expectedSeq);
 };
 
+/** Updates `caughtUpIds`. Only a stream with a leader shows which replicas are complete. */
+export const trackCaughtUpReplicas = (observation: Observation): ReadonlyMap<string, ReadonlySet<string>> =>
+  new Map(
+    [...observation.peers.streams].map(([name, { hasLeader, ids }]) => {
+      const earlierIds = [...(observation.caughtUpIds?.get(name) ?? [])].filter((id) => ids.has(id));
+      return [name, new Set([...earlierIds, ...(hasLeader ? completeReplicas(observation, name) : [])])];
+    }),
+  );
+
 /** Returns the reason why the absent members of a Raft group cannot be given up, if there is one. */
 const waitForAbsentData = (
   { leaving, workingIds }: Observation,
@@ -67,10 +76,12 @@ const planWithoutLeader = (observation: Observation): PlacementStep => {
 };
 
 const planAbsentRemoval = (observation: Observation, server: LeavingServer): PlacementStep => {
-  const { downIds, peers } = observation;
+  const { caughtUpIds, downIds, peers, workingIds } = observation;
   if (!server.isReplaced && !downIds.has(server.id)) return { type: 'waitForReplicas' };
-  for (const { hasLeader, ids, isMoving } of peers.streams.values()) {
-    const wait = waitForAbsentData(observation, ids, isMoving && !hasLeader);
+  for (const [name, { hasLeader, ids, isMoving }] of peers.streams) {
+    // A move that was cut short may have added replicas that are still empty.
+    const hasNewReplica = [...ids].some((id) => workingIds.has(id) && !caughtUpIds?.get(name)?.has(id));
+    const wait = waitForAbsentData(observation, ids, isMoving && !hasLeader && hasNewReplica);
     if (wait !== undefined) return wait;
   }
   return peers.canEvacuate ? { type: 'remove', server } : { type: 'moveReplicas' };

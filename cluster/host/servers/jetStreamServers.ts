@@ -15,7 +15,7 @@ import { describePlacement } from '../../checks/placement.ts';
 import { messageOf } from '../../errors.ts';
 import { ExtraServers, type OwnedServer } from './extraServers.ts';
 import { JetStreamAdmin, type JetStreamAdminOptions } from './jetStreamAdmin.ts';
-import { nextPlacementStep, type PlacementStep } from './jetStreamPlan.ts';
+import { nextPlacementStep, type PlacementStep, trackCaughtUpReplicas } from './jetStreamPlan.ts';
 import { nextQuorumStep } from './jetStreamQuorum.ts';
 import { admit, hasRaftLog, listsPeer, withdrawAdmission } from './jetStreamStore.ts';
 import { buildRoster, type Observation } from './roster.ts';
@@ -195,6 +195,7 @@ export class JetStreamServers {
     this.#observation = {
       ...roster,
       previousPeers: this.#observation?.peers,
+      caughtUpIds: this.#observation && trackCaughtUpReplicas(this.#observation),
       isLeaderless: this.#leaderless.isConfirmed,
       downIds: new Set(absences.flatMap(([id, sinceMs]) => (nowMs - sinceMs >= graceMs ? id : []))),
     };

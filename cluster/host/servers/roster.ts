@@ -139,6 +139,8 @@ export const buildRoster = (context: RosterContext, peers: Peers): Roster => {
 /** A roster, with what earlier observations add to it. */
 export interface Observation extends Roster {
   readonly previousPeers: Peers | undefined;
+  /** The replicas of each stream that have been seen complete since they joined it. */
+  readonly caughtUpIds?: ReadonlyMap<string, ReadonlySet<string>> | undefined;
   /** Whether there has been no leader for longer than an election takes. */
   readonly isLeaderless: boolean;
   /** The IDs of the servers that have not worked for longer than a restart or a renewal of the routes takes. */

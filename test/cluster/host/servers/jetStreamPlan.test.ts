@@ -1,6 +1,6 @@
 /** Tests each condition under which a JetStream peer is given up, the quorum is lowered or a stream is resized. */
 import { expect, it } from 'vitest';
-import { nextPlacementStep } from '../../../../cluster/host/servers/jetStreamPlan.ts';
+import { nextPlacementStep, trackCaughtUpReplicas } from '../../../../cluster/host/servers/jetStreamPlan.ts';
 import { observe, type Scene, serverNamed } from '../../../support/servers/observations.ts';
 
 const three = { members: '1 2 3', peers: '1 2 3', stream: '1 2 3' };
@@ -49,4 +49,10 @@ it.each<[Scene, number]>([
   [{ members: '1 2', peers: '1 2', stream: '1 2', streamState: { configured: 3 } }, 2],
 ])('the stream in %j gets %i replicas', (scene, replicas) => {
   expect(nextPlacementStep(observe(scene))).toEqual({ type: 'resize', replicasByStream: new Map([['log', replicas]]) });
+});
+
+it('a handover that was cut short continues from a replica that had caught up', () => {
+  const caughtUpIds = trackCaughtUpReplicas(observe({ ...lonePeer, running: '1 2' }));
+  const cutShort = { ...observe({ ...rescued, streamState: { isMoving: true } }), caughtUpIds };
+  expect(nextPlacementStep({ ...cutShort, caughtUpIds: trackCaughtUpReplicas(cutShort) }).type).toBe('remove');
 });
