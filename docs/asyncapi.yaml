@@ -5327,6 +5327,22 @@ components:
               threshold:
                 description: The number of validators that must sign a token.
                 type: integer
+              needsRecovery:
+                description: Whether the ledger is waiting for an administrator.
+                type: boolean
+              routeSecret:
+                description: The removed validators that know the route secret, and the ranks of the current ones.
+                type: object
+                properties:
+                  formerHolders:
+                    type: array
+                    items:
+                      type: string
+                  validatorSet:
+                    type: string
+                required:
+                  - formerHolders
+                  - validatorSet
             required:
               - name
               - ready

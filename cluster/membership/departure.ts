@@ -30,8 +30,11 @@ const findStreamLoss = ({ action, checks, configuredNames, name, snapshot }: Dep
   const placements = checks.flatMap(({ placement }) => placement ?? []);
   if (placements.length === 0) {
     // Without a report, nothing shows that an added validator has ever received data.
-    const knownHolders = validatorNamesOf(snapshot).filter((validator) => configuredNames.includes(validator));
-    const isLast = action !== 'replace' && knownHolders.length === 1 && knownHolders[0] === name;
+    const [oldest] = validatorsWithServer(snapshot, configuredNames);
+    const [holder = oldest?.name, ...others] = validatorNamesOf(snapshot).filter((validator) =>
+      configuredNames.includes(validator),
+    );
+    const isLast = configuredNames.length > 0 && holder === name && others.length === 0;
     const remedy = 'First start all validators with this version, so that they can report where the data is';
     return isLast ? { data: streamData, remedy } : undefined;
   }

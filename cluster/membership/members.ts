@@ -98,6 +98,8 @@ export interface ReplaceResult {
   readonly needsManualServerReload: boolean;
   /** Whether the change is only in the cluster directory, where no validator will find it. */
   readonly isUndelivered: boolean;
+  /** A connection that works after the change, unless the cluster is not running. */
+  readonly connection?: OperatorConnection | undefined;
 }
 
 /**
@@ -165,8 +167,16 @@ export const replaceMembership = async (
     const serverCount = Math.max(serverUrls.length, validatorNamesOf(currentMembership.snapshot).length);
     await delay(caller.clock, routeRecoveryMs(serverCount));
   }
+  // The change may have revoked this connection's key, or cut its server off, before all nodes could reply.
+  const hasValidatorLeft = currentMembership.snapshot.members.some(
+    ({ natsKey, role }) => role === 'validator' && !remainingKeys.has(natsKey),
+  );
+  let newConnection: OperatorConnection | undefined;
+  if (isOperatorKeyReplaced) newConnection = await connectWithNewKey(caller, files, push, hasHost);
+  else if (hasValidatorLeft) newConnection = await connectIfRunning(caller, files, { envelope, snapshot });
   return {
-    ...resultOf(isOperatorKeyReplaced ? await retryWithNewKey(caller, push, nodes, hasHost) : nodes),
+    ...resultOf(newConnection === undefined ? nodes : await retryFailedPushes(newConnection, push, nodes)),
+    connection: newConnection ?? connection,
     hasHost,
     needsManualServerReload,
   };
@@ -194,18 +204,21 @@ const confirmPush = async (
   throw new ConcurrentChangeError();
 };
 
-/**
- * Retries the push with the new operator key, because the servers may have closed the old key's connection before all
- * nodes replied. It first waits for `host`, which also reconnects with a new key, because the next command may need it.
- */
-const retryWithNewKey = async (
-  caller: Caller,
-  push: MembershipPush,
-  nodes: readonly PushResult[],
-  hasHost: boolean,
-) => {
-  const { bus } = await reconnectWithNewKey(caller);
-  const isHostConnected = async (): Promise<boolean> => (await pushToNode(bus, 'host', push)).error === null;
+/** Also waits for `host`, which reconnects with a new key too, because the next command may need it. */
+const connectWithNewKey = async (caller: Caller, files: ClusterFiles, push: MembershipPush, hasHost: boolean) => {
+  const connection = await reconnectWithNewKey(caller).catch(async (error: unknown) => {
+    // The servers may have missed the push while they renewed their routes. This sends it again with the previous key.
+    const retried = await connectIfRunning(caller, files, { envelope: push.envelope, snapshot: push.next });
+    if (retried === undefined || existsSync(clusterPaths(files.dir).formerOperator)) throw error;
+    return retried;
+  });
+  const isHostConnected = async (): Promise<boolean> => (await pushToNode(connection.bus, 'host', push)).error === null;
   if (hasHost) await pollUntil(caller.clock, isHostConnected, { intervalMs: 100, timeoutMs: 5_000 });
-  return Promise.all(nodes.map((result) => (result.error === null ? result : pushToNode(bus, result.node, push))));
+  return connection;
+};
+
+const retryFailedPushes = ({ bus }: OperatorConnection, push: MembershipPush, nodes: readonly PushResult[]) => {
+  const needsRetry = ({ error, node }: PushResult): boolean =>
+    error !== null && push.next.members.some(({ name }) => name === node);
+  return Promise.all(nodes.map((result) => (needsRetry(result) ? pushToNode(bus, result.node, push) : result)));
 };

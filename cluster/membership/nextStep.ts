@@ -8,10 +8,11 @@ import { formatNameList } from '../status/view.ts';
 export type ValidatorCheck = HealthCheck & { readonly reporter: string };
 
 export const reloadCheckName = 'server configuration';
+export const addressCheckName = 'server address';
 
 interface DueStep {
-  /** `repair` needs the operator, and `wait` does not. */
-  readonly type: 'repair' | 'wait' | 'recoverLedger' | 'rotateRouteSecret';
+  /** `repair` needs the operator, while `wait` and `moveData` do not. */
+  readonly type: 'repair' | 'wait' | 'moveData' | 'recoverLedger' | 'rotateRouteSecret';
   readonly reason: string;
 }
 
@@ -43,6 +44,11 @@ const routeSecretStep = (checks: readonly ValidatorCheck[]) => {
     : ({ type: 'wait', reason: `${reason}, and can be replaced once the stored data has moved` } as const);
 };
 
+const storageStep = (checks: readonly ValidatorCheck[]): MembershipStep | undefined => {
+  const check = checks.find(({ name, placement }) => name === 'jetstream' && !placement?.isSettled);
+  return check && { type: 'moveData', reason: check.reason ?? check.warning ?? 'the stored data is moving' };
+};
+
 /** @param validators the validators whose reports are required */
 export const nextMembershipStep = (
   validators: readonly string[],
@@ -53,7 +59,10 @@ export const nextMembershipStep = (
   if (reload !== undefined) return reload;
   if (silentNames.length > 0)
     return { type: 'wait', reason: `there is no response from ${formatNameList(silentNames)}` };
-  return ledgerStep(checks) ?? routeSecretStep(checks) ?? { type: 'done' };
+  const formerMachine = checks.find(({ name }) => name === addressCheckName);
+  if (formerMachine !== undefined)
+    return { type: 'wait', reason: `${formerMachine.reporter}: ${formerMachine.reason}` };
+  return ledgerStep(checks) ?? routeSecretStep(checks) ?? storageStep(checks) ?? { type: 'done' };
 };
 
 /** Returns the finding for a due rotation. The other steps come from checks that are findings themselves. */

@@ -24,6 +24,8 @@ interface ApplyOptions {
   readonly admin: Administrator;
   /** Whether to ask the ledger itself, because its health check can be ten seconds old. */
   readonly checksLedger: boolean;
+  /** Whether the change counts as complete only once every replica is in place. */
+  readonly awaitsStorage: boolean;
   readonly timeoutMs: number;
 }
 
@@ -71,7 +73,8 @@ export const awaitStep = async (
     if (step.type === 'done' || !isAwaited(step) || clock.elapsed() >= deadlineMs) return step;
     const count = (reasonCounts.get(step.reason) ?? 0) + 1;
     reasonCounts.set(step.reason, count);
-    if (count === pollsBeforeMessage && step.type === 'wait') output.message(`waiting: ${step.reason}`);
+    if (count === pollsBeforeMessage && ['wait', 'moveData'].includes(step.type))
+      output.message(`waiting: ${step.reason}`);
     await delay(clock, pollIntervalMs, signal);
   }
 };
@@ -83,10 +86,10 @@ const pollsBeforeMessage = 4;
 export const performDueSteps = async (
   context: Context,
   membership: Membership,
-  { admin, checksLedger, timeoutMs }: ApplyOptions,
+  { admin, awaitsStorage, checksLedger, timeoutMs }: ApplyOptions,
 ): Promise<string | undefined> => {
   const validators = validatorNamesOf(membership.currentMembership.snapshot);
-  const awaitedTypes = new Set<MembershipStep['type']>(['wait']);
+  const awaitedTypes = new Set<MembershipStep['type']>(awaitsStorage ? ['wait', 'moveData'] : ['wait']);
   const isAwaited = ({ type }: MembershipStep): boolean => awaitedTypes.has(type);
   for (;;) {
     const step = await awaitStep(context, membership, { timeoutMs, validators, isAwaited });
@@ -96,7 +99,7 @@ export const performDueSteps = async (
       await rotateRouteSecret(context, admin);
       continue;
     }
-    if (step.type === 'done' && (!checksLedger || awaitedTypes.has('recoverLedger'))) return undefined;
+    if (step.type !== 'recoverLedger' && (!checksLedger || awaitedTypes.has('recoverLedger'))) return undefined;
     awaitedTypes.add('recoverLedger');
     const obstacle = await recoverLedger(context, membership, admin);
     if (obstacle !== undefined) return obstacle;
@@ -122,11 +125,11 @@ export const applyDueSteps = async (context: Context, args: Arguments<'membershi
   const outdatedNodes = await findOutdatedNodes(membership, 'storage');
   const timeoutMs = args.wait ? Number.POSITIVE_INFINITY : stepTimeoutMs;
   const obstacle =
-    (await performDueSteps(context, membership, { admin, checksLedger: true, timeoutMs })) ??
+    (await performDueSteps(context, membership, { admin, awaitsStorage: true, checksLedger: true, timeoutMs })) ??
     (outdatedNodes.length > 0 ? `an earlier release on ${outdatedNodes.join(', ')} cannot report what is due` : null);
   output.result({ cluster: files.config.cluster, complete: obstacle === null, reason: obstacle }, () =>
     obstacle === null
-      ? 'The membership is in effect, and no step is due.'
+      ? 'The membership is in effect, and no step is due. Any removed machine may be switched off.'
       : `The change is not complete: ${obstacle}. For advice, run: ${commandFor(context, files.dir, ['status'])}`,
   );
   return obstacle === null ? exitCodes.ok : exitCodes.failure;

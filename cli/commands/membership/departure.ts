@@ -27,6 +27,10 @@ export const observeDeparture = async (
 /** @throws IsochronError with the code `ONLY_COPY`, unless the operator accepts the loss */
 export const assertKeepsData = ({ output }: Context, departure: Departure, acceptsLoss: boolean): void => {
   const loss = findLoss(departure);
+  if (loss === undefined && departure.checks.length === 0 && !departure.isLocal && departure.action === 'replace')
+    output.warn(
+      `no validator is reachable, so it is unknown whether others have the data of ${departure.name}; keep its old directory, if it still exists`,
+    );
   if (loss === undefined) return;
   const risk = `${departure.name} may have the only copy of ${loss.data}`;
   if (!acceptsLoss)

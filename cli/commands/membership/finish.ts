@@ -2,9 +2,8 @@
 
 import type { Administrator } from '../../../cluster/files/nextMembership.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
-import { connectIfRunning } from '../../../cluster/membership/adminCredentials.ts';
 import type { Membership, ReplaceResult } from '../../../cluster/membership/members.ts';
-import { awaitReloads } from '../../../cluster/membership/placement.ts';
+import { awaitReloads, fetchChecks } from '../../../cluster/membership/placement.ts';
 import type { ChangePlan } from '../../../protocol/membership/plan.ts';
 import { validatorNamesOf } from '../../../protocol/membership/types.ts';
 import type { Context } from '../../context.ts';
@@ -59,9 +58,14 @@ const performFollowUp = async (
     return { hasFailed: false, lines: manualSteps(context, dir, plan) };
   if (!waits && !plan.needsLedgerRecovery && !plan.secrets?.formerHolders.length)
     return { hasFailed: false, lines: [] };
+  const { connection, currentMembership } = membership;
+  const checks = connection === undefined ? [] : await fetchChecks(connection.bus, currentMembership.snapshot);
   // A script starts the missing validators only after this command has returned.
   const isUp = (name: string): boolean =>
-    name === newValidator ? hasHost : nodes.some(({ error, node }) => node === name && error === null);
+    name === newValidator
+      ? hasHost
+      : checks.some(({ reporter }) => reporter === name) ||
+        nodes.some(({ error, node }) => node === name && error === null);
   const absentNames = validatorNamesOf(membership.currentMembership.snapshot).filter((name) => !isUp(name));
   const command = commandFor(context, dir, ['membership', 'apply']);
   if (absentNames.length > 0 && !waits)
@@ -69,7 +73,8 @@ const performFollowUp = async (
   const timeoutMs = waits ? Number.POSITIVE_INFINITY : stepTimeoutMs;
   const obstacle = await performDueSteps(context, membership, {
     admin,
-    checksLedger: plan.needsLedgerRecovery,
+    awaitsStorage: waits,
+    checksLedger: waits || plan.needsLedgerRecovery,
     timeoutMs,
   });
   if (obstacle === undefined) return { hasFailed: false, lines: [] };
@@ -79,23 +84,13 @@ const performFollowUp = async (
 const isValidator = ({ currentMembership }: Membership, name: string): boolean =>
   validatorNamesOf(currentMembership.snapshot).includes(name);
 
-/** Connects to a current validator, because the first connection may lead to a server that the change has cut off. */
-const reconnect = async (context: Context, membership: Membership): Promise<Membership> => {
-  const { connection, currentMembership, files } = membership;
-  if (connection === undefined) return membership;
-  return { ...membership, connection: (await connectIfRunning(context, files, currentMembership)) ?? connection };
-};
-
-/** @param changed the cluster with the new membership as its current one */
+/** @param membership the cluster with the new membership as its current one */
 export const finishChange = async (
   context: Context,
-  changed: Membership,
+  membership: Membership,
   followUp: FollowUp | undefined,
   result: ReplaceResult,
 ): Promise<ChangeOutcome> => {
-  const { logins } = changed.currentMembership.snapshot;
-  const hasNewLogin = logins?.operator !== changed.stored.logins?.operator;
-  const membership = followUp !== undefined || hasNewLogin ? await reconnect(context, changed) : changed;
   const failure = { hasFailed: true, lines: [] };
   if (await warnIfRejected(context, membership)) return failure;
   if (followUp === undefined) return { hasFailed: false, lines: [] };

@@ -237,6 +237,13 @@ const removeOrRevoke = async (
     throw new UsageError(
       `expected a member name; to lock out an enrolled device, run: ${commandFor(context, files.dir, ['enrol', '--remove', name])}`,
     );
+  const { tokenShares } = currentMembership.snapshot;
+  if (!isRevoked && tokenShares?.formerHolders?.includes(name) && !tokenShares.sealed.has(name))
+    throw new MembershipError(
+      'MEMBERSHIP_UNKNOWN_MEMBER',
+      'members',
+      `${name} is already removed; finish the removal with: ${commandFor(context, files.dir, ['membership', 'apply'])}`,
+    );
   if (isRevoked) await assertStillMember(context, membership, name);
   const fields = (isRevoked ? withRevokedMember : withoutMember)(currentMembership.snapshot, name);
   const admin = loadAdministrator(context, args, membership);

@@ -113,7 +113,7 @@ export const confirmAndApplyMembership = async (
   };
   // Removed and re-keyed nodes may be disconnected before they can reply, so they are not reported as unreachable.
   const rekeyedNodes = difference.changed.filter(({ fields }) => fields.includes('peer_id')).map(({ name }) => name);
-  const departingNodes = new Set([...names.removed, ...rekeyedNodes]);
+  const departingNodes = new Set([...names.removed, ...rekeyedNodes, change.followUp?.newValidator]);
   const reportedResults = pushResults.filter(
     ({ node, error }) => error === null || !isUnreachable(error) || !departingNodes.has(node),
   );
@@ -124,7 +124,12 @@ export const confirmAndApplyMembership = async (
   ).map((line) => output.rewriteCommands(line));
   const waits = change.followUp?.waits === true;
   if (waits) output.message(nextLines.join('\n'));
-  const outcome = await finishChange(context, { ...membership, currentMembership: change }, change.followUp, result);
+  const outcome = await finishChange(
+    context,
+    { ...membership, connection: result.connection, currentMembership: change },
+    change.followUp,
+    result,
+  );
   const absentNames = reportedResults.flatMap(({ error, node }) =>
     error !== null && isUnreachable(error) && !difference.changed.some(({ name }) => name === node) ? node : [],
   );

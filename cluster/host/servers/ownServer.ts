@@ -11,6 +11,7 @@ import type { NodeWorld } from '../../../actors/world.ts';
 import { BusOptionError, NatsServerMissingError, PortInUseError } from '../../../bus/errors.ts';
 import { serverName } from '../../../bus/nats/serverConfig.ts';
 import type { HealthCheck } from '../../../protocol/health.ts';
+import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { type ChildDefinition, program, supervisor } from '../../../runtime/supervisor/tree.ts';
@@ -18,6 +19,7 @@ import type { System } from '../../../runtime/system/system.ts';
 import type { Log, UncheckedLog } from '../../../runtime/world/world.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { sleepUnlessAborted } from '../../../timing/waiting.ts';
+import { checkResultBuilders } from '../../checks/monitor.ts';
 import { messageOf } from '../../errors.ts';
 import { resolveTlsFiles } from '../../files/clusterFiles.ts';
 import { updatedServerFile } from '../../files/membershipFiles.ts';
@@ -29,6 +31,7 @@ import {
   type ServerJson,
 } from '../../files/servers/serverFile.ts';
 import { writeFileAtomic } from '../../files/write.ts';
+import { addressCheckName } from '../../membership/nextStep.ts';
 import { natsServerName } from '../../status/view.ts';
 import { hostRestartBudget } from '../hostSystem.ts';
 import type { ManagedServer } from './natsServer.ts';
@@ -68,6 +71,7 @@ export class OwnServer {
   readonly #host = new ServerHost();
   readonly #hostedServer: HostedServer;
   #isClosed = false;
+  #wasListed = false;
 
   private constructor(files: NodeFiles, file: ServerJson, clock: Clock) {
     this.#files = files;
@@ -108,7 +112,18 @@ export class OwnServer {
   }
 
   checks(): readonly HealthCheck[] {
-    return this.#host.checks();
+    return [...this.#host.checks(), ...this.#checkAddress()];
+  }
+
+  /** Reports an unfinished move or replacement. An address that was never listed, as behind NAT, is not a fault. */
+  #checkAddress(): readonly HealthCheck[] {
+    const { member } = this.#files;
+    const listedUrls = this.#snapshot.members.find(({ name }) => name === member.name)?.addresses.flatMap(toServerUrls);
+    this.#wasListed ||= [...member.addresses.flatMap(toServerUrls), ...(listedUrls ?? [])].includes(this.url);
+    if (!this.#wasListed || listedUrls?.[0] === undefined || listedUrls.includes(this.url)) return [];
+    const reason = `its server still runs at ${this.url}, but the membership lists ${listedUrls[0]}`;
+    const advice = 'stop it, copy the files that move or replace has named, and start it at the new address';
+    return [checkResultBuilders(addressCheckName).problem('warning', reason, { advice })];
   }
 
   get url(): string {

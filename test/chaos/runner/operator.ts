@@ -230,6 +230,8 @@ export class Operator {
     const oldMachine = this.site.machine(step.name);
     const machine = await this.site.addMachine(step.name);
     await this.#change(`move ${step.name} ${machine.address}`, step);
+    if (this.isUpgraded && (await this.run('status --check')).code === 0)
+      throw new Error('status ignores an unfinished move');
     await oldMachine.halt('SIGTERM');
     machine.copyDirectory({}, oldMachine.dir);
     for (const file of ['server.json', 'cert.pem', 'cert.key'])

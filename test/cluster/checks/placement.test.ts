@@ -71,3 +71,8 @@ it('with a shared server, the primary has the only copy of the deliveries', () =
   expect(refusedActions(pair, servedBy('validator-1'))).toBe('remove revoke replace');
   expect(refusedActions(pair, servedBy('validator-2'))).toBe('');
 });
+
+it('without any report, nothing shows that an added validator has a copy', () => {
+  expect(refusedActions(pair, { checks: [], configuredNames: ['validator-1'] })).toBe('remove revoke replace');
+  expect(refusedActions(pair, { checks: [], configuredNames: ['validator-1', 'validator-2'] })).toBe('');
+});

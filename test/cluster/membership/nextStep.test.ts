@@ -1,6 +1,11 @@
 /** Which step follows from the validators' reports. */
 import { expect, test } from 'vitest';
-import { nextMembershipStep, reloadCheckName, routeSecretFindings } from '../../../cluster/membership/nextStep.ts';
+import {
+  addressCheckName,
+  nextMembershipStep,
+  reloadCheckName,
+  routeSecretFindings,
+} from '../../../cluster/membership/nextStep.ts';
 
 const exposed = { name: 'route secret', routeSecret: { formerHolders: ['validator-1'], validatorSet: '2' } };
 const storage = (placement?: object) => ({ name: 'jetstream', placement });
@@ -15,6 +20,8 @@ test.each<[string, string, object[]]>([
   ['the data is moving', 'wait', [exposed, storage({ isSettled: false, validatorSet: '2' })]],
   ['the placement predates the removal', 'wait', [exposed, storage({ isSettled: true, validatorSet: '1,2' })]],
   ['the ledger is paused during a handover', 'recoverLedger', [exposed, { name: 'ledger', needsRecovery: true }]],
+  ['a replacement is catching up', 'moveData', [storage({ isSettled: false })]],
+  ['a validator is still at its former address', 'wait', [drained, { name: addressCheckName }]],
   ['a server is reloading', 'wait', [{ name: reloadCheckName }]],
   [
     'a server has rejected its configuration',

@@ -141,7 +141,7 @@ const onsubmit = (event: SubmitEvent): void => {
           with the system key.
         </p>
       {/if}
-      {#if watcher !== undefined && watcher.step.type !== 'done'}
+      {#if watcher !== undefined && watcher.step.type !== 'done' && watcher.step.type !== 'moveData'}
         <p class="warn" role="status">
           The last change is not complete: {watcher.step.reason}.
           {#if watcher.step.type === 'recoverLedger' || watcher.step.type === 'rotateRouteSecret'}

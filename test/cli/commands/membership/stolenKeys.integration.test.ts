@@ -359,7 +359,7 @@ const rows: readonly (readonly [key: string, remedy: string, steal: () => Promis
     },
   ],
   [
-    "A validator's `key.pem`",
+    "A validator's `cert.key`",
     'Create a new cluster',
     async () => {
       await createSite(1);
