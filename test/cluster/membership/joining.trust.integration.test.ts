@@ -11,11 +11,12 @@ import { getMemberByName, withUpdatedMember } from '../../../protocol/membership
 import { verbs } from '../../../protocol/verbs.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
-import { firstSnapshot, material, nextMembership } from '../../support/cluster/testNode.ts';
+import { firstSnapshot, material, nextMembership, startMs } from '../../support/cluster/testNode.ts';
 import { login, startTestServer } from '../../support/servers/natsServer.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
-const clock = createClock();
+// The fixture's administrator is authorised for one year, so the test must not depend on today's date.
+const clock = Object.assign(createClock(), { now: () => startMs });
 const random = createRandom();
 const device = login('device-1', 'device');
 const template = nodePaths(join(sharedCluster({ validators: 1 }), 'nodes/device-1'));
