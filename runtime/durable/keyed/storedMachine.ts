@@ -206,7 +206,9 @@ export class StoredMachine {
     const { every } = this.#definition;
     const nowMs = this.#clock.now();
     const scheduled = every && findDueScheduledEvent(every as EventSchedules, this.store, this.#id, nowMs);
-    return scheduled === undefined ? (this.#findDueTimer(nowMs) ?? this.#findTasks()) : { ...scheduled, delayMs: 0 };
+    if (scheduled === undefined) return this.#findDueTimer(nowMs) ?? this.#findTasks();
+    // Work runs in the order of its deadlines. A frequent schedule would otherwise take the blame for a timer forever.
+    return this.#findDueTimer(nowMs, scheduled.event.atMs) ?? { ...scheduled, delayMs: 0 };
   }
 
   /** Returns the oldest deferred event that the stored state handles. It remains if the process died during its replay. */
@@ -223,10 +225,10 @@ export class StoredMachine {
     return event && { event, delayMs: 0, skip: () => this.store.put(key, entries.toSpliced(index, 1)) };
   }
 
-  #findDueTimer(nowMs: number): DueWork | undefined {
+  #findDueTimer(nowMs: number, beforeMs = Number.POSITIVE_INFINITY): DueWork | undefined {
     const { state } = this.#stateEntry;
     const [timer] = (state ? collectTimers(state) : []).toSorted((a, b) => a.dueMs - b.dueMs);
-    if (timer === undefined || timer.dueMs > nowMs) return undefined;
+    if (timer === undefined || timer.dueMs > nowMs || timer.dueMs >= beforeMs) return undefined;
     const isThisTimer = ({ id, dueMs }: DelayedEvent): boolean => id === timer.id && dueMs === timer.dueMs;
     return {
       event: decodeValue(timer.event) as AnyEventObject,

@@ -40,8 +40,8 @@ test('a seed determines the whole run', async () => {
 });
 
 const bugsTitle = "a bug in an actor's code neither loses nor repeats work, with seed %i";
-/** In these runs, the deadly event follows a duplicate, or has been deferred. */
-const poisonSeeds = [71, 189];
+/** In these runs, the deadly event follows a duplicate, has been deferred, or precedes due schedules. */
+const poisonSeeds = [71, 189, 1923];
 test.each([...seeds, ...poisonSeeds])(bugsTitle, { tags: 'slow' }, async (seed) =>
   expect(await simulateBugs(seed)).toEqual([]),
 );
