@@ -6,14 +6,7 @@ import type { OnReadOpts, Socket } from 'node:net';
 import { sleepUnlessAborted } from '../timing/waiting.ts';
 import type { SourceClock } from './ports.ts';
 
-const bufferBytes = 524_288;
-/**
- * A read of this size has emptied a full pipe, so the writer is probably in the middle of a burst. The reads of a burst
- * are delivered as one chunk, because the consumer's cost is mostly per chunk.
- */
-const pipeBytes = 65_536;
-/** The longest time for which bytes are held back. */
-const burstMsMax = 3;
+const bufferBytes = 262_144;
 /**
  * Timers and writes get a turn after the consumer has been busy for this long. With a backlog, libuv would read 32 times
  * in a row, and a slow machine would stop transmitting its own pilots while it decodes those of its peers.
@@ -26,27 +19,19 @@ export class SocketReader {
   /** The socket reads into one buffer while the consumer has the other. */
   readonly #buffers = [Buffer.allocUnsafeSlow(bufferBytes), Buffer.allocUnsafeSlow(bufferBytes)] as const;
   #bufferIndex: 0 | 1 = 0;
-  /** The bytes of the socket's buffer that have been read but not delivered. */
-  #startOffset = 0;
-  #endOffset = 0;
-  #burstTimer: object | undefined;
   #isPaused = true;
   /** It is set while the consumer is waiting for a chunk. */
   #wake: (() => void) | undefined;
 
   /** The socket's `onread` option. Its callback pauses the socket if the consumer still has the previous chunk. */
   readonly onread: OnReadOpts = {
-    buffer: () => this.#buffers[this.#bufferIndex].subarray(this.#endOffset),
-    callback: (length) => {
-      this.#endOffset += length;
-      if (length >= pipeBytes && this.#endOffset < bufferBytes) {
-        this.#burstTimer ??= this.#clock.after(burstMsMax, () => this.#deliver());
-        return true;
-      }
-      this.#isPaused = !this.#deliver();
+    buffer: () => {
       this.#bufferIndex = this.#bufferIndex === 0 ? 1 : 0;
-      this.#startOffset = 0;
-      this.#endOffset = 0;
+      return this.#buffers[this.#bufferIndex];
+    },
+    callback: (length, buffer) => {
+      this.#chunks.push(buffer.subarray(0, length));
+      this.#isPaused = !this.#wakeConsumer();
       return !this.#isPaused;
     },
   };
@@ -57,7 +42,7 @@ export class SocketReader {
 
   /** Yields the socket's chunks, and then destroys it. A chunk is valid only until the next one is requested. */
   async *read(socket: Socket, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
-    for (const event of ['end', 'close']) socket.once(event, () => this.#deliver());
+    for (const event of ['end', 'close']) socket.once(event, () => this.#wakeConsumer());
     let busyMs = 0;
     try {
       for (;;) {
@@ -80,13 +65,8 @@ export class SocketReader {
     }
   }
 
-  /** Queues the bytes that have been read, and returns whether the consumer was waiting. */
-  #deliver(): boolean {
-    if (this.#burstTimer !== undefined) this.#clock.cancel(this.#burstTimer);
-    this.#burstTimer = undefined;
-    if (this.#endOffset > this.#startOffset)
-      this.#chunks.push(this.#buffers[this.#bufferIndex].subarray(this.#startOffset, this.#endOffset));
-    this.#startOffset = this.#endOffset;
+  /** Returns whether the consumer was waiting. */
+  #wakeConsumer(): boolean {
     const wake = this.#wake;
     this.#wake = undefined;
     wake?.();

@@ -4,9 +4,6 @@ import { AlignmentSearch, SampleSplitter } from './alignment.ts';
 import type { Datatype } from './datatypes.ts';
 import type { GatedSource, SampleGate, SampleSpan } from './sampleGate.ts';
 
-/** Larger chunks are decoded in blocks of this many samples, which fit in the CPU cache. */
-const blockSamplesMax = 32_768;
-
 interface PipedOptions {
   /** Opens the byte stream, and destroys it when the signal aborts. Each chunk may overwrite the previous one. */
   readonly open: (signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>;
@@ -27,7 +24,7 @@ export class PipedSource implements GatedSource {
   readonly #closing = new AbortController();
   readonly #search: AlignmentSearch | undefined;
   #input: Promise<AsyncIterable<Uint8Array>> | undefined;
-  readonly #reusedIq = new Float32Array(2 * blockSamplesMax);
+  #reusedIq = new Float32Array();
   #position = 0;
 
   constructor(options: PipedOptions) {
@@ -66,7 +63,7 @@ export class PipedSource implements GatedSource {
         const span = this.#advance(bytes, droppedBefore);
         const isDecoded = gate?.(span) ?? true;
         this.#search?.inspect(bytes, isDecoded);
-        if (isDecoded) yield* this.#decode(bytes, span, mayReuseBuffer);
+        if (isDecoded) yield this.#decode(bytes, span, mayReuseBuffer);
         const skippedBytes = this.#search?.takeCorrection() ?? 0;
         splitter.skip(skippedBytes);
         droppedBefore = skippedBytes === 0 ? 0 : 1;
@@ -103,17 +100,9 @@ export class PipedSource implements GatedSource {
     return { centerHz, rateHz, firstSample, droppedBefore, sampleCount };
   }
 
-  *#decode(bytes: Uint8Array, span: SampleSpan, mayReuseBuffer: boolean): Generator<SampleBlock, void> {
-    const { datatype } = this.#options;
-    const { centerHz, droppedBefore, firstSample, rateHz, sampleCount } = span;
-    for (let start = 0; start < sampleCount; start += blockSamplesMax) {
-      const end = Math.min(sampleCount, start + blockSamplesMax);
-      const output = mayReuseBuffer ? this.#reusedIq.subarray(0, 2 * (end - start)) : undefined;
-      const iq = datatype.decode(
-        bytes.subarray(start * datatype.bytesPerSample, end * datatype.bytesPerSample),
-        output,
-      );
-      yield { iq, centerHz, rateHz, firstSample: firstSample + start, droppedBefore: start === 0 ? droppedBefore : 0 };
-    }
+  #decode(bytes: Uint8Array, { sampleCount, ...position }: SampleSpan, mayReuseBuffer: boolean): SampleBlock {
+    if (mayReuseBuffer && this.#reusedIq.length < 2 * sampleCount) this.#reusedIq = new Float32Array(2 * sampleCount);
+    const output = mayReuseBuffer ? this.#reusedIq.subarray(0, 2 * sampleCount) : undefined;
+    return { iq: this.#options.datatype.decode(bytes, output), ...position };
   }
 }
