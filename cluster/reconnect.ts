@@ -263,6 +263,32 @@ interface NodeConnection {
   readonly hasParent: boolean;
 }
 
+/** The reply to the membership change must be sent before the connection closes. */
+const leaveDelayMs = 1_000;
+
+/**
+ * Returns a function that receives the servers of each membership, and moves the node off a server that is no longer
+ * listed. That server keeps accepting the node, but loses its routes as soon as the route secret is replaced.
+ */
+export const leaveUnlistedServers = (
+  { bus, clock, reconnect, servers }: Pick<ProbeContext, 'bus' | 'clock' | 'reconnect' | 'servers'>,
+  signal: AbortSignal,
+) => {
+  const seenUrls = new Set<string>();
+  let listedUrls: readonly string[] = [];
+  const isUnlisted = (url: string): boolean => seenUrls.has(url) && !listedUrls.includes(url);
+  return async (urls: readonly string[]): Promise<void> => {
+    listedUrls = urls;
+    for (const url of urls) seenUrls.add(url);
+    await sleepUnlessAborted(clock, leaveDelayMs, signal);
+    const status = bus.status();
+    if (signal.aborted || status.type !== 'connected') return;
+    const formerUrl = [...seenUrls].find((url) => isUnlisted(url) && isServerUrl(status.server, url));
+    // The server stays as the last resort, because a sole validator may not have moved yet.
+    if (formerUrl !== undefined) reconnect([...servers().filter((url) => !isUnlisted(url)), formerUrl]);
+  };
+};
+
 const serverInfoTimeoutMs = 2_000;
 
 /** Starts all of the above for a node. They run until the signal aborts. */
@@ -300,6 +326,10 @@ export const maintainConnection = (connection: NodeConnection, signal: AbortSign
     { ...probeContext, hasServer, random, ...(canMissChanges && { findRunningServer }) },
     signal,
   );
+  if (canMissChanges && allowsDiscovery) {
+    const onListedServers = leaveUnlistedServers({ ...context, servers: knownServers }, signal);
+    system.facts.hear(membersFact, (members) => members && void onListedServers(memberServers()));
+  }
   const serviceWatch = {
     ...context,
     beaconTimeoutMs: world.config.parameters.beaconTimeoutMs,

@@ -1,7 +1,12 @@
 /** Tests that a node detects when others cannot reach it, and finds servers that have moved. */
 import { expect, test } from 'vitest';
 import type { Bus, BusStatus } from '../../bus/bus.ts';
-import { monitorReachability, reconnectToQuorumServer, rediscoverServers } from '../../cluster/reconnect.ts';
+import {
+  leaveUnlistedServers,
+  monitorReachability,
+  reconnectToQuorumServer,
+  rediscoverServers,
+} from '../../cluster/reconnect.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Verb } from '../../protocol/verbs.ts';
 import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
@@ -228,4 +233,20 @@ test('a disconnected node tries each newly discovered server once', async () => 
   found = [];
   await clock.advance(60_000);
   expect(tried).toEqual([['tls://new.example.com:4222']]);
+});
+
+test.each([
+  ['its server has left the membership', [servers, servers.slice(1)], [servers.toReversed()]],
+  ['another server has left', [servers, servers.slice(0, 1)], []],
+  ['its server was never listed', [servers.slice(1)], []],
+])('a node moves only off a former server: %s', async (_, memberships, expected) => {
+  const clock = createVirtualClock();
+  const tried: (readonly string[])[] = [];
+  const bus = { status: () => connected } as Bus;
+  const onListed = leaveUnlistedServers(
+    { bus, clock, reconnect: (urls) => tried.push(urls), servers: () => servers },
+    new AbortController().signal,
+  );
+  for (const urls of memberships) await Promise.all([onListed(urls), clock.advance(2_000)]);
+  expect(tried).toEqual(expected);
 });

@@ -8,9 +8,10 @@ import { type Departure, findLoss } from '../../../cluster/membership/departure.
 import type { Membership } from '../../../cluster/membership/members.ts';
 import { fetchValidatorChecks, waitForPlacement } from '../../../cluster/membership/placement.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
+import { pollUntil } from '../../../timing/waiting.ts';
 import type { Context } from '../../context.ts';
 
-export const observeDeparture = async (
+const observeOnce = async (
   context: Context,
   { connection, currentMembership: { snapshot }, files }: Membership,
   action: Departure['action'],
@@ -23,6 +24,25 @@ export const observeDeparture = async (
   checks: connection === undefined ? [] : await fetchValidatorChecks(context, connection.bus, snapshot),
   isLocal: existsSync(nodePaths(clusterPaths(files.dir).node(name)).store),
 });
+
+/** Validators can take this long to reconnect and report after a machine has failed. */
+const reportPolling = { intervalMs: 1_000, timeoutMs: 30_000 };
+
+/** Observes the cluster, and again for a while if only the lack of a report would make the command refuse. */
+export const observeDeparture: typeof observeOnce = async (context, membership, action, name) => {
+  const { connection, files } = membership;
+  const observe = () => observeOnce(context, membership, action, name);
+  if (connection === undefined || files.config.nats.servers === undefined) return observe();
+  const observeConclusively = async (): Promise<Departure | undefined> => {
+    const departure = await observe();
+    return departure.checks.some(({ placement }) => placement) || findLoss(departure) === undefined
+      ? departure
+      : undefined;
+  };
+  return (
+    (await pollUntil(context.clock, observeConclusively, { ...reportPolling, signal: context.signal })) ?? observe()
+  );
+};
 
 /** @throws IsochronError with the code `ONLY_COPY`, unless the operator accepts the loss */
 export const assertKeepsData = ({ output }: Context, departure: Departure, acceptsLoss: boolean): void => {
