@@ -7,6 +7,7 @@ import { fetchChecks } from '../../../cluster/membership/placement.ts';
 import { findUndeliveredMembership } from '../../../cluster/membership/undelivered.ts';
 import { RecoveryError } from '../../../protocol/ledger/recovery.ts';
 import { envelopeSchema } from '../../../protocol/membership/envelope.ts';
+import { validatorSetId } from '../../../protocol/membership/servers.ts';
 import { validatorNamesOf } from '../../../protocol/membership/types.ts';
 import { delay } from '../../../timing/waiting.ts';
 import type { Arguments } from '../../arguments.ts';
@@ -29,10 +30,11 @@ interface ApplyOptions {
   readonly timeoutMs: number;
 }
 
-const rotateRouteSecret = async (context: Context, admin: Administrator): Promise<void> => {
-  // Another administrator may have changed the members in the meantime.
+const rotateRouteSecret = async (context: Context, observed: Membership, admin: Administrator): Promise<void> => {
   const membership = await openMembership(context);
   const { members, tokenShares } = membership.currentMembership.snapshot;
+  // Another administrator may have removed a validator since the observation, and its data has not moved yet.
+  if (validatorSetId({ members }) !== validatorSetId(observed.currentMembership.snapshot)) return;
   if (!tokenShares?.formerHolders?.length) return;
   context.output.message('Replacing the route secret.');
   const { tokenKey } = await planValidatorChange(context, membership, { members, rotatesSecrets: true });
@@ -96,7 +98,7 @@ export const performDueSteps = async (
     if (step.type !== 'done' && (step.type === 'repair' || isAwaited(step))) return step.reason;
     if (step.type === 'rotateRouteSecret') {
       awaitedTypes.add(step.type);
-      await rotateRouteSecret(context, admin);
+      await rotateRouteSecret(context, membership, admin);
       continue;
     }
     if (step.type !== 'recoverLedger' && (!checksLedger || awaitedTypes.has('recoverLedger'))) return undefined;

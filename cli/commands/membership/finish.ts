@@ -54,8 +54,13 @@ const performFollowUp = async (
   { hasHost, nodes }: ReplaceResult,
 ): Promise<ChangeOutcome> => {
   const { dir } = membership.files;
-  if (nodes.some(({ ignores, node }) => ignores?.includes('storage') && isValidator(membership, node)))
-    return { hasFailed: false, lines: manualSteps(context, dir, plan) };
+  if (nodes.some(({ ignores, node }) => ignores?.includes('storage') && isValidator(membership, node))) {
+    if (waits)
+      context.output.warn(
+        'cannot wait for the change, because a validator runs an earlier release; check isochron status',
+      );
+    return { hasFailed: waits, lines: manualSteps(context, dir, plan) };
+  }
   if (!waits && !plan.needsLedgerRecovery && !plan.secrets?.formerHolders.length)
     return { hasFailed: false, lines: [] };
   const { connection, currentMembership } = membership;
