@@ -19,7 +19,7 @@ import type { Clock } from '../timing/clock.ts';
 import { every, sleepUnlessAborted } from '../timing/waiting.ts';
 import type { NodeConfigJson } from './files/configSchema.ts';
 import { probeServerInfo } from './host/servers/serverInfo.ts';
-import { resolveServers } from './membership/joining.ts';
+import { resolveServers, withoutFormerServers } from './membership/joining.ts';
 import { watchService } from './serviceWatch.ts';
 
 interface ConnectionContext {
@@ -298,6 +298,8 @@ export const maintainConnection = (connection: NodeConnection, signal: AbortSign
   let { servers } = connection;
   const discoverServers = async (): Promise<readonly string[]> => {
     servers = await resolveServers(config, currentSnapshot(system)?.snapshot, () => undefined);
+    // No listed server responds, so this node may know the current ones under other addresses, as it does behind NAT.
+    servers = [...new Set([...servers, ...(config.nats.servers ?? [])])];
     return servers;
   };
   const peerNames = (): readonly string[] =>
@@ -311,7 +313,12 @@ export const maintainConnection = (connection: NodeConnection, signal: AbortSign
   // A validator that has moved or was added since this node started is listed only in the membership.
   const memberServers = (): readonly string[] =>
     (system.facts.get(membersFact)?.validators ?? []).flatMap(({ addresses }) => addresses.flatMap(toServerUrls));
-  const knownServers = (): readonly string[] => [...new Set([...servers, ...(allowsDiscovery ? memberServers() : [])])];
+  const knownServers = (): readonly string[] => {
+    if (!allowsDiscovery) return servers;
+    const members = system.facts.get(membersFact)?.validators ?? [];
+    const currentUrls = withoutFormerServers(config, { members }, servers);
+    return [...new Set([...currentUrls, ...memberServers(), ...servers])];
+  };
   const findRunningServer = async (validator: string): Promise<string | undefined> => {
     const listedUrls = system.facts.get(membersFact)?.byName(validator)?.addresses.flatMap(toServerUrls) ?? [];
     // Probing only the listed address spares the other servers a TLS handshake with every device.

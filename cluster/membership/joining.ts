@@ -21,6 +21,8 @@ import { isBrokenJson, quarantinePath, restoreMembership } from '../files/emptie
 import { quarantineLostStore } from '../files/lostStore.ts';
 import { nodePaths, serverUrlList, tlsFiles } from '../files/nodeFiles.ts';
 import { readText, readValidatedJson } from '../files/read.ts';
+import { formerServerUrls, isRemoteUrl } from '../files/servers/formerServers.ts';
+import { initialValidatorNames } from '../files/servers/serverFile.ts';
 import { applyPendingChange, jsonText, readableFile, writeFilesAtomic } from '../files/write.ts';
 import { findServers } from './discovery.ts';
 import type { VerifiedMembership } from './heldMembership.ts';
@@ -171,9 +173,20 @@ const writeMembership = (dir: string, nodeConfig: NodeConfigJson, { envelope, sn
   ]);
 };
 
+/** A validator's own server is retained, and so is a loopback address, which may be a tunnel to a current server. */
+export const withoutFormerServers = (
+  { nats, role }: NodeConfigJson,
+  membership: Pick<Snapshot, 'members'> | undefined,
+  urls: readonly string[],
+): readonly string[] => {
+  if (membership === undefined || nats.servers === undefined) return urls;
+  const formerUrls = formerServerUrls(membership, initialValidatorNames(nats.servers.length), urls).filter(isRemoteUrl);
+  return urls.filter((url) => !formerUrls.includes(url) || (role === 'validator' && url === nats.url));
+};
+
 /**
  * Returns a node's servers in the order in which it tries them: configured servers, then those discovered through
- * `bootstrap`, then those in the membership.
+ * `bootstrap`, then those in the membership. Configured servers of former validators are left out.
  * @param onProblem called for each failed lookup
  */
 export const resolveServers = async (
@@ -189,5 +202,6 @@ export const resolveServers = async (
   const discoveredUrls = [...bootstrapResult.nodes, ...membershipResult.nodes].flatMap(({ servers }) => servers);
   // A connection uses TLS for either all of its servers or none.
   const isTls = configuredUrls.some((url) => url.startsWith('tls:'));
-  return [...new Set([...configuredUrls, ...discoveredUrls.filter((url) => url.startsWith('tls:') === isTls)])];
+  const retainedUrls = withoutFormerServers(config, snapshot, configuredUrls);
+  return [...new Set([...retainedUrls, ...discoveredUrls.filter((url) => url.startsWith('tls:') === isTls)])];
 };

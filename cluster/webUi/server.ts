@@ -30,7 +30,7 @@ import { bridgeToHub, bridgeWebSocket } from './bridge.ts';
 import { createProgramHub, type ProgramHub } from './programs.ts';
 import { RunStore } from './runStore.ts';
 import { notFoundResponse, serveStaticFile } from './staticFiles.ts';
-import { listWebsocketAddresses, proxyWebSocket, type WebsocketAddress } from './websocketProxy.ts';
+import { followWebsocketAddresses, proxyWebSocket, type WebsocketAddress } from './websocketProxy.ts';
 
 interface ClusterWebUiOptions {
   readonly files: Pick<ClusterFiles, 'dir' | 'config'>;
@@ -40,6 +40,7 @@ interface ClusterWebUiOptions {
   readonly port?: number | undefined;
   /** Records a timeline, so that a browser that connects later can show earlier events. */
   readonly gatherer?: Pick<Gatherer, 'gather'>;
+  readonly onWarning: (message: string) => void;
 }
 
 /**
@@ -48,7 +49,7 @@ interface ClusterWebUiOptions {
  */
 export const serveClusterWebUi = async (
   { clock, env, onExit }: Pick<Caller, 'clock' | 'env' | 'onExit'>,
-  { files, role, port, gatherer }: ClusterWebUiOptions,
+  { files, role, port, gatherer, onWarning }: ClusterWebUiOptions,
 ): Promise<string> => {
   const readSeed = (key: ClusterKey): string => readNkey(clusterPaths(files.dir).key(key)).seed;
   const { cluster: name, systemKey } = files.config;
@@ -63,16 +64,7 @@ export const serveClusterWebUi = async (
   };
   const logs = (id: string, sinceMs: number): readonly LogLine[] =>
     readLogs(clusterPaths(files.dir).logs, id, Math.max(sinceMs, clock.now() - logWindowMs));
-  let knownWebsockets = listWebsocketAddresses(files);
-  const websockets = (): readonly WebsocketAddress[] => {
-    try {
-      // A validator may have been removed since the last connection.
-      knownWebsockets = listWebsocketAddresses(files);
-    } catch {
-      // The previous addresses still work while a file is unreadable, which `doctor` reports.
-    }
-    return knownWebsockets;
-  };
+  const websockets = followWebsocketAddresses(files, onWarning);
   const history = { isValidProof, timeline: () => recorder?.history(), logs };
   const cluster = { name, systemKey, jetStreamNodes: configuredServerNames(files), websockets, history };
   const { url, close } = await serveWebUi({

@@ -1,4 +1,5 @@
 /** Proxies the web UI's WebSocket to the WebSocket listener of one of the cluster's nats-servers. */
+
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { connect, type Socket } from 'node:net';
@@ -6,6 +7,7 @@ import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import { isIpAddress } from '../../bus/nats/servers.ts';
 import type { Clock } from '../../timing/clock.ts';
+import { messageOf } from '../errors.ts';
 import { type ClusterFiles, resolveTlsFiles } from '../files/clusterFiles.ts';
 import { defaultWebsocketPort, hostAndPort } from '../files/servers/addresses.ts';
 import { readCurrentServers } from '../files/servers/currentServers.ts';
@@ -45,6 +47,26 @@ export const listWebsocketAddresses = ({
     (address, index) =>
       addresses.findIndex(({ host, port }) => host === address.host && port === address.port) === index,
   );
+};
+
+/** Returns a function that lists the addresses again, because a validator may have been removed since the last call. */
+export const followWebsocketAddresses = (
+  files: Pick<ClusterFiles, 'dir' | 'config'>,
+  onWarning: (message: string) => void,
+) => {
+  let addresses = listWebsocketAddresses(files);
+  let lastProblem: string | undefined;
+  return (): readonly WebsocketAddress[] => {
+    try {
+      addresses = listWebsocketAddresses(files);
+      lastProblem = undefined;
+    } catch (error) {
+      const problem = messageOf(error);
+      if (problem !== lastProblem) onWarning(`the web UI continues with its previous list of servers: ${problem}`);
+      lastProblem = problem;
+    }
+    return addresses;
+  };
 };
 
 const connectMsMax = 2_000;

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import type { Bus, BusStatus } from '../../bus/bus.ts';
 import {
   leaveUnlistedServers,
+  maintainConnection,
   monitorReachability,
   reconnectToQuorumServer,
   rediscoverServers,
@@ -248,5 +249,31 @@ test.each([
     new AbortController().signal,
   );
   for (const urls of memberships) await Promise.all([onListed(urls), clock.advance(2_000)]);
+  expect(tried).toEqual(expected);
+});
+
+test.each([
+  [false, [servers.toReversed()]],
+  [true, []],
+])('a node leaves a former server unless isochron up runs it: %s', async (hasParent, expected) => {
+  const clock = createVirtualClock();
+  const tried: (readonly string[])[] = [];
+  const validators = [4223, 4222].map((port) => ({ addresses: [`/ip4/127.0.0.1/tcp/${port}`] }));
+  const members = { all: [], validators };
+  const listeners: ((value: object) => void)[] = [];
+  const facts = {
+    get: () => members,
+    hear: (_: unknown, listener: (value: object) => void) => listeners.push(listener),
+  };
+  const config = { nats: { servers }, parameters: { beaconTimeoutMs: 60_000 } };
+  const world = { bus: { status: () => connected }, clock, config, log: silentLog, random: { fraction: () => 0.5 } };
+  const reconnect = (urls: readonly string[]) => tried.push(urls);
+  const connection = { config, hasParent, mayFind: true, onQuorumRegained: () => {}, reconnect, servers, world };
+  maintainConnection({ ...connection, system: { facts } } as never, new AbortController().signal);
+  for (const count of [2, 1]) {
+    validators.length = count;
+    for (const listener of listeners) listener(members);
+    await clock.advance(2_000);
+  }
   expect(tried).toEqual(expected);
 });

@@ -130,7 +130,12 @@ const serveWebUi = async (context: Context, files: LoadedCluster, cluster: Runni
     import('../../../cluster/status/gather.ts'),
   ]);
   const gatherer = new Gatherer({ bus: cluster.bus, clock: context.clock, host: () => cluster.tree() });
-  return serveClusterWebUi(context, { files, role: 'viewer', gatherer }).catch((error: unknown) => {
+  return serveClusterWebUi(context, {
+    files,
+    role: 'viewer',
+    gatherer,
+    onWarning: (message) => context.output.warn(message),
+  }).catch((error: unknown) => {
     cluster.log.warn('page_unavailable', { reason: messageOf(error) });
     return null;
   });

@@ -126,7 +126,12 @@ const showCluster = async (context: Context, { role, port }: AccessOptions): Pro
   if (existingUrl === undefined)
     return printAndWait(
       context,
-      await serveClusterWebUi(context, { files: readClusterFiles(cluster.dir), role, port }),
+      await serveClusterWebUi(context, {
+        files: readClusterFiles(cluster.dir),
+        role,
+        port,
+        onWarning: (message) => context.output.warn(message),
+      }),
     );
   context.output.result({ console: existingUrl }, () => existingUrl);
   return exitCodes.ok;

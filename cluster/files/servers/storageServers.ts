@@ -1,9 +1,8 @@
 /** Decides which nats-servers a validator's JetStream clients use, and how many replicas their new streams get. */
-import { isLoopback } from '../../../bus/nats/servers.ts';
 import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
 import { replicaCountFor, validatorsWithServer } from '../../../protocol/membership/servers.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
-import { hostAndPort } from './addresses.ts';
+import { formerServerUrls } from './formerServers.ts';
 
 /**
  * @param knownUrls the servers that the node knows from elsewhere, in the order of preference. They are all retained
@@ -20,8 +19,8 @@ export const storageServers = (
   const memberUrls = validators.flatMap(
     ({ addresses }) => addresses.flatMap(toServerUrls).find((url) => url.startsWith('tls:') === isTls) ?? [],
   );
-  const isComplete = memberUrls.filter((url) => !isLoopback(hostAndPort(url).host)).length === validators.length;
+  const formerUrls = formerServerUrls(membership, configuredNames, knownUrls);
   // The first URL is the node's own server or the user's choice, which may not have its listed address.
-  const retainedUrls = knownUrls.filter((url, index) => index === 0 || !isComplete || memberUrls.includes(url));
+  const retainedUrls = knownUrls.filter((url, index) => index === 0 || !formerUrls.includes(url));
   return { urls: [...new Set([...retainedUrls, ...memberUrls])], replicas: replicaCountFor(validators.length) };
 };

@@ -31,6 +31,8 @@ test('a revocation bypasses the server of a revoked validator that is running ag
   await cli.call('init', 'lab', '--validators', '3');
   cpSync(join(cli.root, 'lab/nodes/validator-1'), join(cli.root, 'stolen'), { recursive: true });
   await change(cli, 'revoke', 'validator-1');
-  await Promise.all([startNode(cli, 'stolen'), startNode(cli, 'lab/nodes/validator-2')]);
+  // The membership omits loopback addresses, so validator-2 could use the stolen server if that were ready first.
+  await startNode(cli, 'lab/nodes/validator-2');
+  await startNode(cli, 'stolen');
   await expectRevocationToReach(cli, 'validator-2');
 });

@@ -4,8 +4,10 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { readLogin } from '../../../../client/login.ts';
 import { readClusterFiles } from '../../../../cluster/files/clusterFiles.ts';
+import { readNodeFiles } from '../../../../cluster/files/nodeFiles.ts';
 import { readCurrentServers } from '../../../../cluster/files/servers/currentServers.ts';
-import { listWebsocketAddresses } from '../../../../cluster/webUi/websocketProxy.ts';
+import { resolveServers } from '../../../../cluster/membership/joining.ts';
+import { followWebsocketAddresses, listWebsocketAddresses } from '../../../../cluster/webUi/websocketProxy.ts';
 import { createCli } from '../../../support/cli.ts';
 import { startClosingServer } from '../../../support/servers/closingServer.ts';
 
@@ -48,4 +50,24 @@ test('the configured servers are used if the membership is damaged', async () =>
   const { dir, servers } = await createSite();
   writeFileSync(join(dir, 'membership.json'), '{');
   expect(servers()).toEqual([1, 2, 3].map(urlOf));
+});
+
+test("a node does not start with a former validator's server, although its configuration lists it", async () => {
+  const { change, dir } = await createSite();
+  await change('remove', 'validator-1');
+  const { config, snapshot } = await readNodeFiles(join(dir, 'nodes/validator-3'));
+  expect(config.nats.servers).toContain(urlOf(1));
+  expect(await resolveServers(config, snapshot, () => undefined)).toEqual([3, 2].map(urlOf));
+});
+
+test('a running web UI follows a removal, and warns once if it cannot read the servers', async () => {
+  const { change, dir } = await createSite();
+  const warnings: string[] = [];
+  const listAddresses = followWebsocketAddresses(readClusterFiles(dir), (warning) => warnings.push(warning));
+  await change('remove', 'validator-1');
+  const addresses = listAddresses();
+  expect(addresses.map(({ host }) => host)).toEqual(['v2.invalid', 'v3.invalid']);
+  writeFileSync(join(dir, 'nodes/validator-2/server.json'), '{');
+  expect([listAddresses(), listAddresses()]).toEqual([addresses, addresses]);
+  expect(warnings).toEqual([expect.stringContaining('server.json')]);
 });
