@@ -209,7 +209,11 @@ describe('logs', () => {
   });
 
   it('filters by actor', async () => {
-    const lines = linesOf(await cli.call('logs', 'device-1/epoch', '--json'));
+    const lines = await until('a log line of the actor', async () => {
+      const result = await cli.call('logs', 'device-1/epoch', '--json');
+      expect(result.code).toBe(0);
+      return result.stdout === '' ? undefined : linesOf(result);
+    });
     for (const line of lines) expect(line).toMatchObject({ node: 'device-1', actor: 'epoch' });
   });
 

@@ -13,14 +13,22 @@ const createValidatorWithSecret = async () => {
   return { ...validator, id: await validator.shareAsBefore('secret') };
 };
 
-/** Rotates the key, but loses power after some writes. */
-const rotateUntil = async ({ tables, world }: ReturnType<typeof createDiskValidator>, writeCount: number) => {
-  let writesLeft = Number.POSITIVE_INFINITY;
-  const write = (run: () => unknown) => (writesLeft-- > 0 ? tables.write(run) : Promise.reject(new Error('power cut')));
-  const failingTables = new Proxy(tables, {
+type Validator = ReturnType<typeof createDiskValidator>;
+
+const openKeys = ({ tables, world }: Validator, beforeWrite: () => Promise<void>) => {
+  const write = (run: () => unknown) => beforeWrite().then(() => tables.write(run));
+  const observedTables = new Proxy(tables, {
     get: (_, name) => (name === 'write' ? write : Reflect.get(tables, name).bind(tables)),
   });
-  const keys = await ServerKeys.open(world, failingTables, Date.now());
+  return ServerKeys.open(world, observedTables, Date.now());
+};
+
+/** Rotates the key, but loses power after some writes. */
+const rotateUntil = async (validator: Validator, writeCount: number) => {
+  let writesLeft = Number.POSITIVE_INFINITY;
+  const keys = await openKeys(validator, async () => {
+    if (writesLeft-- <= 0) throw new Error('power cut');
+  });
   writesLeft = writeCount;
   await expect(keys.rotateDiskKey()).rejects.toThrow('power cut');
 };
@@ -67,3 +75,22 @@ test('simultaneous rotations lose no share', async () => {
   await Promise.all(servers.map(({ keys }) => keys.rotateDiskKey()));
   expect(await secretOf(id)).toBe('secret');
 });
+
+test.each([0, 1, 2, 3])(
+  'the last pass of a rotation spares a new one that begins after %i writes',
+  async (writeCount) => {
+    const validator = await createValidatorWithSecret();
+    const { keys: otherKeys } = await validator.desk();
+    let writesLeft = Number.POSITIVE_INFINITY;
+    const keys = await openKeys(validator, async () => {
+      if (writesLeft-- !== 0) return;
+      await otherKeys.finishDiskKeyRotation();
+      await rotateUntil(validator, 1);
+    });
+    await keys.rotateDiskKey();
+    writesLeft = writeCount;
+    await keys.finishDiskKeyRotation();
+    expect(writesLeft).toBeLessThan(0);
+    expect(await validator.secretOf(validator.id)).toBe('secret');
+  },
+);
