@@ -37,11 +37,20 @@ export const fetchSummaries = async (bus: Requester, names: readonly string[]) =
   return (await Promise.all(names.map(fetchStatus))).flatMap((status) => status?.snapshot ?? []);
 };
 
-/** @throws ConcurrentChangeError if a validator has a newer membership than the one that the change is based on */
-export const assertValidatorsUnchanged = async (bus: Requester, base: Snapshot, next: Snapshot): Promise<void> => {
-  const summaries = await fetchSummaries(bus, validatorNamesOf(base));
-  if (summaries.some((summary) => summary.hash !== toHex(next.hash) && mayBeNewer(summary, base)))
+/**
+ * Returns the validators that have replied.
+ * @throws ConcurrentChangeError if a validator has a newer membership than the one that the change is based on
+ */
+export const assertValidatorsUnchanged = async (
+  bus: Requester,
+  base: Snapshot,
+  next: Snapshot,
+): Promise<readonly string[]> => {
+  const names = validatorNamesOf(base);
+  const replies = await Promise.all(names.map((name) => fetchSummaries(bus, [name])));
+  if (replies.flat().some((summary) => summary.hash !== toHex(next.hash) && mayBeNewer(summary, base)))
     throw new ConcurrentChangeError();
+  return names.filter((_, index) => replies[index]?.length);
 };
 
 /** A command holds the lock only while it writes, so a lock that lasts this long was left by a killed process. */

@@ -98,6 +98,8 @@ export interface ReplaceResult {
   readonly needsManualServerReload: boolean;
   /** Whether the change is only in the cluster directory, where no validator will find it. */
   readonly isUndelivered: boolean;
+  /** The validators that responded just before the change, unless the cluster is not running. */
+  readonly runningValidators?: readonly string[] | undefined;
   /** A connection that works after the change, unless the cluster is not running. */
   readonly connection?: OperatorConnection | undefined;
 }
@@ -129,7 +131,8 @@ export const replaceMembership = async (
   { drafts: pendingFiles, envelope, hostSeed, routeSecret, snapshot }: SignedMembership,
 ): Promise<ReplaceResult> => {
   await ensurePermission(caller, { connection, files, currentMembership }, 'membership.push');
-  if (connection !== undefined) await assertValidatorsUnchanged(connection.bus, currentMembership.snapshot, snapshot);
+  const runningValidators =
+    connection && (await assertValidatorsUnchanged(connection.bus, currentMembership.snapshot, snapshot));
   const serverConfigFiles = prepareSingleServerFiles(files, snapshot, 'reload', hostSeed);
   const hasNewSecret =
     routeSecret !== undefined && routeSecret !== readRouteSecret(files.dir, currentMembership.snapshot);
@@ -177,6 +180,7 @@ export const replaceMembership = async (
   return {
     ...resultOf(newConnection === undefined ? nodes : await retryFailedPushes(newConnection, push, nodes)),
     connection: newConnection ?? connection,
+    runningValidators,
     hasHost,
     needsManualServerReload,
   };

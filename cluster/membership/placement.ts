@@ -64,13 +64,25 @@ export const waitForPlacement = async (
 const reloadPollMs = 100;
 const reloadTimeoutMs = 15_000;
 
-/** Waits until the reachable nats-servers have reloaded. Returns undefined then, and otherwise the obstacle. */
-export const awaitReloads = async ({ clock, signal }: Waiter, bus: Bus, snapshot: Snapshot) => {
+/**
+ * Waits until the nats-servers have reloaded. Returns the obstacle, if there is one, and the validators whose result is
+ * unknown.
+ * @param expectedNames the validators that have accepted the change. A reload can disconnect them briefly.
+ */
+export const awaitReloads = async (
+  { clock, signal }: Waiter,
+  bus: Bus,
+  snapshot: Snapshot,
+  expectedNames: readonly string[],
+) => {
   let step: ReturnType<typeof reloadStep>;
+  let silentNames = expectedNames;
   const isDecided = async (): Promise<boolean> => {
-    step = reloadStep(await fetchChecks(bus, snapshot));
-    return step?.type !== 'wait';
+    const checks = await fetchChecks(bus, snapshot);
+    step = reloadStep(checks);
+    silentNames = expectedNames.filter((name) => !checks.some(({ reporter }) => reporter === name));
+    return step === undefined ? silentNames.length === 0 : step.type !== 'wait';
   };
   await pollUntil(clock, isDecided, { intervalMs: reloadPollMs, timeoutMs: reloadTimeoutMs, signal });
-  return step?.reason;
+  return { reason: step?.reason, silentNames };
 };

@@ -1,6 +1,9 @@
 /** `isochron membership apply` performs the steps that are due after a change. Other commands end with the same steps. */
+
+import type { OperatorConnection } from '../../../cluster/connect.ts';
 import type { Administrator } from '../../../cluster/files/nextMembership.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
+import { fetchClusterTime, fetchNewestMembership } from '../../../cluster/membership/heldMembership.ts';
 import { type Membership, openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
 import { type MembershipStep, nextMembershipStep } from '../../../cluster/membership/nextStep.ts';
 import { fetchChecks } from '../../../cluster/membership/placement.ts';
@@ -9,6 +12,7 @@ import { RecoveryError } from '../../../protocol/ledger/recovery.ts';
 import { envelopeSchema } from '../../../protocol/membership/envelope.ts';
 import { validatorSetId } from '../../../protocol/membership/servers.ts';
 import { validatorNamesOf } from '../../../protocol/membership/types.ts';
+import type { Clock } from '../../../timing/clock.ts';
 import { delay } from '../../../timing/waiting.ts';
 import type { Arguments } from '../../arguments.ts';
 import { confirm } from '../../confirm.ts';
@@ -56,7 +60,7 @@ const recoverLedger = async (context: Context, membership: Membership, admin: Ad
 /** Observes the cluster until there is no need to wait, or the time is up. */
 export const awaitStep = async (
   { clock, output, signal }: Context,
-  { connection, currentMembership: { snapshot } }: Membership,
+  membership: Membership,
   {
     timeoutMs,
     validators,
@@ -67,6 +71,10 @@ export const awaitStep = async (
     readonly isAwaited: (step: MembershipStep) => boolean;
   },
 ): Promise<MembershipStep> => {
+  const {
+    connection,
+    currentMembership: { snapshot },
+  } = membership;
   if (connection === undefined) return { type: 'wait', reason: 'the cluster is not running' };
   const deadlineMs = clock.elapsed() + timeoutMs;
   const reasonCounts = new Map<string, number>();
@@ -77,12 +85,27 @@ export const awaitStep = async (
     reasonCounts.set(step.reason, count);
     if (count === pollsBeforeMessage && ['wait', 'moveData'].includes(step.type))
       output.message(`waiting: ${step.reason}`);
+    if (count % pollsPerMembershipCheck === 0 && (await haveValidatorsChanged(connection, membership, clock)))
+      return { type: 'repair', reason: 'another command has changed the validators' };
     await delay(clock, pollIntervalMs, signal);
   }
 };
 
 /** A reload or a reconnection takes fewer polls than this, and is not worth a message. */
 const pollsBeforeMessage = 4;
+const pollsPerMembershipCheck = 20;
+
+/** The validators report only on their newest membership, so waiting for an older one would never end. */
+const haveValidatorsChanged = async (
+  { bus }: OperatorConnection,
+  { currentMembership, files: { config } }: Membership,
+  clock: Clock,
+): Promise<boolean> => {
+  const expectations = { systemKey: config.systemKey, clusterId: config.cluster };
+  const time = await fetchClusterTime(bus, clock.now());
+  const { snapshot } = await fetchNewestMembership(bus, currentMembership, expectations, time);
+  return validatorSetId(snapshot) !== validatorSetId(currentMembership.snapshot);
+};
 
 /** Performs each due step once, and observes its effect. Returns why the change is incomplete, if it is. */
 export const performDueSteps = async (

@@ -28,8 +28,24 @@ export interface ChangeOutcome {
 }
 
 /** Warns if a nats-server has rejected the change, and returns whether one has. */
-export const warnIfRejected = async (context: Context, { connection, currentMembership }: Membership) => {
-  const reason = connection && (await awaitReloads(context, connection.bus, currentMembership.snapshot));
+export const warnIfRejected = async (context: Context, membership: Membership, nodes: ReplaceResult['nodes']) => {
+  const { connection, currentMembership } = membership;
+  if (connection === undefined) return false;
+  const expectedNames = nodes
+    .filter(
+      ({ error, ignores, node }) => error === null && !ignores?.includes('storage') && isValidator(membership, node),
+    )
+    .map(({ node }) => node);
+  const { reason, silentNames } = await awaitReloads(
+    context,
+    connection.bus,
+    currentMembership.snapshot,
+    expectedNames,
+  );
+  if (reason === undefined && silentNames.length > 0)
+    context.output.warn(
+      `${silentNames.join(', ')} accepted the change, but did not confirm the reload; check isochron status`,
+    );
   if (reason !== undefined) context.output.warn(`the change is not in effect everywhere: ${reason}`);
   return reason !== undefined;
 };
@@ -51,7 +67,7 @@ const performFollowUp = async (
   context: Context,
   membership: Membership,
   { admin, newValidator, plan, waits = false }: FollowUp,
-  { hasHost, nodes }: ReplaceResult,
+  { hasHost, nodes, runningValidators = [] }: ReplaceResult,
 ): Promise<ChangeOutcome> => {
   const { dir } = membership.files;
   if (nodes.some(({ ignores, node }) => ignores?.includes('storage') && isValidator(membership, node))) {
@@ -65,11 +81,13 @@ const performFollowUp = async (
     return { hasFailed: false, lines: [] };
   const { connection, currentMembership } = membership;
   const checks = connection === undefined ? [] : await fetchChecks(connection.bus, currentMembership.snapshot);
-  // A script starts the missing validators only after this command has returned.
+  // A script starts the missing validators only after this command has returned. One that fails during the command
+  // is probably restarting, so it is worth waiting for.
   const isUp = (name: string): boolean =>
     name === newValidator
       ? hasHost
-      : checks.some(({ reporter }) => reporter === name) ||
+      : runningValidators.includes(name) ||
+        checks.some(({ reporter }) => reporter === name) ||
         nodes.some(({ error, node }) => node === name && error === null);
   const absentNames = validatorNamesOf(membership.currentMembership.snapshot).filter((name) => !isUp(name));
   const command = commandFor(context, dir, ['membership', 'apply']);
@@ -97,7 +115,8 @@ export const finishChange = async (
   result: ReplaceResult,
 ): Promise<ChangeOutcome> => {
   const failure = { hasFailed: true, lines: [] };
-  if (await warnIfRejected(context, membership)) return failure;
+  const remainingNodes = result.nodes.filter(({ node }) => node !== followUp?.newValidator);
+  if (await warnIfRejected(context, membership, remainingNodes)) return failure;
   if (followUp === undefined) return { hasFailed: false, lines: [] };
   const names = followUp.plan.draining.join(', ');
   const isWatched = followUp.watchesHandover === true && !result.isUndelivered;

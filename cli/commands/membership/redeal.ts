@@ -38,7 +38,7 @@ export const redeal = async (context: Context, args: Arguments<'mat'>): Promise<
   }
   const result = await replaceMembership(clusterContext, membership, nextMembership);
   const exitCode = reportDelivery(context, membership, nextMembership.snapshot, result);
-  const isRejected = await warnIfRejected(context, membership);
+  const isRejected = await warnIfRejected(context, membership, result.nodes);
   const isRunning = membership.connection !== undefined;
   output.result({ ...redealResult, running: isRunning, nodes: pushResultsJson(result.nodes) }, () =>
     redealText(context, redealResult, pushResultLines(result, isRunning), result),
