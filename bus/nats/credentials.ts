@@ -79,7 +79,10 @@ export const createConnector = (options: ConnectorOptions, delayMs: () => number
     openConnection(settings, delayMs).catch((cause: unknown) => {
       if (cause instanceof BusDeniedError) throw cause;
       if (cause instanceof errors.AuthorizationError)
-        throw new BusDeniedError(`the server at ${displayUrls} ${describeRejection()}`, { cause });
+        throw new BusDeniedError(
+          `${servers.length > 1 ? 'one of the servers' : 'the server'} at ${displayUrls} ${describeRejection()}`,
+          { cause },
+        );
       throw new BusUnavailableError(`no NATS server at ${displayUrls}: ${errorText(cause)}`, {
         cause,
         server: displayUrls,
