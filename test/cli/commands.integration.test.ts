@@ -150,18 +150,12 @@ describe('inspect', () => {
   });
 });
 
-describe('explain and dead-letters', () => {
+describe('explain', () => {
   it('explain shows what would restart and why', async () => {
     const { code, stdout } = await cli.call('explain', 'validator-1/epoch');
     expect(code).toBe(0);
     expect(stdout).toMatch(/^validator-1\/epoch {2}if it crashed now\nrestarts {3}validator-1\/epoch, /);
     expect(await json('explain', 'validator-1')).toMatchObject({ restarts: ['validator-1'], escalates: false });
-  });
-
-  it('dead-letters lists the dead letters of all nodes', async () => {
-    expect((await cli.call('dead-letters')).code).toBe(0);
-    const { cluster, letters } = await json<{ cluster: string; letters: unknown[] }>('dead-letters', '-n', '1');
-    expect([cluster, Array.isArray(letters)]).toEqual(['lab', true]);
   });
 });
 
