@@ -418,6 +418,7 @@ export class Incarnation implements ChildHooks, AttributionTarget {
   killReason: ExitReason | undefined;
   /** The user who requested the kill, if the incarnation is being killed manually. */
   killedBy: string | undefined;
+  #hasStarted = false;
 
   constructor(child: Child, number: number) {
     this.child = child;
@@ -435,6 +436,8 @@ export class Incarnation implements ChildHooks, AttributionTarget {
   started(): void {
     const { child, number } = this;
     if (!this.#isCurrent) return;
+    this.#hasStarted = true;
+    if (child.crashSeries?.hasOnlyFailedStarts) child.crashSeries = undefined;
     child.storageId = this.unit?.byKey?.storageId;
     child.supervisor.input({ type: 'child.started', id: child.name, incarnation: number });
     // A child that was told to stop meanwhile does not count as up.
@@ -500,7 +503,7 @@ export class Incarnation implements ChildHooks, AttributionTarget {
     child.killedBy = exitReason.type === 'killed' ? this.killedBy : undefined;
     const hasCrashed = exitReason.type === 'shutdown' ? exitReason.gaveUp !== undefined : isAbnormal(exitReason);
     if (hasCrashed && child.killedBy === undefined)
-      child.crashSeries = withCrash(child.crashSeries, exitReason, child.clock.elapsed());
+      child.crashSeries = withCrash(child.crashSeries, exitReason, child.clock.elapsed(), !this.#hasStarted);
     const { kind, definition } = child.baseDefinition;
     // Supervisors and external processes record no states, so their exits are not recorded either.
     if (kind === 'actor' || (kind === 'program' && definition.isSingleton))

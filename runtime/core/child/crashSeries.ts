@@ -20,17 +20,25 @@ export interface CrashSeries {
   readonly recoveredMs: number;
   readonly reason: ExitReason;
   readonly key?: string;
+  /** Whether the child has never got as far as running. A successful start then ends the series. */
+  readonly hasOnlyFailedStarts: boolean;
 }
 
 export const isLoop = (series: CrashSeries, nowMs: number): boolean =>
   series.count >= loopCrashesMin && nowMs < series.recoveredMs;
 
 /** Adds a crash to a series, or begins a new one. */
-export const withCrash = (series: CrashSeries | undefined, reason: ExitReason, nowMs: number): CrashSeries => {
+export const withCrash = (
+  series: CrashSeries | undefined,
+  reason: ExitReason,
+  nowMs: number,
+  isFailedStart = false,
+): CrashSeries => {
   const isContinued = series !== undefined && nowMs - series.lastMs <= gapMaxMs;
   const { count, firstMs, lastMs } = isContinued ? series : { count: 0, firstMs: nowMs, lastMs: nowMs };
   const recoveredMs = nowMs + Math.max(recoveryMinMs, 2 * (nowMs - lastMs));
-  return { count: count + 1, firstMs, lastMs: nowMs, recoveredMs, reason };
+  const hasOnlyFailedStarts = isFailedStart && (!isContinued || series.hasOnlyFailedStarts);
+  return { count: count + 1, firstMs, lastMs: nowMs, recoveredMs, reason, hasOnlyFailedStarts };
 };
 
 /** Returns the field of a tree node, if the series is a loop now. */

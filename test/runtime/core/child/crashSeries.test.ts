@@ -1,7 +1,7 @@
 /** A crash loop is a problem from the fifth crash until the actor has recovered, however slow the loop is. */
 import { expect, test } from 'vitest';
 import { createMachine } from 'xstate';
-import { actor, checkTree, defineActor, keyed, singleton } from '../../../../index.ts';
+import { actor, checkTree, defineActor, keyed, program, singleton } from '../../../../index.ts';
 import { createDeployment } from '../../../support/durable/deployment.ts';
 
 const poll = (): never => {
@@ -29,5 +29,31 @@ test.each([
   const problem = expect.stringMatching(/^one\/poller keeps crashing.* 5 times so far: .*bad reply$/);
   expect(checkTree(system.tree())).toEqual({ name: 'tree', ready: true, problems: [problem] });
   await clock.advance(intervalMs + 60_000);
+  expect(checkTree(system.tree())).toEqual({ name: 'tree', ready: true });
+});
+
+test('failed starts are no longer a problem once the child is running', async () => {
+  const { start, clock } = createDeployment('a local store');
+  let isStorageUp = true;
+  let exit = () => {};
+  const client = program(
+    {
+      name: 'client',
+      start: (hooks) => {
+        if (!isStorageUp) throw new Error('no quorum');
+        exit = () => hooks.exited({ type: 'normal' });
+        queueMicrotask(() => hooks.started());
+        return { view: () => ({ state: 'running', mailbox: 0, isolation: 'inline' as const }), stop: exit, kill: exit };
+      },
+    },
+    { backoff: { minMs: 3_000, maxMs: 3_000 } },
+  );
+  const { system } = await start([client]);
+  isStorageUp = false;
+  exit();
+  await clock.advance(30_000);
+  expect(checkTree(system.tree()).problems?.join()).toContain('keeps crashing');
+  isStorageUp = true;
+  await clock.advance(4_000);
   expect(checkTree(system.tree())).toEqual({ name: 'tree', ready: true });
 });
