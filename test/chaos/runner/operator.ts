@@ -79,13 +79,21 @@ export class Operator {
       const fix = ['membership apply', 'ledger recover'].find((line) => fixes?.includes(line));
       if (fix !== undefined) {
         this.followUps.push(fix);
-        await this.run(fix);
+        await this.#provideSystemKey(await this.run(fix));
       }
       return code === 0 && !report.settling ? (report as HealthReport) : undefined;
     };
     const report = await pollUntil(this.#clock, readHealthyReport, patience);
     if (report === undefined) throw new Error(`the cluster does not become healthy: ${lastText}`);
     return report;
+  }
+
+  /** Performs the manual step if a command has failed for lack of it, and returns the result of finishing the change. */
+  async #provideSystemKey(result: CommandResult): Promise<CommandResult> {
+    if (result.code === 0 || !result.text.includes('ledger recover with the system key')) return result;
+    this.followUps.push('ledger recover with the system key');
+    await this.insist('ledger recover');
+    return this.run('membership apply');
   }
 
   deploy(machine: Machine): void {
@@ -124,7 +132,7 @@ export class Operator {
       // Another threshold is only a suggestion, for a cluster that is running.
       if (line.includes('--threshold')) await this.settle();
       else this.followUps.push(line);
-      const { code, text } = await this.run(line);
+      const { code, text } = await this.#provideSystemKey(await this.run(line));
       if (code !== 0) throw new Error(`the printed command '${line}' failed: ${text}`);
     }
   }
@@ -166,7 +174,7 @@ export class Operator {
       await until('the delivered change', () => hasExited || this.validators.some(isDelivered) || undefined);
       await onDelivered();
     }
-    const { code, text } = await command;
+    const { code, text } = await this.#provideSystemKey(await command);
     this.#printedText = text;
     if (flags.has('off')) victim?.start();
     const hasMishap = victim !== undefined || flags.has('interrupt');
