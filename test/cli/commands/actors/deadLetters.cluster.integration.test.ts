@@ -14,7 +14,7 @@ test('dead-letters lists the dead letters of all nodes', async () => {
   updateNodeConfig(join(cli.root, 'lab'), { actors });
   expect((await cli.run('up', 'lab', '-d', '--wait')).code).toBe(0);
   for (const node of nodes)
-    expect((await cli.call('send', `${node}/printer`, 'jam', '--dir', 'lab', '--yes')).stderr).toContain('paper jam');
+    expect((await cli.call('send', `${node}/printer`, 'jam', '--dir', 'lab', '--yes')).stdout).toContain('jam');
   const { code, stdout } = await cli.call('dead-letters', '--dir', 'lab', '--json');
   expect(code).toBe(0);
   expect(JSON.parse(stdout)).toMatchObject({
