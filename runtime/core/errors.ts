@@ -53,6 +53,9 @@ export class UnitStateError extends IsochronError {
   }
 }
 
+export const poolNotDurableError = (id: string): UnitStateError =>
+  new UnitStateError(id, 'keeps no jobs: a job with an id needs the pool option keepMs');
+
 /** The machine of a keyed actor throws when it starts, so retrying a read would only repeat the crash. */
 export class MachineStartError extends UnitStateError {
   /** The error text of the failed start. */

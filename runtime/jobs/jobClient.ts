@@ -97,7 +97,7 @@ export class JobClient {
     // The input is copied, because the caller may change it before the job is stored.
     const inputCopy = decodeValue(encodeWithSizeLimit(input, 'input', valueBytesMax));
     options.signal?.throwIfAborted();
-    if (isRetryOfFailedJob(options)) await this.#restartIfFailed();
+    if (isRetryOfFailedJob(options)) await this.#restartIfFailed(inputCopy);
     const submission = this.#job.submissions.submit(this.#job, inputCopy);
     this.#isUnconfirmed = true;
     const stored = submission.stored.then((view) => {
@@ -183,17 +183,22 @@ export class JobClient {
     }
   }
 
-  /** Starts the job again with its stored input if it has failed, and removes the dead letters of that failure. */
-  async #restartIfFailed(): Promise<void> {
+  /**
+   * Starts the job again if it has failed, and removes the dead letters of that failure.
+   * @param newInput replaces the stored input if the job has expired, which its dead letters do not
+   */
+  async #restartIfFailed(newInput: unknown): Promise<void> {
     const { actors, token, key, clock } = this.#job;
     const { value, context } = await actors.lookAt(token, key);
-    if (value !== 'failed') return;
+    if (value !== 'failed' && value !== 'unknown') return;
     // The list is read first, because the new run may add a dead letter of its own.
     const { letters } = await actors.letters.list(token);
+    if (value === 'unknown' && letters.length === 0) return;
+    const input = value === 'unknown' ? newInput : (context as JobContext).input;
     const atMs = clock.now();
     // Only a resent dead letter can restart a finished actor.
     const sender = syntheticSenderId('letter', `${key}/${atMs}`);
-    const outcome = await actors.request(token, key, submitEvent((context as JobContext).input, atMs), sender);
+    const outcome = await actors.request(token, key, submitEvent(input, atMs), sender);
     if (outcome === true) for (const { number } of letters) await actors.letters.remove(number);
   }
 }

@@ -2,7 +2,7 @@
 import { availableParallelism } from 'node:os';
 import type { ChildHandle, ChildHooks, Isolation, ProgramContext } from '../core/child/child.ts';
 import type { JobDefinition, JobStatus, Pool } from '../core/definition/job.ts';
-import { UnitStateError } from '../core/errors.ts';
+import { poolNotDurableError, UnitStateError } from '../core/errors.ts';
 import { type MailboxOptions, resolveMailboxOptions } from '../core/messaging/mailbox.ts';
 import { tokenOf } from '../durable/record.ts';
 import { withBackoffDefaults } from '../options/backoff.ts';
@@ -87,8 +87,7 @@ export const createPoolHandle = <Input, Output>(
   };
   const withJob = async <T>(key: string, use: (job: JobClient) => Promise<T>): Promise<T> => {
     const { byKey: actors, clock, submissions, localJobs } = requireRunningPool();
-    if (actors === undefined)
-      throw new UnitStateError(id, 'keeps no jobs: a job with an id needs the pool option keepMs');
+    if (actors === undefined) throw poolNotDurableError(id);
     const token = tokenOf(actors.definition.name, key);
     const getRef = () => getJobActor(key);
     try {

@@ -191,6 +191,8 @@ export class JobPool implements ChildHandle, WorkerHooks {
   }
 
   #assignCalls(): void {
+    // A worker's exit fails the start of the pool, so a stored job must not be able to cause one.
+    if (this.#state.phase === 'starting') return;
     // Postpone the assignment while the watchdog is timing a keyed actor, which would be blamed for an inline job's run
     // time.
     if (isInWatchedDispatch()) {

@@ -24,7 +24,7 @@ import type { StoreValue } from '../../../storage/store.ts';
 import { backoffMs } from '../../../timing/backoff.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { submitEvent } from '../../core/definition/job.ts';
-import { errorCode } from '../../core/errors.ts';
+import { errorCode, poolNotDurableError } from '../../core/errors.ts';
 import {
   type ActorRouter,
   type EventOrigin,
@@ -140,11 +140,12 @@ export class Outbox {
       const jobPool = (router.pool as PoolFinder)(job, name);
       // This function is not async, so that a job which cannot be stored fails the action that submits it.
       const viaOutbox = <T>(input: unknown, id: string | undefined, call: () => Promise<T>): Promise<T> => {
-        const to = id !== undefined && isInAction() && router.lastingPlace?.(`${jobPool.id}/${idPartOf(job.name, id)}`);
         // Once the activation has ended, return a promise that never settles, because another process may be running
         // the actor.
         const start = async () => (this.#isClosed ? new Promise<never>(() => {}) : call());
-        if (!to) return start();
+        if (id === undefined || !isInAction() || router.lastingPlace === undefined) return start();
+        const to = router.lastingPlace(`${jobPool.id}/${idPartOf(job.name, id)}`);
+        if (to === undefined) throw poolNotDurableError(jobPool.id);
         const data = valueToBytes(
           submitEvent(input, this.#options.clock.now(), /* isFromOutbox */ true),
           'job',

@@ -1,35 +1,67 @@
-/** A task that waits for a failed durable job is repaired by resending its own dead letter. */
+/**
+ * A faulty deployment is fixed, and an operator resends the dead letters. Every combination of storage, submitter, bug,
+ * delay and order must end with one successful run of the job.
+ */
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { setup } from 'xstate';
-import { defineActor, defineJob, jobs, keyed, task } from '../../../index.ts';
+import { action, defineActor, defineJob, jobs, keyed, task } from '../../../index.ts';
 import { createDeployment, storageKinds } from '../../support/durable/deployment.ts';
 
-test.each(storageKinds)('on %s, resending the task runs its failed job again', async (kind) => {
-  let runCount = 0;
+const keepMs = 60_000;
+
+const defineApplication = (bug: string | undefined, onSuccess: () => void) => {
   const run = (): void => {
-    if (++runCount === 1) throw new Error('the bank is down');
+    if (bug === 'the job throws') throw new Error('the bank is down');
+    onSuccess();
   };
   const transfer = defineJob({ name: 'transfer', retries: 0, run });
   const bill = defineActor({
     name: 'bill',
     durable: { version: 1 },
     restore: { idempotent: true },
-    machine: setup({ actors: { pay: task<void>() } }).createMachine({
+    machine: setup({ actions: { submit: action() }, actors: { pay: task<void>() } }).createMachine({
       initial: 'new',
-      states: { new: { on: { start: 'paying' } }, paying: { invoke: { src: 'pay', onDone: 'paid' } }, paid: {} },
+      states: {
+        new: { on: { task: 'paying', action: { target: 'paid', actions: 'submit' } } },
+        paying: { invoke: { src: 'pay', onDone: 'paid' } },
+        paid: {},
+      },
     }),
     effects: (world) => ({
       pay: async () => world.pool(transfer).run(undefined, { id: await world.idempotencyKey() }),
+      submit: () => void world.pool(transfer).submit(undefined, { id: 'a' }),
     }),
   });
+  const pool = jobs(transfer, { isolation: 'inline', workers: 1, ...(bug !== 'keepMs is missing' && { keepMs }) });
+  return { bill, transfer, children: bug === 'the pool is missing' ? [keyed(bill)] : [pool, keyed(bill)] };
+};
+
+const scenarios = storageKinds
+  .flatMap((kind) => ['task', 'action'].map((submitter) => ({ kind, submitter })))
+  .flatMap((rest) => ['the job throws', 'keepMs is missing', 'the pool is missing'].map((bug) => ({ ...rest, bug })))
+  .flatMap((rest) => [15_000, 3 * keepMs].map((delayMs) => ({ ...rest, delayMs })))
+  .flatMap((rest) => [false, true].map((isJobResentFirst) => ({ ...rest, isJobResentFirst })));
+
+test.each(scenarios)('a job succeeds once after %j', async ({ bug, delayMs, isJobResentFirst, kind, submitter }) => {
+  let successCount = 0;
   const { start, settle, clock } = createDeployment(kind);
-  const { system } = await start([jobs(transfer, { isolation: 'inline', workers: 1, keepMs: 600_000 }), keyed(bill)]);
-  await settle(system.actor(bill, 'a').send({ type: 'start' }));
-  await clock.advance(15_000);
-  expect(runCount).toBe(1);
-  expect(await settle(system.deadLettersOf(bill).resendAll())).toEqual({ handled: 1, left: 0 });
+  const faulty = defineApplication(bug, () => successCount++);
+  const { kill, system: faultySystem } = await start(faulty.children);
+  await settle(faultySystem.actor(faulty.bill, 'a').send({ type: submitter }));
+  await clock.advance(delayMs);
+  await settle(faultySystem.stop());
+  kill();
+  expect(successCount).toBe(0);
+
+  const { bill, children, transfer } = defineApplication(undefined, () => successCount++);
+  const { system } = await start(children);
+  if (isJobResentFirst) await settle(system.deadLettersOf(transfer).resendAll());
+  await settle(system.deadLettersOf(bill).resendAll());
+  await clock.advance(delayMs);
+  expect((await settle(system.peek(bill, 'a')))?.value).toBe('paid');
+  if (submitter === 'task') expect((await settle(system.deadLettersOf(transfer).list())).total).toBe(0);
+  await settle(system.deadLettersOf(transfer).resendAll());
   await clock.advance(3_000);
-  expect([(await settle(system.peek(bill, 'a')))?.value, runCount]).toEqual(['paid', 2]);
-  expect((await settle(system.deadLettersOf(transfer).list())).total).toBe(0);
+  expect(successCount).toBe(1);
 });

@@ -1,17 +1,21 @@
 /** Pools with real threads and processes, in which a job that kills its worker affects no other job. */
 // @module-tag slow
+import { once } from 'node:events';
+import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { AnyStateMachine } from 'xstate';
 import {
   type ActorDefinition,
   actor,
   createSystem,
+  defineJob,
   defineSupervisor,
   type JobDefinition,
   jobs,
   transfer,
 } from '../../../index.ts';
 import { isolations } from '../../support/runtime/isolated.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 
 interface Order {
   readonly how?: string;
@@ -86,4 +90,19 @@ test('a pool whose job cannot be loaded fails to start, and reports why', async 
   const lost = { ...deed, module: new URL('../../integration/nowhere.mjs', import.meta.url).href };
   const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [jobs(lost, { workers: 2 })] });
   await expect(createSystem({ tree })).rejects.toThrow('nowhere.mjs does not exist');
+});
+
+test('stored jobs that exit their workers do not prevent a start', async () => {
+  const store = join(temporaryDirectory(), 'jobs.db');
+  const keepMs = 600_000;
+  const ids = ['a', 'b', 'c'];
+  const blocked = defineJob({ name: deed.name, run: (_: Order, signal) => once(signal, 'abort').then(() => 0) });
+  const first = await createSystem({ children: [jobs(blocked, { isolation: 'inline', keepMs, workers: 1 })], store });
+  for (const id of ids) await first.pool(blocked).submit({ how: 'exit' }, { id });
+  await first.stop();
+
+  // With many workers, the first is up long before the last.
+  const second = await createSystem({ children: [jobs(deed, { keepMs, workers: 8 })], store });
+  for (const id of ids) await expect(second.pool(deed).resultOf(id)).rejects.toMatchObject({ code: 'WORKER_DIED' });
+  await second.stop();
 });
