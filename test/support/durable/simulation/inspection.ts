@@ -6,6 +6,7 @@ import { decodeEntry } from '../../../../storage/commitLog/logEntry.ts';
 import { toBucketEntry } from '../../../../storage/distributed/bucket.ts';
 import { dueHeader } from '../../../../storage/distributed/layout.ts';
 import { decodeSingleton } from '../../../../storage/distributed/singleton/singletonRecord.ts';
+import { isQueuePosition } from '../../../../storage/dueTimes.ts';
 import type { MemoryBrokerServer } from '../../broker/brokerServer.ts';
 import { account, accountKeys, auditor, emptyAccount, keepMs } from './bank.ts';
 
@@ -44,7 +45,8 @@ export const auditorRecordOn = (server: MemoryBrokerServer) => {
 /** This looks at the server directly, because a call to an actor would activate it and hide a lost wake-up. */
 export const findPendingWork = (server: MemoryBrokerServer): string | undefined => {
   // A finished job is due only when its result expires and a remnant when it is obsolete, which is much later.
-  const isDue = (record: StoredVersion) => record.dueMs === 0 || (record.dueMs < keepMs && !holdsRemnant(record));
+  const isDue = (record: StoredVersion) =>
+    record.dueMs === 0 || isQueuePosition(record.dueMs) || (record.dueMs < keepMs && !holdsRemnant(record));
   const [due] = recordsOn(server).find(([, record]) => isDue(record)) ?? [];
   if (due !== undefined) return `${due} has a timer, a task or an outbox event that is due`;
   const queued = server.streams.get('isochron-local-actor-auditor')?.state().lastSeq;
