@@ -18,11 +18,10 @@ import { DeliveryError } from '../../protocol/delivery/limits.ts';
 import type { Holder } from '../../protocol/delivery/verbs.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { recordEvent } from './auditLog.ts';
-import { proofOverdueMs } from './proofs.ts';
 import { advanceReshares, retirementReason } from './resharing.ts';
 import { isSignedByFormerAdmin, reportDelivery, type ServerContext, transitionDelivery } from './serverContext.ts';
 import { runCommand } from './storage/commands.ts';
-import { type Delivery, overdueCondition, type RegisteredClient } from './storage/records.ts';
+import { type Delivery, overdueCondition, proofOverdueMs, type RegisteredClient } from './storage/records.ts';
 
 /**
  * Registers a client. Any operator may register a new name. Replacing a known client's key needs an administrator's

@@ -14,10 +14,7 @@ import { recordEvent } from './auditLog.ts';
 import { retirementReason } from './resharing.ts';
 import type { ServerContext } from './serverContext.ts';
 import { runCommand } from './storage/commands.ts';
-import { type Delivery, overdueCondition, toDeliveryRecord } from './storage/records.ts';
-
-/** A proof request is overdue after this long without a reply, which allows for a holder's two-week holiday. */
-export const proofOverdueMs: number = 14 * 86_400_000;
+import { type Delivery, overdueCondition, proofOverdueMs, toDeliveryRecord } from './storage/records.ts';
 
 /**
  * Requests new proofs from the holders. If an earlier request is still outstanding, its timestamp is kept.

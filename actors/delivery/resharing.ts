@@ -31,6 +31,7 @@ import { startLiveDeliveries } from './liveProgress.ts';
 import { newId, type ServerContext, stateTimeoutMs, validateRecipients } from './serverContext.ts';
 import { runCommand } from './storage/commands.ts';
 import type { Delivery, RegisteredClient } from './storage/records.ts';
+import { countUsableShares } from './usableShares.ts';
 
 export interface Reshare {
   readonly backupId: string;
@@ -485,7 +486,9 @@ const retireIfConfirmed = async (server: ServerContext, resharing: Reshare, next
   const isRetired = await tables.write(() => {
     const [confirmedCount = 0, totalCount = 0] = (tables.row(sql, nextId) ?? []).map(Number);
     const isRunning = queryReshares(tables, 'WHERE reshare_id = ?', resharing.reshareId).length > 0;
-    if (!isRunning || confirmedCount < totalCount || confirmedCount < resharing.threshold) return false;
+    if (!isRunning || confirmedCount < totalCount) return false;
+    // A holder may have been removed, or lost a key, since confirming.
+    if (countUsableShares(server, nextId).usable < resharing.threshold) return false;
     deleteReshare(server, resharing);
     retireBackup(server, resharing.backupId, nextId);
     recordEvent(server, { did: 'replaced', backup_id: resharing.backupId, who: 'validators', more: `by ${nextId}` });

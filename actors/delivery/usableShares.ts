@@ -5,9 +5,8 @@
  * a new key, as after the loss of a laptop, or leaves a proof request overdue. A new proof makes it count again.
  */
 import { deliveriesPerReplyMax, type ShareUsability } from '../../protocol/delivery/verbs.ts';
-import { proofOverdueMs } from './proofs.ts';
 import type { ServerContext } from './serverContext.ts';
-import { overdueCondition } from './storage/records.ts';
+import { overdueCondition, proofOverdueMs } from './storage/records.ts';
 
 /**
  * Selects the shares of current secrets, with the reason why each is lost, if it is. Key changes come from the audit

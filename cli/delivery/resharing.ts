@@ -109,8 +109,13 @@ const reshareText = (reply: VerbReply<'delivery.reshare'>): string => {
       `${summary}. Each holder downloads their share with:`,
       `  isochron delivery request ${nextBackupId} --as <key> --server <url> -o <file>`,
       'The old shares remain current until all new holders have confirmed theirs.',
+      'If a new holder loses a key or share before then, use --cancel and start again.',
       ...problems,
     ].join('\n');
+  if (new Set([...currentHolders, ...contributors]).size < requiredContributions)
+    problems.push(
+      `The resharing cannot finish yet: fewer than ${requiredContributions} registered holders have confirmed a share.`,
+    );
   return [
     `${summary}. ${requiredContributions} of ${currentHolders.join(', ') || 'the holders who have confirmed their shares'} must contribute by running:`,
     '  isochron delivery contribute <share> --as <key> --server <url>',

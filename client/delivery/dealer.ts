@@ -198,6 +198,8 @@ export class Dealer {
     const { adminProof, ask, by: callerName, clock, cluster, random, signer } = this.#options;
     const secret = await ask('delivery.secret', { backup_id: backupId });
     const holders = await this.keysOf(to);
+    // The server has no commitments for a replaced or outdated backup. Its refusal says which applies.
+    if (secret.points === '') await ask('delivery.reshare', { backup_id: backupId, threshold, to });
     this.#verifySecretMetadata(secret);
     await this.#confirmUnverifiedKeys(holders);
     const document: SignedHolderSet = {

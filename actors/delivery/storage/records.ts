@@ -148,6 +148,9 @@ interface StoredShare extends Pick<Delivery, 'number' | 'deliveryId'> {
   readonly ciphertext: Uint8Array;
 }
 
+/** A proof request is overdue after this long without a reply, which allows for a holder's two-week holiday. */
+export const proofOverdueMs: number = 14 * 86_400_000;
+
 /** The SQL condition for a `proof` row whose request predates a given time and is unanswered. */
 export const overdueCondition = 'asked_at <= ? AND coalesce(proven_at, 0) < asked_at';
 

@@ -135,3 +135,32 @@ test('no share is split for a holder who was removed during the resharing', asyn
   await ask('delivery.remove', { client_id: 'carol' });
   await expect(contribute('alice')).rejects.toThrow('carol was removed');
 });
+
+const losses = ['removal', 'new key'].flatMap((loss) =>
+  [['alice'], ['alice', 'bob']].flatMap((victims) =>
+    [2, 3].map((confirmedCount) => ({ loss, victims, confirmedCount })),
+  ),
+);
+
+test.each(losses)('only usable new shares can replace the old ones: %j', async ({ confirmedCount, loss, victims }) => {
+  const { ask, contribute, progress, receive, register, time } = await startResharing();
+  for (const name of to) await contribute(name);
+  const { next_backup_id } = await progress();
+  const names = [...to, 'carol'];
+  for (const name of names.slice(0, confirmedCount)) await receive(name, next_backup_id);
+  time.elapsedMs += 1_000;
+  for (const name of victims)
+    if (loss === 'removal') await ask('delivery.remove', { client_id: name });
+    else await register(name, { key: publicKeyOf(`${name}-2`), replace: true });
+  for (const name of names.slice(confirmedCount)) await receive(name, next_backup_id);
+  const wasSafe = confirmedCount === names.length || victims.length === 1;
+  expect((await progress()).state).toBe(wasSafe ? 'replaced' : 'delivering');
+});
+
+test('resharing a replaced backup names its successor', async () => {
+  const { backup_id, contribute, dealer, progress, receive } = await startResharing();
+  for (const name of to) await contribute(name);
+  const { next_backup_id } = await progress();
+  for (const name of [...to, 'carol']) await receive(name, next_backup_id);
+  await expect(dealer().reshare(backup_id, 2, to)).rejects.toThrow(`backup ${next_backup_id} has replaced`);
+});

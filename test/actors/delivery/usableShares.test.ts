@@ -1,7 +1,8 @@
 /** A confirmed share counts only while its holder can still be expected to have it. */
 import { expect, onTestFinished, test } from 'vitest';
 import { removeClient } from '../../../actors/delivery/clients.ts';
-import { proofOverdueMs, recordProof, requestProofs } from '../../../actors/delivery/proofs.ts';
+import { recordProof, requestProofs } from '../../../actors/delivery/proofs.ts';
+import { proofOverdueMs } from '../../../actors/delivery/storage/records.ts';
 import { countUsableShares } from '../../../actors/delivery/usableShares.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
 import { createDiskValidator } from '../../support/delivery/deliveryDisk.ts';
