@@ -302,12 +302,12 @@ export interface ActorStorage {
   readonly history: HistoryLog;
   /**
    * Runs one attempt to delete a record. If the store is too full even for that, it frees space for the next attempt.
-   * @param isDeleted tells whether a stored record is only what remains of a deleted actor
+   * @param mustKeep tells whether a stored record must not be removed to free space
    */
   deleteFreeingSpace?<T>(
     token: string,
     deletion: () => Promise<T>,
-    isDeleted: (data: Uint8Array) => boolean,
+    mustKeep: (data: Uint8Array) => boolean,
   ): Promise<T>;
   /** Adds this process to those that use the definition, and returns its access to the records. */
   join(options: JoinOptions): Promise<Placement>;

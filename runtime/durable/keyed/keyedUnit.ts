@@ -54,7 +54,7 @@ import { deploymentSignatureOf } from './outdatedActors.ts';
 import { encodeError } from './pendingReply.ts';
 import { StoredActorReader } from './queries/storedActorReader.ts';
 import { decodeView } from './remoteViews.ts';
-import { retryRequest } from './retryBudget.ts';
+import { mayReceiveRetry, retryRequest } from './retryBudget.ts';
 import { RetrySlots } from './retrySlots.ts';
 import { type DeliverBatch, KeyedRouter } from './router.ts';
 import { type BatchResult, forwardRequest, type Request } from './rpc.ts';
@@ -340,7 +340,9 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const request = { do: 'forget', token, key, sender: `${this.#router.id}-${++this.#deletionCount}` } as const;
     const attempts = new BatchAttempts(clock, clock.elapsed());
     const deletion = () => this.#route(request, attempts);
-    const attempt = () => this.#resources.storage.deleteFreeingSpace?.(token, deletion, isRemnant) ?? deletion();
+    // A placeholder would revive an actor that another call has deleted, and could not recognise a sender's retry.
+    const mustKeep = (data: Uint8Array): boolean => isRemnant(data) || mayReceiveRetry(data, clock.now());
+    const attempt = () => this.#resources.storage.deleteFreeingSpace?.(token, deletion, mustKeep) ?? deletion();
     const existed = (await this.#retry(attempt)) as boolean;
     await this.#retry(() => this.letters.forget(token));
     return existed;

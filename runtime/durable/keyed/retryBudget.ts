@@ -2,7 +2,7 @@
 import { retry } from '../../../storage/retry.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { MachineStartError } from '../../core/errors.ts';
-import { UnreadableRecordError } from '../record.ts';
+import { tryDecodeRecord, UnreadableRecordError } from '../record.ts';
 import type { RetrySlots } from './retrySlots.ts';
 
 /** The timeout of an event. It is longer than a takeover from a killed process. */
@@ -12,6 +12,10 @@ export const eventTimeoutMs = 20_000;
  * restarted.
  */
 const unreadableTimeoutMs = 5_000;
+
+/** Whether a stored record has handled an event whose timeout has not passed yet. */
+export const mayReceiveRetry = (data: Uint8Array, nowMs: number): boolean =>
+  Object.values(tryDecodeRecord(data)?.senders ?? {}).some(({ atMs }) => Math.abs(nowMs - atMs) < eventTimeoutMs);
 
 /** Decides how long a failed request is retried, which depends on the error. */
 export class RetryBudget {

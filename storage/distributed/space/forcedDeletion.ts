@@ -50,24 +50,23 @@ export const forcedDeletion = (
     });
     removedTokens.delete(token);
   };
-  const freeSpace = async (token: string, isDeleted: (data: Uint8Array) => boolean): Promise<void> => {
+  const freeSpace = async (token: string, mustKeep: (data: Uint8Array) => boolean): Promise<void> => {
     if (!(await ballast.isExhausted())) return;
     const { stream, subject } = locate(token);
     const record = await broker.stream(stream).last(subject);
     // Skip a record that would free nothing, or whose due time of 0 shows that it has unsent outbox events.
     if (record === undefined || record.data.length <= unreadableRecord.length || readDueMs(record) === 0) return;
-    // Another call may have deleted the actor meanwhile. If this one then failed, its placeholder would revive the key.
-    if (isDeleted(record.data)) return;
+    if (mustKeep(record.data)) return;
     removedTokens.add(token);
     await broker.stream(stream).remove(record.seq);
     await writePlaceholder(token);
   };
-  return async (token, deletion, isDeleted) => {
+  return async (token, deletion, mustKeep) => {
     if (removedTokens.has(token)) await writePlaceholder(token);
     try {
       return await deletion();
     } catch (error) {
-      await freeSpace(token, isDeleted).then(
+      await freeSpace(token, mustKeep).then(
         () => observer.succeeded('delete'),
         (failure: unknown) => observer.failed('delete', failure),
       );
