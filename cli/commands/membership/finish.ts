@@ -67,7 +67,7 @@ const performFollowUp = async (
   context: Context,
   membership: Membership,
   { admin, newValidator, plan, waits = false }: FollowUp,
-  { hasHost, nodes, runningValidators = [] }: ReplaceResult,
+  { nodes, runningValidators = [] }: ReplaceResult,
 ): Promise<ChangeOutcome> => {
   const { dir } = membership.files;
   if (nodes.some(({ ignores, node }) => ignores?.includes('storage') && isValidator(membership, node))) {
@@ -84,11 +84,10 @@ const performFollowUp = async (
   // A script starts the missing validators only after this command has returned. One that fails during the command
   // is probably restarting, so it is worth waiting for.
   const isUp = (name: string): boolean =>
-    name === newValidator
-      ? hasHost
-      : runningValidators.includes(name) ||
-        checks.some(({ reporter }) => reporter === name) ||
-        nodes.some(({ error, node }) => node === name && error === null);
+    name !== newValidator &&
+    (runningValidators.includes(name) ||
+      checks.some(({ reporter }) => reporter === name) ||
+      nodes.some(({ error, node }) => node === name && error === null));
   const absentNames = validatorNamesOf(membership.currentMembership.snapshot).filter((name) => !isUp(name));
   const command = commandFor(context, dir, ['membership', 'apply']);
   if (absentNames.length > 0 && !waits)

@@ -62,7 +62,9 @@ it('after a validator gets new keys, `replace` continues the same chain', async 
   try {
     const hash = await until('the first block', firstHash);
     expect(await recover()).toMatchObject({ recovered: false });
-    expect((await call('replace', 'validator-1', '--revoke', '--yes')).stderr).toContain('The ledger continues');
+    expect((await call('replace', 'validator-1', '--revoke', '--wait', '--yes')).stderr).toContain(
+      'The ledger continues',
+    );
     expect((await call('status')).stdout).not.toContain('ledger recover');
     expect(await recover()).toMatchObject({ recovered: false });
     expect(await until('the first block', firstHash)).toBe(hash);
