@@ -354,7 +354,12 @@ class LeasedPrimary implements DeliveryPrimary {
     // A former primary, a restore or a release up to 0.4 may have left deleted shares in the log.
     if (tables.row('SELECT 1 FROM backup LIMIT 1') !== undefined)
       this.#erasure.recordDeletion(this.#world.clock.elapsed());
-    return this.#shareDiskKey(await openServerContext(this.#world, tables));
+    const server = await openServerContext(this.#world, tables).catch((error: unknown) => {
+      // Only the former fixed primary can decrypt its tables, until it has taken over once and shared the disk key.
+      const isKeyMissing = error instanceof DeliveryError && error.code === 'KEY_MISMATCH';
+      throw isKeyMissing && fixedPrimary !== this.#world.identity.name ? notPrimaryError(fixedPrimary) : error;
+    });
+    return this.#shareDiskKey(server);
   }
 
   resetContext(): void {

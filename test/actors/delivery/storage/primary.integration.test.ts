@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { openPrimary } from '../../../../actors/delivery/storage/primary.ts';
+import { IsochronError } from '../../../../protocol/errors.ts';
 import { connectJetStream } from '../../../../storage/jetstream/connection.ts';
 import { NodeTables } from '../../../../storage/sqlite/tables.ts';
 import { createDiskValidator } from '../../../support/delivery/deliveryDisk.ts';
@@ -23,13 +24,13 @@ afterEach(async () => {
 });
 
 /** A validator that can be made to fail when it opens the deliveries. */
-const validator = async (name: string) => {
+const validator = async (name: string, { keyByte = 7, validatorNames = [name] } = {}) => {
   const dir = mkdtempSync(join(tmpdir(), 'isochron-keeping-'));
   cleanups.push(() => rmSync(dir, { recursive: true, force: true }));
   const seed = server.logins.find((one) => one.name === name)?.storeSeed ?? '';
   const connection = await connectJetStream({ servers: server.url, node: name, seed });
   cleanups.push(() => connection.close());
-  const { tables, world } = createDiskValidator(dir, new Uint8Array(32).fill(7));
+  const { tables, world } = createDiskValidator(dir, new Uint8Array(32).fill(keyByte));
   tables.close();
   const members = world.facts.get(undefined as never) as unknown as { byName: () => { kexKey: Uint8Array } };
   const files = new NodeTables(() => join(dir, 'own.sqlite'), world.clock);
@@ -42,7 +43,8 @@ const validator = async (name: string) => {
     {
       ...world,
       identity: { ...world.identity, name },
-      facts: { get: () => ({ ...members, validators: [{ name, ...members.byName() }] }) },
+      facts: { get: () => ({ ...members, validators: validatorNames.map((name) => ({ name, ...members.byName() })) }) },
+      bus: { ask: () => Promise.reject(new IsochronError('NO_RESPONDERS', 503, 'no responders')) },
       metrics: { ...world.metrics, gauge },
       openTables: files.open,
       // Any value other than 1 selects the lease, as in a cluster with several servers.
@@ -75,4 +77,12 @@ test('a validator that cannot open the deliveries yields to another, and can tak
   await expect(one.keeping.requireContext()).rejects.toMatchObject({ details: { keeper: 'validator-2' } });
   await other.keeping.handOver();
   await until('the first one again', () => one.keeping.requireContext());
+});
+
+test('a validator refers callers to the former fixed primary until that has shared the disk key', async () => {
+  const one = await validator('validator-1', { validatorNames: [] });
+  await one.keeping.requireContext();
+  await one.keeping.handOver();
+  const other = await validator('validator-2', { keyByte: 8, validatorNames: ['validator-2', 'validator-1'] });
+  await expect(other.keeping.requireContext()).rejects.toMatchObject({ details: { keeper: 'validator-1' } });
 });
