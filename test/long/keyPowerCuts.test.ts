@@ -14,7 +14,8 @@ test(`${cutCount} power cuts change no key that was handed out (seed ${seed})`, 
   tags: ['network-namespaces', 'loop-devices'],
 }, async () => {
   const random = createSeededRandom(seed);
-  const site = await FieldSite.start(1);
+  // A sole validator has no nats-server of its own, so the site has a second one that stays off during the cuts.
+  const site = await FieldSite.start(2);
   const validator = site.validators[0]!;
   // With this tolerance, keys stay valid across several cuts, and each epoch still brings a new secret.
   const configFile = join(site.root, 'site/nodes/validator-1/isochron.json');
@@ -22,10 +23,11 @@ test(`${cutCount} power cuts change no key that was handed out (seed ${seed})`, 
   writeFileSync(configFile, JSON.stringify({ ...config, parameters: { ...config.parameters, epochTolerance: 10 } }));
   await site.cutPower(site.machines);
   validator.install();
-  validator.boot();
-  await validator.next('keys_rotated');
+  for (const machine of site.validators) machine.boot();
+  await Promise.all(site.validators.map((machine) => machine.next('keys_rotated')));
   writeFileSync(join(site.root, 'fleet.txt'), `060000000001 ${'09'.padEnd(64, '0')}\n`);
   expect(await site.admin('enrol', 'fleet.txt', '--dir', 'site')).toMatchObject({ code: 0 });
+  await site.cutPower(site.validators.slice(1));
   const lastEpoch = (): number => Math.max(0, ...validator.logged('keys_read').map(({ epoch }) => Number(epoch)));
   for (let cut = 0; cut <= cutCount; cut++) {
     const handedOutEpoch = lastEpoch();

@@ -104,9 +104,12 @@ test.each(['0.6', '0.7'] as const)(
   { timeout: 900_000 },
   async (version) => {
     const name = 'validator-1';
-    const site = createSite(version, '--validators', '1', '--epoch-duration', '2s', '--set', 'epochTolerance=10');
-    await site.run(name, version);
+    const site = createSite(version, '--epoch-duration', '2s', '--set', 'epochTolerance=10');
+    await Promise.all([site.run(name, version), site.run(leader, version)]);
     await site.enrol();
+    // Without the other validator, keys can only come from this one's files.
+    await site.stop(leader);
+    await until('the takeover', async () => (await site.epochOn(name)).clusterHead === name || undefined);
     const keysAt = (epoch: number) => Promise.all([deviceMac, enrolledMac].map((mac) => site.keysOn(name, mac, epoch)));
     const { epoch } = await site.epochOn(name);
     const expiringKeys = await until('keys', () => keysAt(epoch));
