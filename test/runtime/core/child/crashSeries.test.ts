@@ -43,7 +43,12 @@ test('failed starts are no longer a problem once the child is running', async ()
         if (!isStorageUp) throw new Error('no quorum');
         exit = () => hooks.exited({ type: 'normal' });
         queueMicrotask(() => hooks.started());
-        return { view: () => ({ state: 'running', mailbox: 0, isolation: 'inline' as const }), stop: exit, kill: exit };
+        return {
+          id: 'one/client',
+          view: () => ({ state: 'running', mailbox: 0, isolation: 'inline' as const }),
+          stop: exit,
+          kill: exit,
+        };
       },
     },
     { backoff: { minMs: 3_000, maxMs: 3_000 } },
