@@ -45,7 +45,7 @@ test('failed starts are no longer a problem once the child is running', async ()
         queueMicrotask(() => hooks.started());
         return {
           id: 'one/client',
-          view: () => ({ state: 'running', mailbox: 0, isolation: 'inline' as const }),
+          view: () => ({ state: 'running', mailbox: 0, pid: null, isolation: 'inline' as const }),
           stop: exit,
           kill: exit,
         };
