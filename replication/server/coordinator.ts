@@ -38,6 +38,8 @@ export interface StoredMessage {
   readonly data: Uint8Array;
   /** When the server stored the message, in Unix ms. */
   readonly storedMs: number;
+  /** Whether `data` is withheld because the sender has been removed from an encrypted sync group. */
+  readonly isFromFormerMember?: boolean;
 }
 
 export interface ShareEntry {
@@ -125,6 +127,10 @@ export interface Coordinator {
   keyRecipients?(): Promise<readonly string[]>;
   /** For an encrypted sync group, whether a key rotation that cannot be verified excludes this replica. */
   mayBeRemoved?(): boolean;
+  /** For an encrypted sync group, whether the server has lost the latest rotation. The next `publish` restores it. */
+  isRotationLost?(): boolean;
+  /** For an encrypted sync group, identifies a rotation that rejects messages which replicas may already have accepted. */
+  retroactiveRemovalId?(): string | undefined;
   /** For an encrypted sync group, returns the messages of a removed replica that `read` withholds from this range. */
   readAfterRemoval?(region: string, from: number, to: number): Promise<readonly StoredMessage[]>;
   close(): Promise<void>;

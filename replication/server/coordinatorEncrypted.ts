@@ -109,11 +109,22 @@ class EncryptedCoordinator implements Coordinator {
   /** Stores the rotation again if the server has lost it, because replicas that missed it need the current key. */
   async #restoreLostRotation(): Promise<void> {
     // Another replica may have stored it in the meantime.
-    await this.#refreshKeys();
-    const text = this.#keyring.reissueLostRotation();
+    const recipients = await this.keyRecipients();
+    const expectedRevision = this.#keysRevision;
+    const members = await this.provenMembers(recipients);
+    const { id: stream, last: sequence } = await this.#inner.state();
+    const text = this.#keyring.reissueLostRotation(members, { sequence, stream });
     if (text === undefined) return;
-    await this.#inner.setEntry(keyRotationEntryKey, text, this.#keysRevision);
+    await this.#inner.setEntry(keyRotationEntryKey, text, expectedRevision);
     await this.#refreshKeys();
+  }
+
+  isRotationLost(): boolean {
+    return this.#keyring.isRotationLost;
+  }
+
+  retroactiveRemovalId(): string | undefined {
+    return this.#keyring.retroactiveRemovalId;
   }
 
   async members(): Promise<ReadonlyMap<string, string>> {
@@ -209,7 +220,8 @@ class EncryptedCoordinator implements Coordinator {
         (this.#keyring.isMember(message.region, decrypted.usesCurrentKey) || (await predatesRemoval(message)));
       // Replace an unauthenticated message with an empty one, which then fails the signature check like any other
       // forgery.
-      decryptedMessages.push({ ...message, data: isFromMember ? decrypted.plaintext : new Uint8Array() });
+      const data = isFromMember ? decrypted.plaintext : new Uint8Array();
+      decryptedMessages.push({ ...message, data, isFromFormerMember: isFromMember === false });
     }
     return decryptedMessages;
   }

@@ -60,6 +60,19 @@ export const recordRemovals = (
   return { sequence, stream, firstSequence: earlierSequence(), removedAt: Object.fromEntries(removedAt) };
 };
 
+/**
+ * Applies the removals of two rotations that were created without knowledge of each other. Their sequence numbers are
+ * not comparable, so no message of a former member remains valid.
+ */
+export const mergeRemovals = (saved: KeyRotation, stored: KeyRotation, ownName: string): KeyRotation => ({
+  ...stored,
+  sequence: 0,
+  sealed: Object.fromEntries(
+    Object.entries(stored.sealed).filter(([name]) => name === ownName || Object.hasOwn(saved.sealed, name)),
+  ),
+  publicKeys: { ...stored.publicKeys, ...saved.publicKeys },
+});
+
 export const signRotation = (rotation: KeyRotation, share: string, seed: Uint8Array): string => {
   const json = JSON.stringify(rotation);
   return `${toBase64(ed25519Sign(seed, bytesToSign(share, json)))} ${json}`;

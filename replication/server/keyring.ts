@@ -6,6 +6,9 @@
  * Invariant: a removed member knows the old keys and may still be able to write to the server, so an old key proves
  * nothing. After a rotation, a replica is a member only if that rotation lists it or it uses the new key. Each replica
  * saves the latest rotation, so that a removal stays in effect whatever the server returns.
+ *
+ * If the server has lost a rotation, a member that missed it may create another one. The two then form a *fork*, and
+ * each key may be known to someone whom the other rotation removed. A third rotation applies the removals of both.
  */
 
 import { fromBase64, fromHex, fromUtf8, toBase64, toHex, utf8 } from '../../protocol/bytes.ts';
@@ -22,6 +25,7 @@ import {
   type KeyRotation,
   lastValidSequence,
   type MessagePosition,
+  mergeRemovals,
   parseRotation,
   recordRemovals,
   signRotation,
@@ -68,6 +72,8 @@ export class ShareKeyring {
   #rotation: KeyRotation | undefined;
   /** The latest rotation entry that this replica has accepted from the server. */
   #savedEntry: string | undefined;
+  /** The keys of a fork. They are used only for reading, and are not saved until the fork is merged. */
+  #forkSealers: ReadonlyMap<string, Sealer> = new Map();
   #isRotationLost = false;
   #mayBeRemoved = false;
 
@@ -80,7 +86,7 @@ export class ShareKeyring {
 
   /** One sealer per key, current key first. */
   get sealers(): readonly Sealer[] {
-    return [...this.#sealers.values()];
+    return [...this.#sealers.values(), ...this.#forkSealers.values()];
   }
 
   get currentSealer(): Sealer {
@@ -92,6 +98,12 @@ export class ShareKeyring {
   /** Whether the server lacks the rotation that introduced the current key. */
   get isRotationLost(): boolean {
     return this.#isRotationLost;
+  }
+
+  /** Identifies the latest rotation, if it rejects even the messages that former members sent before their removal. */
+  get retroactiveRemovalId(): string | undefined {
+    const rotation = this.#rotation;
+    return rotation?.sequence === 0 || rotation?.firstSequence === 0 ? rotation.mark : undefined;
   }
 
   /** The replicas to which the latest rotation gave the current key. */
@@ -175,7 +187,7 @@ export class ShareKeyring {
     const { random, region, share } = this.#owner;
     const randomBytes = (length: number): Uint8Array => random.bytes(length);
     const currentKey = generateGroupKey(random);
-    const keys = fromHex([currentKey, ...this.#sealers.keys()].join(''));
+    const keys = fromHex([currentKey, ...this.#sealers.keys(), ...this.#forkSealers.keys()].join(''));
     const sealedKeys = [...members].map(([name, publicKey]) => {
       const ciphertext = encryptToSigningKey(
         decodeNkeyPublic(publicKey),
@@ -195,11 +207,15 @@ export class ShareKeyring {
     });
   }
 
-  /** Returns an entry that replaces the rotation that the server has lost, or undefined if it has lost none. */
-  reissueLostRotation(): string | undefined {
-    return this.#isRotationLost && this.#rotation !== undefined
+  /**
+   * Returns an entry that replaces the rotation that the server has lost, or undefined if it has lost none.
+   * @param members the public keys of the current members, who receive a new key if there is a fork
+   */
+  reissueLostRotation(members: ReadonlyMap<string, string>, lastMessage: MessagePosition): string | undefined {
+    if (!this.#isRotationLost || this.#rotation === undefined) return undefined;
+    return this.#forkSealers.size === 0
       ? this.#sign({ ...this.#rotation, by: this.#owner.region })
-      : undefined;
+      : this.createRotation(members, members, lastMessage);
   }
 
   #sign(rotation: KeyRotation): string {
@@ -217,6 +233,7 @@ export class ShareKeyring {
     const rotation = entry === undefined ? undefined : parseRotation(entry);
     const registration = rotation === undefined ? undefined : await readRegistration(rotation.by);
     this.#mayBeRemoved = false;
+    this.#forkSealers = new Map();
     if (entry === undefined || rotation === undefined) return this.#noteLostRotation();
     const keys = this.#unsealKeys(rotation);
     const isKeyKnown = this.sealers.some((sealer) => keyFingerprint(sealer) === rotation.mark);
@@ -237,6 +254,10 @@ export class ShareKeyring {
           ? `${rotation.by} has given the key of '${share}' to another folder named '${region}': join again under a new name`
           : `${rotation.by} has removed this folder from '${share}': it receives no more changes, and its local files are kept`,
       );
+    const savedRotation = this.#savedRotation;
+    const followsCurrentKey = keys.some((shareKey) => this.#sealers.get(shareKey) === this.currentSealer);
+    if (savedRotation !== undefined && !isKeyKnown && !followsCurrentKey)
+      return this.#noteFork(mergeRemovals(savedRotation, rotation, region), keys);
     this.#rotation = rotation;
     if (keys.some((shareKey) => !this.#sealers.has(shareKey)))
       this.#sealers = this.#createSealers([...keys, ...this.#sealers.keys()]);
@@ -287,6 +308,12 @@ export class ShareKeyring {
     const rotation = this.#savedRotation;
     this.#isRotationLost = rotation !== undefined;
     if (rotation !== undefined) this.#rotation = { ...rotation, sequence: 0 };
+  }
+
+  #noteFork(mergedRotation: KeyRotation, keys: readonly string[]): void {
+    this.#isRotationLost = true;
+    this.#rotation = mergedRotation;
+    this.#forkSealers = this.#createSealers(keys.filter((shareKey) => !this.#sealers.has(shareKey)));
   }
 
   /** The saved rotation, if it introduced the current key. A replica that has just been invited has none. */

@@ -159,6 +159,9 @@ export const fetchMessages = async (world: ActorWorld, context: ReplicaContext):
   const storedMessages = firstSequence > lastSequence ? [] : await coordinator.read(firstSequence, lastSequence);
   const messages: ReceivedChanges[] = [];
   for (const message of storedMessages) {
+    const { isFromFormerMember, region, sequence } = message;
+    // This is not recorded as a problem, because the user has nothing to fix.
+    if (isFromFormerMember === true) world.log.warn('former_member_ignored', { region, sequence });
     const batch = await verifyAndDecodeMessage(world, context, message);
     if (batch !== undefined) messages.push(batch);
   }
@@ -207,6 +210,7 @@ export const verifyAndDecodeMessage = async (
   message: StoredMessage,
 ): Promise<ReceivedChanges | undefined> => {
   const { region, data, sequence, storedMs } = message;
+  if (message.isFromFormerMember === true) return undefined;
   const key = await fetchReplicaPublicKey(context, region);
   const verify = (bytes: Uint8Array, signature: Uint8Array): boolean =>
     key !== undefined && ed25519Verify(key, bytes, signature);

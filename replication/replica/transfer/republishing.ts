@@ -18,12 +18,32 @@ import { fetchLiveVersions } from './garbageCollection.ts';
 const firstReplicaDelayMs = 10_000;
 const republishDelayMs = 60_000;
 
+const retroactiveRemovalKey = 'retroactiveRemoval';
+
+/**
+ * A replica that missed a removal may not notice that the server was restored. Once the removal takes effect again, the
+ * others reject messages that this replica has accepted, which is the same as if the server had lost them.
+ */
+const noteRetroactiveRemoval = async (
+  { clock }: ActorWorld,
+  { coordinator, replica }: ReplicaContext,
+): Promise<void> => {
+  const { records, tables } = replica;
+  const removalId = coordinator.retroactiveRemovalId?.();
+  if (removalId === undefined || removalId === records.metadata(retroactiveRemovalKey)) return;
+  await tables.write(() => {
+    records.setMetadata(retroactiveRemovalKey, removalId);
+    records.setMetadata(serverDataLostAtKey, clock.now());
+  });
+};
+
 /** Queues the versions that the server is still missing, once the delay has passed. `region` is a replica's name. */
 export const republish = async (world: ActorWorld, context: ReplicaContext, signal: AbortSignal): Promise<void> => {
   const { clock } = world;
   const requestSyncRound = (): void => void world.actor('replication').send({ type: 'changes.queued' });
   const { link, peers, replica } = context;
   const { records, region, tables } = replica;
+  await noteRetroactiveRemoval(world, context);
   const dataLostAtMs = records.metadata(serverDataLostAtKey) as number | undefined;
   if (dataLostAtMs === undefined || link.backlogSinceMs !== undefined || records.queue.size > 0) return;
   const isFirstReplica = [...peers.values()].every((peer) => peer.region > region || peer.atMs < dataLostAtMs);
@@ -34,7 +54,16 @@ export const republish = async (world: ActorWorld, context: ReplicaContext, sign
     return;
   }
   const liveVersions = await fetchLiveVersions(world, context, signal);
-  await replica.queueForRepublishing((version) => !liveVersions.hasVersionOrSuccessor(version));
+  const recipients = (await context.coordinator.keyRecipients?.()) ?? [];
+  const members = recipients.length === 0 ? undefined : await context.coordinator.members?.();
+  const formerMembers = new Set<string>();
+  await replica.queueForRepublishing((version) => {
+    if (liveVersions.hasVersionOrSuccessor(version)) return false;
+    if (members?.has(version.region) === false && !recipients.includes(version.region))
+      formerMembers.add(version.region);
+    return true;
+  });
+  for (const name of formerMembers) world.log.warn('former_member_republished', { region: name });
   await tables.write(() => records.removeMetadata(serverDataLostAtKey));
   if (records.queue.size > 0) requestSyncRound();
 };

@@ -68,6 +68,9 @@ export const pushQueued = async (
   const deadlineMs = clock.elapsed() + timeSliceMs;
   if (records.queue.size > 0) await checkClockJump(world, context);
   else context.failures.delete(rejectedFileStatusKey);
+  // The empty message restores the rotation, and makes running replicas load it.
+  if (context.coordinator.isRotationLost?.() === true && context.link.serverFullError === undefined)
+    await publish(world, context, []);
   for (let batchNumber = 1; clock.elapsed() < deadlineMs; batchNumber++) {
     const orderBy = batchNumber % fifoBatchInterval === 0 ? 'age' : 'priority';
     const queuedChanges = records.queue.listReady(clock.now(), changesPerBatch, orderBy);

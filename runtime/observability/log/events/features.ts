@@ -67,6 +67,12 @@ export const folderSyncEvents = {
   folder_away: warn('the folder could not be scanned or written: <error>', failedStep),
   link_failed: warn('the exchange with the server failed: <error>', failedStep),
   conflict_undecided: warn('a conflict could not be resolved yet: <error>', failedStep),
+  former_member_ignored: warn('a message from <region> was ignored, because that member has been removed', {
+    fields: ['sequence'],
+  }),
+  former_member_republished: warn(
+    'files from the former member <region> are uploaded again under this name. Review them if this replica synced while the server had lost that removal',
+  ),
   share_data_lost: warn('the server has lost data of the sync group <share>, so the files are uploaded again', {
     quiet: printedByReplicate,
   }),
