@@ -132,7 +132,7 @@ export const readInvitation = async (
   const invitation = parseInvitation(text);
   checkOptions(args, invitation);
   // A user who has only the invitation should not need to create the folder first.
-  if (invitation.authority !== undefined && !existsSync(folder)) mkdirSync(folder);
+  if (!existsSync(folder)) mkdirSync(folder);
   checkFolder(folder);
   const preparedJoin = await prepareJoin({
     folder,
