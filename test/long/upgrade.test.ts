@@ -117,7 +117,7 @@ test.each([
   ['30369ad', 'one server for all'],
   ['f1aa430', 'a server for each validator'],
   ['5da0d597e', 'one server for all'],
-  ['5da0d597e', 'a server for each validator'],
+  ['042908c80', 'a server for each validator'],
 ])(
   'version %s with %s survives a rolling upgrade, a rollback and a second upgrade',
   { timeout: 1_800_000 },
