@@ -2,13 +2,16 @@
  * Holds events that the current state cannot handle until a later state can (`defers`; Akka calls this a stash). A durable
  * actor stores them with its state, because their senders have been told that they were accepted.
  */
-import type { AnyEventObject } from 'xstate';
+import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import type { StoreValue } from '../../../storage/store.ts';
 import { warnOnce } from '../../options/warnings.ts';
 import type { AnyDefinition } from '../definition/define.ts';
+import type { PersistedState } from '../machine/persistedState.ts';
+import { isEventHandled } from '../machine/xstatePrivate.ts';
 import { exposeCaller, hideCaller } from '../messaging/caller.ts';
 import type { DurableState } from '../state/durable.ts';
 import { decodeState, encodeState, isStorable } from '../state/values.ts';
+import type { DispatchOptions } from './dispatch.ts';
 
 /** Maximum number of deferred events per actor. */
 const deferredEventsMax = 1_024;
@@ -18,7 +21,10 @@ const deferredEventsMax = 1_024;
  */
 const recordedAttemptsMax = 2;
 
-export interface DeferredEvent {
+/** The options of an event's first delivery that also apply to its replay. Releases up to 0.7 do not store them. */
+type Origin = Partial<Pick<DispatchOptions, 'eventId' | 'needsTransition'>>;
+
+export interface DeferredEvent extends Origin {
   readonly event: AnyEventObject;
   /** The encoded event, or undefined if it exists only in memory. */
   readonly stored: StoreValue | undefined;
@@ -31,7 +37,7 @@ export interface DeferredEvent {
 
 export class DeferredEvents {
   /** The deferred event that is currently being replayed. */
-  replaying: AnyEventObject | undefined;
+  replaying: DeferredEvent | undefined;
   readonly #definition: AnyDefinition;
   readonly #durable: DurableState | undefined;
   readonly #isTransactional: boolean;
@@ -77,11 +83,11 @@ export class DeferredEvents {
   }
 
   /** Returns false if there is no space for the event. */
-  add(event: AnyEventObject): boolean {
+  add(event: AnyEventObject, { eventId, needsTransition }: Origin = {}): boolean {
     if (this.size >= deferredEventsMax) return false;
-    const stored =
-      this.#durable !== undefined && isStorable(event) ? encodeState({ event: exposeCaller(event) }) : undefined;
-    const entries = [...this.#entries, { event, stored }];
+    const entry = { event, ...(eventId && { eventId }), ...(needsTransition && { needsTransition }) };
+    const stored = this.#durable !== undefined && isStorable(event) ? encodeEntry(entry) : undefined;
+    const entries = [...this.#entries, { ...entry, stored }];
     if (stored !== undefined && this.#durable?.saveDeferred(encodedEvents(entries))) {
       this.#entries = entries;
       return true;
@@ -93,12 +99,12 @@ export class DeferredEvents {
         `${this.#definition.name}: the deferred event '${event.type}'`,
         'is too large or is not plain data, so it is lost if the process exits',
       );
-    this.#entries = [...this.#entries, { event, stored: undefined }];
+    this.#entries = [...this.#entries, { ...entry, stored: undefined }];
     return true;
   }
 
   /** Delivers the events that the actor can now handle, oldest first. */
-  replay(canHandle: (type: string) => boolean, deliver: (event: AnyEventObject) => void): void {
+  replay(canHandle: (type: string) => boolean, deliver: (entry: DeferredEvent) => void): void {
     while (this.replaying === undefined) {
       const nextEntry = this.#entries.find(({ event }) => canHandle(event.type));
       if (nextEntry === undefined) return;
@@ -107,8 +113,8 @@ export class DeferredEvents {
       this.#durable?.stageDeferred(encodedEvents(this.#entries));
       // Without a transaction, the event is removed first, so that its actions run at most once.
       if (!this.#isTransactional) this.#durable?.flushDeferred();
-      this.replaying = nextEntry.event;
-      deliver(nextEntry.event);
+      this.replaying = nextEntry;
+      deliver(nextEntry);
       this.replaying = undefined;
       this.#durable?.flushDeferred();
     }
@@ -120,10 +126,8 @@ export class DeferredEvents {
    */
   #recordAttempt(entry: DeferredEvent): void {
     if (!this.#isTransactional || entry.attempts === undefined) return;
-    const updatedEntry = {
-      ...entry,
-      stored: encodeState({ event: exposeCaller(entry.event), attempts: entry.attempts + 1 }),
-    };
+    const { stored: _, ...fields } = entry;
+    const updatedEntry = { ...entry, stored: encodeEntry({ ...fields, attempts: entry.attempts + 1 }) };
     this.#durable?.saveDeferred(
       encodedEvents(this.#entries.map((candidate) => (candidate === entry ? updatedEntry : candidate))),
     );
@@ -135,7 +139,7 @@ export class DeferredEvents {
     if (poisonEntries.length === 0) return [];
     this.#entries = this.#entries.filter((entry) => !poisonEntries.includes(entry));
     this.#durable?.saveDeferred(encodedEvents(this.#entries));
-    return poisonEntries.map(({ event }) => event);
+    return poisonEntries.map(deadLetterOf);
   }
 
   /**
@@ -155,8 +159,34 @@ export class DeferredEvents {
 const encodedEvents = (entries: readonly DeferredEvent[]): readonly StoreValue[] =>
   entries.map(({ stored }) => stored).filter((stored) => stored !== undefined);
 
+const encodeEntry = (entry: Omit<DeferredEvent, 'stored'>): StoreValue =>
+  encodeState({ ...entry, event: exposeCaller(entry.event) });
+
 /** Decodes a copy, because `decodeState` mutates its argument and the original will be stored again. */
-export const decodeEntry = (stored: StoreValue): DeferredEvent => {
-  const { event, attempts = 0 } = decodeState(structuredClone(stored)) as unknown as DeferredEvent;
-  return { event: hideCaller(event), stored, attempts };
+const decodeEntry = (stored: StoreValue): DeferredEvent => {
+  const { event, attempts = 0, ...origin } = decodeState(structuredClone(stored)) as unknown as DeferredEvent;
+  return { ...origin, event: hideCaller(event), stored, attempts };
+};
+
+/** Returns the oldest of the stored events that a stored state handles. */
+export const findReleasedEvent = (
+  machine: AnyStateMachine,
+  { value, context }: PersistedState,
+  stored: readonly StoreValue[],
+): DeferredEvent | undefined => {
+  const snapshot = machine.resolveState({ value, context } as never);
+  return stored.map(decodeEntry).find(({ event }) => isEventHandled(snapshot, event.type));
+};
+
+/** The id travels as a field of the event, because an isolated singleton reports its dead letters in messages. */
+const originalIdField = 'isochron.originalId';
+
+/** Returns the event to report as a dead letter. It includes its id, so that a resend has the same idempotency keys. */
+export const deadLetterOf = ({ event, eventId }: Pick<DeferredEvent, 'event' | 'eventId'>): AnyEventObject =>
+  eventId === undefined ? event : { ...exposeCaller(event), [originalIdField]: eventId };
+
+/** Reverses `deadLetterOf`. */
+export const splitOriginalId = (reported: AnyEventObject): { event: AnyEventObject; originalId?: string } => {
+  const { [originalIdField]: originalId, ...event } = reported;
+  return typeof originalId === 'string' ? { event, originalId } : { event: reported };
 };

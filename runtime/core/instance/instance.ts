@@ -42,7 +42,7 @@ import { UnrestorableError } from '../state/restore.ts';
 import type { StateSaver } from '../state/stateSaver.ts';
 import { ActorStatus } from './actorStatus.ts';
 import { dispatchAttributedTo, runAttributedTo } from './attribution.ts';
-import { DeferredEvents } from './deferredEvents.ts';
+import { type DeferredEvent, DeferredEvents, deadLetterOf } from './deferredEvents.ts';
 import {
   type DeliveryListener,
   type DispatchOptions,
@@ -99,6 +99,17 @@ interface Delivery extends Selection {
   isApplied: boolean;
 }
 
+const createDelivery = (options: DispatchOptions, listener?: DeliveryListener): Delivery => ({
+  listener,
+  options,
+  report: undefined,
+  hasTransition: undefined,
+  keyCount: 0,
+  event: undefined,
+  deferral: undefined,
+  isApplied: false,
+});
+
 const needsEffect = ({ listener, options }: Delivery): boolean =>
   listener !== undefined || options.needsTransition || options.wantsReport;
 
@@ -135,6 +146,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /** The last event that no state handled. */
   #lastUnhandledEvent: AnyEventObject | undefined;
   #delivery: Delivery | undefined;
+  /** The delivery of the deferred event that is being replayed, which may happen inside `#delivery`. */
+  #replay: Delivery | undefined;
   #exitReason: ExitReason | undefined;
   /** Resumes the engine. It is set only while the instance is paused. */
   #unpause: (() => void) | undefined;
@@ -324,16 +337,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Like `deliver`, but returns what became of the event instead of reporting its dead letter. */
   dispatch(event: AnyEventObject, options: DispatchOptions, listener?: DeliveryListener): DispatchResult {
-    const delivery: Delivery = {
-      listener,
-      options,
-      report: undefined,
-      hasTransition: undefined,
-      keyCount: 0,
-      event: undefined,
-      deferral: undefined,
-      isApplied: false,
-    };
+    const delivery = createDelivery(options, listener);
     const wasOpen = this.#isOpen;
     this.#delivery = delivery;
     const outcome = options.isResent ? this.#redeliver(event, delivery) : this.#deliver(event, undefined, delivery);
@@ -441,6 +445,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     const effect = this.#effectOf(delivery);
     this.#endReport(delivery, effect);
     if (effect === 'rejected' && options.needsTransition) this.#lastUnhandledEvent = event;
+    if (effect === 'rejected' && delivery === this.#replay && this.#isOpen)
+      this.#reportDeadLetter(deadLetterOf({ event, ...options }), 'failed', 'every guard rejected this resent event');
     if (effect === 'deferred') listener?.deferred();
     else if (this.#isOpen && delivery.deferral === undefined)
       listener?.after(this.look(), this.#lastUnhandledEvent !== event, effect === 'transition');
@@ -711,8 +717,9 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /** Defers or counts an unhandled event. This is not an error, because a statechart may ignore events. */
   unhandled(event: AnyEventObject): void {
     if (this.#deferredEvents?.defers(event)) {
-      const isDeferred = this.#deferredEvents.add(event);
-      if (this.#delivery?.event === event) this.#delivery.deferral = isDeferred ? 'deferred' : 'overflow';
+      const delivery = this.#delivery?.event === event ? this.#delivery : undefined;
+      const isDeferred = this.#deferredEvents.add(event, delivery?.options);
+      if (delivery !== undefined) delivery.deferral = isDeferred ? 'deferred' : 'overflow';
       else if (!isDeferred) this.#reportDeadLetter(event, 'overflow');
       if (isDeferred) return;
     }
@@ -809,8 +816,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       );
     if (effect !== '')
       return keys.get({ path: effect, identity: effectActor, isResumed: this.#parts.engine.isResuming });
-    const delivery = this.#delivery;
-    return delivery === undefined ? keys.get(undefined) : `${delivery.options.eventId}.${++delivery.keyCount}`;
+    const delivery = this.#replay ?? this.#delivery;
+    return delivery?.options.eventId ? `${delivery.options.eventId}.${++delivery.keyCount}` : keys.get(undefined);
   }
 
   forgetIdempotencyKey(taskPath: string): void {
@@ -857,19 +864,23 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   #replayDeferred(): void {
     this.#deferredEvents?.replay(
       (type) => this.#phase === 'running' && !this.#mustCatchUp && this.#parts.engine.handles(type),
-      (event) => {
-        // The reply to the delivered event is complete, and must not describe what a deferred event does.
-        if (this.#delivery !== undefined) Object.assign(this.#delivery, { isApplied: true, listener: undefined });
-        this.#hooks.applied?.();
-        this.#runDispatch(event);
-      },
+      (entry) => this.#replayEvent(entry),
     );
+  }
+
+  #replayEvent({ event, eventId = '', needsTransition = false }: DeferredEvent): void {
+    // The reply to the delivered event is complete, and must not describe what a deferred event does.
+    if (this.#delivery !== undefined) Object.assign(this.#delivery, { isApplied: true, listener: undefined });
+    this.#hooks.applied?.();
+    this.#replay = createDelivery({ eventId, needsTransition, isResent: false, wantsReport: false });
+    this.#runDispatch(event, undefined, this.#replay);
+    this.#replay = undefined;
   }
 
   /** Decides what becomes of the deferred events at the exit. One that crashed the actor becomes a dead letter. */
   #closeDeferred(deferred: DeferredEvents, reason: ExitReason): void {
     if (reason.type === 'error' && deferred.replaying !== undefined)
-      this.#reportDeadLetter(deferred.replaying, 'crashed', reason.message, reason.stack);
+      this.#reportDeadLetter(deadLetterOf(deferred.replaying), 'crashed', reason.message, reason.stack);
     // Stored events are kept if the actor will run again: after a stop or a crash, or if it is a singleton that
     // restarts after its final state. All other events are handed back.
     const restartsWhenDone = this.#isSingleton && !this.#environment.storesResult;

@@ -36,7 +36,7 @@ export class IdempotencyKeys {
 
   /**
    * Resolves with a key once it is committed. Without an invocation, the key is not stored.
-   * @throws if the dispatch that started the task fails, because a retry of its event starts the task with another key
+   * @throws if the dispatch that started the effect fails, because a retry of its event starts the effect with another key
    */
   async get(invocation: TaskInvocation | undefined): Promise<string> {
     const key = invocation === undefined ? randomId(this.#random) : this.#keyOf(invocation);
@@ -44,8 +44,7 @@ export class IdempotencyKeys {
     const dispatch = this.#dispatch;
     // Yield first, so that the commit does not begin in the middle of the dispatch.
     await Promise.resolve();
-    if (dispatch.hasFailed && invocation !== undefined)
-      throw new UnitStateError(this.#id, 'has rolled back the event that started this task');
+    if (dispatch.hasFailed) throw new UnitStateError(this.#id, 'has rolled back the event that started this effect');
     await this.#whenCommitted();
     return key;
   }

@@ -19,6 +19,7 @@ import type { CommitWaiter, Ownership } from '../../../storage/actorStorage.ts';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { crashFields, UnitStateError } from '../../core/errors.ts';
+import { splitOriginalId } from '../../core/instance/deferredEvents.ts';
 import type { DispatchOptions, DispatchResult } from '../../core/instance/dispatch.ts';
 import { exposeCaller } from '../../core/messaging/caller.ts';
 import type { EventOutcome, FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
@@ -185,7 +186,7 @@ export class Activation<R extends Runner> {
         clock,
         waits,
         onChange,
-        store: (letters) => deadLetters.store(token, letters),
+        store: (letters) => deadLetters.storeIfSpace(token, letters),
         onDropped: () => deadLetters.reportEvicted(),
       },
     };
@@ -495,6 +496,7 @@ export class Activation<R extends Runner> {
         // batch, so that the sender retries it with the next activation.
         if (this.hasEnded) throw this.#actorMovedError;
         batch.onDispatched?.(dispatch);
+        if (dispatch.outcome === true && isResentDeadLetter(id)) record.letters.discardResent(id);
         if (results !== undefined && dispatch.result !== undefined) results[index] = dispatch.result;
         const outcome = dispatch.outcome === true || this.#recordFailure(record, batch, index, dispatch, failures);
         if (outcome === undefined) heldIndex = index;
@@ -677,7 +679,8 @@ export class Activation<R extends Runner> {
   }
 
   /** Reports work of the actor itself that has failed, such as a task or a timer, and stores its dead letter. */
-  addOwnDeadLetter(record: ActorRecord, failure: Omit<FailedEvent, 'id'>): void {
+  addOwnDeadLetter(record: ActorRecord, reported: Omit<FailedEvent, 'id'>): void {
+    const failure = { ...reported, ...splitOriginalId(reported.event) };
     const { reason } = failure;
     this.#options.host.reportUndelivered(failure, record.key);
     if (isStoredReason(reason)) this.addDeadLetter(record, { ...failure, isInternal: reason !== 'invalid' });

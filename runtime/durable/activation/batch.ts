@@ -4,6 +4,7 @@ import type { DispatchResult } from '../../core/instance/dispatch.ts';
 import type { ResentEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { EventOrigin } from '../../core/messaging/recipient.ts';
 import type { Fences } from './deduplication.ts';
+import { isResentInternalEvent } from './outcomes.ts';
 import { stripUnknownScopeMarker } from './requestScopes.ts';
 
 /**
@@ -85,6 +86,9 @@ export const eventIdOf = ({ sender, number, first, origins }: Batch, index: numb
   return first === undefined ? `${sender}.${number}.${index}` : `${stripUnknownScopeMarker(sender)}-${first + index}`;
 };
 
-/** If a batch is the resent dead letter of a request with an id, returns that request's sender id. */
-export const originalRequestOf = ({ resent }: Batch): string | undefined =>
-  /^(#.+)-1$/.exec(resent?.originalId ?? '')?.[1];
+/**
+ * If a batch is the resent dead letter of a request with an id, returns that request's sender id. A deferred event does
+ * not count, because its request was recorded as handled before the event failed.
+ */
+export const originalRequestOf = ({ resent, sender }: Batch): string | undefined =>
+  isResentInternalEvent(sender) ? undefined : /^(#.+)-1$/.exec(resent?.originalId ?? '')?.[1];

@@ -48,7 +48,8 @@ const storeTimeoutMs = 8_000;
 /** Up to this many dead letters are counted at the start, before the first metrics scrape. */
 const eagerCountMax = 100;
 const evictionLogWindowMs = 60_000;
-const queueFullMessage = 'the dead-letter queue is full of events that nobody can send again; resend or remove them';
+export const queueFullMessage =
+  'the dead-letter queue is full of events that nobody can send again; resend or remove them';
 
 const deadLetterSchema = z.object({
   atMs: z.number(),
@@ -97,7 +98,7 @@ export class DeadLetterStore implements StoredDeadLetters {
 
   /** Stores the dead letters of events whose caller learns the outcome. A lasting failure is only logged. */
   async add(token: string, key: string, letters: readonly FailedEvent[]): Promise<void> {
-    await this.store(token, this.encode(key, letters)).catch((error: unknown) =>
+    await this.#storeAll(token, this.encode(key, letters)).catch((error: unknown) =>
       this.#world.log.warn('letters_not_kept', {
         actor: this.#actorName,
         count: letters.length,
@@ -108,7 +109,7 @@ export class DeadLetterStore implements StoredDeadLetters {
 
   /** Like `add`, for events whose sender will deliver them again. @throws if the dead letters are not stored */
   async addOrThrow(token: string, key: string, letters: readonly FailedEvent[]): Promise<void> {
-    await this.store(token, this.encode(key, letters)).catch((error: unknown) => {
+    await this.#storeAll(token, this.encode(key, letters)).catch((error: unknown) => {
       // Throw a generic, retryable error. The storage's own error could make the sender give up the event as unsendable.
       throw new UnitStateError(this.#actorName, `cannot store a dead letter: ${errorText(error)}`);
     });
@@ -145,14 +146,19 @@ export class DeadLetterStore implements StoredDeadLetters {
     });
   }
 
-  /** Stores dead letters. Evictable ones are dropped if the queue is full. @throws if any other is not stored */
-  async store(token: string, letters: readonly NewDeadLetter[]): Promise<void> {
-    if (letters.length === 0) return;
+  async #storeAll(token: string, letters: readonly NewDeadLetter[]): Promise<void> {
+    if ((await this.storeIfSpace(token, letters)).length > 0) throw new Error(queueFullMessage);
+  }
+
+  /** Stores dead letters. If the queue is full, evictable ones are dropped, and the others are returned. */
+  async storeIfSpace(token: string, letters: readonly NewDeadLetter[]): Promise<readonly NewDeadLetter[]> {
+    if (letters.length === 0) return [];
     const options = { clock: this.#world.clock, withinMs: storeTimeoutMs, isTransient };
     const { refused, evictedCount } = await retry(() => this.#storage.add(token, letters), options);
-    const droppedCount = refused.filter(({ data }) => evictionOf(data) !== undefined).length;
+    const waiting = refused.filter(({ data }) => evictionOf(data) === undefined);
+    const droppedCount = refused.length - waiting.length;
     for (let count = evictedCount + droppedCount; count > 0; count--) this.reportEvicted();
-    if (droppedCount < refused.length) throw new Error(queueFullMessage);
+    return waiting;
   }
 
   count(token: string): Promise<number> {

@@ -15,6 +15,8 @@ import { backoffMs } from '../../../timing/backoff.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
 import { Timeout } from '../../../timing/timeout.ts';
+import { queueFullMessage } from './deadLetters.ts';
+import { syntheticSenderId } from './outcomes.ts';
 import type { Wait, WaitMonitor } from './waitMonitor.ts';
 
 export const unstoredLettersSuffix = '.letters';
@@ -26,8 +28,8 @@ export interface UnstoredLettersOptions {
   readonly clock: Clock;
   /** Reports dead letters that cannot be stored for a long time. */
   readonly waits: WaitMonitor;
-  /** Writes to the dead-letter queue. @throws if a letter has to be written again later */
-  readonly store: (letters: readonly NewDeadLetter[]) => Promise<void>;
+  /** Writes to the dead-letter queue, and returns the letters that have to wait for space. */
+  readonly store: (letters: readonly NewDeadLetter[]) => Promise<readonly NewDeadLetter[]>;
   /** Reports an evictable letter for which the backlog has no space. */
   readonly onDropped: (letter: NewDeadLetter) => void;
   /** Called when the list has changed and must be committed. */
@@ -185,10 +187,24 @@ export class UnstoredLetters {
     const movable = this.#letters.filter(isMovable);
     // Retry one letter at a time, because a queue recognises a repeated letter only for a short time.
     const letters = this.#isDelayed ? movable.slice(0, 1) : movable;
-    await this.#options.store(letters);
-    this.#letters = this.#letters.filter((letter) => !letters.includes(letter));
+    const waitingIds = new Set((await this.#options.store(letters)).map(({ id }) => id));
+    this.#remove((letter) => letters.includes(letter) && !waitingIds.has(letter.id));
+    if (waitingIds.size > 0) throw new Error(queueFullMessage);
     this.#failureCount = 0;
-    this.#markChanged();
+  }
+
+  /**
+   * Drops the copy of a letter that has been resent and handled. A crash just after its move leaves such a copy, which
+   * would return to the queue.
+   */
+  discardResent(eventId: string): void {
+    this.#remove(({ id }) => eventId.startsWith(syntheticSenderId('letter', id)));
+  }
+
+  #remove(isRemoved: (letter: Letter) => boolean): void {
+    const previousCount = this.#letters.length;
+    this.#letters = this.#letters.filter((letter) => !isRemoved(letter));
+    if (this.#letters.length < previousCount) this.#markChanged();
   }
 
   #retryLater(error: unknown): void {

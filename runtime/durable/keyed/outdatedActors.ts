@@ -1,17 +1,21 @@
 /**
  * Decides whether a newly deployed actor definition affects keyed actors that are not in memory (passivated), and which
- * of them must be activated to get their new schedules or timers.
+ * of them must be activated to get their new schedules or timers, or to handle their deferred events.
  */
 import type { AnyStateMachine } from 'xstate';
 import { sha256Hex } from '../../../protocol/crypto.ts';
+import type { StoreValue } from '../../../storage/store.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
+import { stateNodesOf } from '../../core/definition/machineNames.ts';
 import { createDummy } from '../../core/evolution/dummies.ts';
 import { findBlockingFinding } from '../../core/evolution/findings.ts';
 import type { StateEntry } from '../../core/evolution/matchStored.ts';
+import { findReleasedEvent } from '../../core/instance/deferredEvents.ts';
 import { type EventSchedules, resolveSchedules } from '../../core/schedules/declared.ts';
 import { getProcessTimeZone } from '../../core/schedules/occurrences.ts';
 import { hasActiveSchedules } from '../../core/schedules/pending.ts';
 import { previewSchedules } from '../../core/schedules/preview.ts';
+import { deferredEventsSuffix } from '../../core/state/durable.ts';
 import { tryDecodeRecord } from '../record.ts';
 import { entriesOf, matchRecord, readRecordEntry } from './queries/storedActor.ts';
 import { earliestDueMs } from './storedMachine.ts';
@@ -20,17 +24,29 @@ import { earliestDueMs } from './storedMachine.ts';
 const signatureLength = 8;
 
 /**
- * Returns a signature of everything in a definition that can give a passivated actor an earlier due time: its schedules
- * and its migration. Returns undefined if it has neither.
+ * Returns a signature of everything in a definition that can give a passivated actor an earlier due time: its schedules,
+ * its migration and the states that handle deferred events. Returns undefined if it has none of them.
  */
-export const deploymentSignatureOf = ({ machine, durable, every = {} }: AnyDefinition): string | undefined => {
+export const deploymentSignatureOf = ({
+  machine,
+  durable,
+  every = {},
+  defers = [],
+}: AnyDefinition): string | undefined => {
   const schedules = Object.entries(every as EventSchedules).map(
     ([type, time = '']) => `${type} ${typeof time === 'function' ? sampleTimes(machine, time) : JSON.stringify(time)}`,
   );
-  if (schedules.length === 0 && durable?.migrate === undefined) return undefined;
+  if (schedules.length + defers.length === 0 && durable?.migrate === undefined) return undefined;
   const timeZone = schedules.length === 0 ? '' : getProcessTimeZone();
-  return sha256Hex([durable?.version, timeZone, ...schedules.sort()].join('\n')).slice(0, signatureLength);
+  const parts = [durable?.version, timeZone, ...schedules.sort(), ...defers.map((type) => handlersOf(machine, type))];
+  return sha256Hex(parts.join('\n')).slice(0, signatureLength);
 };
+
+/** Lists the transitions that may handle an event type. */
+const handlersOf = ({ root }: AnyStateMachine, type: string): readonly string[] =>
+  stateNodesOf(root).flatMap(({ id, transitions }) =>
+    [...transitions.keys()].filter((name) => name === type || name.endsWith('*')).map((name) => `${id} ${name}`),
+  );
 
 /** A date may have been computed from the clock, and would then change the signature at every start. */
 const datePattern = /^\d{4}-\d\d-\d\d/;
@@ -70,11 +86,13 @@ export const updateStatusOf = (
   const site = { store: entriesOf(record), id: `${name}/${token}`, nowMs };
   const isMigrated = durable?.migrate !== undefined && version !== durable.version;
   const hasSchedules = every !== undefined || hasActiveSchedules(site.store, site.id);
-  if (storedState === undefined || !(hasSchedules || isMigrated)) return 'current';
+  const deferred = (readRecordEntry(definition, token, record, deferredEventsSuffix) ?? []) as readonly StoreValue[];
+  if (storedState === undefined || !(hasSchedules || isMigrated || deferred.length > 0)) return 'current';
   const { running, findings } = matchRecord(definition, token, record);
   if (running === undefined || findBlockingFinding(findings) !== undefined) return 'incompatible';
   const schedules = previewSchedules(definition, running, site);
   if (schedules.failure?.severity === 'ambiguous') return 'incompatible';
+  if (deferred.length > 0 && findReleasedEvent(definition.machine, running, deferred) !== undefined) return 'outdated';
   const never = Number.POSITIVE_INFINITY;
   // An actor whose timers the migration leaves alone keeps its old version, so that a rollback can still run it.
   const isDueEarlier = (earliestDueMs(running) ?? never) < (earliestDueMs(storedState) ?? never);

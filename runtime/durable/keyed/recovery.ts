@@ -50,14 +50,14 @@ export const planRecovery = <R extends Runner>(options: RecoveryOptions<R>): Rec
   // A hang without an event id was caused by the machine's start, a timer or a task.
   let isHung = ownership.hungDispatch?.token === token && ownership.hungDispatch.eventId === '';
   for (let work = stored.dueWork; work !== undefined; work = stored.dueWork) {
-    const { event } = work;
+    const { event, originalId } = work;
     const { crashes, wasAlone } = crashMarks.crashHistoryOf(withoutLateness(event));
     if (!isHung && crashes < (wasAlone ? recordedCrashesMax : groupTrialCrashesMax))
       return new Recovery(options, work, crashes);
     const reason = isHung ? 'hung' : 'deadly';
     const error = event.type.startsWith(taskEventPrefix) ? 'every process that ran this task has died' : undefined;
     activation.reportQuarantined(runner.record, event, reason);
-    activation.addOwnDeadLetter(runner.record, { event, reason, error });
+    activation.addOwnDeadLetter(runner.record, { event, reason, error, originalId });
     work.skip();
     crashMarks.remove(withoutLateness(event));
     // Clear the hang report, or a later activation of this actor would quarantine an unrelated timer or task.

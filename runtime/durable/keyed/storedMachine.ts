@@ -12,9 +12,8 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import { findBlockingFinding } from '../../core/evolution/findings.ts';
 import { matchForRestore, type StateEntry } from '../../core/evolution/matchStored.ts';
 import { type TaskKeys, taskKeysSuffix } from '../../core/evolution/taskKeys.ts';
-import { decodeEntry } from '../../core/instance/deferredEvents.ts';
+import { findReleasedEvent } from '../../core/instance/deferredEvents.ts';
 import type { DelayedEvent, PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
-import { isEventHandled } from '../../core/machine/xstatePrivate.ts';
 import type { EventSchedules } from '../../core/schedules/declared.ts';
 import { findDueScheduledEvent, nextScheduledMs } from '../../core/schedules/pending.ts';
 import { deferredEventsSuffix, type StagingStore } from '../../core/state/durable.ts';
@@ -40,6 +39,8 @@ const skewMinMs = 1_000;
 export interface DueWork {
   /** A deferred event, the event of a schedule or timer, or the pseudo-event for the machine's tasks. */
   readonly event: AnyEventObject;
+  /** The id of a deferred event, from which its idempotency keys are derived. */
+  readonly originalId?: string | undefined;
   /** How long after the start the work runs. A singleton's timer may begin its full delay again. */
   readonly delayMs: number;
   /** Removes the work from the stored state. For tasks, the machine receives an `InterruptedError` instead. */
@@ -216,13 +217,12 @@ export class StoredMachine {
     if (!this.#record.hasDeferredEvents) return undefined;
     const { state } = matchForRestore(this.#definition, this.#stateEntry, this.#idempotencyKeys);
     if (state === undefined) return undefined;
-    const snapshot = this.#definition.machine.resolveState({ value: state.value, context: state.context } as never);
     const key = this.#record.stateKey + deferredEventsSuffix;
     const entries = this.store.get(key) as readonly StoreValue[];
-    const events = entries.map((entry) => decodeEntry(entry).event);
-    const index = events.findIndex(({ type }) => isEventHandled(snapshot, type));
-    const event = events[index];
-    return event && { event, delayMs: 0, skip: () => this.store.put(key, entries.toSpliced(index, 1)) };
+    const released = findReleasedEvent(this.#definition.machine, state, entries);
+    const remaining = entries.filter((entry) => entry !== released?.stored);
+    const skip = (): void => this.store.put(key, remaining);
+    return released && { event: released.event, originalId: released.eventId, delayMs: 0, skip };
   }
 
   #findDueTimer(nowMs: number, beforeMs = Number.POSITIVE_INFINITY): DueWork | undefined {

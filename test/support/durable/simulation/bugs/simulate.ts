@@ -29,6 +29,8 @@ const workloadMs = 8_000;
 const burstCount = 8;
 /** A failing timer becomes a dead letter within this time. */
 const lateFixMs = 100_000;
+/** After this time, a server no longer recognises a dead letter that is stored twice. */
+const duplicateWindowMs = 130_000;
 const recoveryMs = 120_000;
 const pollMs = 500;
 const requestTimeoutMs = 3_000;
@@ -43,6 +45,8 @@ class Simulation {
   readonly #sent: Sent[] = [];
   readonly #itemsByKey = new Map<string, string>();
   readonly #keysByItem = new Map<string, string>();
+  readonly #seenLetterIds = new Set<string | undefined>();
+  #queuedLetterIds = new Set<string | undefined>();
   readonly #random;
   readonly #environment: Environment;
   readonly #processes: readonly ApplicationProcess[];
@@ -114,7 +118,7 @@ class Simulation {
     if (--this.#deadLettersUntilKill !== 0) return;
     this.#environment.trace('FAULT kill after a dead letter');
     this.#environment.hasBugs = false;
-    for (const process of this.#processes) process.kill(this.#pick([pollMs, pollMs, 130_000]));
+    for (const process of this.#processes) process.kill(this.#pick([pollMs, pollMs, duplicateWindowMs]));
   }
 
   async run(): Promise<readonly string[]> {
@@ -126,6 +130,7 @@ class Simulation {
     await clock.advance(workloadMs + this.#pick([0, 5_000, lateFixMs]));
     this.#deadLettersUntilKill = Number.POSITIVE_INFINITY;
     await this.#deployFix();
+    if (this.#hasSmallQueue && this.#hasBroker) await clock.advance(duplicateWindowMs);
     for (const to of new Set(receivers))
       await this.#settle(this.#untilDone((process) => this.#refOf(process, to).send({ type: 'open' })));
     if (this.#random.fraction() < 0.5) await this.#retryRequests();
@@ -284,14 +289,30 @@ class Simulation {
       return results;
     };
     for (const endMs = clock.elapsed() + recoveryMs; clock.elapsed() < endMs; ) {
+      await this.#checkLetters();
       const results = await this.#settle(this.#inProcess(resendAll));
       this.#environment.trace('RESENT', results ?? 'nothing');
+      await this.#checkLetters();
       await clock.advance(3_000);
       const isMissing = [...(await this.#countEffects())].some(
         ([sent, count]) => count === 0 && this.#mustHaveEffect(sent),
       );
       if (!isMissing && this.#pendingCalls === 0 && results?.every((result) => result?.handled === 0)) return;
     }
+  }
+
+  /** A letter that returns after its resend takes effect again, once the actor has forgotten the resend's id. */
+  async #checkLetters(): Promise<void> {
+    const { letters } = await this.#settle(
+      this.#untilDone(({ system, flow }) => (system as ActorSystem).deadLettersOf(flow).list()),
+    );
+    const ids = new Set(letters.map(({ eventId }) => eventId));
+    for (const id of ids) {
+      if (this.#seenLetterIds.has(id) && !this.#queuedLetterIds.has(id))
+        this.#environment.violated(`the dead letter ${id} has returned to the queue`);
+      this.#seenLetterIds.add(id);
+    }
+    this.#queuedLetterIds = ids;
   }
 
   async #checkFinalState(): Promise<void> {

@@ -63,6 +63,7 @@ const defineWorkflow = (name: string, host: Host) => {
       return Object.assign({ journal }, ...items.map((item) => strike(item, 'effect')));
     });
   const bookEvent = book(({ event }) => [event.item]);
+  const call = { type: 'call', params: ({ event }: Args) => event.item } as never;
   const remember = (field: string) => update(({ event }) => ({ [field]: event.item }));
   return defineActor({
     name,
@@ -78,11 +79,11 @@ const defineWorkflow = (name: string, host: Host) => {
       context: { journal: [], scheduled: [], working: null, armed: null, rendering: null, junk: null },
       type: 'parallel',
       on: {
-        direct: { actions: [{ type: 'call', params: ({ event }) => event.item }, enter, bookEvent] },
+        direct: { actions: [call, enter, bookEvent] },
         delayedEvent: {
           actions: [enter, raise(({ event }) => ({ type: 'ring', item: event.item }), { delay: timerMs })],
         },
-        ring: { actions: bookEvent },
+        ring: { actions: [call, bookEvent] },
         schedule: {
           actions: [enter, update(({ context, event }) => ({ scheduled: [...context.scheduled, event.item] }))],
         },
@@ -109,7 +110,7 @@ const defineWorkflow = (name: string, host: Host) => {
         alarm: {
           initial: 'idle',
           states: {
-            idle: { on: { afterTimer: { target: 'armed', actions: [enter, remember('armed')] } } },
+            idle: { on: { afterTimer: { target: 'armed', actions: [call, enter, remember('armed')] } } },
             armed: { after: { [timerMs]: { target: 'idle', actions: book(({ context }) => [context.armed]) } } },
           },
         },

@@ -1,0 +1,76 @@
+/** One deferred payment meets a generated sequence of faulty releases, state changes and resends. */
+// @module-tag slow
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { assign, setup } from 'xstate';
+import { type AnyDefinition, action, defineActor, keyed, singleton } from '../../../../index.ts';
+import { createDeployment, type StorageKind, storageKinds } from '../../../support/durable/deployment.ts';
+
+const releases = ['throws', 'rejects', 'lacks the handler', 'works'] as const;
+type Release = (typeof releases)[number];
+type Step = Release | 'open' | 'close' | 'resend';
+
+const defineOrder = (release: Release, charges: Set<string>): AnyDefinition => {
+  const book = assign(({ context }) => {
+    if (release === 'throws') throw new Error('a bug');
+    return { payments: context.payments + 1 };
+  });
+  // A guard may reject an event for good, unless that event has been a dead letter.
+  const pay = { guard: () => release !== 'rejects' || charges.size === 0, actions: ['charge', book] };
+  return defineActor({
+    name: 'order',
+    durable: { version: 1 },
+    defers: ['pay'],
+    machine: setup({ actions: { charge: action() } }).createMachine({
+      context: { payments: 0 },
+      initial: 'closed',
+      states: {
+        closed: { on: { open: 'open' } },
+        archived: { on: { pay } },
+        open: { on: { close: 'closed', ...(release !== 'lacks the handler' && { pay }) } },
+      },
+    } as never),
+    effects: (world: { idempotencyKey(): Promise<string> }) => ({
+      charge: async () => void charges.add(await world.idempotencyKey()),
+    }),
+  } as never);
+};
+
+const checkStory = async (storage: StorageKind, isKeyed: boolean, steps: Step[]) => {
+  const { start, settle, clock, server } = createDeployment(storage);
+  server.shardCount = 1;
+  const charges = new Set<string>();
+  const deploy = async (release: Release) => {
+    const order = defineOrder(release, charges);
+    const { system, stop } = await start([isKeyed ? keyed(order) : singleton(order)]);
+    const ref = isKeyed ? system.actor(order, 'a') : system.actor(order);
+    // A keyed actor is not activated, because that would hide a lost wake-up.
+    const read = () => (isKeyed ? system.peek(order, 'a') : ref.snapshot());
+    return { stop, read, ref, letters: system.deadLettersOf(order) };
+  };
+  let app = await deploy('throws');
+  for (const step of ['pay', ...steps, 'open', 'works', 'resend'] as const) {
+    if (step === 'resend') await settle(app.letters.resendAll());
+    else if (step === 'pay' || step === 'open' || step === 'close')
+      await settle(Promise.resolve(app.ref.send({ type: step })));
+    else app = await app.stop().then(() => deploy(step));
+    await clock.advance(4_000);
+  }
+  expect({ ...(await settle(app.read()))?.context, charges: charges.size }).toEqual({ payments: 1, charges: 1 });
+  await app.stop();
+};
+
+test.each<[string, Step[]]>([
+  ['keeps its idempotency key when it is resent', []],
+  ['is handled once a release adds its handler', ['lacks the handler']],
+  ['becomes a dead letter again if a guard rejects its resend', ['open', 'close', 'rejects', 'resend']],
+])('a deferred event %s', async (_, steps) => {
+  for (const storage of storageKinds) for (const isKeyed of [true, false]) await checkStory(storage, isKeyed, steps);
+});
+
+test('a deferred event has one effect and one idempotency key, whatever is deployed', { timeout: 300_000 }, () => {
+  const steps = fc.array(fc.constantFrom<Step>(...releases, 'open', 'close', 'resend'), { maxLength: 8 });
+  return fc.assert(fc.asyncProperty(fc.constantFrom(...storageKinds), fc.boolean(), steps, checkStory), {
+    numRuns: 60,
+  });
+});
