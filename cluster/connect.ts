@@ -30,6 +30,8 @@ export interface OperatorConnection {
   readonly bus: Bus;
   /** Set if the connection leads to applications that run without a cluster. */
   readonly isApplication?: true;
+  /** Set if the operator key was unusable. A node's key can deliver a membership, but not request health checks. */
+  readonly usesNodeKey?: true;
   readonly cluster: string;
   /** The cluster directory, or empty for applications that run without a cluster. */
   readonly dir: string;
@@ -147,19 +149,26 @@ const standaloneConnection = (
   };
 };
 
+/**
+ * If the URL is one of the cluster's servers, the other servers are used as fallbacks. The URL that `up` recorded also
+ * counts as a cluster server, because it may be the old address of a server that has moved.
+ */
+export const serversToTry = ({ dir, nats, record }: FoundCluster): string | readonly string[] => {
+  const { servers = [] } = readCurrentServers(readClusterFiles(dir));
+  const isClusterServer = servers.includes(nats) || (servers.length > 0 && nats === record?.nats);
+  return isClusterServer ? withOwnServerFirst(servers, nats) : nats;
+};
+
 /** Opens a NATS connection with the operator key from the cluster directory. */
 const connectWithOperatorKey = async (
   { clock, random }: Caller,
-  { dir, nats, record }: FoundCluster,
+  location: FoundCluster,
   validators: readonly string[],
 ) => {
+  const { dir } = location;
   // Loaded lazily because most commands only read files.
   const { connectNats } = await import('../bus/nats/transport.ts');
   const { config } = readClusterFiles(dir);
-  const { servers = [] } = readCurrentServers({ config, dir });
-  // If the URL is one of the cluster's servers, the other servers are used as fallbacks. The URL that `up` recorded
-  // also counts as a cluster server, because it may be the old address of a server that has moved.
-  const isClusterServer = servers.includes(nats) || (servers.length > 0 && nats === record?.nats);
   const { formerOperator, key, sealed: sealedKeysFile } = clusterPaths(dir);
   if (existsSync(sealedKeysFile) && !existsSync(key('operator')))
     throw new FileError(
@@ -170,7 +179,7 @@ const connectWithOperatorKey = async (
   const connectWith = async (file: string) => {
     const { seed } = readNkey(file);
     const bus = await connectNats({
-      servers: isClusterServer ? withOwnServerFirst(servers, nats) : nats,
+      servers: serversToTry(location),
       seed,
       ...tlsOption(dir, config.nats.tls),
       cluster: config.cluster,

@@ -67,6 +67,8 @@ export const resolveTarget = async (caller: Caller, warn: (text: string) => void
   if (applications !== undefined) return { kind: 'local', isSelected: true, ...applications };
 
   const target = await resolveOtherTarget(caller, warn);
+  if (target.kind === 'cluster' && !('hint' in target) && globals.login?.creds !== undefined)
+    warn('--creds is ignored for a cluster; the command logs in with a key from the cluster directory');
   // If nothing else was found either, the command's own error says so.
   if (isLocalRequested && target.kind !== 'local' && !('hint' in target))
     warn(`ISOCHRON_INSPECT is set, but no local application is running; using ${describeFallback(caller, target)}`);

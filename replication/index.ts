@@ -2,7 +2,7 @@
  * The entry point of folder sync, for validators and the web UI. Large dependencies are loaded lazily. In type names, a
  * region is one synced folder (a replica).
  */
-import type { NodeFolderOptions } from './process/nodeFolder.ts';
+import type { NodeFolder, NodeFolderOptions } from './process/nodeFolder.ts';
 import type { FolderApiBackend, FolderOptions } from './process/webBackend.ts';
 
 export type { ControlReplies as RegionAnswers, ControlRequest as RegionQuestion } from './process/controlApi.ts';
@@ -18,7 +18,7 @@ export const openFolderHub = async (options: FolderOptions): Promise<FolderApiBa
   (await import('./process/webBackend.ts')).createFolderApiBackend(options);
 
 /** Syncs a folder with actors in the supervision tree of a validator. @throws FileError, UsageError, StoreError */
-export const openNodeFolder = async (options: NodeFolderOptions): Promise<{ stop(): Promise<void> }> =>
+export const openNodeFolder = async (options: NodeFolderOptions): Promise<NodeFolder> =>
   (await import('./process/nodeFolder.ts')).startNodeFolder(options);
 
 export const loadReplicationMachines = async () => {

@@ -203,7 +203,14 @@ const renewAdminProof = (
   const { key } = clusterPaths(files.dir);
   const isLocalAdmin = (): boolean => existsSync(key('admin')) && readNkey(key('admin')).publicKey === admin.publicKey;
   if (!isHandOver && !(hasSystemKey(files) && isLocalAdmin())) return undefined;
-  const { generation = 0, validFromNs: sinceNs } = currentMembership.snapshot.adminProof;
+  const { generation = 0, peerId, validFromNs: sinceNs } = currentMembership.snapshot.adminProof;
+  // A copy of the directory from before a handover would otherwise reappoint the former administrator.
+  if (!isHandOver && generation > 0 && peerId !== admin.publicKey)
+    throw new FileError(
+      key('admin'),
+      '',
+      "expected the current administrator's key, but a handover has replaced this one. Use the current cluster directory. If it is lost, run: isochron membership hand-over",
+    );
   const { cluster } = files.config;
   const authorisation = {
     cluster,

@@ -7,7 +7,7 @@ import { BusDeniedError } from '../../bus/errors.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { verbs } from '../../protocol/verbs.ts';
 import { pollUntil } from '../../timing/waiting.ts';
-import { callerName, connectOperator, type OperatorConnection } from '../connect.ts';
+import { callerName, connectedServerUrl, connectOperator, type OperatorConnection, serversToTry } from '../connect.ts';
 import { type ClusterFiles, clusterPaths, readNkey, tlsOption } from '../files/clusterFiles.ts';
 import { nodePaths } from '../files/nodeFiles.ts';
 import { type Caller, findCluster } from '../findCluster.ts';
@@ -96,6 +96,10 @@ export const reconnectWithNewKey = async (caller: Caller): Promise<OperatorConne
 
 // ── Connecting as a node ──
 
+/** Explains why a command that connects as a node gets no reports. */
+export const nodeKeyNotice =
+  "this directory's operator key is missing or has been replaced, so the validators cannot be checked. Use the current cluster directory. If it is lost, run isochron membership new-logins";
+
 /**
  * Connects with a node's key. This is needed if the operator key is lost, or was replaced after the backup that this
  * directory came from. A node's key is enough to change the members, because nodes check a membership's signature, not
@@ -105,13 +109,15 @@ export const reconnectWithNewKey = async (caller: Caller): Promise<OperatorConne
  */
 const connectAsNode = async (
   caller: Caller,
-  { config: { cluster, nats: natsConfig }, dir }: ClusterFiles,
+  { config, dir }: ClusterFiles,
   { snapshot }: VerifiedMembership,
   operatorError: unknown,
 ): Promise<OperatorConnection | undefined> => {
   const { connectNats } = await import('../../bus/nats/transport.ts');
   const { clock, random } = caller;
-  const { nats, record } = findCluster(caller);
+  const { cluster, nats: natsConfig } = config;
+  const location = findCluster(caller);
+  const { nats, record } = location;
   const nodes = snapshot.members.map(({ name, role }) => ({ name, role }));
   // Prefer device keys. A connection that logs in as a node cannot send requests to that node, and all validators
   // should stay reachable.
@@ -119,15 +125,25 @@ const connectAsNode = async (
     const keyFile = nodePaths(clusterPaths(dir).node(name)).natsKey;
     if (!existsSync(keyFile)) continue;
     const { seed } = readNkey(keyFile);
-    const login = { servers: nats, seed, ...tlsOption(dir, natsConfig.tls) };
+    const login = { servers: serversToTry(location), seed, ...tlsOption(dir, natsConfig.tls) };
     try {
       const bus = await connectNats({ ...login, cluster, node: name, role, clock, random, verbs });
       const close = (): Promise<void> => bus.drain();
       caller.onExit(close);
-      return { bus, cluster, dir, record, nodes, login: { server: nats, seed }, close };
+      return {
+        bus,
+        cluster,
+        dir,
+        record,
+        nodes,
+        login: { server: connectedServerUrl(bus, nats), seed },
+        usesNodeKey: true,
+        close,
+      };
     } catch (error) {
-      if (isNotRunning(error)) return undefined;
-      if (!(error instanceof BusDeniedError)) throw error;
+      // A server that has rejected the operator key is running, whatever the other servers do.
+      if (isNotRunning(error) && !(operatorError instanceof BusDeniedError)) return undefined;
+      if (!isNotRunning(error) && !(error instanceof BusDeniedError)) throw error;
     }
   }
   throw operatorError;

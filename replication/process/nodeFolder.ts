@@ -5,14 +5,26 @@
 import { resolve } from 'node:path';
 import { tlsOption } from '../../cluster/files/clusterFiles.ts';
 import type { NodeFiles } from '../../cluster/files/nodeFiles.ts';
+import { errorText } from '../../protocol/errors.ts';
 import type { AnyDefinition } from '../../runtime/core/definition/define.ts';
 import { type SupervisorDefinition, supervisor } from '../../runtime/supervisor/tree.ts';
 import { createActorRef } from '../../runtime/system/ref.ts';
 import type { System } from '../../runtime/system/system.ts';
 import type { World } from '../../runtime/world/world.ts';
 import { connectJetStream, type JetStreamAccess } from '../../storage/jetstream/connection.ts';
+import { delay } from '../../timing/waiting.ts';
+import { ReplicationError } from '../messages/errors.ts';
+import { findOutage } from '../replica/status.ts';
+import { replicaEntryKey } from '../replica/transfer/receiving.ts';
 import { natsCoordinator } from '../server/natsCoordinator.ts';
-import { type ReplicaActorSystem, type RunningReplica, startReplica } from './region.ts';
+import { checkFolder, type ReplicaActorSystem, startReplica } from './region.ts';
+import { isReplicated, readReplicaConfig, syncGroupNameDefault } from './regionFile.ts';
+
+export interface NodeFolder {
+  /** Returns why the folder cannot be synced until someone intervenes. */
+  findProblem(): string | undefined;
+  stop(): Promise<void>;
+}
 
 export interface NodeFolderOptions {
   readonly files: NodeFiles;
@@ -23,6 +35,8 @@ export interface NodeFolderOptions {
   readonly world: Pick<World, 'clock' | 'random' | 'log' | 'jetStream'>;
   /** The running node. */
   readonly system: System;
+  /** Ends the wait for the server. */
+  readonly signal: AbortSignal;
 }
 
 /**
@@ -35,12 +49,21 @@ const folderBackoff = { minMs: 5_000, maxMs: 60_000, resetAfterMs: 60_000 };
  * Starts syncing the folder. Call `stop` on the result after the node's supervision tree has stopped.
  * @throws FileError, UsageError, StoreError
  */
-export const startNodeFolder = (options: NodeFolderOptions): Promise<RunningReplica> => {
+export const startNodeFolder = async (options: NodeFolderOptions): Promise<NodeFolder> => {
   const { files, folder, world, system } = options;
   const { name } = files.config;
-  return startReplica({
-    folder: resolve(files.dir, folder.path),
-    region: name,
+  const path = resolve(files.dir, folder.path);
+  checkFolder(path);
+  let refusal: string | undefined;
+  const { context, stop } = await startReplica({
+    folder: path,
+    region: await chooseReplicaName(options, path),
+    onFailure: (error) => {
+      refusal = describeRefusal(error);
+    },
+    onRound: () => {
+      refusal = undefined;
+    },
     share: folder.share,
     strategy: 'lww',
     clock: world.clock,
@@ -56,6 +79,59 @@ export const startNodeFolder = (options: NodeFolderOptions): Promise<RunningRepl
       };
     },
   });
+  return { findProblem: () => refusal ?? findOutage(context), stop };
+};
+
+const describeRefusal = (error: unknown): string | undefined => {
+  if (!(error instanceof ReplicationError)) return undefined;
+  if (error.code === 'REGION_TAKEN')
+    return "another folder has used this replica's name. If the right disk is mounted, move .isochron/ out of the folder";
+  return ['KEY_DIFFERS', 'STRATEGY_DIFFERS'].includes(error.code) ? error.message : undefined;
+};
+
+/** A cluster that is younger than this has no earlier folders, so its actors need not wait for JetStream. */
+const newClusterMs = 60_000;
+const nameLookupRetryMs = 2_000;
+/** Leaves space for a suffix in a replica's name. */
+const namePrefixLengthMax = 28;
+
+/**
+ * A replica's name belongs to one `.isochron/` directory for good, because vector clocks count the changes of each name.
+ * The folder of a replaced node therefore needs another name than its predecessor.
+ */
+const chooseReplicaName = async (options: NodeFolderOptions, path: string): Promise<string> => {
+  const { config, snapshot } = options.files;
+  const prefix = `${config.name.slice(0, namePrefixLengthMax)}-`;
+  if (isReplicated(path)) {
+    const { region } = readReplicaConfig(path);
+    return region.startsWith(prefix) ? region : config.name;
+  }
+  const ageMs = options.world.clock.now() - Number(snapshot.issuedAtNs / 1_000_000n);
+  if (snapshot.seq === 1 && Math.abs(ageMs) < newClusterMs) return config.name;
+  const registrations = await listRegistrations(options);
+  let name = config.name;
+  for (let number = 2; registrations.includes(replicaEntryKey(name)); number++) name = `${prefix}${number}`;
+  return name;
+};
+
+/** Retries until JetStream is available, which may take as long as the replacement itself. */
+const listRegistrations = async (options: NodeFolderOptions): Promise<readonly string[]> => {
+  const { folder, signal, world } = options;
+  for (;;) {
+    const coordinator = natsCoordinator(
+      createNodeJetStreamAccess(options),
+      folder.share ?? syncGroupNameDefault,
+      world,
+    );
+    try {
+      return await coordinator.listEntryKeys(replicaEntryKey(''));
+    } catch (error) {
+      world.log.warn('link_failed', { error: errorText(error) });
+    } finally {
+      await coordinator.close();
+    }
+    await delay(world.clock, nameLookupRetryMs, signal);
+  }
 };
 
 /**

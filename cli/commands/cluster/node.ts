@@ -5,13 +5,13 @@
 
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { clockFact, membersFact } from '../../../actors/facts.ts';
+import { membersFact } from '../../../actors/facts.ts';
 import { createNode } from '../../../actors/node.ts';
 import { splitServerUrls, withoutCredentials } from '../../../bus/nats/servers.ts';
 import { ApplicationMonitor, brokenModuleMonitor } from '../../../cluster/checks/application.ts';
 import { type MonitoredNode, runMonitors } from '../../../cluster/checks/monitor.ts';
 import { RadioMonitor } from '../../../cluster/checks/radio.ts';
-import { FileError, messageOf, UsageError } from '../../../cluster/errors.ts';
+import { FileError, messageOf } from '../../../cluster/errors.ts';
 import { clusterPaths, isClusterDir } from '../../../cluster/files/clusterFiles.ts';
 import { type NodeConfigJson, nodeConfigSchema } from '../../../cluster/files/configSchema.ts';
 import { ledgerHeightFile } from '../../../cluster/files/ledgerHeight.ts';
@@ -41,7 +41,6 @@ import { maintainConnection } from '../../../cluster/reconnect.ts';
 import { serveNode } from '../../../cluster/service/serve.ts';
 import { openNodeWorld } from '../../../cluster/world.ts';
 import type { HealthCheck } from '../../../protocol/health.ts';
-import { openNodeFolder } from '../../../replication/index.ts';
 import { measureLagOnDemand } from '../../../runtime/clock/eventLoopLag.ts';
 import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { installCrashHandlers } from '../../../runtime/core/instance/strayErrors.ts';
@@ -52,10 +51,11 @@ import { version } from '../../../runtime/version.ts';
 import { startWatchdog } from '../../../runtime/watchdog/watchdog.ts';
 import type { World } from '../../../runtime/world/world.ts';
 import { deferred } from '../../../timing/promises.ts';
-import { deadline, delay } from '../../../timing/waiting.ts';
+import { deadline } from '../../../timing/waiting.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
+import { FolderSync } from './nodeFolder.ts';
 
 /** Restarts the node in this process whenever its identity changes, because it may have no service manager. */
 export const run = async (context: Context, args: Arguments<'node'>): Promise<ExitCode | undefined> => {
@@ -121,7 +121,7 @@ const runNode = async (context: Context, args: Arguments<'node'>, restart: () =>
       // The parent expects heartbeats from now on, so the watchdog must already be sending them.
       await watchdog.watching;
       parent.ready();
-      await syncFolder(files, nodeRuntime, system, context);
+      await nodeRuntime.folderSync.start({ files, servers: urls, world, system }, context);
     },
     () => undefined,
   );
@@ -148,6 +148,7 @@ const openNodeRuntime = async (files: NodeFiles, context: Context, args: Argumen
     ...nodeRuntime,
     ...initialServers,
     hasParent,
+    folderSync: new FolderSync(),
     health: healthAddress(files.config.health, args.healthPort),
     server,
   };
@@ -173,6 +174,7 @@ const createActors = async (
     ...runNodeChecks(world, system, { dir: files.dir, server }),
     ...monitors.flatMap((monitor) => monitor.checks()),
     ...(server?.checks() ?? []),
+    ...nodeRuntime.folderSync.checks(),
   ];
   const system: System = createNode({
     world,
@@ -233,44 +235,6 @@ const startMonitors = async (
   if (config.role !== 'validator') return [runMonitors(monitors, clock)];
   const { monitorValidator } = await import('../../../cluster/checks/validator.ts');
   return [monitorValidator(node, files, server), runMonitors(monitors, clock)];
-};
-
-/** Starts syncing the configured folder, if any. A failure is logged and does not stop the node. */
-const syncFolder = async (
-  files: NodeFiles,
-  { urls, world }: NodeRuntime,
-  system: System,
-  context: Context,
-): Promise<void> => {
-  const { folder, role } = files.config;
-  if (folder === undefined) return;
-  try {
-    if (role !== 'validator') throw new UsageError('only validators have credentials for JetStream');
-    await waitUntilSynchronized(system, context);
-    const folderSync = await openNodeFolder({ files, folder, servers: urls, world, system });
-    context.onExit(() => {
-      // Stop the actors first, because the supervision tree is still running after a crash.
-      system.stop();
-      return folderSync.stop();
-    });
-  } catch (error) {
-    if (!context.signal.aborted) world.log.error('folder_not_synced', { path: folder.path, reason: messageOf(error) });
-  }
-};
-
-/** How long folder sync waits after this node has synchronised, so that the other nodes can synchronise too. */
-const folderSyncDelayMs = 250;
-
-/**
- * Waits until the node is synchronised. Loading the folder sync code blocks the event loop, so it must not happen
- * during the first election.
- */
-const waitUntilSynchronized = async (system: System, { clock, signal }: Context): Promise<void> => {
-  const synchronized = deferred<void>();
-  const stopListening = system.facts.hear(clockFact, (clockState) => clockState.synchronized && synchronized.resolve());
-  await synchronized.promise;
-  stopListening();
-  await delay(clock, folderSyncDelayMs, signal);
 };
 
 const drainTimeoutMs = 500;

@@ -3,6 +3,7 @@
 import type { OperatorConnection } from '../../../cluster/connect.ts';
 import type { Administrator } from '../../../cluster/files/nextMembership.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
+import { nodeKeyNotice } from '../../../cluster/membership/adminCredentials.ts';
 import { fetchClusterTime, fetchNewestMembership } from '../../../cluster/membership/heldMembership.ts';
 import { type Membership, openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
 import { type MembershipStep, nextMembershipStep } from '../../../cluster/membership/nextStep.ts';
@@ -79,7 +80,9 @@ export const awaitStep = async (
   const deadlineMs = clock.elapsed() + timeoutMs;
   const reasonCounts = new Map<string, number>();
   for (;;) {
-    const step = nextMembershipStep(validators, await fetchChecks(connection.bus, snapshot));
+    const checks = await fetchChecks(connection.bus, snapshot);
+    if (connection.usesNodeKey && checks.length === 0) return { type: 'wait', reason: nodeKeyNotice };
+    const step = nextMembershipStep(validators, checks);
     if (step.type === 'done' || !isAwaited(step) || clock.elapsed() >= deadlineMs) return step;
     const count = (reasonCounts.get(step.reason) ?? 0) + 1;
     reasonCounts.set(step.reason, count);

@@ -4,6 +4,7 @@ import { clusterPaths } from '../../../cluster/files/clusterFiles.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { configuredServerNames } from '../../../cluster/files/servers/serverFile.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
+import { nodeKeyNotice } from '../../../cluster/membership/adminCredentials.ts';
 import { type Departure, findLoss } from '../../../cluster/membership/departure.ts';
 import type { Membership } from '../../../cluster/membership/members.ts';
 import { fetchValidatorChecks, waitForPlacement } from '../../../cluster/membership/placement.ts';
@@ -32,7 +33,8 @@ const reportPolling = { intervalMs: 1_000, timeoutMs: 30_000 };
 export const observeDeparture: typeof observeOnce = async (context, membership, action, name) => {
   const { connection, files } = membership;
   const observe = () => observeOnce(context, membership, action, name);
-  if (connection === undefined || files.config.nats.servers === undefined) return observe();
+  if (connection?.usesNodeKey) context.output.warn(nodeKeyNotice);
+  if (connection === undefined || connection.usesNodeKey || files.config.nats.servers === undefined) return observe();
   const observeConclusively = async (): Promise<Departure | undefined> => {
     const departure = await observe();
     return departure.checks.some(({ placement }) => placement) || findLoss(departure) === undefined

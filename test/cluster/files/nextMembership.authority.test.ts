@@ -1,4 +1,5 @@
 /** Who can sign the next membership, and which keys a change revokes. */
+import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   clusterPaths,
@@ -43,6 +44,20 @@ test("only a handover starts a new generation, which revokes the former administ
   expect(() => sign({ currentMembership: second, admin: former })).toThrow(
     expect.objectContaining({ code: 'ADMIN_PROOF_REVOKED' }),
   );
+});
+
+test('only a handover changes the administrator, whichever copy of the directory signs', () => {
+  const keys = [storedKey('admin'), newKey(1), newKey(2)];
+  const steps = fc.array(fc.record({ admin: fc.constantFrom(...keys), isHandOver: fc.boolean() }), { minLength: 4 });
+  const check = fc.property(steps, (requests) => {
+    let currentMembership = sign();
+    for (const request of requests) {
+      const isAllowed = request.isHandOver || request.admin.publicKey === currentMembership.snapshot.issuerPeerId;
+      if (isAllowed) currentMembership = sign({ ...request, currentMembership });
+      else expect(() => sign({ ...request, currentMembership })).toThrow(/expected .*administrator/);
+    }
+  });
+  fc.assert(check, { numRuns: 6 });
 });
 
 test('new operator and viewer keys revoke all earlier ones', () => {

@@ -1,7 +1,7 @@
 /** Tests adding and removing members of a running cluster without restarting the others. */
 // @module-tag slow
 
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { askVerb } from '../../../bus/askVerb.ts';
@@ -143,5 +143,17 @@ test('rejected changes leave no files behind, and a replaced operator key no lon
   await until('all nodes', async () => (await run('membership', 'status')).code === 0 || undefined);
   writeFileSync(join(dir, 'keys/operator.nk'), former);
   expect((await run('status')).stderr).toContain('does not accept');
+  expect((await run('status', '--creds', 'other.nk')).stderr).toContain('--creds is ignored');
+  expect((await run('membership', 'apply')).stdout).toContain('operator key is missing or has been replaced');
   await release();
+});
+
+test('an outdated directory reaches the cluster although its first server has gone', async () => {
+  const { dir } = await startCluster();
+  const copy = join(cli.root, 'copy');
+  cpSync(dir, copy, { recursive: true, filter: (path) => !/sqlite|\/logs|jetstream|\.sock/.test(path) });
+  for (const change of [['remove', 'validator-1'], ['new-logins']])
+    expect((await cli.call('--dir', dir, '--yes', 'membership', ...change)).code).toBe(0);
+  const { stdout } = await cli.call('--dir', copy, '--yes', '--json', 'membership', 'renew');
+  expect(JSON.parse(stdout)).toMatchObject({ running: true, seq: 4 });
 });
