@@ -34,7 +34,7 @@ export const toTlsUrls = (addresses: readonly string[]): string =>
 /** How long an invitation is valid. */
 export const invitationLifetimeMs = 86_400_000;
 export const invitationExpiredText =
-  'this invitation is no longer valid: it was used, is more than a day old, or was cancelled by the removal of a member. Create a new one with: isochron replicate invite';
+  'this invitation is no longer valid: it was used, is more than a day old, or was cancelled by the removal of a member or by rotate-key. Create a new one with: isochron replicate invite';
 
 const accessLevelSchema = z.enum(['write', 'read']);
 /** A replica's access level in a sync group. */

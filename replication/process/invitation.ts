@@ -24,6 +24,7 @@ import { replicaEntryKey } from '../replica/transfer/receiving.ts';
 import type { Coordinator, RequestHost } from '../server/coordinator.ts';
 import { invitationPrefix, removeOldInvitations } from '../server/coordinatorEncrypted.ts';
 import { formatServerAddresses, natsUrlDefault } from './credentials.ts';
+import { publishChanges } from './lateChanges.ts';
 import type { ReplicaConfig } from './regionFile.ts';
 
 export interface Invitation {
@@ -134,6 +135,15 @@ export const unsealKeys = (sealer: Sealer, text: string): ShareKeys => {
   return { shareKey, ...(oldKeys.length === 0 ? {} : { oldKeys }) };
 };
 
+/** The invitee needs the current key and its rotation, although the inviter or the server may have missed them. */
+const withCurrentKeys = async (coordinator: Coordinator, replicaConfig: ReplicaConfig): Promise<ReplicaConfig> => {
+  if (coordinator.fetchKeys === undefined) return replicaConfig;
+  await coordinator.fetchKeys();
+  if (coordinator.isRotationLost?.() === true) await publishChanges(coordinator, replicaConfig, []);
+  const [shareKey, ...oldKeys] = await coordinator.fetchKeys();
+  return { ...replicaConfig, shareKey, ...(oldKeys.length > 0 && { oldKeys }) };
+};
+
 interface InviteOptions extends Pick<Invitation, 'nats' | 'region'> {
   /** The access level. Only a server run by `isochron replicate serve` can enforce it. */
   readonly may?: AccessLevel;
@@ -170,10 +180,11 @@ export const joinCommand = (share: string, line: string): string => `isochron re
  */
 export const createInvitation = async (
   coordinator: Coordinator,
-  replicaConfig: ReplicaConfig,
+  savedConfig: ReplicaConfig,
   { may: accessLevel = 'write', ...target }: InviteOptions,
   random: Random,
 ): Promise<{ readonly line: string; readonly untilMs?: number }> => {
+  const replicaConfig = await withCurrentKeys(coordinator, savedConfig);
   const { oldKeys, share, shareKey } = replicaConfig;
   if (coordinator.askHost !== undefined)
     return createHostedInvitation(coordinator.askHost, replicaConfig, { ...target, may: accessLevel }, random);

@@ -427,13 +427,13 @@ export class Replica {
       });
   }
 
-  /** Queues other replicas' versions for republishing under this replica's name. */
+  /** Queues versions for republishing under this replica's name. */
   async queueForRepublishing(shouldRepublish: (version: ChangeEvent) => boolean): Promise<void> {
     for (const files of paginate((after, limit) => this.records.filesBelow('', after, limit)))
       await this.tables.write(() => {
         for (const version of files.flatMap(({ versions }) => versions))
-          if (version.region !== this.region && shouldRepublish(version))
-            this.#requeue(reattributeTo(version, this.region));
+          if (shouldRepublish(version))
+            this.#requeue(version.region === this.region ? version : reattributeTo(version, this.region));
       });
   }
 

@@ -127,6 +127,8 @@ export interface Coordinator {
   keyRecipients?(): Promise<readonly string[]>;
   /** For an encrypted sync group, whether a key rotation that cannot be verified excludes this replica. */
   mayBeRemoved?(): boolean;
+  /** For an encrypted sync group, applies the latest rotation and returns the keys in hex, current key first. */
+  fetchKeys?(): Promise<readonly string[]>;
   /** For an encrypted sync group, whether the server has lost the latest rotation. The next `publish` restores it. */
   isRotationLost?(): boolean;
   /** For an encrypted sync group, identifies a rotation that rejects messages which replicas may already have accepted. */

@@ -119,6 +119,11 @@ class EncryptedCoordinator implements Coordinator {
     await this.#refreshKeys();
   }
 
+  async fetchKeys(): Promise<readonly string[]> {
+    await this.#refreshKeys();
+    return this.#keyring.keys;
+  }
+
   isRotationLost(): boolean {
     return this.#keyring.isRotationLost;
   }

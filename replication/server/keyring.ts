@@ -89,6 +89,11 @@ export class ShareKeyring {
     return [...this.#sealers.values(), ...this.#forkSealers.values()];
   }
 
+  /** The keys in hex, current key first. */
+  get keys(): readonly string[] {
+    return [...this.#sealers.keys()];
+  }
+
   get currentSealer(): Sealer {
     const [sealer] = this.#sealers.values();
     if (sealer === undefined) throw new ReplicationError('KEY_DIFFERS', 'this sync group has no key');
@@ -252,7 +257,7 @@ export class ShareKeyring {
         'KEY_DIFFERS',
         Object.hasOwn(rotation.sealed, region)
           ? `${rotation.by} has given the key of '${share}' to another folder named '${region}': join again under a new name`
-          : `${rotation.by} has removed this folder from '${share}': it receives no more changes, and its local files are kept`,
+          : `${rotation.by} has removed this folder from '${share}': it receives no more changes, and its local files are kept. If it missed a new key by mistake, invite it again`,
       );
     const savedRotation = this.#savedRotation;
     const followsCurrentKey = keys.some((shareKey) => this.#sealers.get(shareKey) === this.currentSealer);
