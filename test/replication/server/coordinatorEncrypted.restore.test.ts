@@ -35,7 +35,7 @@ const createComputer = (name: string, server: MemoryServer) => {
   const { records } = member.site.replica;
   const sync = async () => {
     const site = { ...member.site, coordinator: connect(), isOnce: true };
-    do await exchange({ site, world: { ...member.world, identity } });
+    do await exchange({ site, world: Object.assign({}, member.world, { identity }) });
     while (records.queue.size > 0);
   };
   const invite = async (invitee: { config: ReplicaConfig }) => {

@@ -139,6 +139,7 @@ export class BankLoad {
     const fill = async (app: BankApp): Promise<void> => {
       do issued.push(`v${++this.#lastId}`);
       while ((await app.call('voucher', issued.at(-1), { type: 'issue', bytes: largeVoucherBytes })) === 'handled');
+      trace(app.name, 'its last large voucher is unconfirmed');
     };
     await Promise.all(this.#apps.map(fill));
     print(`The store was full after ${issued.length} large vouchers.`);
@@ -163,6 +164,7 @@ export class BankLoad {
         ? app.call('forget', key).then(() => true)
         : (await app.call('voucher', key, { type: method })) === 'handled',
     );
+    trace('load', `${method} of ${key} succeeded`);
     this.deleted++;
   }
 

@@ -98,7 +98,7 @@ const calls = {
   audit: async () => (await system.actor(auditor).snapshot()).context,
   voucher: async (key, event) => (await system.actor(voucher, key).request(event, { id: event.type })).outcome,
   forget: (key) => system.forget(voucher, key),
-  vouchers: async () => (await system.keys(voucher)).actors.map(({ key }) => key),
+  vouchers: async () => (await system.keys(voucher)).actors.map(({ key, value }) => `${key} (${value})`),
   totals: async () => {
     const totals = { ...(await calls.audit()) };
     for (const key of await calls.keys())
