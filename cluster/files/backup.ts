@@ -188,6 +188,13 @@ const isBackup = (bytes: Uint8Array): boolean => {
   }
 };
 
+/** Whether a file is a custodian backup that has no passphrase. */
+export const isCustodianBackup = (file: string): boolean => {
+  const bytes = statSync(file, { throwIfNoEntry: false })?.isFile() && readBytes(file, decompressedBytesMax);
+  if (!bytes || matchEncryptedHeader(bytes) !== null || !isBackup(bytes)) return false;
+  return fromUtf8(gunzipSync(bytes)).includes('"sealed":"');
+};
+
 export interface BackupResult extends Pick<Backup, 'cluster' | 'madeAt' | 'seq'> {
   /** The absolute path of the backup file. */
   readonly file: string;
@@ -221,7 +228,7 @@ export const writeBackup = (cluster: ClusterFiles, options: BackupOptions, rando
   writeFileAtomic(
     secretFile(file, passphrase === undefined ? compressedBytes : encryptBackup(passphrase, compressedBytes, random)),
   );
-  recordBackup(dir, { file, madeAt: createdAt, seq });
+  recordBackup(dir, { file, madeAt: createdAt, seq, forDeputies: isForCustodians });
   return { file, cluster: config.cluster, madeAt: createdAt, seq, files: content.files.length, leftOut: skippedFiles };
 };
 
@@ -274,7 +281,13 @@ const parseBackup = (file: string, text: string): Backup => {
 
 // ── Recording the last backup ──
 
-const lastBackupSchema = z.object({ file: z.string(), madeAt: z.iso.datetime(), seq: z.int() });
+const lastBackupSchema = z.object({
+  file: z.string(),
+  madeAt: z.iso.datetime(),
+  seq: z.int(),
+  /** Releases up to 0.7 do not record this. */
+  forDeputies: z.boolean().optional(),
+});
 type LastBackup = z.infer<typeof lastBackupSchema>;
 
 const lastBackupPath = (dir: string): string => join(dir, 'last-backup.json');
@@ -291,7 +304,8 @@ const recordBackup = (dir: string, lastBackup: LastBackup): void => {
 export const findOutdatedBackup = (dir: string, { seq }: { readonly seq: number }): LastBackup | undefined => {
   try {
     const lastBackup = lastBackupSchema.parse(JSON.parse(readFileSync(lastBackupPath(dir), 'utf8')));
-    return lastBackup.seq < seq ? lastBackup : undefined;
+    if (lastBackup.seq >= seq) return undefined;
+    return { ...lastBackup, forDeputies: lastBackup.forDeputies ?? isCustodianBackup(lastBackup.file) };
   } catch {
     // Without a readable record of the last backup, there is nothing to compare.
     return undefined;

@@ -33,6 +33,7 @@ import {
 import {
   type ClusterTime,
   fetchClusterTime,
+  fetchMembership,
   fetchNewestMembership,
   isRejection,
   type MembershipPush,
@@ -75,6 +76,19 @@ export const openMembership = async (caller: Caller): Promise<Membership> => {
     connection,
     time,
   };
+};
+
+/** Whether a validator replies with its membership. A connection proves nothing, because a retired server accepts it. */
+export const isConfirmedByNodes = async ({ connection, currentMembership, files }: Membership): Promise<boolean> => {
+  if (connection === undefined) return false;
+  const expectations = { systemKey: files.config.systemKey, clusterId: files.config.cluster };
+  const replies = validatorNamesOf(currentMembership.snapshot).map((name) =>
+    fetchMembership(connection.bus, name, expectations),
+  );
+  return Promise.any(replies).then(
+    () => true,
+    () => false,
+  );
 };
 
 /** Updates the cluster directory if its membership is older than the nodes' membership. Returns whether it did. */

@@ -59,7 +59,7 @@ export const startNodeFolder = async (options: NodeFolderOptions): Promise<NodeF
     folder: path,
     region: await chooseReplicaName(options, path),
     onFailure: (error) => {
-      refusal = describeRefusal(error);
+      refusal = describeRefusal(error) ?? refusal;
     },
     onRound: () => {
       refusal = undefined;

@@ -1,7 +1,7 @@
 /** `isochron backup` saves a cluster directory or keyed actors to a single file. */
 import { existsSync } from 'node:fs';
 import { basename, dirname, resolve, sep } from 'node:path';
-import { writeBackup } from '../../../cluster/files/backup.ts';
+import { isCustodianBackup, writeBackup } from '../../../cluster/files/backup.ts';
 import { resolveRealDir } from '../../../cluster/files/clusterFiles.ts';
 import { refuseOverwriteError } from '../../../cluster/files/read.ts';
 import { openMembership, saveNewestMembership } from '../../../cluster/membership/members.ts';
@@ -31,7 +31,12 @@ export const backup = async (context: Context, args: Arguments<'backup'>): Promi
   const passphrase = await askNewPassphrase(context, basename(file));
   const isForDeputies = args.forDeputies;
   const plan = { file, passphrase, isForDeputies, nowMs: clock.now() };
+  const replacesCustodianBackup = !isForDeputies && isCustodianBackup(file);
   const summary = writeBackup(files, plan, random);
+  if (replacesCustodianBackup)
+    output.warn(
+      `${file} was a backup for deputies, and now opens without them. Before you hand it out, repeat this command with --for-deputies`,
+    );
   if (summary.leftOut.length > 0)
     output.message(`skipped files that are not part of a cluster: ${summary.leftOut.join(', ')}`);
   if (file.startsWith(files.dir + sep))

@@ -16,7 +16,12 @@ import {
 } from '../../../cluster/files/clusterFiles.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
-import { type Membership, openMembership, saveNewestMembership } from '../../../cluster/membership/members.ts';
+import {
+  isConfirmedByNodes,
+  type Membership,
+  openMembership,
+  saveNewestMembership,
+} from '../../../cluster/membership/members.ts';
 import { isNodeDir } from '../../../cluster/status/localNode.ts';
 import { readNodeConfig } from '../../../cluster/storeLogin.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
@@ -43,10 +48,10 @@ export const restore = async (context: Context, args: Arguments<'restore'>): Pro
   const membership = hasEncryptedKeys ? undefined : await fetchCurrentMembership(context, files);
   const isNewer = membership?.connection !== undefined && saveNewestMembership(membership);
   const { snapshot } = membership?.currentMembership ?? { snapshot: restoredSnapshot };
-  const isClusterReachable = membership?.connection !== undefined;
+  const isClusterReachable = membership !== undefined && (await isConfirmedByNodes(membership));
   const membershipText = isClusterReachable
     ? membershipVersionText(snapshot, isNewer)
-    : unreachableText(context, files, archive);
+    : unreachableText(context, files, snapshot);
   output.result(
     {
       cluster: archive.cluster,
@@ -176,9 +181,9 @@ const membershipVersionText = ({ seq }: Snapshot, isNewer: boolean): string =>
     ? `The membership has changed since the backup. Version ${seq} was fetched from the running nodes.`
     : `The running nodes have the same membership (version ${seq}).`;
 
-const unreachableText = (context: Context, { dir }: ClusterFiles, backup: Backup): string =>
+const unreachableText = (context: Context, { dir }: ClusterFiles, { seq }: Snapshot): string =>
   [
-    `No node responded, so the membership is the one in the backup (version ${backup.seq}). Nodes that were removed or revoked later`,
+    `No node responded, so the membership (version ${seq}) may be outdated. Nodes that were removed or revoked later`,
     'are members again until this directory is updated. If any node is still running, contact it before you start this cluster:',
     `  ${commandFor(context, dir, ['membership', 'show'])}    # add --nats URL if the servers have moved`,
   ].join('\n');

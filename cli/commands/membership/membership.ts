@@ -9,7 +9,7 @@ import { findOutdatedBackup } from '../../../cluster/files/backup.ts';
 import { clusterPaths, readClusterFiles, readClusterMembership } from '../../../cluster/files/clusterFiles.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { commandFor, findCluster } from '../../../cluster/findCluster.ts';
-import { openMembership, saveNewestMembership } from '../../../cluster/membership/members.ts';
+import { isConfirmedByNodes, openMembership, saveNewestMembership } from '../../../cluster/membership/members.ts';
 import { findUndeliveredMembership } from '../../../cluster/membership/undelivered.ts';
 import { fixText } from '../../../cluster/status/health.ts';
 import { gatherPresence, type MemberPresence } from '../../../cluster/status/presence.ts';
@@ -62,7 +62,11 @@ const warnIfBackupOutdated = (context: Context): void => {
   const files = readClusterFiles(findCluster(context).dir);
   const lastBackup = findOutdatedBackup(files.dir, readClusterMembership(files).snapshot);
   if (lastBackup === undefined) return;
-  const backupCommand = commandFor(context, files.dir, ['backup', lastBackup.file]);
+  const backupCommand = commandFor(context, files.dir, [
+    'backup',
+    lastBackup.file,
+    ...(lastBackup.forDeputies ? ['--for-deputies'] : []),
+  ]);
   context.output.message(
     `The membership has changed since the last backup (${lastBackup.madeAt.slice(0, 10)}). Update it with: ${backupCommand}`,
   );
@@ -87,6 +91,10 @@ const showMembership = async ({ output, ...caller }: Context): Promise<undefined
   if (saveNewestMembership(membership))
     output.message('The cluster directory had an older membership and has been updated.');
   await warnIfUndelivered({ output, ...caller }, connection);
+  if (connection !== undefined && !(await isConfirmedByNodes(membership)))
+    output.warn(
+      'no validator responded, so this membership may be outdated; if the servers have moved, add --nats URL',
+    );
   const { adminProof, clusterId, expiresAtNs, issuedAtNs, issuerPeerId, members, revoked = [], seq } = snapshot;
   const document = {
     cluster: clusterId,

@@ -17,6 +17,7 @@ import { planServer } from '../../../cluster/files/servers/serverPlan.ts';
 import type { PendingFile } from '../../../cluster/files/write.ts';
 import { type Membership, openMembership } from '../../../cluster/membership/members.ts';
 import { toPublicMember } from '../../../protocol/material.ts';
+import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
 import { getMemberByName, withUpdatedMember } from '../../../protocol/membership/successor.ts';
 import { type Member, validatorNamesOf } from '../../../protocol/membership/types.ts';
 import type { Arguments } from '../../arguments.ts';
@@ -135,7 +136,8 @@ const relocateServer = async (
   const file = readServerFile(clusterPaths(files.dir).node(name));
   const currentServer = await planNewServer(files, currentMembership.snapshot, name, undefined, random);
   if (currentServer === undefined) return undefined;
-  const url = address === undefined ? currentServer.url : parseServerAddress(address, currentServer.url);
+  const listedUrl = findListedUrl(currentMembership.snapshot.members, name, currentServer.url);
+  const url = address === undefined ? listedUrl : parseServerAddress(address, listedUrl);
   const server =
     url === currentServer.url
       ? currentServer
@@ -147,6 +149,18 @@ const relocateServer = async (
     drafts: (pendingFiles) =>
       url === currentServer.url ? [] : prepareMovedServerFiles(files, name, endpoints, pendingFiles),
   };
+};
+
+/**
+ * Returns a validator's address according to the membership. In a restored or outdated directory, its `server.json` can
+ * still have the address of a machine that has since been retired or stolen.
+ */
+const findListedUrl = (members: readonly Member[], name: string, savedUrl: string): string => {
+  const urlsOf = (list: readonly Member[]) => list.flatMap(({ addresses }) => addresses.flatMap(toServerUrls));
+  // An address that several members list is that of a shared server.
+  const otherUrls = urlsOf(members.filter((member) => member.name !== name));
+  const urls = urlsOf(members.filter((member) => member.name === name)).filter((url) => !otherUrls.includes(url));
+  return urls.includes(savedUrl) ? savedUrl : (urls.find((url) => url.startsWith('tls://')) ?? savedUrl);
 };
 
 /**

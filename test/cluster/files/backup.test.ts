@@ -166,6 +166,13 @@ test('a restored directory adopts the newest membership, so revoked members do n
   expect(saveNewestMembership({ files: restored, currentMembership })).toBe(false);
 });
 
+test.each([true, false])('the reminder keeps the kind of backup, even with a record of 0.7: %s', (forDeputies) => {
+  const { madeAt, seq } = save({ isForDeputies: forDeputies });
+  expect(findOutdatedBackup(dir, { seq: 2 })).toMatchObject({ forDeputies });
+  writeFileSync(join(dir, 'last-backup.json'), JSON.stringify({ file, madeAt, seq }));
+  expect(findOutdatedBackup(dir, { seq: 2 })).toMatchObject({ forDeputies });
+});
+
 test('there is no backup reminder if no backup was ever made', () => {
   expect(findOutdatedBackup(dir, { seq: 99 })).toBeUndefined();
 });

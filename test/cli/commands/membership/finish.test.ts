@@ -6,6 +6,7 @@ import { awaitStep } from '../../../../cli/commands/membership/apply.ts';
 import { finishChange } from '../../../../cli/commands/membership/finish.ts';
 import { readClusterFiles, readClusterMembership } from '../../../../cluster/files/clusterFiles.ts';
 import { readAdministrator, signNextMembership } from '../../../../cluster/files/nextMembership.ts';
+import { isConfirmedByNodes } from '../../../../cluster/membership/members.ts';
 import { IsochronError } from '../../../../protocol/errors.ts';
 import { createVirtualClock } from '../../../../runtime/clock/virtualClock.ts';
 import { sharedCluster } from '../../../support/cluster/clusterFiles.ts';
@@ -32,6 +33,12 @@ const prepareCommand = (replies: Record<string, object> = {}) => {
   const membership = { files, currentMembership: readClusterMembership(files), connection: { bus: { ask } } };
   return { clock, context: { ...context, clock }, membership, messages };
 };
+
+test('a server without a responding validator does not confirm a membership', async () => {
+  const { envelope } = readClusterMembership(readClusterFiles(dir));
+  expect(await isConfirmedByNodes(prepareCommand().membership as never)).toBe(false);
+  expect(await isConfirmedByNodes(prepareCommand({ 'membership.get': { envelope } }).membership as never)).toBe(true);
+});
 
 test('a validator that accepts a change and then falls silent does not count as reloaded', async () => {
   const { clock, context, membership, messages } = prepareCommand();

@@ -2,8 +2,9 @@
 // @module-tag slow
 
 import { X509Certificate } from 'node:crypto';
-import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { run as init } from '../../../../cli/commands/cluster/init.ts';
 import { moveServer, replaceNode } from '../../../../cli/commands/membership/replace.ts';
@@ -84,6 +85,24 @@ describe('move', () => {
 });
 
 describe('replace', () => {
+  it('keeps the current address, whichever changes a restored directory has missed', { timeout: 120_000 }, async () => {
+    const backup = join(temporaryDirectory(), 'backup');
+    cpSync(dir, backup, { recursive: true, filter: (path) => !path.endsWith('membership.json') });
+    const change = fc.record({
+      node: fc.constantFrom('validator-1', 'validator-3'),
+      isMove: fc.boolean(),
+      revoke: fc.boolean(),
+    });
+    for (const [index, { node, isMove, revoke }] of fc.sample(change, 6).entries()) {
+      const address = `new${index}.example.com`;
+      if (isMove) await run(moveServer, argumentsOf('move', { node, address }));
+      else await run(replaceNode, argumentsOf('replace', { node, revoke, server: address }));
+      cpSync(backup, dir, { recursive: true, filter: (path) => !/\.(nk|key|share|pem)$/.test(path) });
+      await run(replaceNode, argumentsOf('replace', { node }));
+      expect(certificateOf(node).checkHost(address)).toBe(address);
+    }
+  });
+
   it('recreates a lost directory with new keys, the same MAC and the same server', async () => {
     const before = await memberOf('validator-3');
     rmSync(clusterPaths(dir).node('validator-3'), { recursive: true });
