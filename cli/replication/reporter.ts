@@ -80,7 +80,8 @@ export class SyncReporter {
     }
     const { due: incomingCount, may: access, queued: outgoingCount } = buildReplicaStatus(replica.context, clock.now());
     // A read-only replica never sends its local changes, so they do not count as unfinished work.
-    return incomingCount + (access === 'read' ? 0 : outgoingCount) === 0 ? exitCodes.ok : exitCodes.failure;
+    const unsentCount = outgoingCount + replica.context.unreadableStamps.size;
+    return incomingCount + (access === 'read' ? 0 : unsentCount) === 0 ? exitCodes.ok : exitCodes.failure;
   }
 
   close(): void {

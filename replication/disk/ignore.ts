@@ -10,10 +10,9 @@ import { FileError, systemCodeOf } from '../../cluster/errors.ts';
 import { readText } from '../../cluster/files/read.ts';
 import { stripInvisibleCharacters } from '../../protocol/text.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { parentOf, privateDirName, serverFolder } from '../messages/paths.ts';
+import { ignoreFile, parentOf, privateDirName, serverFolder } from '../messages/paths.ts';
 import { matchesPattern, type Pattern, parsePattern, toByteString } from './glob.ts';
 
-export const ignoreFile = '.isochronignore';
 export const localIgnoreFile = `${privateDirName}/ignore`;
 
 type IgnoreMatcher = (path: string, isFolder: boolean) => boolean;

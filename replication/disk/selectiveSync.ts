@@ -2,9 +2,9 @@
 import { join, resolve } from 'node:path';
 import { UsageError } from '../../cluster/errors.ts';
 import { readableFile, writeFileAtomic } from '../../cluster/files/write.ts';
-import { isWithin, parentOf, pathProblem } from '../messages/paths.ts';
+import { ignoreFile, isWithin, parentOf, pathProblem } from '../messages/paths.ts';
 import { toReplicatedPath } from '../process/regionFile.ts';
-import { ignoreFile, localIgnoreFile, readIgnoreFile } from './ignore.ts';
+import { localIgnoreFile, readIgnoreFile } from './ignore.ts';
 
 const selectiveSyncHeader = '# --only ';
 const selectiveSyncFooter = '# end of --only\n';

@@ -5,6 +5,8 @@
 
 /** The replica's private directory at the folder root. It is never synced. */
 export const privateDirName = '.isochron';
+/** The ignore rules that all replicas share. */
+export const ignoreFile = '.isochronignore';
 /** The default directory in which `isochron replicate serve` stores its keys. It is never synced. */
 export const serverFolder = 'isochron-server';
 

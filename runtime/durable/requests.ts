@@ -15,6 +15,7 @@ import type {
 import type { DeadLetterReason } from '../core/messaging/deadLetters.ts';
 import type { CallResult, KeyedActors, KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { checkEvent } from '../core/messaging/mailbox.ts';
+import { validateEvent } from '../core/messaging/validateEvent.ts';
 import { checkOptions, findOptionFaults } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import { deadLetterSenderId, syntheticSenderId } from './activation/outcomes.ts';
@@ -181,14 +182,18 @@ export class DeadLetterQueue {
     const { letters, definition } = this.#getSource();
     const letter = await letters.find(number);
     if (letter === undefined) throw new LetterNotFoundError(definition.name, number);
-    return this.#resend(letter, mend(letter.event));
+    return this.#resend(letter, mend);
   }
 
-  async #resend(letter: StoredDeadLetter, event: AnyEventObject): Promise<ResendOutcome> {
+  async #resend(letter: StoredDeadLetter, mend: EventTransform): Promise<ResendOutcome> {
     const { number, key } = letter;
-    checkEvent(event);
     const actors = this.#getSource();
     const { letters, definition } = actors;
+    // The actor does not validate an internal letter, such as a deferred event, which `accepts` may have transformed.
+    const mustStayValid = letter.isInternal === true && validateEvent(definition, letter.event) !== undefined;
+    const event = mend(letter.event);
+    checkEvent(event);
+    if (mustStayValid && validateEvent(definition, event) === undefined) return toPublicOutcome('invalid');
     const id = deadLetterSenderId(letter);
     const summary = toPublicOutcome(await actors.request(tokenOf(definition.name, key), key, event, id, letter.resent));
     if (summary.outcome === 'handled') await letters.remove(number);
@@ -209,7 +214,7 @@ export class DeadLetterQueue {
       const letters = (await this.list({ key, after })).letters.slice(0, remainingCount);
       remainingCount -= letters.length;
       for (const letter of letters) {
-        const { outcome } = await this.#resend(letter, mend(letter.event));
+        const { outcome } = await this.#resend(letter, mend);
         if (outcome === 'handled') handledCount++;
         if (outcome === 'unknown') return { handled: handledCount, left: (await this.list({ key, limit: 1 })).total };
         after = letter.number;

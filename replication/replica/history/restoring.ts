@@ -211,7 +211,7 @@ class FolderRestore {
       if (file.kind === 'link' && disk.makeLink(target, file.hash)) return;
       if (file.kind === 'file' && disk.install(target, stagedName, oldHash)) return;
     }
-    throw new Error('it is being modified');
+    throw new Error('it is being modified, or cannot be read');
   }
 
   /** Replaces a later file or directory with the old versions that it obstructs, either completely or not at all. */

@@ -5,7 +5,7 @@
  * commits. A deleted repository is restored in full.
  */
 import { contentlessMetadata, type FileMetadata, isSameFile } from '../../messages/change.ts';
-import { isWithin, joinPath, parentOf, repositoryOf } from '../../messages/paths.ts';
+import { ignoreFile, isWithin, joinPath, parentOf, repositoryOf } from '../../messages/paths.ts';
 import { type Disk, type DiskEntry, readAndHash } from '../disk.ts';
 import { paginate } from '../pagination.ts';
 import type { FileRecord } from '../records.ts';
@@ -153,6 +153,8 @@ class ViewBuilder {
     if (file === undefined && gap === undefined && record?.disk === undefined && !isPending) return;
     if (this.#isIgnored(path, (file ?? record?.disk)?.kind === 'folder')) return;
     const entry = disk.stat(path);
+    // Ignored files are not rewound, so older rules would publish the private files that have been added since.
+    if (path === ignoreFile && entry !== undefined && this.#isInPlace && !this.#isNamed(path)) return;
     const winner = record?.versions[0].file;
     const isCurrent = winner !== undefined && isSameFile(winner, file ?? contentlessMetadata(path, 'deleted'));
     const isAsScanned = disk.isMasked(path) || (!isPending && entry?.stamp === record?.disk?.stamp);
@@ -167,12 +169,16 @@ class ViewBuilder {
     else if (entry !== undefined && !disk.isMasked(path)) this.#kindsOnDisk.set(path, entry.kind);
   }
 
+  #isNamed(path: string): boolean {
+    return this.#request.only !== undefined || path === this.#request.path;
+  }
+
   #stateOf(path: string, record: FileRecord | undefined): PastState {
     const { history } = this.#context.replica;
     const { atMs, only } = this.#request;
     const versions = record?.versions ?? [];
     // The exact end of a listed version selects that version, even if it lost a conflict and so was never the winner.
-    const listedVersions = only !== undefined || path === this.#request.path ? history.listForFile(path) : [];
+    const listedVersions = this.#isNamed(path) ? history.listForFile(path) : [];
     const selectedVersion = listedVersions.findLast(({ untilMs }) =>
       only === undefined ? untilMs === atMs : untilMs >= atMs,
     );

@@ -4,6 +4,7 @@
  */
 import type { AnyEventObject } from 'xstate';
 import type { Eviction } from '../../../storage/deadLetterEviction.ts';
+import type { AnyDefinition } from '../definition/define.ts';
 import type { DeadLetterReason } from './deadLetters.ts';
 import type { StoredEvent } from './recipient.ts';
 
@@ -96,7 +97,7 @@ export interface StoredDeadLetters {
 
 /** The dead letters of one definition, and the way to resend one to its actor. */
 export interface DeadLetterSource {
-  readonly definition: { readonly name: string };
+  readonly definition: Pick<AnyDefinition, 'accepts' | 'name'>;
   readonly letters: StoredDeadLetters;
   request(
     token: string,

@@ -25,9 +25,9 @@ export const isScheduled = (event: AnyEventObject): boolean => scheduledEvents.h
  * if the event is invalid. A mismatch with the schema is also logged.
  */
 export const validateEvent = (
-  { accepts, durable }: AnyDefinition,
+  { accepts, durable }: Pick<AnyDefinition, 'accepts' | 'durable'>,
   event: AnyEventObject,
-  log: Log,
+  log?: Log,
   listener?: { invalid(error: unknown): void },
 ): AnyEventObject | undefined => {
   // XState would stop the machine, which counts as finishing: the stored state would be frozen or discarded.
@@ -46,7 +46,7 @@ export const validateEvent = (
     return isScheduled(event) ? markScheduled(acceptedEvent) : acceptedEvent;
   } catch (error) {
     if (isScheduled(event)) return event;
-    log.warn('event_refused', { event: event.type, error: errorText(error) });
+    log?.warn('event_refused', { event: event.type, error: errorText(error) });
     listener?.invalid(error);
     return undefined;
   }

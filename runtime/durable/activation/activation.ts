@@ -125,6 +125,8 @@ export class Activation<R extends Runner> {
   #phase: 'idle' | 'busy' | 'ended' = 'idle';
   /** Set while the activation is paused because its ownership is in doubt. Resolves when it resumes or ends. */
   #pauseEnded: Deferred<void> | undefined;
+  /** Whether the activation has ended with everything committed. */
+  #isPassivated = false;
   /**
    * Whether this activation has completed a batch. After a crash, every event counts as a possible poison message until
    * this is true.
@@ -204,7 +206,7 @@ export class Activation<R extends Runner> {
 
   /** Resolves once everything up to now is committed. */
   whenCommitted(): Promise<unknown> {
-    return this.executeForActor(() => undefined);
+    return this.#isPassivated ? Promise.resolve() : this.executeForActor(() => undefined);
   }
 
   /** Queues an operation. While a commit is delayed, only the actor's own are accepted, because it cannot retry. */
@@ -736,6 +738,7 @@ export class Activation<R extends Runner> {
   /** Ends the activation and stops its machine. The caller must ensure that all changes are committed. */
   passivate(): void {
     if (!this.#end()) return;
+    this.#isPassivated = true;
     this.runner?.stop();
     this.runner?.record.close();
   }

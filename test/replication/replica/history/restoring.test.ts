@@ -1,5 +1,5 @@
 /** A restore reproduces the past on any replica, announces what it does not know, and survives a failed step. */
-import { mkdirSync, renameSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { toWire } from '../../../../replication/messages/change.ts';
@@ -88,6 +88,18 @@ it('renamed files are not invented, and links and empty directories come back', 
   await restore(eu, { path: '', atMs, removeLater: true });
   expect([treeOf(to), treeOf(here)]).toEqual([before, before]);
 });
+
+it.each(['plan', '.isochronignore'])(
+  'a restore to the time when %s was saved keeps later ignore rules',
+  async (path) => {
+    const { eu, here, save } = await setUp();
+    const atMs = await save(path, 'build');
+    await save('.isochronignore', '.env');
+    await save('later', 'text');
+    await restore(eu, { path: '', atMs, removeLater: true });
+    expect(readFileSync(join(here, '.isochronignore'), 'utf8')).toBe('.env');
+  },
+);
 
 it('a restore undoes a change of letter case on a case-insensitive disk', async () => {
   const { eu, here, at, edit, save } = await setUp();

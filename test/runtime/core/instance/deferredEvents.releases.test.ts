@@ -3,17 +3,18 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
+import { z } from 'zod';
 import { type AnyDefinition, action, defineActor, keyed, singleton } from '../../../../index.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../../support/durable/deployment.ts';
 
 const releases = ['throws', 'rejects', 'lacks the handler', 'works'] as const;
 type Release = (typeof releases)[number];
-type Step = Release | 'open' | 'close' | 'resend';
+type Step = Release | 'open' | 'close' | 'resend' | 'edit';
 
 const defineOrder = (release: Release, charges: Set<string>): AnyDefinition => {
-  const book = assign(({ context }) => {
+  const book = assign(({ context, event }) => {
     if (release === 'throws') throw new Error('a bug');
-    return { payments: context.payments + 1 };
+    return { payments: context.payments + event.count };
   });
   // A guard may reject an event for good, unless that event has been a dead letter.
   const pay = { guard: () => release !== 'rejects' || charges.size === 0, actions: ['charge', book] };
@@ -21,6 +22,7 @@ const defineOrder = (release: Release, charges: Set<string>): AnyDefinition => {
     name: 'order',
     durable: { version: 1 },
     defers: ['pay'],
+    accepts: z.object({ type: z.string(), count: z.number().default(1) }),
     machine: setup({ actions: { charge: action() } }).createMachine({
       context: { payments: 0 },
       initial: 'closed',
@@ -51,6 +53,7 @@ const checkStory = async (storage: StorageKind, isKeyed: boolean, steps: Step[])
   let app = await deploy('throws');
   for (const step of ['pay', ...steps, 'open', 'works', 'resend'] as const) {
     if (step === 'resend') await settle(app.letters.resendAll());
+    else if (step === 'edit') await settle(app.letters.resendAll({ mend: (event) => ({ ...event, count: 'many' }) }));
     else if (step === 'pay' || step === 'open' || step === 'close')
       await settle(Promise.resolve(app.ref.send({ type: step })));
     else app = await app.stop().then(() => deploy(step));
@@ -62,6 +65,7 @@ const checkStory = async (storage: StorageKind, isKeyed: boolean, steps: Step[])
 
 test.each<[string, Step[]]>([
   ['keeps its idempotency key when it is resent', []],
+  ['is validated when its dead letter is edited', ['open', 'works', 'edit']],
   ['is handled once a release adds its handler', ['lacks the handler']],
   ['becomes a dead letter again if a guard rejects its resend', ['open', 'close', 'rejects', 'resend']],
 ])('a deferred event %s', async (_, steps) => {
@@ -69,7 +73,7 @@ test.each<[string, Step[]]>([
 });
 
 test('a deferred event has one effect and one idempotency key, whatever is deployed', { timeout: 300_000 }, () => {
-  const steps = fc.array(fc.constantFrom<Step>(...releases, 'open', 'close', 'resend'), { maxLength: 8 });
+  const steps = fc.array(fc.constantFrom<Step>(...releases, 'open', 'close', 'resend', 'edit'), { maxLength: 8 });
   return fc.assert(fc.asyncProperty(fc.constantFrom(...storageKinds), fc.boolean(), steps, checkStory), {
     numRuns: 60,
   });
