@@ -33,6 +33,7 @@ const clock = createClock();
 const random = createRandom();
 
 let cli: Cli;
+let lastFailure: unknown;
 beforeEach(() => {
   cli = createCli();
 });
@@ -80,8 +81,9 @@ const work = async (dir: string, bus: Bus, power: AbortSignal, answered: Map<str
           await client.receive(id, () => undefined, power);
           answered.get(id)?.add(names[at] ?? '');
         }
-      } catch {
+      } catch (error) {
         // The power is off, or the validators have not reconnected yet.
+        lastFailure = error;
         await delay(clock, 100);
       }
   };
@@ -115,7 +117,7 @@ test('acknowledged deliveries survive power cuts of all machines', async () => {
     const before = answered.size;
     const power = new AbortController();
     const working = work(dir, bus, power.signal, answered);
-    await until('an answer', () => (answered.size > before ? true : undefined));
+    await until(`an answer after ${cut} cuts`, () => answered.size > before || Promise.reject(lastFailure));
     const loseUnsynced = await syncDisks(dir);
     const synced = answered.size;
     await until('answers that JetStream has not synced', () => (answered.size > synced + 5 ? true : undefined));
