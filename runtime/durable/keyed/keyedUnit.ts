@@ -58,6 +58,7 @@ import { mayReceiveRetry, retryRequest } from './retryBudget.ts';
 import { RetrySlots } from './retrySlots.ts';
 import { type DeliverBatch, KeyedRouter } from './router.ts';
 import { type BatchResult, forwardRequest, type Request } from './rpc.ts';
+import { wallClockOffsetOf } from './storedMachine.ts';
 import { Watchers } from './watchers.ts';
 
 /** The components that are created once the storage is open. */
@@ -102,6 +103,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   #exitReason: ExitReason | undefined;
   #hasExited = false;
   #deletionCount = 0;
+  readonly #initialClockOffsetMs: number;
 
   constructor(settings: KeyedSettings, context: ProgramContext, hooks: ChildHooks) {
     const { clock, random, log } = context.world;
@@ -110,6 +112,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     this.project = settings.project;
     this.#settings = settings;
     this.#context = context;
+    this.#initialClockOffsetMs = wallClockOffsetOf(context.world.clock);
     this.#hooks = hooks;
     this.#monitor = new StorageMonitor(context.world, context.id, settings.definition.name);
     this.#failureLog = createBurstLog(log, clock, failureLogWindowMs);
@@ -341,7 +344,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const attempts = new BatchAttempts(clock, clock.elapsed());
     const deletion = () => this.#route(request, attempts);
     // A placeholder would revive an actor that another call has deleted, and could not recognise a sender's retry.
-    const mustKeep = (data: Uint8Array): boolean => isRemnant(data) || mayReceiveRetry(data, clock.now());
+    const mustKeep = (data: Uint8Array): boolean =>
+      isRemnant(data) || mayReceiveRetry(data, [clock.now(), this.#initialClockOffsetMs + clock.elapsed()]);
     const attempt = () => this.#resources.storage.deleteFreeingSpace?.(token, deletion, mustKeep) ?? deletion();
     const existed = (await this.#retry(attempt)) as boolean;
     await this.#retry(() => this.letters.forget(token));

@@ -13,9 +13,14 @@ export const eventTimeoutMs = 20_000;
  */
 const unreadableTimeoutMs = 5_000;
 
-/** Whether a stored record has handled an event whose timeout has not passed yet. */
-export const mayReceiveRetry = (data: Uint8Array, nowMs: number): boolean =>
-  Object.values(tryDecodeRecord(data)?.senders ?? {}).some(({ atMs }) => Math.abs(nowMs - atMs) < eventTimeoutMs);
+/**
+ * Whether a stored record has handled an event whose timeout has not passed yet.
+ * @param currentTimesMs the current time with and without the jumps of this clock, because either may be the right one
+ */
+export const mayReceiveRetry = (data: Uint8Array, currentTimesMs: readonly number[]): boolean =>
+  Object.values(tryDecodeRecord(data)?.senders ?? {}).some(({ atMs }) =>
+    currentTimesMs.some((nowMs) => Math.abs(nowMs - atMs) < eventTimeoutMs),
+  );
 
 /** Decides how long a failed request is retried, which depends on the error. */
 export class RetryBudget {
