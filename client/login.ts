@@ -5,7 +5,7 @@ import type { BusTls } from '../bus/nats/servers.ts';
 import { FileError } from '../cluster/errors.ts';
 import { readMembership, resolveTlsFiles } from '../cluster/files/clusterFiles.ts';
 import { readText, readValidatedJson } from '../cluster/files/read.ts';
-import { readCurrentServers } from '../cluster/files/servers/currentServers.ts';
+import { currentNodeServers, readCurrentServers } from '../cluster/files/servers/currentServers.ts';
 import { validatorNamesOf } from '../protocol/membership/types.ts';
 import { type Role, roles } from '../protocol/roles.ts';
 import { LoginError } from './errors.ts';
@@ -62,8 +62,6 @@ const readCredentials = (directory: string): ClientCredentials => {
     cluster,
     role,
     systemKey: config.systemKey,
-    nats: nats.url,
-    servers: nats.servers,
     tls: resolveTlsFiles(directory, nats.tls),
   };
   const membership = join(directory, 'membership.json');
@@ -74,8 +72,11 @@ const readCredentials = (directory: string): ClientCredentials => {
     return { ...commonFields, ...addresses, name: role, natsSeed, ...readOptionalMembership(membership, config) };
   }
   const { envelope, snapshot } = readMembership(membership, config);
+  const { servers, url } = currentNodeServers(config, snapshot);
   return {
     ...commonFields,
+    nats: url,
+    servers,
     validators: validatorNamesOf(snapshot),
     membership: envelope,
     name,

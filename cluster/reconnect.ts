@@ -18,8 +18,9 @@ import { backoffMs } from '../timing/backoff.ts';
 import type { Clock } from '../timing/clock.ts';
 import { every, sleepUnlessAborted } from '../timing/waiting.ts';
 import type { NodeConfigJson } from './files/configSchema.ts';
+import { withoutFormerServers } from './files/servers/currentServers.ts';
 import { probeServerInfo } from './host/servers/serverInfo.ts';
-import { resolveServers, withoutFormerServers } from './membership/joining.ts';
+import { resolveServers } from './membership/joining.ts';
 import { watchService } from './serviceWatch.ts';
 
 interface ConnectionContext {

@@ -36,7 +36,7 @@ const membershipSubcommands = [
   {
     name: 'add',
     summary: 'add a node',
-    description: `Given a name, it generates the keys and directory of a new node. Given the join request printed by isochron join, it adds a device that generated its own keys. ${confirmationNote}`,
+    description: `Given a name, it generates the keys and directory of a new node, or reuses those of a removed node with that name. Given the join request printed by isochron join, it adds a device that generated its own keys. ${confirmationNote}`,
     json: changeJsonHelp,
     args: [{ name: 'name', summary: 'the name of the new node, or its join request', required: true }],
     options: [

@@ -47,7 +47,7 @@ export const loadOrGenerateKeys = (
   snapshot: Snapshot,
   { name, role, mac, hasNewKeys: forceNewKeys = false }: PlannedNode,
   random: Random,
-): NodeMaterial => {
+): NodeMaterial & { readonly isReused?: true } => {
   const usedMacs = new Set(snapshot.members.map((member) => toHex(member.mac)));
   const rank = role === 'validator' ? nextRank(snapshot) : undefined;
   const newKeyMaterial = generateNodeMaterial(
@@ -66,7 +66,7 @@ export const loadOrGenerateKeys = (
   const member = readNkey(paths.memberKey);
   const nats = readNkey(paths.natsKey);
   if (snapshot.revoked?.includes(member.publicKey)) return newKeyMaterial;
-  return { ...newKeyMaterial, member, nats, kex: readKexKey(paths.kexKey) };
+  return { ...newKeyMaterial, member, nats, kex: readKexKey(paths.kexKey), isReused: true };
 };
 
 /**

@@ -4,7 +4,7 @@
  * token key is the threshold key for admission tokens, and dealing it gives each validator a share.
  */
 
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { fromBase64, fromUtf8, toHex } from '../../protocol/bytes.ts';
 import type { IsochronError } from '../../protocol/errors.ts';
 import { type Nkey, nkeyOf } from '../../protocol/identity/identity.ts';
@@ -305,6 +305,21 @@ interface RedealRequest {
 }
 
 /**
+ * Adds the keys of removed validators to the revoked keys. The stolen share may be theirs, and `membership add` would
+ * otherwise give these keys to the next node of the same name.
+ */
+const withFormerValidatorKeys = (dir: string, { members, revoked = [] }: SnapshotFields): readonly string[] => {
+  const { node, nodes } = clusterPaths(dir);
+  const currentKeys = members.flatMap(({ natsKey, peerId }) => [natsKey, peerId]);
+  const formerKeys = (existsSync(nodes) ? readdirSync(nodes) : [])
+    .filter((name) => members.every((member) => member.name !== name))
+    .map((name) => nodePaths(node(name)))
+    .flatMap(({ matShare, memberKey, natsKey }) => (existsSync(matShare) ? [memberKey, natsKey] : []))
+    .flatMap((file) => (existsSync(file) ? readNkey(file).publicKey : []));
+  return [...new Set([...revoked, ...formerKeys.filter((key) => !currentKeys.includes(key))])];
+};
+
+/**
  * Prepares a membership with a new token key, without writing anything.
  * @throws FileError without the admin key
  */
@@ -318,7 +333,7 @@ export const redealCluster = ({
   const { dir, config, parameters } = files;
   const { snapshot } = currentMembership;
   const admin = readNkey(clusterPaths(dir).key('admin'));
-  const change = isRevoked ? withRevokedGroupKey(snapshot) : {};
+  const change = isRevoked ? withRevokedGroupKey({ ...snapshot, revoked: withFormerValidatorKeys(dir, snapshot) }) : {};
   const next = signNextMembership({ files, currentMembership, admin, nowMs, tokenKey }, change);
   const validators = validatorsOf(snapshot.members).map(({ name }) => name);
   const redealResult = {

@@ -2,6 +2,7 @@
  * Fetches the membership (the signed member list) for a node that has none: a new node that is waiting for an
  * administrator to add it, or a device whose copy is damaged.
  */
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { askVerb } from '../../bus/askVerb.ts';
@@ -21,8 +22,7 @@ import { isBrokenJson, quarantinePath, restoreMembership } from '../files/emptie
 import { quarantineLostStore } from '../files/lostStore.ts';
 import { nodePaths, serverUrlList, tlsFiles } from '../files/nodeFiles.ts';
 import { readText, readValidatedJson } from '../files/read.ts';
-import { formerServerUrls, isRemoteUrl } from '../files/servers/formerServers.ts';
-import { initialValidatorNames } from '../files/servers/serverFile.ts';
+import { withoutFormerServers } from '../files/servers/currentServers.ts';
 import { applyPendingChange, jsonText, readableFile, writeFilesAtomic } from '../files/write.ts';
 import { findServers } from './discovery.ts';
 import type { VerifiedMembership } from './heldMembership.ts';
@@ -171,17 +171,6 @@ const writeMembership = (dir: string, nodeConfig: NodeConfigJson, { envelope, sn
     readableFile(file, jsonText({ ...config, parameters })),
     readableFile(membership, jsonText(envelope)),
   ]);
-};
-
-/** A validator's own server is retained, and so is a loopback address, which may be a tunnel to a current server. */
-export const withoutFormerServers = (
-  { nats, role }: NodeConfigJson,
-  membership: Pick<Snapshot, 'members'> | undefined,
-  urls: readonly string[],
-): readonly string[] => {
-  if (membership === undefined || nats.servers === undefined) return urls;
-  const formerUrls = formerServerUrls(membership, initialValidatorNames(nats.servers.length), urls).filter(isRemoteUrl);
-  return urls.filter((url) => !formerUrls.includes(url) || (role === 'validator' && url === nats.url));
 };
 
 /**

@@ -143,6 +143,10 @@ const addWithNewKeys = async (context: Context, membership: Membership, admin: A
   const nextMembership = signChange(context, membership, admin, change, { tokenKey });
   const node = { ...nodeKeys, groupShare: tokenKey?.shares.get(name) };
   const dir = clusterPaths(files.dir).node(name);
+  if (nodeKeys.isReused)
+    context.output.warn(
+      `${name} gets its earlier keys from ${dir}, so its earlier machine can log in again. If that machine is not trusted, use another name, or follow up with: ${commandFor(context, files.dir, ['replace', name, '--revoke'])}`,
+    );
   const isRemote = !isLoopback(hostAndPort(server?.url ?? files.config.nats.url).host);
   const copyInstruction = `copy ${dir}/ to ${name}'s machine and start it there: sudo systemctl enable --now isochron@${name}, or isochron node ${name}`;
   const signers = tokenKey && { threshold: tokenKey.threshold, validators: tokenKey.shares.size };

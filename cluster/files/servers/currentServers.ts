@@ -1,12 +1,13 @@
 /**
- * Decides which nats-servers a command or client uses from a cluster directory. `isochron.json` keeps listing the
+ * Decides which nats-servers a command or client uses from a cluster or node directory. `isochron.json` keeps listing the
  * original servers, so the membership takes precedence. A removed validator's server may still accept the operator,
  * but it shows an outdated cluster and passes no change on. The server of an added validator may be the only one left.
  */
 import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
-import type { Member } from '../../../protocol/membership/types.ts';
+import type { Member, Snapshot } from '../../../protocol/membership/types.ts';
 import { FileError } from '../../errors.ts';
 import { clusterPaths, readMembership } from '../clusterFiles.ts';
+import { formerServerUrls, isRemoteUrl } from './formerServers.ts';
 import { initialValidatorNames } from './serverFile.ts';
 
 interface ServerUrls {
@@ -21,16 +22,17 @@ interface ClusterDirectory {
   readonly config: { readonly cluster: string; readonly systemKey: string; readonly nats: ServerUrls };
 }
 
+/** A connection uses TLS for either all of its servers or none, so only URLs with the scheme of `mainUrl` count. */
+const listedUrlsOf = (addresses: readonly string[], mainUrl: string): readonly string[] =>
+  addresses.flatMap(toServerUrls).filter((url) => url.startsWith('tls:') === mainUrl.startsWith('tls:'));
+
 /** Returns the URLs of a validator's server. `isochron.json` counts only for a validator that `init` created. */
 export const serverUrlsOf = (
   { addresses, name, rank }: Member,
   { servers = [], url: mainUrl }: ServerUrls,
 ): readonly string[] => {
   const index = initialValidatorNames(servers.length).indexOf(name);
-  // A connection uses TLS for either all of its servers or none.
-  const listedUrls = addresses
-    .flatMap(toServerUrls)
-    .filter((url) => url.startsWith('tls:') === mainUrl.startsWith('tls:'));
+  const listedUrls = listedUrlsOf(addresses, mainUrl);
   // A validator gets a new rank when it is added again or replaced, which may have happened at another address.
   const hasOriginalRank = rank === undefined || rank === index + 1;
   const configuredUrl = servers[index];
@@ -56,4 +58,29 @@ const readValidators = ({ config, dir }: ClusterDirectory): readonly Member[] =>
     if (error instanceof FileError) return [];
     throw error;
   }
+};
+
+interface NodeServers {
+  readonly nats: ServerUrls;
+  readonly role: string;
+}
+
+/** A validator's own server is retained, and so is a loopback address, which may be a tunnel to a current server. */
+export const withoutFormerServers = (
+  { nats, role }: NodeServers,
+  membership: Pick<Snapshot, 'members'> | undefined,
+  urls: readonly string[],
+): readonly string[] => {
+  if (membership === undefined || nats.servers === undefined) return urls;
+  const formerUrls = formerServerUrls(membership, initialValidatorNames(nats.servers.length), urls).filter(isRemoteUrl);
+  return urls.filter((url) => !formerUrls.includes(url) || (role === 'validator' && url === nats.url));
+};
+
+/** Returns the servers for a client that logs in with a node's directory, whose node may not be running. */
+export const currentNodeServers = (config: NodeServers, membership: Pick<Snapshot, 'members'>): ServerUrls => {
+  const { servers: configuredUrls, url } = config.nats;
+  if (configuredUrls === undefined) return { url };
+  const listedUrls = membership.members.flatMap(({ addresses }) => listedUrlsOf(addresses, url));
+  const servers = [...new Set([...withoutFormerServers(config, membership, configuredUrls), ...listedUrls])];
+  return servers[0] === undefined ? config.nats : { url: servers.includes(url) ? url : servers[0], servers };
 };

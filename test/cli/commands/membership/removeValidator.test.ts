@@ -1,8 +1,11 @@
-/** The last validator that stores JetStream data cannot leave the membership. */
+/** What the removal of validators leaves behind in the directory of a stopped cluster. */
 // @module-tag slow
 import { join } from 'node:path';
+import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { run as membership } from '../../../../cli/commands/membership/membership.ts';
+import { redeal } from '../../../../cli/commands/membership/redeal.ts';
+import { readLogin } from '../../../../client/login.ts';
 import { readClusterFiles, readClusterMembership } from '../../../../cluster/files/clusterFiles.ts';
 import { validatorNamesOf } from '../../../../protocol/membership/types.ts';
 import { argumentsOf, commandContext, initCluster } from '../../../support/commandContext.ts';
@@ -36,4 +39,31 @@ test('the last validator with a server can be removed only after another one has
   await expect(change({ action: 'remove', operand: 'validator-1' })).rejects.toThrow(/only copy.*--accept-loss/);
   await change({ action: 'remove', operand: 'validator-1', acceptLoss: true });
   expect(validators()).toEqual(['validator-3', 'validator-4']);
+});
+
+test('as machines come and go, stolen keys stay out and new devices find the current servers', {
+  timeout: 120_000,
+}, async () => {
+  const dir = join(temporaryDirectory(), 'site');
+  const urls = ['tls://v1.example.com:4222', 'tls://v2.example.com:4222'];
+  await initCluster(dir, { nats: urls.join() });
+  const { context, release } = commandContext({
+    globals: { dir, nats: `tls://${await startClosingServer()}`, yes: true },
+  });
+  const change = (values: Parameters<typeof argumentsOf<'membership'>>[1]) =>
+    membership(context, argumentsOf('membership', values));
+  const keyOf = (name: string) => readLogin(join(dir, 'nodes', name)).natsSeed;
+  const steps = fc.sample(fc.record({ index: fc.nat(1), isStolen: fc.boolean() }), 6);
+  for (const [number, { index, isStolen }] of steps.entries()) {
+    const operand = `validator-${index + 1}`;
+    const formerKey = keyOf(operand);
+    await change({ action: 'remove', operand, acceptLoss: true });
+    if (isStolen) await redeal(context, argumentsOf('mat', { action: 'redeal', revoke: true }));
+    urls[index] = `tls://new${number}.example.com:4222`;
+    await change({ action: 'add', operand, role: 'validator', server: urls[index] });
+    expect.soft(keyOf(operand) === formerKey).toBe(!isStolen);
+    await change({ action: 'add', operand: `sensor-${number}`, role: 'device' });
+    expect.soft(new Set(readLogin(join(dir, 'nodes', `sensor-${number}`)).servers)).toEqual(new Set(urls));
+  }
+  await release();
 });
