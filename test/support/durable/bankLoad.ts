@@ -136,13 +136,15 @@ export class BankLoad {
   /** Issues large vouchers until the store refuses them, and then deletes them all. */
   async fillAndEmpty(): Promise<void> {
     const issued: string[] = [];
-    const fill = async (app: BankApp): Promise<void> => {
-      do issued.push(`v${++this.#lastId}`);
-      while ((await app.call('voucher', issued.at(-1), { type: 'issue', bytes: largeVoucherBytes })) === 'handled');
-      trace(app.name, 'its last large voucher is unconfirmed');
+    const fill = async (app: BankApp): Promise<string> => {
+      for (;;) {
+        const key = `v${++this.#lastId}`;
+        issued.push(key);
+        if ((await app.call('voucher', key, { type: 'issue', bytes: largeVoucherBytes })) !== 'handled') return key;
+      }
     };
-    await Promise.all(this.#apps.map(fill));
-    print(`The store was full after ${issued.length} large vouchers.`);
+    const unconfirmed = await Promise.all(this.#apps.map(fill));
+    print(`The store was full after ${issued.length} large vouchers. These are unconfirmed: ${unconfirmed}`);
     await Promise.all(issued.map((key) => this.#delete(key, 'forget')));
   }
 
