@@ -113,7 +113,11 @@ test('acknowledged deliveries survive power cuts of all machines', async () => {
     // The connection is reused because it reconnects after each cut, as an application's would.
     bus ??= await connectAsOperator(dir, String(nats));
     if (cut === 0)
-      for (const name of names) await cli.run('--dir', dir, 'delivery', 'register', name, '-o', `${name}.key`);
+      for (const name of names)
+        await until(`the registration of ${name}`, async () => {
+          const { code, stderr } = await cli.run('--dir', dir, 'delivery', 'register', name, '-o', `${name}.key`);
+          return code === 0 || Promise.reject(new Error(stderr));
+        });
     const before = answered.size;
     const power = new AbortController();
     const working = work(dir, bus, power.signal, answered);

@@ -28,7 +28,7 @@ const movedTo = (root: string, text: string): string =>
 /** Runs a sole validator and its server, and waits until its keyed actor has handled an event. */
 const expectApplicationToRun = async (cli: ReturnType<typeof createCli>, command: string, path: string) => {
   const server = spawn(process.env.NATS_SERVER_BIN ?? 'nats-server', ['-c', join(cli.root, 'site/nats.conf')]);
-  const node = spawn('sh', ['-c', `exec ${command}`], {
+  const node = spawn('/bin/sh', ['-c', `exec ${command}`], {
     cwd: '/',
     env: { PATH: path },
     stdio: ['ignore', 'pipe', 'inherit'],

@@ -11,6 +11,8 @@ import { until } from '../until.ts';
 const program = fileURLToPath(new URL('./singletonProgram.mjs', import.meta.url));
 const nsPerMs = 1e6;
 const overlapMs = 1_000;
+/** A task whose process keeps dying within three seconds of its restart is quarantined as a poison message. */
+const provenHarmlessMs = 4_000;
 
 interface Work {
   readonly sender: string;
@@ -56,6 +58,10 @@ export const runSingletons = (servers: string) => {
       const isUp = ([name, { pid }]: readonly [string, ChildProcess]): boolean => accepted.has(`${name}-${pid}`);
       await until('all processes have sent an event', () => [...running].every(isUp) || undefined);
       const holder = await workingSince(undefined);
+      await until('the task has run for a while', () => {
+        const timesMs = work().flatMap(({ atMs, sender }) => (sender === holder ? atMs : []));
+        return Math.max(...timesMs) - Math.min(...timesMs) > provenHarmlessMs || undefined;
+      });
       const name = holder.slice(0, holder.indexOf('-'));
       running.get(name)?.kill(signal);
       const next = await workingSince(holder);
