@@ -111,6 +111,24 @@ describe.each(storageKinds)('on %s', { tags: 'slow' }, (storage) => {
       expect((await context()).ids.toSorted()).toEqual(ids);
     });
 
+    test.each([1, 2, 3])('gets each letter once from a queue that had space for %i of a batch', async (limit) => {
+      limitLettersPerActor(limit);
+      const { start, settle, clock, code } = deploy(storage, kind);
+      const { queue, pass, letterIds } = await start();
+      const ids = ['1', '2', '3', '4', '5'];
+      await pass(ids.map((id) => bad(id)));
+      // The server recognises a repeated letter for only two minutes.
+      await clock.advance(130_000);
+      code.hasBug = false;
+      const resentIds = [];
+      for (const _ of ids) {
+        resentIds.push(...(await letterIds()));
+        await settle(queue.resendAll());
+        await clock.advance(15_000);
+      }
+      expect(resentIds).toEqual(ids);
+    });
+
     test('is never blocked by ignored events', async () => {
       limitLettersPerActor(1);
       const { start, clock } = deploy(storage, kind);
