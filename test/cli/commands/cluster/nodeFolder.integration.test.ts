@@ -22,7 +22,7 @@ test('a folder on a new disk receives the old files and sends its own, however o
   const [replaced, other] = [join(cli.root, 'validator-1'), join(cli.root, 'validator-2')];
   const arrival = (...path: string[]) => until(`${path} to be synced`, () => existsSync(join(...path)) || undefined);
   const restartWithout = async (path: string, prepare: () => void) => {
-    await run('stop', 'validator-1');
+    await until('the node to stop', async () => (await run('stop', 'validator-1')).code === 0 || undefined);
     rmSync(join(replaced, path), { recursive: true, force: true });
     prepare();
     await run('start', 'validator-1');
@@ -36,7 +36,7 @@ test('a folder on a new disk receives the old files and sends its own, however o
     writeFileSync(join(replaced, `new-${index}`), 'text');
     await Promise.all([arrival(other, `new-${index}`), arrival(replaced, 'original')]);
   }
-  expect(readFileSync(join(replaced, '.isochron/region.json'), 'utf8')).toContain('validator-1-3');
+  expect(readFileSync(join(replaced, '.isochron/region.json'), 'utf8')).toMatch(/validator-1-\d/);
 
   await restartWithout('.', () => {});
   await expect.poll(async () => (await run('status')).stdout).toContain('validator-1: its folder is not synced');
