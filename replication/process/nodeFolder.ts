@@ -96,7 +96,7 @@ const nameLookupRetryMs = 2_000;
 const namePrefixLengthMax = 28;
 
 /**
- * A replica's name belongs to one `.isochron/` directory for good, because vector clocks count the changes of each name.
+ * A replica's name belongs to one `.isochron/` directory permanently, because vector clocks count the changes of each name.
  * The folder of a replaced node therefore needs another name than its predecessor.
  */
 const chooseReplicaName = async (options: NodeFolderOptions, path: string): Promise<string> => {

@@ -16,7 +16,7 @@ const defineOrder = (release: Release, charges: Set<string>): AnyDefinition => {
     if (release === 'throws') throw new Error('a bug');
     return { payments: context.payments + event.count };
   });
-  // A guard may reject an event for good, unless that event has been a dead letter.
+  // A guard may reject an event permanently, unless that event has been a dead letter.
   const pay = { guard: () => release !== 'rejects' || charges.size === 0, actions: ['charge', book] };
   return defineActor({
     name: 'order',
