@@ -36,7 +36,7 @@ test('a folder on a new disk receives the old files and sends its own, however o
     writeFileSync(join(replaced, `new-${index}`), 'text');
     await Promise.all([arrival(other, `new-${index}`), arrival(replaced, 'original')]);
   }
-  expect(readFileSync(join(replaced, '.isochron/region.json'), 'utf8')).toMatch(/validator-1-\d/);
+  expect(readFileSync(join(replaced, '.isochron/region.json'), 'utf8')).toContain('validator-1-3');
 
   await restartWithout('.', () => {});
   await expect.poll(async () => (await run('status')).stdout).toContain('validator-1: its folder is not synced');
