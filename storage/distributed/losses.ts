@@ -7,12 +7,19 @@
  *
  * In this file, `actor` always means a definition's name. Shared streams are those that hold several definitions.
  */
+import { delay } from '../../timing/waiting.ts';
 import { type Broker, undefinedIfMissing } from '../broker.ts';
 import { readNewestEntry } from '../commitLog/logTail.ts';
 import { isLogStream, shardNames, shardStreamConfigs } from '../commitLog/names.ts';
 import { type ActorAddress, parseStreamName } from './layout.ts';
 import { inboxStream } from './singleton/singletonRecord.ts';
-import { loadAllWatermarks, type StorageLostError, Watermarks, type WatermarksOptions } from './watermarks.ts';
+import {
+  loadAllWatermarks,
+  type StorageLostError,
+  Watermarks,
+  type WatermarksOptions,
+  watermarkLagMs,
+} from './watermarks.ts';
 
 export interface DataLoss {
   /** The name of the definition, as `<namespace>=<name>` outside the default namespace. */
@@ -43,6 +50,8 @@ export const affects = ({ actor, error }: DataLoss, address: ActorAddress): bool
 /** Returns the current losses. With `accepts`, it also resets their watermarks. */
 export const findDataLosses = async (options: DataLossOptions): Promise<readonly DataLoss[]> => {
   const { broker, cluster, clock, actors, accepts } = options;
+  // A watermark that is still only in a writer's memory would reveal another loss after this one was accepted.
+  if (accepts) await delay(clock, watermarkLagMs);
   const watermarksByActor = new Map(await loadAllWatermarks(broker, cluster, clock));
   const check = async (): Promise<readonly DataLoss[]> => {
     const found: DataLoss[] = [];

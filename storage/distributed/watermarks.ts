@@ -57,6 +57,8 @@ const isHigherWatermark = ([generation, seq]: Watermark, [baseGeneration, baseSe
 
 const keyPrefix = 'watermarks.';
 const saveIntervalMs = 5_000;
+/** A running writer normally saves the watermark of an acknowledged write within this time. */
+export const watermarkLagMs = saveIntervalMs + 1_000;
 const saveTimeoutMs = 5_000;
 /** How long `close` waits for the last save, so that an unreachable server cannot delay a shutdown. */
 const closeTimeoutMs = 500;

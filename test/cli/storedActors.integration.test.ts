@@ -37,9 +37,9 @@ const startSite = async (cli: Cli, actors: string) => {
     return cli.start(['node', name]);
   });
   const counts = () => nodes.map((node) => node.lines().filter(({ action }) => action === 'meter_counted').length);
-  const isCounting = () => {
+  const isCounting = (cause: string) => {
     const before = counts();
-    return until('more events', () =>
+    return until(`events after ${cause}`, () =>
       counts().every((count, index) => count > (before[index] ?? 0)) ? true : undefined,
     );
   };
@@ -49,7 +49,7 @@ const startSite = async (cli: Cli, actors: string) => {
 test("the commands for stored actors find a cluster's application, and repair it after a loss", async () => {
   const cli = createCli();
   const { url, isCounting } = await startSite(cli, fieldActors);
-  await isCounting();
+  await isCounting('the start');
   const creds = ['--creds', 'validator-1/member.nk'];
   for (const from of [['site'], ['validator-1'], [url, '--dir', 'site'], [url, ...creds]])
     expect(await json(cli, 'backup', 'meters.backup', '--from', ...from), from.join()).toMatchObject({
@@ -68,14 +68,14 @@ test("the commands for stored actors find a cluster's application, and repair it
   expect(/warn.*cannot sync a write/.test((await cli.run('doctor', '--dir', 'site')).stdout)).toBe(!canSync);
 
   await cli.run('kill', 'validator-1/app', '--yes', '--dir', 'site');
-  await isCounting();
+  await isCounting('the kill');
 
   const control = (verb: string) => cli.run(verb, 'validator-1/app', 'validator-2/app', '--dir', 'site');
   await control('stop');
   expect((await untilApplicationIs(cli, 'failed')).findings[0].fix.command).toEqual(['start', 'validator-1/app']);
   expect(await json(cli, 'restore', 'meters.backup', 'site', '--replace')).toMatchObject({ code: 0, actors: 2 });
   await control('start');
-  await isCounting();
+  await isCounting('the restore');
 
   const caller = { cwd: cli.root, env: {}, globals: { dir: undefined, nats: undefined, yes: false } };
   const login = await clusterStoreLogin(caller, join(cli.root, 'site'));
@@ -90,7 +90,7 @@ test("the commands for stored actors find a cluster's application, and repair it
     ),
   );
   expect((await json(cli, 'accept-loss', '--dir', 'site', '--yes')).accepted).not.toEqual([]);
-  await isCounting();
+  await isCounting('the loss');
   await untilApplicationIs(cli, 'ok');
 });
 
