@@ -81,6 +81,8 @@ export const currentNodeServers = (config: NodeServers, membership: Pick<Snapsho
   const { servers: configuredUrls, url } = config.nats;
   if (configuredUrls === undefined) return { url };
   const listedUrls = membership.members.flatMap(({ addresses }) => listedUrlsOf(addresses, url));
-  const servers = [...new Set([...withoutFormerServers(config, membership, configuredUrls), ...listedUrls])];
-  return servers[0] === undefined ? config.nats : { url: servers.includes(url) ? url : servers[0], servers };
+  const currentUrls = [...withoutFormerServers(config, membership, configuredUrls), ...listedUrls];
+  // An unlisted address stays as the last resort, because it may be a proxy for a current server.
+  const servers = [...new Set([...currentUrls, ...configuredUrls])];
+  return { url: currentUrls.includes(url) ? url : (currentUrls[0] ?? url), servers };
 };

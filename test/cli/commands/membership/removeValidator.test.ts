@@ -1,5 +1,6 @@
 /** What the removal of validators leaves behind in the directory of a stopped cluster. */
 // @module-tag slow
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -53,6 +54,7 @@ test('as machines come and go, stolen keys stay out and new devices find the cur
   const change = (values: Parameters<typeof argumentsOf<'membership'>>[1]) =>
     membership(context, argumentsOf('membership', values));
   const keyOf = (name: string) => readLogin(join(dir, 'nodes', name)).natsSeed;
+  const proxyUrl = 'tls://proxy.example.com:4222';
   const steps = fc.sample(fc.record({ index: fc.nat(1), isStolen: fc.boolean() }), 6);
   for (const [number, { index, isStolen }] of steps.entries()) {
     const operand = `validator-${index + 1}`;
@@ -63,7 +65,13 @@ test('as machines come and go, stolen keys stay out and new devices find the cur
     await change({ action: 'add', operand, role: 'validator', server: urls[index] });
     expect.soft(keyOf(operand) === formerKey).toBe(!isStolen);
     await change({ action: 'add', operand: `sensor-${number}`, role: 'device' });
-    expect.soft(new Set(readLogin(join(dir, 'nodes', `sensor-${number}`)).servers)).toEqual(new Set(urls));
+    const deviceDir = join(dir, 'nodes', `sensor-${number}`);
+    const configFile = join(deviceDir, 'isochron.json');
+    const config = JSON.parse(readFileSync(configFile, 'utf8'));
+    config.nats.servers[index] = proxyUrl;
+    expect.soft(new Set(readLogin(deviceDir).servers?.slice(0, 2))).toEqual(new Set(urls));
+    writeFileSync(configFile, JSON.stringify(config));
+    expect.soft(readLogin(deviceDir).servers?.slice(2)).toContain(proxyUrl);
   }
   await release();
 });
