@@ -6,9 +6,9 @@ import { expect, test } from 'vitest';
 import { type Cli, createCli } from '../../../support/cli.ts';
 import { until } from '../../../support/until.ts';
 
-const startNode = (cli: Cli, dir: string) => {
+const startNode = (cli: Cli, dir: string, awaitedAction = 'started') => {
   const node = cli.start(['node', dir]);
-  return until(`${dir} to start`, () => node.lines().find(({ action }) => action === 'started'));
+  return until(`${dir} to start`, () => node.lines().find(({ action }) => action === awaitedAction));
 };
 
 const change = (cli: Cli, ...words: string[]) => cli.call('membership', ...words, '--dir', 'lab', '--yes', '--json');
@@ -31,8 +31,8 @@ test('a revocation bypasses the server of a revoked validator that is running ag
   await cli.call('init', 'lab', '--validators', '3');
   cpSync(join(cli.root, 'lab/nodes/validator-1'), join(cli.root, 'stolen'), { recursive: true });
   await change(cli, 'revoke', 'validator-1');
-  // The membership omits loopback addresses, so validator-2 could use the stolen server if that were ready first.
-  await startNode(cli, 'lab/nodes/validator-2');
+  // The membership omits loopback addresses, so validator-2 may move to the stolen server until it has a leader.
+  await startNode(cli, 'lab/nodes/validator-2', 'epoch_began');
   await startNode(cli, 'stolen');
   await expectRevocationToReach(cli, 'validator-2');
 });
