@@ -34,6 +34,8 @@ export interface DataLossOptions extends Pick<WatermarksOptions, 'clock'> {
   readonly actors?: readonly string[] | undefined;
   /** Whether the applications should continue without the lost data. */
   readonly accepts?: boolean;
+  /** Whether to wait for the watermarks that running applications have only in memory, which may reveal further losses. */
+  readonly waitsForWriters?: boolean;
 }
 
 /**
@@ -50,8 +52,7 @@ export const affects = ({ actor, error }: DataLoss, address: ActorAddress): bool
 /** Returns the current losses. With `accepts`, it also resets their watermarks. */
 export const findDataLosses = async (options: DataLossOptions): Promise<readonly DataLoss[]> => {
   const { broker, cluster, clock, actors, accepts } = options;
-  // A watermark that is still only in a writer's memory would reveal another loss after this one was accepted.
-  if (accepts) await delay(clock, watermarkLagMs);
+  if (options.waitsForWriters) await delay(clock, watermarkLagMs);
   const watermarksByActor = new Map(await loadAllWatermarks(broker, cluster, clock));
   const check = async (): Promise<readonly DataLoss[]> => {
     const found: DataLoss[] = [];

@@ -57,8 +57,8 @@ const isHigherWatermark = ([generation, seq]: Watermark, [baseGeneration, baseSe
 
 const keyPrefix = 'watermarks.';
 const saveIntervalMs = 5_000;
-/** A running writer normally saves the watermark of an acknowledged write within this time. */
-export const watermarkLagMs = saveIntervalMs + 1_000;
+/** A running writer normally saves a new watermark, or one that was lost with the bucket, within this time. */
+export const watermarkLagMs = saveIntervalMs + 3_000;
 const saveTimeoutMs = 5_000;
 /** How long `close` waits for the last save, so that an unreachable server cannot delay a shutdown. */
 const closeTimeoutMs = 500;
@@ -147,7 +147,9 @@ export class Watermarks {
   refresh(): Promise<void> {
     this.#nextRefresh ??= Promise.resolve().then(async () => {
       this.#nextRefresh = undefined;
-      this.#merge((await this.#bucket.get(this.#key).catch(undefinedIfMissing))?.value);
+      const unsavedSources = this.#merge((await this.#bucket.get(this.#key).catch(undefinedIfMissing))?.value);
+      // If the bucket is lost after another stream, no operator could otherwise see and accept the first loss.
+      if (unsavedSources.some((source) => this.#losses.has(source))) await this.#save();
     });
     return this.#nextRefresh;
   }
@@ -273,11 +275,13 @@ export class Watermarks {
     return (await view?.last(subject).catch(undefinedIfMissing))?.seq;
   }
 
-  /** Merges the stored watermarks into this process's own, and returns whether the stored ones need updating. */
-  #merge(data: Uint8Array | undefined): boolean {
+  /** Merges the stored watermarks into this process's own, and returns the sources whose stored ones are lower. */
+  #merge(data: Uint8Array | undefined): readonly string[] {
     const storedWatermarks = data?.length ? watermarksSchema.parse(JSON.parse(fromUtf8(data))) : {};
     for (const [source, mark] of Object.entries(storedWatermarks)) this.adopt(source, mark);
-    return [...this.#marks].some(([source, mark]) => isHigherWatermark(mark, storedWatermarks[source]));
+    return [...this.#marks].flatMap(([source, mark]) =>
+      isHigherWatermark(mark, storedWatermarks[source]) ? [source] : [],
+    );
   }
 
   #scheduleSave(): void {
@@ -310,7 +314,7 @@ export class Watermarks {
         await broker.createBucket(actorsBucket(address.cluster));
         return undefined;
       });
-      if (!this.#merge(entry?.value)) return;
+      if (this.#merge(entry?.value).length === 0) return;
       await this.#bucket.put(this.#key, utf8(JSON.stringify(Object.fromEntries(this.#marks))), entry?.revision ?? 0);
     };
     const options = {

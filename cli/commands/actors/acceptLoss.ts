@@ -44,7 +44,8 @@ export const run = async (context: Context, args: Arguments<'accept-loss'>): Pro
       cluster: clusterOf(login),
       actors: actor === undefined ? undefined : [actor],
     };
-    let dataLosses = await findDataLosses(options);
+    output.message('Waiting a few seconds for running applications to report their losses.');
+    let dataLosses = await findDataLosses({ ...options, waitsForWriters: true });
     if (dataLosses.length > 0) {
       output.message(['Acknowledged data is missing:', ...dataLosses.map(formatDataLoss)].join('\n'));
       const risk = 'the affected actors would continue without the missing data';
