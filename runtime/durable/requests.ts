@@ -13,12 +13,13 @@ import type {
   StoredDeadLetter,
 } from '../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../core/messaging/deadLetters.ts';
+import { reportListenerOf, requestReport } from '../core/messaging/eventReports.ts';
 import type { CallResult, KeyedActors, KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { checkEvent } from '../core/messaging/mailbox.ts';
-import { validateEvent } from '../core/messaging/validateEvent.ts';
 import { checkOptions, findOptionFaults } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import { deadLetterSenderId, syntheticSenderId } from './activation/outcomes.ts';
+import { parseEditedEvent } from './editedEvent.ts';
 import { decodeView } from './keyed/remoteViews.ts';
 import { tokenOf } from './record.ts';
 import { valueFromBytes } from './valueBytes.ts';
@@ -189,13 +190,17 @@ export class DeadLetterQueue {
     const { number, key } = letter;
     const actors = this.#getSource();
     const { letters, definition } = actors;
-    // The actor does not validate an internal letter, such as a deferred event, which `accepts` may have transformed.
-    const mustStayValid = letter.isInternal === true && validateEvent(definition, letter.event) !== undefined;
-    const event = mend(letter.event);
-    checkEvent(event);
-    if (mustStayValid && validateEvent(definition, event) === undefined) return toPublicOutcome('invalid');
+    // The event is copied, because `mend` may change it in place.
+    const original = letter.isInternal === true ? structuredClone(letter.event) : undefined;
+    const edited = mend(letter.event);
+    checkEvent(edited);
+    const event = original === undefined ? edited : parseEditedEvent(definition, original, edited);
+    if (event === undefined) return toPublicOutcome('invalid');
+    const listener = reportListenerOf(edited);
+    const release = listener && requestReport(event, listener);
     const id = deadLetterSenderId(letter);
-    const summary = toPublicOutcome(await actors.request(tokenOf(definition.name, key), key, event, id, letter.resent));
+    const result = actors.request(tokenOf(definition.name, key), key, event, id, letter.resent);
+    const summary = toPublicOutcome(await result.finally(release));
     if (summary.outcome === 'handled') await letters.remove(number);
     return summary;
   }

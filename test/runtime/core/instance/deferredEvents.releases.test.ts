@@ -9,12 +9,12 @@ import { createDeployment, type StorageKind, storageKinds } from '../../../suppo
 
 const releases = ['throws', 'rejects', 'lacks the handler', 'works'] as const;
 type Release = (typeof releases)[number];
-type Step = Release | 'open' | 'close' | 'resend' | 'edit';
+type Step = Release | 'open' | 'close' | 'resend' | 'edit' | 'correct';
 
 const defineOrder = (release: Release, charges: Set<string>): AnyDefinition => {
   const book = assign(({ context, event }) => {
     if (release === 'throws') throw new Error('a bug');
-    return { payments: context.payments + event.count };
+    return { payments: context.payments + event.count, parses: event.parses, extra: event.extra };
   });
   // A guard may reject an event permanently, unless that event has been a dead letter.
   const pay = { guard: () => release !== 'rejects' || charges.size === 0, actions: ['charge', book] };
@@ -22,7 +22,14 @@ const defineOrder = (release: Release, charges: Set<string>): AnyDefinition => {
     name: 'order',
     durable: { version: 1 },
     defers: ['pay'],
-    accepts: z.object({ type: z.string(), count: z.number().default(1) }),
+    accepts: z.object({
+      type: z.string(),
+      count: z.coerce.number().default(1),
+      parses: z
+        .number()
+        .default(0)
+        .transform((count) => count + 1),
+    }),
     machine: setup({ actions: { charge: action() } }).createMachine({
       context: { payments: 0 },
       initial: 'closed',
@@ -54,18 +61,25 @@ const checkStory = async (storage: StorageKind, isKeyed: boolean, steps: Step[])
   for (const step of ['pay', ...steps, 'open', 'works', 'resend'] as const) {
     if (step === 'resend') await settle(app.letters.resendAll());
     else if (step === 'edit') await settle(app.letters.resendAll({ mend: (event) => ({ ...event, count: 'many' }) }));
+    else if (step === 'correct')
+      await settle(app.letters.resendAll({ mend: (event) => Object.assign(event, { count: '1', extra: true }) }));
     else if (step === 'pay' || step === 'open' || step === 'close')
       await settle(Promise.resolve(app.ref.send({ type: step })));
     else app = await app.stop().then(() => deploy(step));
     await clock.advance(4_000);
   }
-  expect({ ...(await settle(app.read()))?.context, charges: charges.size }).toEqual({ payments: 1, charges: 1 });
+  expect({ ...(await settle(app.read()))?.context, charges: charges.size }).toEqual({
+    payments: 1,
+    parses: 1,
+    charges: 1,
+  });
   await app.stop();
 };
 
 test.each<[string, Step[]]>([
   ['keeps its idempotency key when it is resent', []],
   ['is validated when its dead letter is edited', ['open', 'works', 'edit']],
+  ['has its edited fields parsed, and no others', ['open', 'works', 'correct']],
   ['is handled once a release adds its handler', ['lacks the handler']],
   ['becomes a dead letter again if a guard rejects its resend', ['open', 'close', 'rejects', 'resend']],
 ])('a deferred event %s', async (_, steps) => {
@@ -73,7 +87,9 @@ test.each<[string, Step[]]>([
 });
 
 test('a deferred event has one effect and one idempotency key, whatever is deployed', { timeout: 300_000 }, () => {
-  const steps = fc.array(fc.constantFrom<Step>(...releases, 'open', 'close', 'resend', 'edit'), { maxLength: 8 });
+  const steps = fc.array(fc.constantFrom<Step>(...releases, 'open', 'close', 'resend', 'edit', 'correct'), {
+    maxLength: 8,
+  });
   return fc.assert(fc.asyncProperty(fc.constantFrom(...storageKinds), fc.boolean(), steps, checkStory), {
     numRuns: 60,
   });
