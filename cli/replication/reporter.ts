@@ -80,7 +80,7 @@ export class SyncReporter {
     }
     const { due: incomingCount, may: access, queued: outgoingCount } = buildReplicaStatus(replica.context, clock.now());
     // A read-only replica never sends its local changes, so they do not count as unfinished work.
-    const unsentCount = outgoingCount + replica.context.unreadableStamps.size;
+    const unsentCount = outgoingCount + replica.context.skippedPaths.size;
     return incomingCount + (access === 'read' ? 0 : unsentCount) === 0 ? exitCodes.ok : exitCodes.failure;
   }
 

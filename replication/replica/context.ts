@@ -247,6 +247,8 @@ export interface ReplicaContext extends ReplicaContextOptions {
   readonly writtenStamps: Map<string, string>;
   /** Stat fingerprints of the files that the last scan could not read, by path. */
   readonly unreadableStamps: Map<string, string>;
+  /** The paths whose changes could not be recorded, since the start of the last full scan. */
+  readonly skippedPaths: Set<string>;
   /**
    * Files that change too often to be read. Each entry has the monotonic time at which this was first noticed, and the
    * file size at that time.
@@ -298,6 +300,7 @@ export const createSharedState = (allowsManyDeletions = false): Omit<ReplicaCont
   dirtyPaths: new Set(),
   writtenStamps: new Map(),
   unreadableStamps: new Map(),
+  skippedPaths: new Set(),
   busyFiles: new Map(),
   scannedRulesRevision: -1,
   deletionGuard: new DeletionGuard(allowsManyDeletions),

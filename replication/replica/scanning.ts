@@ -95,6 +95,7 @@ const scanFolder = async (
   prepare?: (scan: Scan) => Promise<void>,
 ): Promise<void> => {
   context.dirtyPaths.clear();
+  context.skippedPaths.clear();
   const yielder = new Yielder(world.clock, signal);
   await refreshIgnoreRules(world, context, yielder);
   await acceptMatchingDisks(context, yielder);
@@ -493,6 +494,8 @@ class Scan {
 
   readonly reportUnreadable = (path: string, reason: string): void => {
     const { replica } = this.#context;
+    // These two hold no changes of the user, and only root can read the `lost+found` of a mounted disk.
+    if (!isWithin(path, archivePath) && path !== 'lost+found') this.#context.skippedPaths.add(path);
     this.#world.log.warn('file_refused', { path, reason });
     // Ignore a failure to record the error, for example on a full disk. The next scan reports it again.
     replica.recordRejection({ region: replica.region, path, code: unreadableCode, reason }).catch(() => undefined);
