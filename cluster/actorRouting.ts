@@ -5,10 +5,12 @@
 
 import { askVerb } from '../bus/askVerb.ts';
 import type { AskOptions } from '../bus/bus.ts';
+import { NoRespondersError } from '../bus/errors.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import { isName, reservedNames } from '../protocol/roles.ts';
 import type { TreeNode } from '../protocol/supervisor/verbs.ts';
 import type { Verb, VerbReply, VerbRequest } from '../protocol/verbs.ts';
+import { delay } from '../timing/waiting.ts';
 import type { ServiceAction } from './commandText.ts';
 import type { OperatorConnection } from './connect.ts';
 import {
@@ -42,7 +44,7 @@ export const parseActorAddress = (id: string): ActorAddress => {
     : { id: `${node}/${path.at(-1)}`, to: node, isBare: false };
 };
 
-export type Connection = Pick<OperatorConnection, 'bus' | 'isApplication' | 'nodes' | 'duplicateNames'>;
+export type Connection = Pick<OperatorConnection, 'bus' | 'clock' | 'isApplication' | 'nodes' | 'duplicateNames'>;
 
 /**
  * Resolves an ID as the user typed it. In an application, a bare ID is a process, or the name of an actor that only one
@@ -87,8 +89,13 @@ export const findActors = async (
   throw new UnknownIdError(name, [...new Set(names)]);
 };
 
+/** A healthy node is unreachable for about 100 ms whenever it moves to another server, and for longer under load. */
+const reconnectWaitMs = 1_500;
+const retryIntervalMs = 100;
+
 /**
- * Sends a request to the node, or `host`, that is responsible for an ID.
+ * Sends a request to the node, or `host`, that is responsible for an ID. The request is retried while the node may be
+ * reconnecting. That is safe for every method, because "no responders" means that the server delivered it to nobody.
  * @throws UnknownIdError; AncestorInactiveError if its node or supervisor is not running; ClusterUnavailableError if
  * `host` does not reply; bus errors
  */
@@ -99,10 +106,16 @@ export const requestForActor = async <V extends Verb>(
   request: VerbRequest<V>,
   options?: AskOptions,
 ): Promise<VerbReply<V>> => {
-  try {
-    return await askVerb(connection.bus, address.to, verb, request, options);
-  } catch (error) {
-    throw await explainError(connection, address, error, verb);
+  const { bus, clock } = connection;
+  const deadlineMs = clock.elapsed() + reconnectWaitMs;
+  for (;;) {
+    try {
+      return await askVerb(bus, address.to, verb, request, options);
+    } catch (error) {
+      const explainedError = await explainError(connection, address, error, verb);
+      if (!(explainedError instanceof NoRespondersError) || clock.elapsed() >= deadlineMs) throw explainedError;
+    }
+    await delay(clock, retryIntervalMs);
   }
 };
 
@@ -127,7 +140,7 @@ export const hostRequiredError = (nodes: Connection['nodes'], ids: readonly stri
 
 /** Replaces a bare "not found" or "no responders" error with one that names the cause, if it can be determined. */
 const explainError = async (
-  { bus, nodes }: Connection,
+  { bus, nodes }: Pick<Connection, 'bus' | 'nodes'>,
   { id, to }: ActorAddress,
   error: unknown,
   verb: Verb,
@@ -165,7 +178,10 @@ export const unknownIdError = (tree: TreeNode, id: string): UnknownIdError => {
 };
 
 /** If an unknown ID is an actor's name without its node, returns an error that suggests the complete ID. */
-export const suggestActorId = async ({ bus, nodes }: Connection, id: string): Promise<UnknownIdError | undefined> => {
+export const suggestActorId = async (
+  { bus, nodes }: Pick<Connection, 'bus' | 'nodes'>,
+  id: string,
+): Promise<UnknownIdError | undefined> => {
   const node = id.includes('/') ? undefined : nodes[0]?.name;
   const actor = node === undefined ? undefined : findInTree(await fetchTree(bus, node), `${node}/${id}`);
   return actor && new UnknownIdError(id, [actor.id]);

@@ -9,6 +9,7 @@ import { validatorNamesOf } from '../protocol/membership/types.ts';
 import type { MemberRole } from '../protocol/roles.ts';
 import { verbs } from '../protocol/verbs.ts';
 import { version } from '../runtime/version.ts';
+import type { Clock } from '../timing/clock.ts';
 import type { ClusterRecord } from './clusterRecords.ts';
 import { commandText } from './commandText.ts';
 import { ClusterStoppedError, ClusterUnavailableError, FileError } from './errors.ts';
@@ -28,6 +29,7 @@ export interface OperatorConnection {
    * codes.
    */
   readonly bus: Bus;
+  readonly clock: Clock;
   /** Set if the connection leads to applications that run without a cluster. */
   readonly isApplication?: true;
   /** Set if the operator key was unusable. A node's key can deliver a membership, but not request health checks. */
@@ -99,6 +101,7 @@ const connectToCluster = async (caller: Caller): Promise<OperatorConnection> => 
   caller.onExit(close);
   return {
     bus,
+    clock: caller.clock,
     cluster: config.cluster,
     dir: location.dir,
     record: location.record,
@@ -138,6 +141,7 @@ const standaloneConnection = (
   const nodes = [...new Set(names)].map((name) => ({ name, role: 'client' }) as const);
   return {
     bus,
+    clock: caller.clock,
     isApplication: true,
     cluster: standaloneClusterName,
     dir: '',

@@ -132,6 +132,7 @@ const connectAsNode = async (
       caller.onExit(close);
       return {
         bus,
+        clock,
         cluster,
         dir,
         record,

@@ -266,8 +266,8 @@ describe('an ID', () => {
   );
 
   it('is unknown for a non-member, and has no responders for an unreachable member', async () => {
-    const { operator, outcome } = lab(without('device-1'));
-    const connection = { bus: operator, nodes: [{ name: 'device-1', role: 'device' }] } as const;
+    const { clock, operator, outcome } = lab(without('device-1'));
+    const connection = { bus: operator, clock, nodes: [{ name: 'device-1', role: 'device' }] } as const;
     const about = (id: string) => outcome(requestForActor(connection, parseActorAddress(id), 'actor.snapshot', { id }));
     await expect(about('nope/epoch')).rejects.toMatchObject({ code: 'UNKNOWN_ID' });
     await expect(about('device-1/epoch')).rejects.toMatchObject({ code: 'NO_RESPONDERS' });
@@ -275,8 +275,8 @@ describe('an ID', () => {
 
   it('on a stopped node gets an error that explains how to start the node', async () => {
     const stopped = childOf('host', { children: [childOf('device-1', { status: 'stopped' })] });
-    const { operator, outcome } = lab({ host: { 'supervisor.tree': stopped } });
-    const connection = { bus: operator, nodes: [{ name: 'device-1', role: 'device' }] } as const;
+    const { clock, operator, outcome } = lab({ host: { 'supervisor.tree': stopped } });
+    const connection = { bus: operator, clock, nodes: [{ name: 'device-1', role: 'device' }] } as const;
     const id = 'device-1/epoch';
     await expect(
       outcome(requestForActor(connection, parseActorAddress(id), 'actor.snapshot', { id })),
@@ -291,10 +291,10 @@ describe('an ID', () => {
   it('that its node cannot find is reported as below a stopped supervisor, or as unknown', async () => {
     const time = childOf('validator-1/time', { status: 'stopped', children: [childOf('validator-1/epoch')] });
     const nothing = new IsochronError('NOT_FOUND', 404, 'no such actor');
-    const { operator, outcome } = lab({
+    const { clock, operator, outcome } = lab({
       'validator-1': { 'supervisor.tree': childOf('validator-1', { children: [time] }), 'supervisor.explain': nothing },
     });
-    const connection = { bus: operator, nodes: [{ name: 'validator-1', role: 'validator' }] } as const;
+    const connection = { bus: operator, clock, nodes: [{ name: 'validator-1', role: 'validator' }] } as const;
     const about = (id: string) =>
       outcome(requestForActor(connection, parseActorAddress(id), 'supervisor.explain', { id }));
     await expect(about('validator-1/epoch')).rejects.toMatchObject({
@@ -308,8 +308,8 @@ describe('an ID', () => {
   });
 
   it('of a node without host gets an error with the systemctl command for its machine', async () => {
-    const { operator, outcome } = lab(without('host'));
-    const connection = { bus: operator, nodes: [{ name: 'device-1', role: 'device' }] } as const;
+    const { clock, operator, outcome } = lab(without('host'));
+    const connection = { bus: operator, clock, nodes: [{ name: 'device-1', role: 'device' }] } as const;
     const kill = (id: string) => outcome(requestForActor(connection, parseActorAddress(id), 'supervisor.kill', { id }));
     await expect(kill('device-1')).rejects.toMatchObject({
       code: 'CLUSTER_UNAVAILABLE',

@@ -47,7 +47,7 @@ const lab = (handlers: Readonly<Record<string, RequestHandler>>) => {
     hub.connect({ cluster: 'lab', node, role, clock, random }).answer('supervisor.deadLetters', handler);
   }
   const bus = hub.connect({ cluster: 'lab', node: 'operator', role: 'operator', clock, random });
-  const connection: Connection = { bus, nodes: members };
+  const connection: Connection = { bus, clock, nodes: members };
   const settled = async <T>(work: Promise<T>): Promise<T> => {
     const kept = work.catch(() => undefined);
     await clock.advance(3_000);
