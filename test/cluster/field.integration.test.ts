@@ -2,6 +2,7 @@
 /** A real cluster with an application lives through the faults of a field site, without an operator. */
 import { expect, test } from 'vitest';
 import { type FieldMachine, FieldSite } from '../support/cluster/fieldSite.ts';
+import { until } from '../support/until.ts';
 
 test('a site survives a power cut with cold clocks, a full disk, a broken link and a lost disk', {
   tags: ['network-namespaces', 'loop-devices'],
@@ -30,7 +31,10 @@ test('a site survives a power cut with cold clocks, a full disk, a broken link a
 
   await second.next('epoch_began', isLedByLeader);
   const repairLink = site.breakLink(first, leader);
-  await first.next('server_left');
+  // Beacons can now pass only through the second server. After a slow boot, a node may already have moved there.
+  const usesSecondServer = (machine: FieldMachine) =>
+    String(machine.logged('bus_connected').at(-1)?.server).startsWith(`${second.address}:`);
+  await until('a move to the second server', () => [first, leader].find(usesSecondServer));
   await Promise.all([isStillServed(), site.works()]);
   repairLink();
 
