@@ -148,7 +148,7 @@ export const maintenanceCommands = [
     name: 'accept-loss',
     summary: 'let durable actors continue after a NATS stream has lost data',
     description:
-      'Keyed actors, singletons and durable jobs refuse events after their stream was deleted or rolled back. This command lists the affected streams and, after confirmation, lets the actors continue from the data that remains. Applications can keep running. To recover the data instead, use restore.',
+      'Keyed actors, singletons and durable jobs refuse events after their stream was deleted or rolled back. This command lists the affected streams and, after confirmation, lets the actors continue from the data that remains. Applications can keep running. The command exits 1 if a loss remains after the acceptance. An application that is stalled or disconnected can also report a loss afterwards. In both cases, run the command again. To recover the data instead, use restore.',
     json: '{accepted: [{actor, stream, expected, found}]}',
     args: [
       { name: 'server', summary: `${serverOrDirectory} (default: the current target)`, value: text('url', 'file') },

@@ -66,7 +66,7 @@ test('after a rollback to an old store is accepted, work resumes and only later 
   const actorsWithLosses = new Set<string>();
   while (!(await settlesWithin(clock, acceptLossEveryMs, recovery))) {
     const result = await cli.call('accept-loss', server.url, '--yes', '--json');
-    expect(result).toMatchObject({ code: 0 });
+    if (!result.stderr.includes('a further loss was reported')) expect(result).toMatchObject({ code: 0 });
     for (const { actor } of JSON.parse(result.stdout).accepted) actorsWithLosses.add(actor);
   }
   const isOld = (fault: string): boolean => Number(/\d+/.exec(fault)) <= counts.sent;

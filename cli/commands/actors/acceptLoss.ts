@@ -4,15 +4,23 @@ import { findCluster } from '../../../cluster/findCluster.ts';
 import { findNodeDir } from '../../../cluster/status/localNode.ts';
 import { rejectApplication, targetOf } from '../../../cluster/target.ts';
 import { clusterOf } from '../../../runtime/durable/admin/stores.ts';
-import { type DataLoss, findDataLosses, sharedStreamsOwner } from '../../../storage/distributed/losses.ts';
+import {
+  type DataLoss,
+  type DataLossOptions,
+  findDataLosses,
+  sharedStreamsOwner,
+} from '../../../storage/distributed/losses.ts';
 import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
+import { retry } from '../../../storage/retry.ts';
 import type { Arguments } from '../../arguments.ts';
 import { confirmRisk } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { formatCount } from '../../render/text.ts';
 import { resolveServerLocation, throwWithLoginAdvice } from '../../storedActors.ts';
+
+const leaderElectionTimeoutMs = 10_000;
 
 const formatDataLoss = ({ actor, error }: DataLoss): string =>
   `  ${actor === sharedStreamsOwner ? 'any actor' : actor}: ${error.summary}`;
@@ -24,9 +32,53 @@ const locationOfTarget = async (context: Context): Promise<string> => {
   return target.kind === 'nats' ? target.url : (findNodeDir(context) ?? findCluster(context).dir);
 };
 
-export const run = async (context: Context, args: Arguments<'accept-loss'>): Promise<ExitCode | undefined> => {
+/** Applications recreate their streams after an acceptance, and a new stream is unreadable until it has a leader. */
+const findRemainingLosses = (options: DataLossOptions): Promise<readonly DataLoss[]> =>
+  retry(() => findDataLosses(options), { clock: options.clock, withinMs: leaderElectionTimeoutMs });
+
+/** Lists the losses on a connected server, accepts them after confirmation, and checks that none remains. */
+export const acceptLosses = async (
+  context: Context,
+  server: Pick<DataLossOptions, 'broker' | 'cluster'>,
+  actor?: string,
+): Promise<ExitCode | undefined> => {
   const { clock, output } = context;
-  const { actor } = args;
+  const options = { ...server, clock, actors: actor === undefined ? undefined : [actor] };
+  output.message('Waiting a few seconds for running applications to report their losses.');
+  let dataLosses = await findDataLosses({ ...options, waitsForWriters: true });
+  const hasFoundLosses = dataLosses.length > 0;
+  if (hasFoundLosses) {
+    output.message(['Acknowledged data is missing:', ...dataLosses.map(formatDataLoss)].join('\n'));
+    const risk = 'the affected actors would continue without the missing data';
+    if (!(await confirmRisk(context, risk, 'Continue without this data?'))) return exitCodes.failure;
+    dataLosses = await findDataLosses({
+      ...options,
+      actors: dataLosses.map((dataLoss) => dataLoss.actor),
+      accepts: true,
+    });
+  }
+  const acceptedDataLosses = dataLosses.map((dataLoss) => ({ actor: dataLoss.actor, ...dataLoss.error.details }));
+  const streamCount = new Set(dataLosses.map(({ error }) => error.details.stream)).size;
+  output.result({ accepted: acceptedDataLosses }, () =>
+    dataLosses.length === 0
+      ? `No lost data was found${actor === undefined ? '' : ` for '${actor}'`}.`
+      : `Accepted the loss in ${formatCount(streamCount, 'stream')}.`,
+  );
+  const remainingLosses = hasFoundLosses ? await findRemainingLosses(options) : [];
+  if (remainingLosses.length > 0) {
+    const summaries = remainingLosses.map((dataLoss) => formatDataLoss(dataLoss).trim()).join('; ');
+    output.warn(`a further loss was reported meanwhile (${summaries}). To accept it, run this command again`);
+    return exitCodes.failure;
+  }
+  // A stalled writer cannot be told from a dead one, and its unsaved watermarks leave no trace on the server.
+  output.message(
+    'A stalled or disconnected application may report a loss later. If one logs storage_lost, run this command again.',
+  );
+  return undefined;
+};
+
+export const run = async (context: Context, args: Arguments<'accept-loss'>): Promise<ExitCode | undefined> => {
+  const { clock } = context;
   const location = args.server ?? (await locationOfTarget(context));
   const { place: serverUrl, login } = await resolveServerLocation(
     context,
@@ -38,32 +90,7 @@ export const run = async (context: Context, args: Arguments<'accept-loss'>): Pro
   );
   try {
     const broker = new JetStreamBroker(connection, { replicas: login.replicas ?? 1, domain: login.domain }, clock);
-    const options = {
-      broker,
-      clock,
-      cluster: clusterOf(login),
-      actors: actor === undefined ? undefined : [actor],
-    };
-    output.message('Waiting a few seconds for running applications to report their losses.');
-    let dataLosses = await findDataLosses({ ...options, waitsForWriters: true });
-    if (dataLosses.length > 0) {
-      output.message(['Acknowledged data is missing:', ...dataLosses.map(formatDataLoss)].join('\n'));
-      const risk = 'the affected actors would continue without the missing data';
-      if (!(await confirmRisk(context, risk, 'Continue without this data?'))) return exitCodes.failure;
-      dataLosses = await findDataLosses({
-        ...options,
-        actors: dataLosses.map((dataLoss) => dataLoss.actor),
-        accepts: true,
-      });
-    }
-    const acceptedDataLosses = dataLosses.map((dataLoss) => ({ actor: dataLoss.actor, ...dataLoss.error.details }));
-    const streamCount = new Set(dataLosses.map(({ error }) => error.details.stream)).size;
-    output.result({ accepted: acceptedDataLosses }, () =>
-      dataLosses.length === 0
-        ? `No lost data was found${actor === undefined ? '' : ` for '${actor}'`}.`
-        : `Accepted the loss in ${formatCount(streamCount, 'stream')}. Running applications resume within a few seconds.`,
-    );
-    return undefined;
+    return await acceptLosses(context, { broker, cluster: clusterOf(login) }, args.actor);
   } finally {
     await connection.close();
   }

@@ -3,8 +3,10 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { assign, createMachine } from 'xstate';
+import { acceptLosses } from '../../../cli/commands/actors/acceptLoss.ts';
 import { defineActor, keyed, singleton } from '../../../index.ts';
 import { findDataLosses } from '../../../storage/distributed/losses.ts';
+import { commandContext } from '../../support/commandContext.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
 
 const counter = defineActor({
@@ -15,46 +17,118 @@ const counter = defineActor({
     on: { add: { actions: assign({ sum: ({ context }) => context.sum + 1 }) } },
   }),
 });
+const other = defineActor({ name: 'other', durable: { version: 1 }, machine: counter.machine });
 const add = { type: 'add' } as const;
+
+/** This is longer than the intervals at which watermarks are saved and checked. */
+const noticeMs = 12_000;
 
 const pauseMs = fc.constantFrom(0, 300, 2_000, 6_000);
 const stories = fc.record({
   isKeyed: fc.boolean(),
   processCount: fc.integer({ min: 1, max: 2 }),
   pausesAfterWritesMs: fc.array(pauseMs, { minLength: 2, maxLength: 5 }),
-  lostStreams: fc.constantFrom(/-log-\d$|-actor-counter$/, /-(log|records)-\d$/, /./),
+  lostStreams: fc.constantFrom(/-log-\d$|-actor-\w+$/, /-(log|records)-\d$/, /./),
   losesBucketLater: fc.boolean(),
   hasTraffic: fc.boolean(),
   operatorDelayMs: pauseMs,
+  hasOtherApplication: fc.boolean(),
+  // Without proven reads, each check of a loss takes a second, during which a watermark can arrive.
+  provesReads: fc.boolean(),
 });
+type Story = typeof stories extends fc.Arbitrary<infer Value> ? Value : never;
+/**
+ * The writer resumes during the command's wait, during its checks, or after it has exited. The odd offset keeps it from
+ * saving at the very instant of the command's last read.
+ */
+const stallsMs = fc.integer({ min: 12, max: 32 }).map((halfSeconds) => halfSeconds * 500 + 253);
+
+/** The command lists only the other application's loss, and the stalled writer saves before that loss is accepted. */
+const savesAfterListing: [story: Story, stallMs: number] = [
+  {
+    isKeyed: false,
+    processCount: 1,
+    pausesAfterWritesMs: [0, 0],
+    lostStreams: /-actor-\w+$/,
+    losesBucketLater: false,
+    hasTraffic: false,
+    operatorDelayMs: 2_000,
+    hasOtherApplication: true,
+    provesReads: false,
+  },
+  11_253,
+];
+
+/** Plays a story up to the operator's command. The first process stalls for `stallMs` after its last write. */
+const loseStreams = async (story: Story, stallMs = 0) => {
+  const { clock, connect, server, settle, start } = createDeployment();
+  server.shardCount = 4;
+  server.provesReads = story.provesReads;
+  const children = [story.isKeyed ? keyed(counter) : singleton(counter)];
+  const first = await start(children);
+  const processes = story.processCount === 1 ? [first] : [first, await start(children)];
+  if (story.hasOtherApplication) {
+    const otherProcess = await start([singleton(other)], { name: 'two', tree: 'other' });
+    await settle(Promise.resolve(otherProcess.system.actor(other).send(add)));
+    processes.push(otherProcess);
+  }
+  const addTo = async (key: number) =>
+    (story.isKeyed ? first.system.actor(counter, `key-${key}`) : first.system.actor(counter)).send(add);
+  for (const [key, ms] of story.pausesAfterWritesMs.entries()) {
+    await settle(addTo(key));
+    if (stallMs > 0 && key === story.pausesAfterWritesMs.length - 1) first.clock.stall(stallMs);
+    await clock.advance(ms);
+  }
+  for (const name of server.streams.keys()) if (story.lostStreams.test(name)) server.streams.delete(name);
+  const traffic = story.hasTraffic ? addTo(0) : undefined;
+  await clock.advance(story.operatorDelayMs);
+  if (story.losesBucketLater) server.streams.delete('KV_isochron-local-actors');
+
+  const target = { broker: connect(), cluster: 'local' };
+  const runCommand = async () => {
+    const { context, messages, terminal } = commandContext({ globals: { yes: true } });
+    const exitCode = (await settle(acceptLosses({ ...context, clock }, target))) ?? 0;
+    return { exitCode, text: terminal.text() + messages.join('') };
+  };
+  const letWritersCatchUp = async () => {
+    await settle(Promise.resolve(traffic));
+    await clock.advance(stallMs + noticeMs);
+  };
+  const expectActorsToWork = async () => {
+    for (const key of story.pausesAfterWritesMs.keys()) expect(await settle(addTo(key))).toBe(true);
+    for (const { stop } of processes) await stop();
+  };
+  const listLosses = () => settle(findDataLosses({ ...target, clock }));
+  return { runCommand, letWritersCatchUp, expectActorsToWork, listLosses };
+};
 
 test('accepting a loss once lets every actor work, however recent its last write is', { timeout: 300_000 }, () =>
   fc.assert(
     fc.asyncProperty(stories, async (story) => {
-      const { clock, connect, server, settle, start } = createDeployment();
-      server.shardCount = 4;
-      const children = [story.isKeyed ? keyed(counter) : singleton(counter)];
-      const first = await start(children);
-      const processes = story.processCount === 1 ? [first] : [first, await start(children)];
-      const addTo = async (key: number) =>
-        (story.isKeyed ? first.system.actor(counter, `key-${key}`) : first.system.actor(counter)).send(add);
-      for (const [key, ms] of story.pausesAfterWritesMs.entries()) {
-        await settle(addTo(key));
-        await clock.advance(ms);
-      }
-      for (const name of server.streams.keys()) if (story.lostStreams.test(name)) server.streams.delete(name);
-      const traffic = story.hasTraffic ? addTo(0) : undefined;
-      await clock.advance(story.operatorDelayMs);
-      if (story.losesBucketLater) server.streams.delete('KV_isochron-local-actors');
-
-      await settle(
-        findDataLosses({ broker: connect(), clock, cluster: 'local', accepts: true, waitsForWriters: true }),
-      );
-      await settle(Promise.resolve(traffic));
-      await clock.advance(12_000);
-      for (const key of story.pausesAfterWritesMs.keys()) expect(await settle(addTo(key))).toBe(true);
-      for (const { stop } of processes) await stop();
+      const { runCommand, letWritersCatchUp, expectActorsToWork } = await loseStreams(story);
+      expect((await runCommand()).exitCode).toBe(0);
+      await letWritersCatchUp();
+      await expectActorsToWork();
     }),
     { numRuns: 100 },
+  ),
+);
+
+test('the command claims only what it has observed, however late a writer saves', { timeout: 300_000 }, () =>
+  fc.assert(
+    fc.asyncProperty(stories, stallsMs, async (story, stallMs) => {
+      const { runCommand, letWritersCatchUp, expectActorsToWork, listLosses } = await loseStreams(story, stallMs);
+      const { exitCode, text } = await runCommand();
+      expect(exitCode).toBe((await listLosses()).length === 0 ? 0 : 1);
+      await letWritersCatchUp();
+      // A writer that is stalled until the command exits may leave no trace on the server, so a second run is needed.
+      if ((await listLosses()).length > 0) {
+        expect(text).toContain('run this command again');
+        expect((await runCommand()).exitCode).toBe(0);
+        await letWritersCatchUp();
+      }
+      await expectActorsToWork();
+    }),
+    { numRuns: 100, examples: [savesAfterListing] },
   ),
 );
