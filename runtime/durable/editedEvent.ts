@@ -4,18 +4,23 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { AnyEventObject } from 'xstate';
+import type { AnyDefinition } from '../core/definition/define.ts';
 import { exposeCaller } from '../core/messaging/caller.ts';
 import { validateEvent } from '../core/messaging/validateEvent.ts';
 
-/** Returns the event to resend, or undefined if the edit has made a valid event invalid. */
+/** Returns the event to resend, or undefined if the edit is invalid. In that case, `onInvalid` receives the reason. */
 export const parseEditedEvent = (
-  definition: Parameters<typeof validateEvent>[0],
+  definition: Pick<AnyDefinition, 'accepts' | 'defers' | 'durable'>,
   original: AnyEventObject,
   edited: AnyEventObject,
+  onInvalid: (error: unknown) => void,
 ): AnyEventObject | undefined => {
   if (isDeepStrictEqual(original, edited)) return edited;
-  const parsed = validateEvent(definition, edited);
-  if (parsed === undefined) return validateEvent(definition, original) === undefined ? edited : undefined;
+  // The schema need not describe the events of tasks and timers. It does describe a deferred event, even if it rejects
+  // the stored one, which is its own output.
+  const mustBeValid = definition.defers?.includes(edited.type) || validateEvent(definition, original) !== undefined;
+  const parsed = validateEvent(definition, edited, undefined, mustBeValid ? { invalid: onInvalid } : undefined);
+  if (parsed === undefined) return mustBeValid ? undefined : edited;
   // An unchanged field must not be transformed twice, and a field that the runtime has set must not be stripped.
   const retainedFields = Object.entries(edited).filter(
     ([name, value]) => name in original && (!(name in parsed) || isDeepStrictEqual(original[name], value)),

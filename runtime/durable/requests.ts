@@ -1,7 +1,7 @@
 /** The public API for requests, whose sender learns the outcome, and for listing and resending stored dead letters. */
 
 import type { AnyEventObject } from 'xstate';
-import { IsochronError } from '../../protocol/errors.ts';
+import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { RequestError, RequestOptions, RequestOutcome } from '../core/definition/replies.ts';
 import { type MachineView, publicView } from '../core/machine/view.ts';
 import { exposeCaller } from '../core/messaging/caller.ts';
@@ -16,6 +16,7 @@ import type { DeadLetterReason } from '../core/messaging/deadLetters.ts';
 import { reportListenerOf, requestReport } from '../core/messaging/eventReports.ts';
 import type { CallResult, KeyedActors, KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { checkEvent } from '../core/messaging/mailbox.ts';
+import { withoutSecrets } from '../observability/log/redact.ts';
 import { checkOptions, findOptionFaults } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import { deadLetterSenderId, syntheticSenderId } from './activation/outcomes.ts';
@@ -194,9 +195,11 @@ export class DeadLetterQueue {
     const original = letter.isInternal === true ? structuredClone(letter.event) : undefined;
     const edited = mend(letter.event);
     checkEvent(edited);
-    const event = original === undefined ? edited : parseEditedEvent(definition, original, edited);
-    if (event === undefined) return toPublicOutcome('invalid');
     const listener = reportListenerOf(edited);
+    const reportInvalid = (error: unknown): void =>
+      listener?.({ effect: 'failed', reason: 'invalid', error: withoutSecrets(errorText(error)) });
+    const event = original === undefined ? edited : parseEditedEvent(definition, original, edited, reportInvalid);
+    if (event === undefined) return toPublicOutcome('invalid');
     const release = listener && requestReport(event, listener);
     const id = deadLetterSenderId(letter);
     const result = actors.request(tokenOf(definition.name, key), key, event, id, letter.resent);

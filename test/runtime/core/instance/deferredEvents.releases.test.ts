@@ -1,17 +1,18 @@
 /** One deferred payment meets a generated sequence of faulty releases, state changes and resends. */
 // @module-tag slow
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { assign, setup } from 'xstate';
 import { z } from 'zod';
 import { type AnyDefinition, action, defineActor, keyed, singleton } from '../../../../index.ts';
+import { requestReport } from '../../../../runtime/core/messaging/eventReports.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../../support/durable/deployment.ts';
 
 const releases = ['throws', 'rejects', 'lacks the handler', 'works'] as const;
 type Release = (typeof releases)[number];
 type Step = Release | 'open' | 'close' | 'resend' | 'edit' | 'correct';
 
-const defineOrder = (release: Release, charges: Set<string>): AnyDefinition => {
+const defineOrder = (release: Release, charges: Set<string>, rejectsOutput: boolean): AnyDefinition => {
   const book = assign(({ context, event }) => {
     if (release === 'throws') throw new Error('a bug');
     return { payments: context.payments + event.count, parses: event.parses, extra: event.extra };
@@ -24,7 +25,7 @@ const defineOrder = (release: Release, charges: Set<string>): AnyDefinition => {
     defers: ['pay'],
     accepts: z.object({
       type: z.string(),
-      count: z.coerce.number().default(1),
+      count: rejectsOutput ? z.string().regex(/^\d+$/).transform(Number).prefault('1') : z.coerce.number().default(1),
       parses: z
         .number()
         .default(0)
@@ -45,12 +46,12 @@ const defineOrder = (release: Release, charges: Set<string>): AnyDefinition => {
   } as never);
 };
 
-const checkStory = async (storage: StorageKind, isKeyed: boolean, steps: Step[]) => {
+const checkStory = async (storage: StorageKind, isKeyed: boolean, rejectsOutput: boolean, steps: Step[]) => {
   const { start, settle, clock, server } = createDeployment(storage);
   server.shardCount = 1;
   const charges = new Set<string>();
   const deploy = async (release: Release) => {
-    const order = defineOrder(release, charges);
+    const order = defineOrder(release, charges, rejectsOutput);
     const { system, stop } = await start([isKeyed ? keyed(order) : singleton(order)]);
     const ref = isKeyed ? system.actor(order, 'a') : system.actor(order);
     // A keyed actor is not activated, because that would hide a lost wake-up.
@@ -83,14 +84,36 @@ test.each<[string, Step[]]>([
   ['is handled once a release adds its handler', ['lacks the handler']],
   ['becomes a dead letter again if a guard rejects its resend', ['open', 'close', 'rejects', 'resend']],
 ])('a deferred event %s', async (_, steps) => {
-  for (const storage of storageKinds) for (const isKeyed of [true, false]) await checkStory(storage, isKeyed, steps);
+  for (const storage of storageKinds)
+    for (const isKeyed of [true, false])
+      for (const rejectsOutput of [true, false]) await checkStory(storage, isKeyed, rejectsOutput, steps);
+});
+
+test('a rejected edit tells the operator which field is invalid, and leaves the letter stored', async () => {
+  const { start, settle, clock } = createDeployment('a local store');
+  const order = defineOrder('throws', new Set(), true);
+  const { system, stop } = await start([keyed(order)]);
+  for (const type of ['pay', 'open']) await settle(system.actor(order, 'a').send({ type }));
+  await clock.advance(4_000);
+  const queue = system.deadLettersOf(order);
+  const { letters } = await settle(queue.list());
+  const edited = { type: 'pay', count: 2 };
+  const onReport = vi.fn();
+  onTestFinished(requestReport(edited, onReport));
+  const outcomes = await settle(Promise.all(letters.map(({ number }) => queue.resend(number, () => edited))));
+  expect(outcomes).toEqual([{ outcome: 'failed', reason: 'invalid' }]);
+  expect(onReport.mock.calls).toEqual([
+    [{ effect: 'failed', reason: 'invalid', error: expect.stringMatching(/count.*expected string/) }],
+  ]);
+  expect((await settle(queue.list())).letters).toEqual(letters);
+  await stop();
 });
 
 test('a deferred event has one effect and one idempotency key, whatever is deployed', { timeout: 300_000 }, () => {
   const steps = fc.array(fc.constantFrom<Step>(...releases, 'open', 'close', 'resend', 'edit', 'correct'), {
     maxLength: 8,
   });
-  return fc.assert(fc.asyncProperty(fc.constantFrom(...storageKinds), fc.boolean(), steps, checkStory), {
+  return fc.assert(fc.asyncProperty(fc.constantFrom(...storageKinds), fc.boolean(), fc.boolean(), steps, checkStory), {
     numRuns: 60,
   });
 });
