@@ -16,14 +16,19 @@ export const parseEditedEvent = (
   onInvalid: (error: unknown) => void,
 ): AnyEventObject | undefined => {
   if (isDeepStrictEqual(original, edited)) return edited;
+  const parsedOriginal = validateEvent(definition, original);
   // The schema need not describe the events of tasks and timers. It does describe a deferred event, even if it rejects
   // the stored one, which is its own output.
-  const mustBeValid = definition.defers?.includes(edited.type) || validateEvent(definition, original) !== undefined;
+  const mustBeValid = definition.defers?.includes(edited.type) || parsedOriginal !== undefined;
   const parsed = validateEvent(definition, edited, undefined, mustBeValid ? { invalid: onInvalid } : undefined);
   if (parsed === undefined) return mustBeValid ? undefined : edited;
+  // A field that the schema derives from an edited one has changed too, although the operator did not touch it.
+  const isUnchanged = (name: string): boolean =>
+    isDeepStrictEqual(original[name], edited[name]) &&
+    (parsedOriginal === undefined || isDeepStrictEqual(parsedOriginal[name], parsed[name]));
   // An unchanged field must not be transformed twice, and a field that the runtime has set must not be stripped.
   const retainedFields = Object.entries(edited).filter(
-    ([name, value]) => name in original && (!(name in parsed) || isDeepStrictEqual(original[name], value)),
+    ([name]) => name in original && (!(name in parsed) || isUnchanged(name)),
   );
   return { ...exposeCaller(parsed), ...Object.fromEntries(retainedFields) };
 };

@@ -10,12 +10,13 @@ import { createDeployment, type StorageKind, storageKinds } from '../../../suppo
 
 const releases = ['throws', 'rejects', 'lacks the handler', 'works'] as const;
 type Release = (typeof releases)[number];
-type Step = Release | 'open' | 'close' | 'resend' | 'edit' | 'correct';
+type Step = Release | 'open' | 'close' | 'resend' | 'edit' | 'correct' | 'redirect';
 
 const defineOrder = (release: Release, charges: Set<string>, rejectsOutput: boolean): AnyDefinition => {
   const book = assign(({ context, event }) => {
     if (release === 'throws') throw new Error('a bug');
-    return { payments: context.payments + event.count, parses: event.parses, extra: event.extra };
+    const { count, parses, extra, payee, account } = event;
+    return { payments: context.payments + count, parses, extra, isAccountRight: account === `account of ${payee}` };
   });
   // A guard may reject an event permanently, unless that event has been a dead letter.
   const pay = { guard: () => release !== 'rejects' || charges.size === 0, actions: ['charge', book] };
@@ -23,14 +24,17 @@ const defineOrder = (release: Release, charges: Set<string>, rejectsOutput: bool
     name: 'order',
     durable: { version: 1 },
     defers: ['pay'],
-    accepts: z.object({
-      type: z.string(),
-      count: rejectsOutput ? z.string().regex(/^\d+$/).transform(Number).prefault('1') : z.coerce.number().default(1),
-      parses: z
-        .number()
-        .default(0)
-        .transform((count) => count + 1),
-    }),
+    accepts: z
+      .object({
+        type: z.string(),
+        count: rejectsOutput ? z.string().regex(/^\d+$/).transform(Number).prefault('1') : z.coerce.number().default(1),
+        parses: z
+          .number()
+          .default(0)
+          .transform((count) => count + 1),
+        payee: z.string().default('shop'),
+      })
+      .transform((event) => ({ ...event, account: `account of ${event.payee}` })),
     machine: setup({ actions: { charge: action() } }).createMachine({
       context: { payments: 0 },
       initial: 'closed',
@@ -64,6 +68,8 @@ const checkStory = async (storage: StorageKind, isKeyed: boolean, rejectsOutput:
     else if (step === 'edit') await settle(app.letters.resendAll({ mend: (event) => ({ ...event, count: 'many' }) }));
     else if (step === 'correct')
       await settle(app.letters.resendAll({ mend: (event) => Object.assign(event, { count: '1', extra: true }) }));
+    else if (step === 'redirect')
+      await settle(app.letters.resendAll({ mend: (event) => ({ ...event, payee: 'bank' }) }));
     else if (step === 'pay' || step === 'open' || step === 'close')
       await settle(Promise.resolve(app.ref.send({ type: step })));
     else app = await app.stop().then(() => deploy(step));
@@ -72,6 +78,7 @@ const checkStory = async (storage: StorageKind, isKeyed: boolean, rejectsOutput:
   expect({ ...(await settle(app.read()))?.context, charges: charges.size }).toEqual({
     payments: 1,
     parses: 1,
+    isAccountRight: true,
     charges: 1,
   });
   await app.stop();
@@ -81,6 +88,7 @@ test.each<[string, Step[]]>([
   ['keeps its idempotency key when it is resent', []],
   ['is validated when its dead letter is edited', ['open', 'works', 'edit']],
   ['has its edited fields parsed, and no others', ['open', 'works', 'correct']],
+  ['has its derived fields recomputed after an edit', ['open', 'works', 'redirect']],
   ['is handled once a release adds its handler', ['lacks the handler']],
   ['becomes a dead letter again if a guard rejects its resend', ['open', 'close', 'rejects', 'resend']],
 ])('a deferred event %s', async (_, steps) => {
@@ -110,10 +118,10 @@ test('a rejected edit tells the operator which field is invalid, and leaves the 
 });
 
 test('a deferred event has one effect and one idempotency key, whatever is deployed', { timeout: 300_000 }, () => {
-  const steps = fc.array(fc.constantFrom<Step>(...releases, 'open', 'close', 'resend', 'edit', 'correct'), {
+  const steps = fc.array(fc.constantFrom<Step>(...releases, 'open', 'close', 'resend', 'edit', 'correct', 'redirect'), {
     maxLength: 8,
   });
   return fc.assert(fc.asyncProperty(fc.constantFrom(...storageKinds), fc.boolean(), fc.boolean(), steps, checkStory), {
-    numRuns: 60,
+    numRuns: 150,
   });
 });
