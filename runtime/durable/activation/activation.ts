@@ -164,6 +164,11 @@ export class Activation<R extends Runner> {
     return this.#delayedCommit !== undefined;
   }
 
+  /** Resolves when the running retry of a delayed commit has ended. `abort` cannot cancel that write. */
+  get delayedCommitAttempt(): Promise<void> | undefined {
+    return this.#delayedCommit?.attempt;
+  }
+
   /** Returns the options that connect a record to this activation. */
   recordOptions(key: string): RecordOptions {
     const { id, token, host, ownership } = this.#options;

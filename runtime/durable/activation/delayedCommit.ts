@@ -28,6 +28,8 @@ export const isRefusedWrite = (error: unknown): boolean =>
 export class DelayedCommit {
   /** The store's last error. */
   error: unknown;
+  /** Resolves when the write in progress has succeeded or failed. Undefined between two attempts. */
+  attempt: Promise<void> | undefined;
   readonly #clock: Clock;
   readonly #waits: WaitMonitor;
   readonly #cancelled = deferred<void>();
@@ -54,11 +56,16 @@ export class DelayedCommit {
         const delayMs = Math.max(0, Math.min(backoffMs(failures, retryBackoff), endMs - clock.elapsed()));
         if ((await settlesWithin(clock, delayMs, this.#cancelled.promise)) || clock.elapsed() >= endMs)
           throw this.error;
+        const attempt = deferred<void>();
+        this.attempt = attempt.promise;
         try {
           return await write();
         } catch (error) {
           if (!isRefusedWrite(error)) throw error;
           this.error = error;
+        } finally {
+          this.attempt = undefined;
+          attempt.resolve();
         }
       }
     } finally {

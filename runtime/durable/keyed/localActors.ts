@@ -100,8 +100,13 @@ export class LocalActors implements PlacementListener {
 
   #run(partition: Partition, request: Request, waiter?: WaiterFactory): Promise<unknown> {
     const active = this.#partitions.get(partition)?.active.get(request.token);
-    // A deletion must not wait behind a state for which the store has no space.
-    if (request.do === 'forget' && active?.activation.isCommitDelayed) active.abort();
+    if (request.do === 'forget' && active?.activation.isCommitDelayed) {
+      // Deletions bypass admission control, so this one could overtake a running write, which would revive the actor.
+      const attempt = active.activation.delayedCommitAttempt;
+      if (attempt !== undefined) return attempt.then(() => this.#run(partition, request, waiter));
+      // A deletion must not wait behind a state for which the store has no space.
+      active.abort();
+    }
     const actor = this.#activate(partition, request.token, request.key);
     if (actor === undefined) throw new UnitStateError(this.#host.id, 'is not running this actor');
     if (request.do === 'handle') return actor.handle(request, waiter);

@@ -1,6 +1,7 @@
 /** The bank's clients. They record what was sent and acknowledged, and check each read against that record. */
 
 import { type ActorSystem, delay } from '../../../../index.ts';
+import { eventTimeoutMs } from '../../../../runtime/durable/keyed/retryBudget.ts';
 import { type AccountEvent, account, accountKeys, auditor, holdMs, statement } from './bank.ts';
 import { deletions } from './deletions.ts';
 import type { BankProcess, Environment, Incarnation } from './process.ts';
@@ -72,6 +73,18 @@ export class Clients {
     this.#environment.trace(how, key);
     await this.#untilDone((system) => deletions[how](system, key));
     if (how === 'forget') this.forgotten.push(key);
+  }
+
+  /** Requests a deposit once, and ignores its outcome. */
+  async depositUnconfirmed(key: string): Promise<void> {
+    const event = { type: 'deposit', id: 'unconfirmed', amount: 1 } as const;
+    this.#environment.trace('deposit', key);
+    this.pending++;
+    await Promise.race([
+      this.#inProcess((system) => system.actor(account, key).request(event, { id: event.id })),
+      delay(this.#environment.clock, eventTimeoutMs),
+    ]);
+    this.pending--;
   }
 
   /** Makes a new account send one event to the auditor. */

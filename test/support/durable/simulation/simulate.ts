@@ -25,7 +25,7 @@ import { memoryNetwork } from '../memoryBroker.ts';
 import { type Backup, checkRestore, takeBackup } from './backups.ts';
 import { account, auditor, statement, watchedKey } from './bank.ts';
 import { Clients, entriesByKey } from './clients.ts';
-import { doomedKeys, findRevived, openDoomed } from './deletions.ts';
+import { busyKeys, doomedKeys, findRevived, openDoomed } from './deletions.ts';
 import { faults } from './faults.ts';
 import { auditorRecordOn, findPendingWork, findRemnant, readAccounts, readFinalState } from './inspection.ts';
 import { checkpointViolations, dueIndexViolations, finalStateViolations } from './invariants.ts';
@@ -62,6 +62,9 @@ const outage = { everySeeds: 23, senders: 100, phaseMs: 2_000, forMs: 125_000 };
 /** Some runs continue until the remnants of deleted actors must be gone. */
 const remnants = { everySeeds: 19, withinMs: 300_000 };
 
+/** Some runs delete accounts whose commits a full store has refused, around the time at which space is freed. */
+const busyDeletions = { everySeeds: 6, remainder: 2, fullMaxMs: 3_000, spreadMs: 2_000 };
+
 export interface SimulationResult {
   readonly violations: readonly string[];
   readonly acknowledged: number;
@@ -79,6 +82,7 @@ class Simulation {
   readonly #endsWithOutage: boolean;
   readonly #endsWithResharding: boolean;
   readonly #outlivesRemnants: boolean;
+  readonly #busyKeys: readonly string[];
   #backup: Backup | undefined;
 
   constructor(seed: number, onTrace: ((line: string) => void) | undefined) {
@@ -99,6 +103,7 @@ class Simulation {
     };
     this.#endsWithOutage = seed % outage.everySeeds === 0;
     this.#outlivesRemnants = seed % remnants.everySeeds === 0;
+    this.#busyKeys = seed % busyDeletions.everySeeds === busyDeletions.remainder ? busyKeys : [];
     network.server.fileBytes = fileBytes;
     // Every fifth seed runs on servers that cannot prove a read.
     network.server.provesReads = seed % 5 !== 0;
@@ -132,7 +137,8 @@ class Simulation {
   async run(): Promise<SimulationResult> {
     const { clock, settled, violated } = this.#environment;
     await clock.runUntil(() => this.#systems.length === this.#processes.length, recoveryMs, 'the first start');
-    await settled(openDoomed(this.#clients.pick(this.#systems)));
+    await settled(openDoomed(this.#clients.pick(this.#systems), [...doomedKeys, ...this.#busyKeys]));
+    if (this.#busyKeys.length > 0) this.#scheduleBusyDeletions();
     await clock.advance(this.#schedule());
     if (this.#endsWithOutage) await this.#longOutage();
     if (this.#endsWithResharding) await this.#reshard();
@@ -187,6 +193,26 @@ class Simulation {
     trace('FAULT outage');
     for (const process of this.#processes) process.kill(outage.forMs);
     await clock.advance(outage.forMs);
+  }
+
+  /** Everything that this schedules has begun within `workloadMs`. */
+  #scheduleBusyDeletions(): void {
+    const { clock, random, trace } = this.#environment;
+    const { fullMaxMs, spreadMs } = busyDeletions;
+    const clients = this.#clients;
+    const name = clients.pick(['fullStore', 'accountLimit', 'serverLimit']);
+    const forMs = fullMaxMs * random.fraction();
+    clock.after((workloadMs - fullMaxMs - spreadMs) * random.fraction(), () => {
+      trace('FAULT', name, Math.round(forMs));
+      faults[name]?.(clients.pick(this.#processes), forMs, this.#environment);
+      for (const key of this.#busyKeys) {
+        void clients.depositUnconfirmed(key);
+        clock.after(
+          Math.max(0, forMs + spreadMs * (random.fraction() - 1 / 4)),
+          () => void clients.delete(key, 'forget'),
+        );
+      }
+    });
   }
 
   /** Schedules the operations and the faults, and returns the time until the last of them has ended. */
@@ -279,7 +305,7 @@ class Simulation {
     const { sent, jobResults } = this.#clients;
     const system = this.#clients.pick(this.#systems);
     server.crash();
-    for (const message of await findRevived(system, doomedKeys)) violated(message);
+    for (const message of await findRevived(system, [...doomedKeys, ...this.#busyKeys])) violated(message);
     const { accounts, audited, letters, quarantined } = await readFinalState(system);
     const failedJobs = (await system.deadLettersOf(statement).list()).letters;
     for (const { key, error } of failedJobs)
