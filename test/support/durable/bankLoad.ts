@@ -2,7 +2,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
-import { createClock, delay } from '../../../index.ts';
+import { createClock, delay, type KeyedActorSummary } from '../../../index.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 
 /** The number of events and the sum of their ids, by event type. */
@@ -90,6 +90,8 @@ export class BankLoad {
   readonly #apps: readonly BankApp[];
   readonly #random = createSeededRandom(1);
   readonly #expected = new Map<string, Totals>();
+  /** The vouchers whose `pad` request had no outcome, so that it may still be handled after their deletion. */
+  readonly #unconfirmedPads = new Set<string>();
   #lastId = 0;
   #isClosed = false;
 
@@ -128,31 +130,52 @@ export class BankLoad {
       const isSame = isDeepStrictEqual(stored, expected);
       return isSame ? [] : [`${key} has ${JSON.stringify(stored)} instead of ${JSON.stringify(expected)}`];
     };
-    const vouchers = await this.#pick(this.#apps).call<readonly string[]>('vouchers');
-    const revived = vouchers.map((key) => `the deleted voucher ${key} exists`);
-    return [...revived, ...(await Promise.all([...this.#expected].map(compare))).flat()];
+    return [...(await this.#findRevived()), ...(await Promise.all([...this.#expected].map(compare))).flat()];
   }
 
-  /** Issues large vouchers until the store refuses them, and then deletes them all. */
+  /**
+   * Every voucher's `issue` is confirmed before its deletion. A late `pad` rightly starts a new actor, which differs
+   * from a revived one in that it was never issued. Each process has its own key index, so all of them are queried.
+   */
+  async #findRevived(): Promise<readonly string[]> {
+    const findIn = async (app: BankApp): Promise<readonly string[]> =>
+      (await app.call<readonly KeyedActorSummary[]>('vouchers'))
+        .filter(({ key, fields }) => !(this.#unconfirmedPads.has(key) && fields.isIssued === false))
+        .map((voucher) => `${app.name} lists the deleted voucher ${JSON.stringify(voucher)}`);
+    return (await Promise.all(this.#apps.map(findIn))).flat();
+  }
+
+  /** Issues and pads vouchers until the store refuses a request, and then deletes them all. */
   async fillAndEmpty(): Promise<void> {
     const issued: string[] = [];
+    const unconfirmedIssues = new Map<string, BankApp>();
     const fill = async (app: BankApp): Promise<string> => {
       for (;;) {
         const key = `v${++this.#lastId}`;
+        if ((await app.call('voucher', key, { type: 'issue' })) !== 'handled') {
+          unconfirmedIssues.set(key, app);
+          return `issue ${key}`;
+        }
         issued.push(key);
-        if ((await app.call('voucher', key, { type: 'issue', bytes: largeVoucherBytes })) !== 'handled') return key;
+        if ((await app.call('voucher', key, { type: 'pad', bytes: largeVoucherBytes })) !== 'handled') {
+          this.#unconfirmedPads.add(key);
+          return `pad ${key}`;
+        }
       }
     };
     const unconfirmed = await Promise.all(this.#apps.map(fill));
-    print(`The store was full after ${issued.length} large vouchers. These are unconfirmed: ${unconfirmed}`);
+    print(`The store was full after ${issued.length} large vouchers. These requests are unconfirmed: ${unconfirmed}`);
     await Promise.all(issued.map((key) => this.#delete(key, 'forget')));
+    for (const [key, app] of unconfirmedIssues) void this.#issueAndDelete(key, 'forget', app);
   }
 
-  async #issueAndDelete(key: string, ending: 'forget' | 'redeem'): Promise<void> {
+  /** @param sender the process that has already tried to issue it. Only its own retry supersedes that attempt. */
+  async #issueAndDelete(key: string, ending: 'forget' | 'redeem', sender?: BankApp): Promise<void> {
     this.pending++;
     await this.#timed(
       'keyed',
-      async (app) => (await app.call('voucher', key, { type: 'issue', bytes: 1 })) === 'handled',
+      async (app) => (await app.call('voucher', key, { type: 'issue' })) === 'handled',
+      sender,
     );
     await delay(clock, voucherLifetimeMs);
     await this.#delete(key, ending);
@@ -188,8 +211,7 @@ export class BankLoad {
    * Repeats an operation until it returns true. Every attempt uses the same process, so that the test detects a stuck
    * process.
    */
-  async #timed(kind: string, attempt: (app: BankApp) => Promise<boolean>): Promise<void> {
-    const app = this.#pick(this.#apps);
+  async #timed(kind: string, attempt: (app: BankApp) => Promise<boolean>, app = this.#pick(this.#apps)): Promise<void> {
     const startMs = clock.elapsed();
     this.pending++;
     while (!this.#isClosed && !(await attempt(app).catch(() => false))) await delay(clock, retryMs);

@@ -56,13 +56,17 @@ const account = defineActor({
 
 const voucher = defineActor({
   name: 'voucher',
-  durable: { version: 1 },
+  durable: { version: 1, index: ['isIssued'] },
   machine: setup({}).createMachine({
-    context: { text: '' },
+    context: { isIssued: false, text: '' },
     initial: 'open',
     states: {
       open: {
-        on: { issue: { actions: assign({ text: ({ event }) => 'x'.repeat(event.bytes) }) }, redeem: 'redeemed' },
+        on: {
+          issue: { actions: assign({ isIssued: true }) },
+          pad: { actions: assign({ text: ({ event }) => 'x'.repeat(event.bytes) }) },
+          redeem: 'redeemed',
+        },
       },
       redeemed: { type: 'final' },
     },
@@ -98,7 +102,7 @@ const calls = {
   audit: async () => (await system.actor(auditor).snapshot()).context,
   voucher: async (key, event) => (await system.actor(voucher, key).request(event, { id: event.type })).outcome,
   forget: (key) => system.forget(voucher, key),
-  vouchers: async () => (await system.keys(voucher)).actors.map(({ key, value }) => `${key} (${value})`),
+  vouchers: async () => (await system.keys(voucher)).actors,
   totals: async () => {
     const totals = { ...(await calls.audit()) };
     for (const key of await calls.keys())
