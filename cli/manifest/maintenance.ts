@@ -156,7 +156,8 @@ export const maintenanceCommands = [
     ],
     examples: {
       'isochron accept-loss nats://127.0.0.1:4222': 'list the lost streams and ask for confirmation',
-      'isochron accept-loss nats://127.0.0.1:4222 order --yes': 'continue without the lost orders',
+      'isochron accept-loss nats://127.0.0.1:4222 shop=order --yes':
+        'continue without the lost orders of the namespace shop',
       'isochron accept-loss site': "list the lost streams of a cluster's application",
     },
   },

@@ -4,6 +4,7 @@ import { findCluster } from '../../../cluster/findCluster.ts';
 import { findNodeDir } from '../../../cluster/status/localNode.ts';
 import { rejectApplication, targetOf } from '../../../cluster/target.ts';
 import { clusterOf } from '../../../runtime/durable/admin/stores.ts';
+import { withoutNamespace } from '../../../storage/distributed/layout.ts';
 import {
   type DataLoss,
   type DataLossOptions,
@@ -36,6 +37,19 @@ const locationOfTarget = async (context: Context): Promise<string> => {
 const findRemainingLosses = (options: DataLossOptions): Promise<readonly DataLoss[]> =>
   retry(() => findDataLosses(options), { clock: options.clock, withinMs: leaderElectionTimeoutMs });
 
+/** Names the definitions that do have losses, and returns whether one differs from `actor` only in its namespace. */
+const warnAboutOtherLosses = async ({ output }: Context, options: DataLossOptions, actor: string): Promise<boolean> => {
+  const dataLosses = await findDataLosses({ ...options, actors: undefined });
+  const names = [...new Set(dataLosses.map((dataLoss) => dataLoss.actor))].filter(
+    (name) => name !== sharedStreamsOwner,
+  );
+  if (names.length > 0)
+    output.warn(
+      `data is missing for ${names.map((name) => `'${name}'`).join(', ')}. To accept that, use the name as shown`,
+    );
+  return names.some((name) => withoutNamespace(name) === withoutNamespace(actor));
+};
+
 /** Lists the losses on a connected server, accepts them after confirmation, and checks that none remains. */
 export const acceptLosses = async (
   context: Context,
@@ -64,6 +78,8 @@ export const acceptLosses = async (
       ? `No lost data was found${actor === undefined ? '' : ` for '${actor}'`}.`
       : `Accepted the loss in ${formatCount(streamCount, 'stream')}.`,
   );
+  if (!hasFoundLosses && actor !== undefined && (await warnAboutOtherLosses(context, options, actor)))
+    return exitCodes.failure;
   const remainingLosses = hasFoundLosses ? await findRemainingLosses(options) : [];
   if (remainingLosses.length > 0) {
     const summaries = remainingLosses.map((dataLoss) => formatDataLoss(dataLoss).trim()).join('; ');

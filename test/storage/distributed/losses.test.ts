@@ -132,3 +132,36 @@ test('the command claims only what it has observed, however late a writer saves'
     { numRuns: 100, examples: [savesAfterListing] },
   ),
 );
+
+test('no spelling of a definition hides the loss that blocks it', { timeout: 300_000 }, () =>
+  fc.assert(
+    fc.asyncProperty(
+      fc.constantFrom(undefined, 'shop'),
+      fc.constantFrom('counter', 'shop=counter', 'other=counter', 'countr'),
+      fc.boolean(),
+      async (namespace, typedName, isKeyed) => {
+        const { clock, connect, server, settle, start } = createDeployment();
+        server.shardCount = 1;
+        const { system, stop } = await start(
+          [isKeyed ? keyed(counter) : singleton(counter)],
+          namespace === undefined ? {} : { namespace },
+        );
+        await settle(Promise.resolve((isKeyed ? system.actor(counter, 'a') : system.actor(counter)).send(add)));
+        await clock.advance(noticeMs);
+        await stop();
+        for (const name of server.streams.keys()) if (!name.startsWith('KV_')) server.streams.delete(name);
+
+        const target = { broker: connect(), cluster: 'local' };
+        const { context, messages } = commandContext({ globals: { yes: true } });
+        const exitCode = (await settle(acceptLosses({ ...context, clock }, target, typedName))) ?? 0;
+        const storedName = namespace === undefined ? 'counter' : `${namespace}=counter`;
+        const isBlocked = (await settle(findDataLosses({ ...target, clock }))).length > 0;
+        expect(isBlocked).toBe(typedName !== storedName);
+        if (isBlocked) expect(messages.join('')).toContain(`'${storedName}'`);
+        // Any other name may be a healthy definition, for which there is nothing to do.
+        expect(exitCode).toBe(isBlocked && typedName.endsWith('counter') ? 1 : 0);
+      },
+    ),
+    { numRuns: 40 },
+  ),
+);
