@@ -1,6 +1,9 @@
 /**
  * Applies `accepts` to the edit of an internal dead letter, such as a deferred event. The actor does not validate such a
  * letter, because its event has already been parsed once, or did not come from outside.
+ *
+ * Parsing an event twice is safe only if the schema is idempotent. One that converts euros to cents would multiply every
+ * amount again, including those that the operator did not touch.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { AnyEventObject } from 'xstate';
@@ -8,7 +11,15 @@ import type { AnyDefinition } from '../core/definition/define.ts';
 import { exposeCaller } from '../core/messaging/caller.ts';
 import { validateEvent } from '../core/messaging/validateEvent.ts';
 
-/** Returns the event to resend, or undefined if the edit is invalid. In that case, `onInvalid` receives the reason. */
+const notEditableMessage =
+  'this deferred event cannot be edited, because it is stored in parsed form and `accepts` would transform it again; ' +
+  'resend it unchanged, or send a corrected event and remove the dead letter';
+
+/** Whether parsing has changed none of the event's values. It may have added or stripped fields. */
+const retainsValues = (event: AnyEventObject, parsed: AnyEventObject): boolean =>
+  Object.entries(event).every(([name, value]) => !(name in parsed) || isDeepStrictEqual(value, parsed[name]));
+
+/** Returns the event to resend, or undefined if the edit is refused. In that case, `onInvalid` receives the reason. */
 export const parseEditedEvent = (
   definition: Pick<AnyDefinition, 'accepts' | 'defers' | 'durable'>,
   original: AnyEventObject,
@@ -17,18 +28,21 @@ export const parseEditedEvent = (
 ): AnyEventObject | undefined => {
   if (isDeepStrictEqual(original, edited)) return edited;
   const parsedOriginal = validateEvent(definition, original);
-  // The schema need not describe the events of tasks and timers. It does describe a deferred event, even if it rejects
-  // the stored one, which is its own output.
-  const mustBeValid = definition.defers?.includes(edited.type) || parsedOriginal !== undefined;
-  const parsed = validateEvent(definition, edited, undefined, mustBeValid ? { invalid: onInvalid } : undefined);
-  if (parsed === undefined) return mustBeValid ? undefined : edited;
-  // A field that the schema derives from an edited one has changed too, although the operator did not touch it.
-  const isUnchanged = (name: string): boolean =>
-    isDeepStrictEqual(original[name], edited[name]) &&
-    (parsedOriginal === undefined || isDeepStrictEqual(parsedOriginal[name], parsed[name]));
-  // An unchanged field must not be transformed twice, and a field that the runtime has set must not be stripped.
-  const retainedFields = Object.entries(edited).filter(
-    ([name]) => name in original && (!(name in parsed) || isUnchanged(name)),
-  );
-  return { ...exposeCaller(parsed), ...Object.fromEntries(retainedFields) };
+  const acceptsOriginal = parsedOriginal !== undefined && retainsValues(original, parsedOriginal);
+  // The schema need not describe the events of tasks and timers.
+  if (!acceptsOriginal && definition.defers?.includes(edited.type) !== true) return edited;
+
+  const validated = validateEvent(definition, edited, undefined, { invalid: onInvalid });
+  if (validated === undefined) return undefined;
+  const parsed = exposeCaller(validated);
+  // A later release may reject the original, so the edit is tested too.
+  const parsedAgain = validateEvent(definition, parsed);
+  const transformsOriginal = parsedOriginal !== undefined && !acceptsOriginal;
+  if (transformsOriginal || parsedAgain === undefined || !retainsValues(parsed, parsedAgain)) {
+    onInvalid(new TypeError(notEditableMessage));
+    return undefined;
+  }
+  // A field that the runtime has set must not be stripped.
+  const strippedFields = Object.entries(edited).filter(([name]) => name in original && !(name in parsed));
+  return { ...parsed, ...Object.fromEntries(strippedFields) };
 };

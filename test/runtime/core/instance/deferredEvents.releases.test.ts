@@ -12,11 +12,35 @@ const releases = ['throws', 'rejects', 'lacks the handler', 'works'] as const;
 type Release = (typeof releases)[number];
 type Step = Release | 'open' | 'close' | 'resend' | 'edit' | 'correct' | 'redirect';
 
-const defineOrder = (release: Release, charges: Set<string>, rejectsOutput: boolean): AnyDefinition => {
+const idempotentSchema = z.object({
+  type: z.string(),
+  count: z.coerce.number().default(1),
+  payee: z.string().default('shop'),
+  price: z.object({ cents: z.number(), note: z.string().optional() }).default({ cents: 500 }),
+});
+/** Each schema parses an event without fields to one payment of 500 cents. Only the first may parse that result again. */
+const schemas = {
+  idempotent: idempotentSchema,
+  'rejects its output': idempotentSchema.extend({ count: z.string().regex(/^\d+$/).transform(Number).prefault('1') }),
+  'converts a nested field': idempotentSchema.extend({
+    price: z
+      .object({ cents: z.number().transform((euros) => euros * 100), note: z.string().optional() })
+      .prefault({ cents: 5 }),
+  }),
+};
+type Schema = keyof typeof schemas;
+const schemaNames = Object.keys(schemas) as Schema[];
+
+const defineOrder = (release: Release, charges: Set<string>, schema: Schema): AnyDefinition => {
   const book = assign(({ context, event }) => {
     if (release === 'throws') throw new Error('a bug');
-    const { count, parses, extra, payee, account } = event;
-    return { payments: context.payments + count, parses, extra, isAccountRight: account === `account of ${payee}` };
+    const { count, price, extra, payee, account } = event;
+    return {
+      payments: context.payments + count,
+      cents: price.cents,
+      extra,
+      isAccountRight: account === `account of ${payee}`,
+    };
   });
   // A guard may reject an event permanently, unless that event has been a dead letter.
   const pay = { guard: () => release !== 'rejects' || charges.size === 0, actions: ['charge', book] };
@@ -24,17 +48,7 @@ const defineOrder = (release: Release, charges: Set<string>, rejectsOutput: bool
     name: 'order',
     durable: { version: 1 },
     defers: ['pay'],
-    accepts: z
-      .object({
-        type: z.string(),
-        count: rejectsOutput ? z.string().regex(/^\d+$/).transform(Number).prefault('1') : z.coerce.number().default(1),
-        parses: z
-          .number()
-          .default(0)
-          .transform((count) => count + 1),
-        payee: z.string().default('shop'),
-      })
-      .transform((event) => ({ ...event, account: `account of ${event.payee}` })),
+    accepts: schemas[schema].transform((event) => ({ ...event, account: `account of ${event.payee}` })),
     machine: setup({ actions: { charge: action() } }).createMachine({
       context: { payments: 0 },
       initial: 'closed',
@@ -50,12 +64,12 @@ const defineOrder = (release: Release, charges: Set<string>, rejectsOutput: bool
   } as never);
 };
 
-const checkStory = async (storage: StorageKind, isKeyed: boolean, rejectsOutput: boolean, steps: Step[]) => {
+const checkStory = async (storage: StorageKind, isKeyed: boolean, schema: Schema, steps: Step[]) => {
   const { start, settle, clock, server } = createDeployment(storage);
   server.shardCount = 1;
   const charges = new Set<string>();
   const deploy = async (release: Release) => {
-    const order = defineOrder(release, charges, rejectsOutput);
+    const order = defineOrder(release, charges, schema);
     const { system, stop } = await start([isKeyed ? keyed(order) : singleton(order)]);
     const ref = isKeyed ? system.actor(order, 'a') : system.actor(order);
     // A keyed actor is not activated, because that would hide a lost wake-up.
@@ -69,7 +83,11 @@ const checkStory = async (storage: StorageKind, isKeyed: boolean, rejectsOutput:
     else if (step === 'correct')
       await settle(app.letters.resendAll({ mend: (event) => Object.assign(event, { count: '1', extra: true }) }));
     else if (step === 'redirect')
-      await settle(app.letters.resendAll({ mend: (event) => ({ ...event, payee: 'bank' }) }));
+      await settle(
+        app.letters.resendAll({
+          mend: (event) => ({ ...event, payee: 'bank', price: { ...event.price, note: 'moved' } }),
+        }),
+      );
     else if (step === 'pay' || step === 'open' || step === 'close')
       await settle(Promise.resolve(app.ref.send({ type: step })));
     else app = await app.stop().then(() => deploy(step));
@@ -77,7 +95,7 @@ const checkStory = async (storage: StorageKind, isKeyed: boolean, rejectsOutput:
   }
   expect({ ...(await settle(app.read()))?.context, charges: charges.size }).toEqual({
     payments: 1,
-    parses: 1,
+    cents: 500,
     isAccountRight: true,
     charges: 1,
   });
@@ -94,34 +112,67 @@ test.each<[string, Step[]]>([
 ])('a deferred event %s', async (_, steps) => {
   for (const storage of storageKinds)
     for (const isKeyed of [true, false])
-      for (const rejectsOutput of [true, false]) await checkStory(storage, isKeyed, rejectsOutput, steps);
+      for (const schema of schemaNames) await checkStory(storage, isKeyed, schema, steps);
 });
 
-test('a rejected edit tells the operator which field is invalid, and leaves the letter stored', async () => {
+test.each<[Schema, unknown, RegExp]>([
+  ['idempotent', 'many', /count.*expected number/],
+  ['rejects its output', '2', /cannot be edited.*send a corrected event/],
+  ['converts a nested field', 2, /cannot be edited.*send a corrected event/],
+])('a rejected edit is explained, and leaves the letter stored (%s)', async (schema, count, explanation) => {
   const { start, settle, clock } = createDeployment('a local store');
-  const order = defineOrder('throws', new Set(), true);
+  const order = defineOrder('throws', new Set(), schema);
   const { system, stop } = await start([keyed(order)]);
   for (const type of ['pay', 'open']) await settle(system.actor(order, 'a').send({ type }));
   await clock.advance(4_000);
   const queue = system.deadLettersOf(order);
   const { letters } = await settle(queue.list());
-  const edited = { type: 'pay', count: 2 };
+  const edited = { type: 'pay', count };
   const onReport = vi.fn();
   onTestFinished(requestReport(edited, onReport));
   const outcomes = await settle(Promise.all(letters.map(({ number }) => queue.resend(number, () => edited))));
   expect(outcomes).toEqual([{ outcome: 'failed', reason: 'invalid' }]);
   expect(onReport.mock.calls).toEqual([
-    [{ effect: 'failed', reason: 'invalid', error: expect.stringMatching(/count.*expected string/) }],
+    [{ effect: 'failed', reason: 'invalid', error: expect.stringMatching(explanation) }],
   ]);
   expect((await settle(queue.list())).letters).toEqual(letters);
   await stop();
 });
 
+test('an accepted edit reaches the actor as the schema parses it', async () => {
+  const { start, settle, clock } = createDeployment('a local store');
+  const faulty = defineOrder('throws', new Set(), 'idempotent');
+  const first = await start([keyed(faulty)]);
+  for (const type of ['pay', 'open']) await settle(first.system.actor(faulty, 'a').send({ type }));
+  await clock.advance(4_000);
+  await first.stop();
+  const order = defineOrder('works', new Set(), 'idempotent');
+  const { system, stop } = await start([keyed(order)]);
+  await settle(system.deadLettersOf(order).resendAll({ mend: (event) => ({ ...event, count: '3' }) }));
+  expect((await settle(system.peek(order, 'a')))?.context).toMatchObject({ payments: 3, cents: 500 });
+  await stop();
+});
+
 test('a deferred event has one effect and one idempotency key, whatever is deployed', { timeout: 300_000 }, () => {
-  const steps = fc.array(fc.constantFrom<Step>(...releases, 'open', 'close', 'resend', 'edit', 'correct', 'redirect'), {
-    maxLength: 8,
-  });
-  return fc.assert(fc.asyncProperty(fc.constantFrom(...storageKinds), fc.boolean(), fc.boolean(), steps, checkStory), {
-    numRuns: 150,
-  });
+  const anySteps = fc.array(
+    fc.constantFrom<Step>(...releases, 'open', 'close', 'resend', 'edit', 'correct', 'redirect'),
+    { maxLength: 8 },
+  );
+  // Opening the order under the faulty release produces the dead letter that the edits need.
+  const steps = fc.oneof(
+    anySteps,
+    anySteps.map((rest): Step[] => ['open', ...rest]),
+  );
+  return fc.assert(
+    fc.asyncProperty(
+      fc.constantFrom(...storageKinds),
+      fc.boolean(),
+      fc.constantFrom(...schemaNames),
+      steps,
+      checkStory,
+    ),
+    {
+      numRuns: 150,
+    },
+  );
 });
