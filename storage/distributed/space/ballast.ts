@@ -26,13 +26,18 @@ const pieceCount = { min: 8, max: 96 };
 const pieceBytesMax = 16_000;
 /** Maximum size of one piece as a fraction of the storage limit, which matters only in tiny accounts. */
 const pieceFractionMax = 1 / 256;
-/** The ballast is created after a process has written `first` bytes, and is topped up after every `later` bytes. */
-const refillAfterBytes = { first: 16_000, later: 1_000_000 };
+/**
+ * A process creates the ballast with its first write, because another application can fill the store at any time. It
+ * tops up the ballast after writing this many more bytes, depending on the outcome of the last refill.
+ */
+const refillAfterBytes = { failure: 16_000, success: 1_000_000 };
 /**
  * Writes wait up to this long for the ballast to be created, because a burst could fill the store before any space is
  * reserved.
  */
 const firstRefillWaitMs = 250;
+/** The first writes do not wait for the ballast until they add up to this size, which keeps the first event fast. */
+const burstBytes = 16_000;
 const refillIntervalMs = 250;
 const concurrentWrites = 8;
 /** The size of the write that tests for free space. A claim or a deletion is smaller. */
@@ -44,7 +49,8 @@ export class Ballast {
   /** The server's last "store full" error. Ordinary writes fail with it until the ballast has been refilled. */
   #storeFullError: BrokerError | undefined;
   #refillAtMs = 0;
-  #bytesUntilRefill = refillAfterBytes.first;
+  #bytesUntilRefill = 0;
+  #admittedBytes = 0;
   #hasStartedRefill = false;
   #firstRefill: Promise<void> | undefined;
   #removedPieceCount = 0;
@@ -70,7 +76,8 @@ export class Ballast {
     if (this.#storeFullError !== undefined) await this.#refillOrThrow();
     this.#bytesUntilRefill -= bytes;
     if (this.#bytesUntilRefill <= 0) this.#startRefill();
-    if (this.#firstRefill !== undefined) await this.#firstRefill;
+    this.#admittedBytes += bytes;
+    if (this.#firstRefill !== undefined && this.#admittedBytes >= burstBytes) await this.#firstRefill;
     try {
       return await write();
     } catch (error) {
@@ -121,10 +128,10 @@ export class Ballast {
   });
 
   #startRefill(): void {
-    this.#bytesUntilRefill = refillAfterBytes.later;
+    this.#bytesUntilRefill = refillAfterBytes.success;
     const refill = this.#runExclusively(() => this.#resize(1)).catch(() => {
       // Retry soon. The error needs no report, because ordinary writes fail too if the server is full or unreachable.
-      this.#bytesUntilRefill = refillAfterBytes.first;
+      this.#bytesUntilRefill = refillAfterBytes.failure;
     });
     if (this.#hasStartedRefill) return;
     this.#hasStartedRefill = true;

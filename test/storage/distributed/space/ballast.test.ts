@@ -1,5 +1,6 @@
 /** An account that another application has filled can be emptied, with ballast or without. */
 // @module-tag slow
+import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { keyed, singleton } from '../../../../index.ts';
 import { checkpointedMs } from '../../../support/durable/brokerScenario.ts';
@@ -28,6 +29,37 @@ test.each(layouts)('forget works in the %s layout without any free byte or balla
   server.crash();
   expect((await settle(system.keys(counter))).actors.map(({ key }) => key)).toEqual(['kept']);
 });
+
+/** A server accepts one message beyond its limit, so another application can exceed the limit by that message's size. */
+const overshoot = fc.oneof(
+  fc.record({ limit: fc.constant('accountBytesMax' as const), excessBytes: fc.constant(0) }),
+  fc.record({ limit: fc.constant('serverBytesMax' as const), excessBytes: fc.integer({ min: 1, max: 100_000 }) }),
+);
+const workload = fc.record({
+  layout: fc.constantFrom(...layouts),
+  noteBytes: fc.array(fc.constantFrom(0, 200, 5_000, 40_000), { minLength: 1, maxLength: 4 }),
+  idleMs: fc.constantFrom(100, checkpointedMs),
+  isRemote: fc.boolean(),
+});
+
+test('actors can be deleted from a store that another application has filled, however little they have written', () =>
+  fc.assert(
+    fc.asyncProperty(workload, overshoot, async ({ layout, noteBytes, idleMs, isRemote }, { limit, excessBytes }) => {
+      const { clock, server, settle, start, connect } = createDeployment();
+      server.shardCount = 2;
+      server.fileBytes = 32_000;
+      server.faults[limit] = 8_000_000;
+      await settle(selectLayout(layout, connect(), { cluster: 'local', name: 'counter' }));
+      const owner = await start([keyed(counter)]);
+      const { system } = isRemote ? await start([keyed(counter, { runsHere: false })], { name: 'two' }) : owner;
+      for (const [index, bytes] of noteBytes.entries())
+        await settle(system.actor(counter, `k${index}`).send({ type: 'note', note: 'x'.repeat(bytes) }));
+      await clock.advance(idleMs);
+      server.faults[limit] = server.usedBytes - excessBytes;
+      for (const index of noteBytes.keys()) expect(await settle(system.forget(counter, `k${index}`))).toBe(true);
+    }),
+    { numRuns: 30 },
+  ));
 
 test('a singleton is taken over in a full account, and empties its inbox', async () => {
   const { clock, server, settle, start } = createDeployment();
