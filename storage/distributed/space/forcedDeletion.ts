@@ -4,8 +4,9 @@
  * removes the record's message directly, which needs no space, and stores a one-byte placeholder. The next attempt then
  * deletes the placeholder in the normal way.
  */
+import { LeaseLostError } from '../../../bus/errors.ts';
 import type { ActorStorage } from '../../actorStorage.ts';
-import { isBrokerFailure, type Stream } from '../../broker.ts';
+import { BrokerError, isBrokerFailure, type Stream } from '../../broker.ts';
 import type { FailureReporter } from '../../retry.ts';
 import { readDueMs, unreadableRecord } from '../layout.ts';
 import { type BallastContext, getBallast } from './ballast.ts';
@@ -31,6 +32,18 @@ const storePlaceholder = async (stream: Stream, subject: string): Promise<void> 
 };
 
 /**
+ * Explains a deletion that failed in a full store without ballast. An owner in another process reports a failed commit
+ * with an empty reply, which the caller receives as a `LeaseLostError`.
+ */
+const explainExhaustion = (error: unknown): unknown => {
+  if (!(error instanceof LeaseLostError) && !isBrokerFailure(error, 'full')) return error;
+  const message =
+    'the NATS store is full, and the space reserved for deletions is used up; delete other data from the server, ' +
+    "or raise the storage limit (the server's max_file_store or the account's max_file), and then retry the deletion";
+  return new BrokerError('full', message, error);
+};
+
+/**
  * Returns a function that runs one attempt of a deletion. If that fails in a full store, it frees space for the next.
  */
 export const forcedDeletion = (
@@ -51,7 +64,6 @@ export const forcedDeletion = (
     removedTokens.delete(token);
   };
   const freeSpace = async (token: string, mustKeep: (data: Uint8Array) => boolean): Promise<void> => {
-    if (!(await ballast.isExhausted())) return;
     const { stream, subject } = locate(token);
     const record = await broker.stream(stream).last(subject);
     // Skip a record that would free nothing, or whose due time of 0 shows that it has unsent outbox events.
@@ -66,11 +78,15 @@ export const forcedDeletion = (
     try {
       return await deletion();
     } catch (error) {
-      await freeSpace(token, mustKeep).then(
-        () => observer.succeeded('delete'),
-        (failure: unknown) => observer.failed('delete', failure),
-      );
-      throw error;
+      let isExhausted = false;
+      try {
+        isExhausted = await ballast.isExhausted();
+        if (isExhausted) await freeSpace(token, mustKeep);
+        observer.succeeded('delete');
+      } catch (failure) {
+        observer.failed('delete', failure);
+      }
+      throw isExhausted ? explainExhaustion(error) : error;
     }
   };
 };

@@ -61,6 +61,26 @@ test('actors can be deleted from a store that another application has filled, ho
     { numRuns: 30 },
   ));
 
+test.each([
+  ['its owner', true],
+  ['another process', false],
+])('a deletion by %s reports a full store whose ballast is used up', async (_, isOwner) => {
+  const { server, settle, start } = createDeployment();
+  server.shardCount = 2;
+  const owner = await start([keyed(counter)]);
+  const { system } = isOwner ? owner : await start([keyed(counter, { runsHere: false })], { name: 'two' });
+  await settle(system.actor(counter, 'a').send(add));
+  server.faults.serverBytesMax = 0;
+  await expect(settle(system.forget(counter, 'a'))).rejects.toMatchObject({
+    code: 'STORAGE_FAILED',
+    details: { kind: 'full' },
+    message: expect.stringContaining('the space reserved for deletions is used up'),
+  });
+  server.faults.serverBytesMax = Number.POSITIVE_INFINITY;
+  await settle(system.forget(counter, 'a'));
+  expect(await settle(system.peek(counter, 'a'))).toBeUndefined();
+});
+
 test('a singleton is taken over in a full account, and empties its inbox', async () => {
   const { clock, server, settle, start } = createDeployment();
   const first = await start([singleton(counter)]);
