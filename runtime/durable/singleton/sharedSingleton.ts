@@ -241,7 +241,8 @@ export class SharedSingleton implements ChildHandle {
       this.#monitor.ownershipChanged('acquired', 'lease');
       // The store logs a failed claim itself, and this loop retries while the lease is held.
       const claim = await storage.store.claim().catch(() => undefined);
-      if (claim !== undefined && this.#exitReason === undefined) reason = await this.#activate(storage, claim);
+      // If the lease was lost during the claim, there was no actor to abort, and nothing would end this activation.
+      if (claim?.isHeld && this.#exitReason === undefined) reason = await this.#activate(storage, claim);
     }
     this.#isRunning = false;
     const exit = this.#exitReason ?? reason;

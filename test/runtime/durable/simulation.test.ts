@@ -31,6 +31,7 @@ test.each([
   ['a deletion from a full store does not make a retry take effect again', 1_981],
   ['that also holds after the clock of the deleting process has jumped', 171],
   ['a deletion does not overtake the retry of a commit that a full store has delayed', 926],
+  ['a singleton whose lease expires during its claim runs again', 462],
 ])('%s', { tags: 'slow' }, (_, seed) => expectSafeRun(seed));
 
 test('a seed determines the whole run', async () => {
