@@ -32,6 +32,8 @@ export interface DataLossOptions extends Pick<WatermarksOptions, 'clock'> {
   readonly cluster: string;
   /** The definitions to consider. The default is all of them. */
   readonly actors?: readonly string[] | undefined;
+  /** The streams to consider. The default is all of them. */
+  readonly streams?: readonly string[];
   /** Whether the applications should continue without the lost data. */
   readonly accepts?: boolean;
   /** Whether to wait for the watermarks that running applications have only in memory, which may reveal further losses. */
@@ -51,7 +53,7 @@ export const affects = ({ actor, error }: DataLoss, address: ActorAddress): bool
 
 /** Returns the current losses. With `accepts`, it also resets their watermarks. */
 export const findDataLosses = async (options: DataLossOptions): Promise<readonly DataLoss[]> => {
-  const { broker, cluster, clock, actors, accepts } = options;
+  const { broker, cluster, clock, actors, streams, accepts } = options;
   if (options.waitsForWriters) await delay(clock, watermarkLagMs);
   const watermarksByActor = new Map(await loadAllWatermarks(broker, cluster, clock));
   const check = async (): Promise<readonly DataLoss[]> => {
@@ -59,7 +61,9 @@ export const findDataLosses = async (options: DataLossOptions): Promise<readonly
     for (const [actor, watermarks] of watermarksByActor)
       if (actors === undefined || actors.includes(actor) || actor === sharedStreamsOwner)
         found.push(...(await watermarks.findLosses()).map((error) => ({ actor, error })));
-    return found.filter((loss) => actors?.some((name) => affects(loss, { cluster, name })) ?? true);
+    return found
+      .filter((loss) => actors?.some((name) => affects(loss, { cluster, name })) ?? true)
+      .filter(({ error }) => streams?.includes(error.stream) ?? true);
   };
   if ((await check()).length === 0) return [];
   await adoptLoggedCheckpoints(options, watermarksByActor);
@@ -72,7 +76,7 @@ export const findDataLosses = async (options: DataLossOptions): Promise<readonly
     const sources = losses.filter((loss) => loss.actor === actor).map(({ error }) => error.source);
     await watermarksByActor.get(actor)?.reset(sources);
   }
-  if (actors !== undefined) await resetSharedStreamWatermarks(cluster, watermarksByActor, losses);
+  if (actors !== undefined) await resetSharedStreamWatermarks(options, watermarksByActor, losses);
   return losses;
 };
 
@@ -104,13 +108,13 @@ const adoptLoggedCheckpoints = async (
  * Subject-level watermarks remain, so each other definition refuses events until an operator accepts its data loss too.
  */
 const resetSharedStreamWatermarks = async (
-  cluster: string,
+  options: DataLossOptions,
   watermarksByActor: ReadonlyMap<string, Watermarks>,
   acceptedLosses: readonly DataLoss[],
 ) => {
   const sharedStreams = acceptedLosses.flatMap(({ actor, error }) => {
-    const streams = shardStreamConfigs({ cluster, name: actor }).map(({ name }) => name);
-    return streams.includes(error.source) ? streams : [];
+    const streams = shardStreamConfigs({ cluster: options.cluster, name: actor }).map(({ name }) => name);
+    return streams.includes(error.source) ? streams.filter((stream) => options.streams?.includes(stream) ?? true) : [];
   });
   if (sharedStreams.length === 0) return;
   for (const watermarks of watermarksByActor.values()) {

@@ -25,6 +25,7 @@ import { currentView } from './provenRead.ts';
 
 export class StorageLostError extends IsochronError {
   readonly source: string;
+  readonly stream: string;
   /** A description of the data loss, without the recovery advice. */
   readonly summary: string;
 
@@ -38,6 +39,7 @@ export class StorageLostError extends IsochronError {
       details: { stream, expected: expectedSeq, found: foundSeq ?? 0 },
     });
     this.source = source;
+    this.stream = stream;
     this.summary = `${location} ${damage}`;
   }
 }

@@ -65,14 +65,16 @@ export const acceptLosses = async (
     output.message(['Acknowledged data is missing:', ...dataLosses.map(formatDataLoss)].join('\n'));
     const risk = 'the affected actors would continue without the missing data';
     if (!(await confirmRisk(context, risk, 'Continue without this data?'))) return exitCodes.failure;
+    // A stream that was lost during the prompt needs its own confirmation, because it may still be restorable.
     dataLosses = await findDataLosses({
       ...options,
       actors: dataLosses.map((dataLoss) => dataLoss.actor),
+      streams: dataLosses.map((dataLoss) => dataLoss.error.stream),
       accepts: true,
     });
   }
   const acceptedDataLosses = dataLosses.map((dataLoss) => ({ actor: dataLoss.actor, ...dataLoss.error.details }));
-  const streamCount = new Set(dataLosses.map(({ error }) => error.details.stream)).size;
+  const streamCount = new Set(dataLosses.map(({ error }) => error.stream)).size;
   output.result({ accepted: acceptedDataLosses }, () =>
     dataLosses.length === 0
       ? `No lost data was found${actor === undefined ? '' : ` for '${actor}'`}.`

@@ -1,7 +1,7 @@
 /** An operator accepts a loss at a generated moment, while several processes keep sending events. */
 // @module-tag slow
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { acceptLosses } from '../../../cli/commands/actors/acceptLoss.ts';
 import { defineActor, keyed, singleton } from '../../../index.ts';
@@ -85,10 +85,19 @@ const loseStreams = async (story: Story, stallMs = 0) => {
   if (story.losesBucketLater) server.streams.delete('KV_isochron-local-actors');
 
   const target = { broker: connect(), cluster: 'local' };
-  const runCommand = async () => {
+  /** `lostAtPrompt` matches the streams that are deleted once the command has listed the losses. */
+  const runCommand = async (lostAtPrompt?: RegExp) => {
     const { context, messages, terminal } = commandContext({ globals: { yes: true } });
+    const printResult = vi.spyOn(context.output, 'result');
+    vi.spyOn(context.output, 'message').mockImplementation((message) => {
+      messages.push(message);
+      if (lostAtPrompt === undefined || !message.startsWith('Acknowledged data is missing')) return;
+      for (const name of server.streams.keys()) if (lostAtPrompt.test(name)) server.streams.delete(name);
+    });
     const exitCode = (await settle(acceptLosses({ ...context, clock }, target))) ?? 0;
-    return { exitCode, text: terminal.text() + messages.join('') };
+    const [{ accepted }] = printResult.mock.calls[0] as unknown as [{ accepted: { stream: string }[] }];
+    const listing = messages.find((message) => message.startsWith('Acknowledged data is missing'));
+    return { exitCode, text: terminal.text() + messages.join(''), accepted, listing };
   };
   const letWritersCatchUp = async () => {
     await settle(Promise.resolve(traffic));
@@ -130,6 +139,22 @@ test('the command claims only what it has observed, however late a writer saves'
       await expectActorsToWork();
     }),
     { numRuns: 100, examples: [savesAfterListing] },
+  ),
+);
+
+test('the command accepts only the losses that the operator was shown', { timeout: 300_000 }, () =>
+  fc.assert(
+    fc.asyncProperty(stories, fc.constantFrom(/-records-\d$/, /^(?!KV_)/), async (story, lostAtPrompt) => {
+      const { runCommand, letWritersCatchUp, expectActorsToWork, listLosses } = await loseStreams(story);
+      const { exitCode, accepted, listing } = await runCommand(lostAtPrompt);
+      for (const { stream } of accepted) expect(listing).toContain(`the stream ${stream} `);
+      expect(exitCode).toBe((await listLosses()).length === 0 ? 0 : 1);
+      await letWritersCatchUp();
+      expect((await runCommand()).exitCode).toBe(0);
+      await letWritersCatchUp();
+      await expectActorsToWork();
+    }),
+    { numRuns: 60 },
   ),
 );
 
