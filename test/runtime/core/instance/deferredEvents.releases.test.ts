@@ -27,6 +27,13 @@ const schemas = {
       .object({ cents: z.number().transform((euros) => euros * 100), note: z.string().optional() })
       .prefault({ cents: 5 }),
   }),
+  // Parsing the output again resets the price, and a third parse changes nothing.
+  'renames a field': idempotentSchema
+    .extend({ order: z.object({ euros: z.number() }).optional(), price: z.unknown().optional() })
+    .transform(({ order, price, ...event }) => ({
+      ...event,
+      price: { cents: price === undefined ? 500 : 100 * (order?.euros ?? 0) },
+    })),
 };
 type Schema = keyof typeof schemas;
 const schemaNames = Object.keys(schemas) as Schema[];
