@@ -9,7 +9,7 @@ import { exitAfterFailure } from './failureExit.ts';
 
 /** The failed systems whose `exited` promise the application never accessed. They make the process exit with code 1. */
 const unobservedFailures = new Set<ProcessLifetime>();
-/** Systems that are up. */
+/** Systems that are up, and that affect the process's exit. */
 const runningSystems = new Set<ProcessLifetime>();
 
 /** Sets the exit code to 1, unless the application has set its own. */
@@ -99,8 +99,15 @@ export class ProcessLifetime {
     this.#keepsProcessAlive = staysUp;
   }
 
-  /** Registers the system once it is up. */
+  /**
+   * Registers the system once it is up. One with a custom World is registered only when it must keep the process alive,
+   * because simulations abandon their crashed systems, which the registry would retain forever.
+   */
   markStarted(): void {
+    if (this.#treeName !== undefined || this.#keepsProcessAlive) this.#register();
+  }
+
+  #register(): void {
     if (!this.#hasExited) registerLifetime(runningSystems, this, 'beforeExit', onBeforeExit);
   }
 
@@ -112,6 +119,7 @@ export class ProcessLifetime {
     const trackingPromise = AwaitTrackingPromise.resolve(exited) as AwaitTrackingPromise<T>;
     trackingPromise.onAwaited = () => {
       this.#isAwaited = true;
+      this.#register();
     };
     return trackingPromise;
   }

@@ -140,3 +140,23 @@ test('a task that ignores its abort signal does not keep the process alive after
   );
   expect(end).toMatchObject({ code: 0, err: expect.stringContaining('local/one ignored the signal to stop') });
 });
+
+test('an abandoned system with a virtual World is garbage collected', async () => {
+  const { out } = await run(`(await import('node:v8')).setFlagsFromString('--expose-gc');
+    const collect = (await import('node:vm')).runInNewContext('gc');
+    const start = async () => new WeakRef(await open(setup({}).createMachine({}), {},
+      { world: createVirtualWorld().world, attributeErrors: false, metered: false }));
+    const system = await start();
+    await new Promise(setImmediate);
+    collect();
+    console.log(system.deref() === undefined);`);
+  expect(out).toBe('true\n');
+});
+
+test('a system with a virtual World keeps its process alive on request', async () => {
+  const start = (options: string) =>
+    `const system = await open(setup({}).createMachine({}), {}, { world: createVirtualWorld().world, ${options} });
+    setTimeout(() => process.exit(7), 200).unref();`;
+  const ends = await Promise.all([run(start('staysUp: true')), run(`${start('')} await system.exited;`)]);
+  expect(ends.map(({ code }) => code)).toEqual([7, 7]);
+});
