@@ -54,12 +54,16 @@ const fullEverywhere = async (validators: number) => {
   return cluster;
 };
 
-test.each([1, 2])('%i validators with full disks keep running, and one keeps the time', async (validators) => {
-  const cluster = await fullEverywhere(validators);
-  expect(cluster.failures).toEqual([]);
-  expect(cluster.nodes.filter((name) => !cluster.isSynchronized(name))).toEqual([]);
-  expect(cluster.nodes.filter((name) => cluster.facts(name).get(leaderFact)?.self)).toHaveLength(1);
-});
+test.each([1, 2])(
+  '%i validators with full disks keep running, and one keeps the time',
+  { tags: 'slow' },
+  async (validators) => {
+    const cluster = await fullEverywhere(validators);
+    expect(cluster.failures).toEqual([]);
+    expect(cluster.nodes.filter((name) => !cluster.isSynchronized(name))).toEqual([]);
+    expect(cluster.nodes.filter((name) => cluster.facts(name).get(leaderFact)?.self)).toHaveLength(1);
+  },
+);
 
 test('a validator with a full disk does not block a lower-priority one from leading', { tags: 'slow' }, async () => {
   const { cluster, said: logged } = await clusterWith('validator-2');

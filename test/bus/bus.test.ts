@@ -136,7 +136,7 @@ describe('the inbound queue', () => {
     expect([...handled, ...dropped].sort((a, b) => a - b)).toEqual(upTo(2_000));
   });
 
-  it('eventually handles every message, whatever the arrival pattern', () => {
+  it('eventually handles every message, whatever the arrival pattern', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.integer({ min: 0, max: 700 }), fc.boolean()), { minLength: 1, maxLength: 8 }),

@@ -19,7 +19,7 @@ test('values at the boundaries of each width are encoded like cbor-x encodes the
   expectSameBytes([Number.NaN, 1n, -(2n ** 70n), undefined, '😀', 'a\ud800', 'Ā', Buffer.from('bytes')]);
 });
 
-test('arbitrary plain data is encoded like cbor-x encodes it', () => {
+test('arbitrary plain data is encoded like cbor-x encodes it', { tags: 'slow' }, () => {
   const text = fc.string({ unit: 'binary', maxLength: 80 });
   const values = [text, fc.string(), fc.double(), fc.integer(), fc.boolean(), fc.uint8Array(), fc.constant(null)];
   fc.assert(fc.property(fc.anything({ key: text, values, withNullPrototype: true }), expectSameBytes), { seed: 1 });

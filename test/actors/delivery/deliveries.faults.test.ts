@@ -4,7 +4,9 @@ import { DeliveryCluster } from '../../support/delivery/deliveries.ts';
 
 const minuteMs = 60_000;
 
-test('a request made while the server or the validator is stalled succeeds once it resumes', async () => {
+test('a request made while the server or the validator is stalled succeeds once it resumes', {
+  tags: 'slow',
+}, async () => {
   const site = await DeliveryCluster.start();
   const { backup, clients, deliveries } = await site.holders(['alice', 'bob']);
   const { clock } = site.cluster;

@@ -34,7 +34,7 @@ const start = async (holders: number) => {
   return { ...validator, changing: tamperWith, dealer, desk, names, sizes };
 };
 
-test('a secret that needs several messages is stored only when its last part arrives', async () => {
+test('a secret that needs several messages is stored only when its last part arrives', { tags: 'slow' }, async () => {
   const { changing: tamperWith, clock, dealer, desk, names, sizes, tables } = await start(12);
   const secret = random.bytes(secretBytesMax);
   tamperWith((part) => {

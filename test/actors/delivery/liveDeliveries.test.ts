@@ -46,7 +46,9 @@ test('a share is delivered even while the supervisor of these actors is stopped'
   expect(await states()).toEqual({});
 });
 
-test('the actor of a finished delivery is removed, and those of unfinished ones return after a node restart', async () => {
+test('the actor of a finished delivery is removed, and those of unfinished ones return after a node restart', {
+  tags: 'slow',
+}, async () => {
   const { site, backup, client, bob, states } = await start();
   await site.settled(client.receive(backup, () => undefined));
   await site.cluster.clock.advance(3 * minuteMs);

@@ -88,22 +88,26 @@ describe('the service of a node', () => {
     }
   });
 
-  it.each(['validator-1', 'validator-2'])('keeps serving tokens while %s is stalled', async (silent) => {
-    const cluster = await started();
-    const device = createServiceMethods(served(cluster, 'device-1'));
-    const deviceMac = toHex(macOf(cluster, 'device-1'));
-    const keys = await settled(cluster, device.get_key_material({ deviceMac, epoch: 2 }));
-    cluster.clockOf(silent)?.stall(60_000);
-    // The server keeps routing requests to the stalled validator.
-    for (let options = 0; options < 20; options++) {
-      const beganMs = cluster.clock.now();
-      const { token } = await settled(cluster, device.issue_mat_token(keys));
-      expect(await settled(cluster, device.verify_mat_token({ token }))).toEqual({ valid: true, reason: 'ok' });
-      expect(cluster.clock.now() - beganMs).toBeLessThan(1_100);
-    }
-  });
+  it.each(['validator-1', 'validator-2'])(
+    'keeps serving tokens while %s is stalled',
+    { tags: 'slow' },
+    async (silent) => {
+      const cluster = await started();
+      const device = createServiceMethods(served(cluster, 'device-1'));
+      const deviceMac = toHex(macOf(cluster, 'device-1'));
+      const keys = await settled(cluster, device.get_key_material({ deviceMac, epoch: 2 }));
+      cluster.clockOf(silent)?.stall(60_000);
+      // The server keeps routing requests to the stalled validator.
+      for (let options = 0; options < 20; options++) {
+        const beganMs = cluster.clock.now();
+        const { token } = await settled(cluster, device.issue_mat_token(keys));
+        expect(await settled(cluster, device.verify_mat_token({ token }))).toEqual({ valid: true, reason: 'ok' });
+        expect(cluster.clock.now() - beganMs).toBeLessThan(1_100);
+      }
+    },
+  );
 
-  it('derives keys without a server for epochs that began during the outage', async () => {
+  it('derives keys without a server for epochs that began during the outage', { tags: 'slow' }, async () => {
     const cluster = await started();
     cluster.stopServer();
     await cluster.clock.advance(2 * epochMs);

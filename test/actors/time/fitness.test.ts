@@ -23,19 +23,23 @@ describe('a leader that cannot do its job', () => {
     ),
   };
 
-  test.each(Object.entries(faults))('steps down with %s, and returns after the repair', async (_name, inject) => {
-    const site = await Site.start();
-    const repair = await inject(site);
-    await site.advance(serviceDeadlineMs);
-    expect(site.leaders()).toEqual(['validator-1']);
-    expect(await site.newTokenVerdict()).toBe('ok');
-    const term = site.term('device-1');
-    await site.advance(10_000);
-    expect(site.term('device-1')).toBe(term);
-    await repair();
-    await site.advance(serviceDeadlineMs);
-    expect(site.leaders()).toEqual(['validator-2']);
-  });
+  test.each(Object.entries(faults))(
+    'steps down with %s, and returns after the repair',
+    { tags: 'slow' },
+    async (_name, inject) => {
+      const site = await Site.start();
+      const repair = await inject(site);
+      await site.advance(serviceDeadlineMs);
+      expect(site.leaders()).toEqual(['validator-1']);
+      expect(await site.newTokenVerdict()).toBe('ok');
+      const term = site.term('device-1');
+      await site.advance(10_000);
+      expect(site.term('device-1')).toBe(term);
+      await repair();
+      await site.advance(serviceDeadlineMs);
+      expect(site.leaders()).toEqual(['validator-2']);
+    },
+  );
 
   test('keeps leading if no other validator is fitter', async () => {
     const site = await Site.start();
@@ -113,7 +117,7 @@ describe('with one broken link', () => {
 describe('during holdover', () => {
   const actors = ['membership', 'presence', 'time', 'epoch', 'resync', 'identity', 'keyRotation'];
 
-  test.each(actors)("a crash of a device's %s leaves its keys published", async (actor) => {
+  test.each(actors)("a crash of a device's %s leaves its keys published", { tags: 'slow' }, async (actor) => {
     const site = await Site.start();
     for (const node of site.validators) site.cluster.crash(node);
     await site.advance(4_000);

@@ -234,7 +234,7 @@ describe('validators with threshold signing', () => {
     await expect(grant(cluster, first)).rejects.toMatchObject({ code: 'MAT_NOT_SIGNED' });
   });
 
-  test('sign again after their prepared nonces were lost', async () => {
+  test('sign again after their prepared nonces were lost', { tags: 'slow' }, async () => {
     const cluster = await startSimulatedCluster({ validators: 3 });
     await grant(cluster, first);
     for (const node of [first, second, third]) await settled(cluster, cluster.killActor(node, 'signer'));
@@ -242,7 +242,7 @@ describe('validators with threshold signing', () => {
     expect((await grant(cluster, first)).mat.issuers).toHaveLength(2);
   });
 
-  test('report a restarted signer as lacking nonces rather than as faulty', async () => {
+  test('report a restarted signer as lacking nonces rather than as faulty', { tags: 'slow' }, async () => {
     const warn = vi.fn();
     const cluster = await startSimulatedCluster({
       validators: 3,

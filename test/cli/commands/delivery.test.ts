@@ -73,7 +73,7 @@ test('a secret is written to a pipe without other output, and a failure leaves n
   expect(existsSync(join(dir, 'secret'))).toBe(false);
 });
 
-test('a share survives line wrapping, quoting and a signature in an email', async () => {
+test('a share survives line wrapping, quoting and a signature in an email', { tags: 'slow' }, async () => {
   const { act, save, shares } = await holders();
   const line = shareToText(shares[0]!);
   const folded = line.replace(/.{60}/g, '$&\r\n');
@@ -219,7 +219,7 @@ test.each<[string, (first: Share, second: Share) => string]>([
   ['lines of words', (first, second) => `${asWords(first)}\n${asWords(second)}`],
   ['paragraphs of words', (first, second) => `${asNumberedWords(first)}\r\n\r\n${asNumberedWords(second)}`],
   ['words and a line', (first, second) => `${asWords(first)}\n${shareToText(second)}`],
-])('two shares in one file are combined: %s', async (_, format) => {
+])('two shares in one file are combined: %s', { tags: 'slow' }, async (_, format) => {
   const { combine, dir, save, shares } = await holders();
   await combine([save('note', format(shares[0]!, shares[1]!))], 'secret');
   expect(readFileSync(join(dir, 'secret'), 'utf8')).toBe('the secret');

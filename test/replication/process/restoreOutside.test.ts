@@ -29,7 +29,9 @@ const edited = async () => {
   return { ...pair, site: pair.eu.site as FolderContext, atMs, before };
 };
 
-it('a folder is restored outside the share, from this disk and the server, and the share does not change', async () => {
+it('a folder is restored outside the share, from this disk and the server, and the share does not change', {
+  tags: 'slow',
+}, async () => {
   const { site, atMs, before, here } = await edited();
   const [to, now] = [join(temporaryDirectory(), 'trial'), treeOf(here)];
   const request = { path: '', atMs, to };
@@ -52,7 +54,7 @@ it('nothing outside the share is overwritten', async () => {
   expect(treeOf(to).small).toBe('mine');
 });
 
-it('the whole share is restored into a folder inside it', async () => {
+it('the whole share is restored into a folder inside it', { tags: 'slow' }, async () => {
   const { site, atMs } = await edited();
   const { restored } = await restoreVersions(site, { path: '', atMs, to: 'trial' }, context);
   expect(restored.toSorted()).toEqual(['trial/large', 'trial/small', 'trial/unchanged']);

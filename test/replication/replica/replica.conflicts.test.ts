@@ -64,7 +64,7 @@ it('the losing version stays as a conflict copy, even if the winner saves again'
   expect(readdirSync(join(there, 'letters'))).toEqual(['plan.txt']);
 });
 
-it('the winning version becomes a conflict copy if the loser saves over it', async () => {
+it('the winning version becomes a conflict copy if the loser saves over it', { tags: 'slow' }, async () => {
   const pair = resolvingPair();
   await editConcurrently(pair, 'plan.txt');
   write(pair.here, 'plan.txt', 'by eu, saved again');
@@ -160,7 +160,7 @@ it('a second conflict leaves the copies from the first in place', { tags: 'slow'
   expect(treeOf(pair.here)).toEqual(treeOf(pair.there));
 });
 
-it('a deletion does not beat an edit from a replica whose clock is hours behind', async () => {
+it('a deletion does not beat an edit from a replica whose clock is hours behind', { tags: 'slow' }, async () => {
   const { here, there, exchangeAll } = resolvingPair();
   write(here, 'plan', 'first');
   write(here, 'other', 'other');
@@ -175,7 +175,7 @@ it('a deletion does not beat an edit from a replica whose clock is hours behind'
   expect(treeOf(here)).toEqual({ other: 'other' });
 });
 
-it('concurrent commits to one branch create a conflict branch and no other conflicts', async () => {
+it('concurrent commits to one branch create a conflict branch and no other conflicts', { tags: 'slow' }, async () => {
   const pair = resolvingPair();
   const { eu, here, there, exchangeAll } = pair;
   for (const path of ['.git/refs/heads/feature/1.2', '.git/index', '.git/logs/refs/heads/main'])

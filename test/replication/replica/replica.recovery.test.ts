@@ -57,7 +57,7 @@ it('a server restored from a backup is repopulated, and no replica misses later 
   expect(warnings).toBe(1);
 });
 
-it('content that the server has lost is uploaded again by a replica that has it', async () => {
+it('content that the server has lost is uploaded again by a replica that has it', { tags: 'slow' }, async () => {
   const { meeting, here, there, eu, us } = createPair();
   writeFileSync(pathOf(here, 'small'), 'small '.repeat(1_000));
   writeFileSync(pathOf(here, 'large'), 'large '.repeat(pieceBytes / 4));

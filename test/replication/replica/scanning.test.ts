@@ -111,7 +111,9 @@ it('a continuously written log is synced as a consistent snapshot', { tags: 'slo
   expect(read(there, 'log')).toBe(read(here, 'log'));
 });
 
-it('an unreadable local file is not rescanned continuously while another replica changes it', async () => {
+it('an unreadable local file is not rescanned continuously while another replica changes it', {
+  tags: 'slow',
+}, async () => {
   const { here, there, eu, exchangeAll } = resolvingPair();
   write(here, 'plan', 'old');
   await exchangeAll();
@@ -345,6 +347,7 @@ const loseConnection = ({ site: { coordinator } }: Member): (() => void) => {
 
 it.each([1, 2, 3])(
   'commits packed after listing number %i of the pack directory are never missing on other replicas',
+  { tags: 'slow' },
   async (times) => {
     const { here, there, eu, us, exchangeAll } = createPair();
     write(here, '.git/packed-refs', 'first');
@@ -427,7 +430,9 @@ it('a branch deleted while offline remains on other replicas until HEAD has move
   expect(treeOf(there)).toEqual(treeOf(here));
 });
 
-it('a slow pack arrives before the objects that it replaces are deleted, and before its refs', async () => {
+it('a slow pack arrives before the objects that it replaces are deleted, and before its refs', {
+  tags: 'slow',
+}, async () => {
   const { here, there, us, exchangeAll } = createPair();
   write(here, '.git/packed-refs', 'first');
   write(here, '.git/objects/11/first');
@@ -483,7 +488,7 @@ it('a repository that is repacked twice before sending stays complete on other r
   expect(treeOf(there)).toEqual(treeOf(here));
 });
 
-it('a moved repository stays at its old path on other replicas while commits continue', async () => {
+it('a moved repository stays at its old path on other replicas while commits continue', { tags: 'slow' }, async () => {
   const { here, there, eu, exchangeAll } = createPair();
   write(here, 'old/.git/refs/heads/main');
   await exchangeAll();
@@ -504,7 +509,7 @@ it('a moved repository stays at its old path on other replicas while commits con
   expect(treeOf(there)).toEqual(treeOf(here));
 });
 
-it('a branch can replace a directory of branches', async () => {
+it('a branch can replace a directory of branches', { tags: 'slow' }, async () => {
   const { here, there, exchangeAll } = createPair();
   write(here, '.git/HEAD', 'next/one');
   write(here, '.git/refs/heads/next/one');
@@ -517,7 +522,7 @@ it('a branch can replace a directory of branches', async () => {
   expect(treeOf(there)).toEqual(treeOf(here));
 });
 
-it('while the server is unreachable, no ref points to missing objects', async () => {
+it('while the server is unreachable, no ref points to missing objects', { tags: 'slow' }, async () => {
   const { here, there, us, exchangeAll } = createPair();
   write(here, '.git/HEAD', 'first');
   write(here, '.git/objects/11/first');

@@ -208,7 +208,7 @@ test('a blob stored by version 0.1 without part hashes is loaded, and its succes
   expect(await loaded(share, hashOf(changed))).toBe(hashOf(changed));
 });
 
-test('blobs interoperate with the standard NATS object store client', async () => {
+test('blobs interoperate with the standard NATS object store client', { tags: 'slow' }, async () => {
   const { share, js } = await opened('objects');
   const [ours, theirs] = [createRandom().bytes(fileBytes), createRandom().bytes(fileBytes)];
   await share.storeBlob(hashOf(ours), ours);
@@ -218,7 +218,9 @@ test('blobs interoperate with the standard NATS object store client', async () =
   expect(await loaded(share, hashOf(theirs))).toBe(hashOf(theirs));
 });
 
-test('parts left by a killed upload are collected, unless the upload completes in the meantime', async () => {
+test('parts left by a killed upload are collected, unless the upload completes in the meantime', {
+  tags: 'slow',
+}, async () => {
   const { share, js } = await opened('killed');
   const content = createRandom().bytes(partBytes);
   const hash = hashOf(content);

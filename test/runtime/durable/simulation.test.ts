@@ -34,7 +34,7 @@ test.each([
   ['a singleton whose lease expires during its claim runs again', 462],
 ])('%s', { tags: 'slow' }, (_, seed) => expectSafeRun(seed));
 
-test('a seed determines the whole run', async () => {
+test('a seed determines the whole run', { tags: 'slow' }, async () => {
   const traceOf = async (): Promise<readonly string[]> => {
     const lines: string[] = [];
     await simulate(2, (line) => lines.push(line));

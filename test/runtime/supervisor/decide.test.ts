@@ -282,7 +282,7 @@ const same = (one: unknown, other: unknown): void => {
   if (!isDeepStrictEqual(one, other)) expect(one).toEqual(other);
 };
 
-test.each(strategies)('%s: decide agrees with a direct model of the OTP rules', (strategy) => {
+test.each(strategies)('%s: decide agrees with a direct model of the OTP rules', { tags: 'slow' }, (strategy) => {
   const fates = fc.array(fc.nat(1_000), { minLength: 29, maxLength: 29 });
   fc.assert(
     fc.property(

@@ -79,7 +79,9 @@ test('a validator that cannot open the deliveries yields to another, and can tak
   await until('the first one again', () => one.keeping.requireContext());
 });
 
-test('a validator refers callers to the former fixed primary until that has shared the disk key', async () => {
+test('a validator refers callers to the former fixed primary until that has shared the disk key', {
+  tags: 'slow',
+}, async () => {
   const one = await validator('validator-1', { validatorNames: [] });
   await one.keeping.requireContext();
   await one.keeping.handOver();

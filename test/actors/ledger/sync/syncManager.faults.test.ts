@@ -372,7 +372,7 @@ describe('fetched data', () => {
     expect([1, 5_000, 9_000].map((height) => headers.from(height).height(0))).toEqual([1, 5_000, 9_000]);
   });
 
-  test('a block that is lost while the node is running is fetched again', async () => {
+  test('a block that is lost while the node is running is fetched again', { tags: 'slow' }, async () => {
     const chain = new TestChain().extend(2_000);
     const before = await start(chain, { config: {} });
     await before.settle(2_000);
@@ -396,7 +396,7 @@ describe('fetched data', () => {
     expect(store.keys('ledger.blocks.')).not.toEqual([]);
   });
 
-  test('lost blocks are reported as pruned to peers until they have been fetched again', async () => {
+  test('lost blocks are reported as pruned to peers until they have been fetched again', { tags: 'slow' }, async () => {
     const chain = new TestChain().extend(2_000);
     const before = await start(chain, { config: {} });
     await before.settle(2_000);
@@ -409,7 +409,7 @@ describe('fetched data', () => {
     expect(store.keys('ledger.blocks.')).toEqual(keys);
   });
 
-  test('lost blocks that no peer has are pruned, and the sync continues', async () => {
+  test('lost blocks that no peer has are pruned, and the sync continues', { tags: 'slow' }, async () => {
     const chain = new TestChain().extend(2_000);
     const before = await start(chain, { config: {} });
     await before.settle(2_000);
@@ -483,7 +483,7 @@ describe('snapshots that are not delivered', () => {
     await other.settle(3_900);
   });
 
-  test('the sync falls back to blocks if no snapshot is delivered', async () => {
+  test('the sync falls back to blocks if no snapshot is delivered', { tags: 'slow' }, async () => {
     const away = withParts(old, () => ({ refused: 'pruned' }));
     const sync = await start(old, { config, peers: { a: away, b: away } });
     expect(await sync.settle(3_900)).toBeLessThan(5_000);
@@ -503,7 +503,9 @@ describe('snapshots that are not delivered', () => {
     expect(sync.network.asked.filter(({ question }) => question.want === 'chunk').length).toBeLessThan(40);
   });
 
-  test('chunks of an expired snapshot are reused for the next one where they are identical', async () => {
+  test('chunks of an expired snapshot are reused for the next one where they are identical', {
+    tags: 'slow',
+  }, async () => {
     const value = (height: number): Uint8Array => encodeDelta(new Map([[`k${height}`, new Uint8Array(50_000)]]));
     const chain = new TestChain().extend(200, value);
     let [chunks, bytes] = [0, 0];

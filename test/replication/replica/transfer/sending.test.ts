@@ -25,7 +25,7 @@ import { treeOf } from '../../../support/trees.ts';
 /** A clock with real elapsed time, but with the virtual date that the replicas and the server share. */
 const realTime = Object.assign(createClock(), { now: () => clock.now() });
 
-it('a large file is sent in time slices, and no piece is read or looked up twice', async () => {
+it('a large file is sent in time slices, and no piece is read or looked up twice', { tags: 'slow' }, async () => {
   const { here, there, eu, us } = createPair();
   const { signal } = new AbortController();
   const disk = new NodeDisk(here);
@@ -145,7 +145,7 @@ it('a local duplicate that disappears while being copied does not corrupt the do
   expect(treeOf(there).disk).toEqual(treeOf(here).disk);
 });
 
-it('a sparse file stays sparse on other replicas', async () => {
+it('a sparse file stays sparse on other replicas', { tags: 'slow' }, async () => {
   const { here, there, eu, us } = createPair();
   const large = pathOf(here, 'sparse');
   writeFileSync(large, 'begin');
@@ -155,20 +155,24 @@ it('a sparse file stays sparse on other replicas', async () => {
   expect(statSync(pathOf(there, 'sparse')).blocks * 512).toBeLessThan(pieceBytes / 8);
 });
 
-it.each([10_000, 2 * pieceBytes])('a file of %i bytes is not downloaded until the disk has space', async (size) => {
-  const { here, there, eu, us } = createPair();
-  const setFree = reportFreeBlocks();
-  writeFileSync(pathOf(here, 'film'), Buffer.alloc(size, 1));
-  const load = vi.spyOn(us.site.coordinator, 'loadBlob');
-  setFree(1);
-  await exchange(eu, us);
-  expect(us.site.replica.records.rejections.list(9)).toMatchObject([{ path: 'film', code: 'ENOSPC' }]);
-  // Only the piece list is downloaded.
-  expect(load).toHaveBeenCalledTimes(size > pieceBytes ? 1 : 0);
-  setFree(undefined);
-  await exchange(us);
-  expect(treeOf(there)).toEqual(treeOf(here));
-});
+it.each([10_000, 2 * pieceBytes])(
+  'a file of %i bytes is not downloaded until the disk has space',
+  { tags: 'slow' },
+  async (size) => {
+    const { here, there, eu, us } = createPair();
+    const setFree = reportFreeBlocks();
+    writeFileSync(pathOf(here, 'film'), Buffer.alloc(size, 1));
+    const load = vi.spyOn(us.site.coordinator, 'loadBlob');
+    setFree(1);
+    await exchange(eu, us);
+    expect(us.site.replica.records.rejections.list(9)).toMatchObject([{ path: 'film', code: 'ENOSPC' }]);
+    // Only the piece list is downloaded.
+    expect(load).toHaveBeenCalledTimes(size > pieceBytes ? 1 : 0);
+    setFree(undefined);
+    await exchange(us);
+    expect(treeOf(there)).toEqual(treeOf(here));
+  },
+);
 
 it.each([10_000, pieceBytes, pieceBytes + 1, 2 * pieceBytes])(
   'a file of %d bytes is fsynced before it is moved into place',

@@ -124,7 +124,7 @@ describe.each(storageKinds)('on %s', (kind) => {
     return { ...deployment, owner, system: caller.system };
   };
 
-  test('each path returns what was sent', async () => {
+  test('each path returns what was sent', { tags: 'slow' }, async () => {
     const { owner, system, settle, clock, connect } = await setUp();
     const sent = new Map<string, unknown>();
     const check = async (data: unknown): Promise<void> => {
