@@ -6,6 +6,7 @@
  * heartbeats. Each then takes the other for dead and claims its actors. Fencing keeps the data safe, but no event
  * is handled until one of them uses another server.
  */
+import { lossAgeMaxMs } from '../protocol/supervisor/problems.ts';
 import type { StorageFault, StorageHealthObserver } from '../runtime/world/world.ts';
 import type { Clock } from '../timing/clock.ts';
 
@@ -17,11 +18,6 @@ const streakGapMaxMs = 15_000;
 const streakMax = 2;
 /** A failed operation is retried within this time. An older failure belongs to work that has been abandoned. */
 const failureAgeMaxMs = 30_000;
-/**
- * Lost data is checked for again every few seconds. Its report must expire, because after a repair, the shard may go to
- * another process, and this one then never sees a successful check.
- */
-const lossAgeMaxMs = 10_000;
 
 export class StorageHealth implements StorageHealthObserver {
   readonly #clock: Clock;

@@ -5380,6 +5380,9 @@ components:
             - count
             - durationMs
             - detail
+        dataLoss:
+          description: Present while the child refuses events because acknowledged data is missing (docs/failures.md).
+          type: string
         killedBy:
           description: Who requested the kill, if the last exit was a deliberate kill.
           type: string
@@ -7034,6 +7037,11 @@ components:
               type: string
           required:
             - status
+        ignoredFields:
+          description: The edited fields that had no effect, such as `type` or those that `accepts` strips or derives.
+          type: array
+          items:
+            type: string
       required:
         - outcome
     ActorDiscardRequest:

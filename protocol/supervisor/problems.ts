@@ -26,12 +26,18 @@ const killReportWindowMs = 60_000;
 /** Exit reasons that are intentional and need no report. */
 const intentionalExits: readonly string[] = ['normal', 'shutdown'];
 
+/**
+ * Lost data is checked for again every few seconds. Its report must expire, because after a repair, the shard may go to
+ * another process, and this one then never sees a successful check.
+ */
+export const lossAgeMaxMs = 10_000;
+
 /** Matches the state that a supervised child shows while the events of some of its actors cannot be handled. */
 export const waitingStatusPattern = /events for \d+ wait: /;
 
 /** @param previousMailboxSize the mailbox size a minute ago, or undefined if it is unknown */
 export const actorProblemOf = (actor: TreeNode, previousMailboxSize?: number): ActorProblem | undefined => {
-  const { status, restarts, mailbox, oldestMs = 0, uptimeMs, lastExit, killedBy, crashLoop, state } = actor;
+  const { status, restarts, mailbox, oldestMs = 0, uptimeMs, lastExit, killedBy, crashLoop, dataLoss, state } = actor;
   const reasonSuffix = lastExit === undefined ? '' : `: ${lastExit.detail ?? lastExit.type}`;
   if (status === 'failed') return { rank: 4, text: `has failed and will not be restarted${reasonSuffix}` };
   if (crashLoop !== undefined) {
@@ -40,6 +46,7 @@ export const actorProblemOf = (actor: TreeNode, previousMailboxSize?: number): A
     return { rank: 4, text: `keeps crashing${keyText}, ${count} times so far: ${detail}`, sinceMs: durationMs };
   }
   if (status === 'restarting') return { rank: 4, text: `is down and restarting${reasonSuffix}` };
+  if (dataLoss !== undefined) return { rank: 3, text: `refuses events: ${dataLoss}` };
   if (waitingStatusPattern.test(state)) return { rank: 3, text: `is blocked: ${state}` };
   if (oldestMs > blockedAfterMs) return { rank: 3, text: `is blocked: ${queuedText(mailbox)}`, sinceMs: oldestMs };
   if (previousMailboxSize !== undefined && mailbox >= growingMailboxMin && mailbox > 2 * previousMailboxSize)

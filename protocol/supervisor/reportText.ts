@@ -31,10 +31,17 @@ interface ResendReply {
   readonly reason?: string | undefined;
   readonly report?: EventReport | undefined;
   readonly rerun?: Rerun | undefined;
+  readonly ignoredFields?: readonly string[] | undefined;
 }
 
 /** Describes what became of a resent dead letter. Releases up to 0.7 reply with only an outcome and a reason. */
-export const resendText = ({ outcome, reason, report, rerun }: ResendReply): string => {
+export const resendText = (reply: ResendReply): string => {
+  const names = reply.ignoredFields?.map((name) => `'${name}'`).join(', ');
+  // The note comes first, because the outcome can end with a stack trace, which is cut off.
+  return names === undefined ? outcomeText(reply) : `the edit of ${names} had no effect; ${outcomeText(reply)}`;
+};
+
+const outcomeText = ({ outcome, reason, report, rerun }: ResendReply): string => {
   if (outcome === 'unknown') return 'no process has responded yet';
   if (outcome === 'failed') return `it failed again, ${reason}${report?.error ? `: ${report.error}` : ''}`;
   if (rerun !== undefined) return rerunText(rerun, report);

@@ -107,6 +107,10 @@ const treeNodeFieldsSchema = z.object({
     })
     .optional()
     .describe('Present while the child keeps crashing (docs/health.md).'),
+  dataLoss: z
+    .string()
+    .optional()
+    .describe('Present while the child refuses events because acknowledged data is missing (docs/failures.md).'),
   killedBy: z.string().optional().describe('Who requested the kill, if the last exit was a deliberate kill.'),
   lastState: z
     .string()
@@ -257,6 +261,10 @@ const resendReplySchema = z.object({
   reason: z.string().optional().describe('Why the event failed.'),
   report: reportFieldSchema,
   rerun: rerunSchema.optional().describe('For a task or job that was started again: its result within `waitMs`.'),
+  ignoredFields: z
+    .array(z.string())
+    .optional()
+    .describe('The edited fields that had no effect, such as `type` or those that `accepts` strips or derives.'),
 });
 
 const explainReplySchema = z.object({

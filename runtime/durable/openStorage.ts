@@ -1,5 +1,6 @@
 /** Chooses the storage of durable actors from the World, and reports what happens to it in the log and the metrics. */
 import { errorText, IsochronError } from '../../protocol/errors.ts';
+import { lossAgeMaxMs } from '../../protocol/supervisor/problems.ts';
 import type { StorageObserver } from '../../storage/actorStorage.ts';
 import type { Broker } from '../../storage/broker.ts';
 import type { World } from '../world/world.ts';
@@ -21,16 +22,19 @@ export const withBroker = async <T>(world: World, open: (broker: Broker) => Prom
   return open(await openBroker(jetStream, clock)).catch((error: unknown) => Promise.reject(explainOpenFailure(error)));
 };
 
+type MonitorWorld = Pick<World, 'clock' | 'log' | 'metrics' | 'storageHealth'>;
+
 /** Counts every failure, but logs only the first one of an outage and the recovery. */
 export class StorageMonitor implements StorageObserver {
-  readonly #world: Pick<World, 'log' | 'metrics' | 'storageHealth'>;
+  readonly #world: MonitorWorld;
   readonly #childId: string;
   readonly #actorName: string;
   /** The last error of each operation that has not succeeded since. */
   readonly #failingOperations = new Map<string, unknown>();
   readonly #lostStreams = new Set<unknown>();
+  #lastLoss: { readonly message: string; readonly atMs: number } | undefined;
 
-  constructor(world: Pick<World, 'log' | 'metrics' | 'storageHealth'>, unit: string, actor: string) {
+  constructor(world: MonitorWorld, unit: string, actor: string) {
     world.storageHealth?.recovered(unit);
     this.#world = world;
     this.#childId = unit;
@@ -46,10 +50,17 @@ export class StorageMonitor implements StorageObserver {
       if (!this.#lostStreams.has(stream))
         log.error('storage_lost', { unit: this.#childId, stream: String(stream), error: error.message });
       this.#lostStreams.add(stream);
+      this.#lastLoss = { message: error.message, atMs: this.#world.clock.elapsed() };
     } else if (!this.#failingOperations.has(operation))
       log.warn('storage_failed', { unit: this.#childId, operation, error: errorText(error) });
     this.#failingOperations.set(operation, error);
     this.#world.storageHealth?.failed(this.#childId, { reason: errorText(error), isLoss });
+  }
+
+  /** Describes the acknowledged data that is currently missing, if any. */
+  get dataLoss(): string | undefined {
+    if (this.#lastLoss === undefined || this.#lostStreams.size === 0) return undefined;
+    return this.#world.clock.elapsed() - this.#lastLoss.atMs <= lossAgeMaxMs ? this.#lastLoss.message : undefined;
   }
 
   /** Returns why an operation is failing, if it is. */

@@ -125,6 +125,7 @@ export const toTreeNode = (state: ChildState, child: Child, nowMs: number): Tree
     ...(lastExit === undefined ? {} : { lastExit: { type: lastExit.type, detail: describeExit(lastExit) } }),
     ...(lastExit?.type === 'killed' && child.killedBy !== undefined && { killedBy: child.killedBy }),
     ...(state.wanted && describeLoop(child.crashSeries, nowMs)),
+    ...(view?.dataLoss !== undefined && { dataLoss: view.dataLoss }),
     ...(handle === undefined && describePendingRestart(child, lastExit)),
     ...(definition.kind === 'program' && definition.definition.hasKeys && { hasKeys: true }),
     ...(child.storageId !== undefined && { storageId: child.storageId }),

@@ -2,14 +2,17 @@
  * Serves `actor.resend`: resends a dead letter, and replies with what its event did. A task or job counts as handled as
  * soon as it has started again, so the reply also waits briefly for its result.
  */
+import { isDeepStrictEqual } from 'node:util';
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import type { EventReport, Rerun } from '../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
 import { pollUntil } from '../../timing/waiting.ts';
-import type { StoredDeadLetter } from '../core/messaging/deadLetterQueue.ts';
+import type { DeadLetterSource, StoredDeadLetter } from '../core/messaging/deadLetterQueue.ts';
 import { requestReport } from '../core/messaging/eventReports.ts';
+import { validateEvent } from '../core/messaging/validateEvent.ts';
 import { restartableTag } from '../durable/activation/deadLetters.ts';
+import { parseEditedEvent } from '../durable/editedEvent.ts';
 import { tokenOf } from '../durable/record.ts';
 import { DeadLetterQueue, LetterNotFoundError } from '../durable/requests.ts';
 import { withoutSecrets } from '../observability/log/redact.ts';
@@ -21,13 +24,16 @@ interface ResendRequest {
   readonly waitMs?: number | undefined;
 }
 
+/** The fields to replace in an event. */
+export type EventEdits = Readonly<Record<string, unknown>>;
+
 const pollIntervalMs = 25;
 
 /** @throws an error with the code `NOT_FOUND` */
 export const resendAsOperator = async (
   tree: RunningTree,
   { id, letter: number, waitMs = 0 }: ResendRequest,
-  mend: (event: AnyEventObject) => AnyEventObject,
+  editsOf: (event: AnyEventObject) => EventEdits,
 ) => {
   const { letters, definition } = tree.deadLettersOf(id);
   const letter = await letters.find(number);
@@ -35,13 +41,15 @@ export const resendAsOperator = async (
   const queue = new DeadLetterQueue(() => tree.deadLettersOf(id));
   const isJob = letter.reason === 'failed';
   const after = waitMs > 0 && (isJob || letter.isInternal) ? await findLastNumber(queue, letter) : undefined;
-  const event = mend(letter.event);
+  const edits = editsOf(letter.event);
+  const event = withEdits(letter.event, edits);
+  const ignoredFields = findIgnoredFields(definition, letter, edits);
   let report: EventReport | undefined;
   const release = requestReport(event, (received) => {
     report = received;
   });
   const outcome = await queue.resend(number, () => event).finally(release);
-  const reply = { ...outcome, ...(report && { report }) };
+  const reply = { ...outcome, ...(report && { report }), ...(ignoredFields.length > 0 && { ignoredFields }) };
   if (outcome.outcome !== 'handled' || !(isJob || report?.effect === 'rerun')) return reply;
   if (after === undefined) return { ...reply, rerun: stillRunning };
   const findResult = async () => (await findFailure(queue, letter, after)) ?? findCompletion(tree, id, letter, report);
@@ -53,6 +61,33 @@ export const resendAsOperator = async (
 };
 
 const stillRunning: Rerun = { status: 'running' };
+
+const withEdits = (event: AnyEventObject, edits: EventEdits): AnyEventObject => ({
+  ...event,
+  ...edits,
+  type: event.type,
+});
+
+/** Returns the edited fields that do not change what the handler receives, such as a misspelt one that is stripped. */
+const findIgnoredFields = (
+  definition: DeadLetterSource['definition'],
+  { event, isInternal }: StoredDeadLetter,
+  edits: EventEdits,
+): readonly string[] => {
+  const editedFields = Object.keys(edits).filter((name) => !isDeepStrictEqual(edits[name], event[name]));
+  const parseWith = (fields: readonly string[]): AnyEventObject | undefined => {
+    const edited = withEdits(event, Object.fromEntries(fields.map((name) => [name, edits[name]])));
+    // The resend itself reports an invalid edit.
+    return isInternal ? parseEditedEvent(definition, event, edited, () => {}) : validateEvent(definition, edited);
+  };
+  const parsed = editedFields.length === 0 ? undefined : parseWith(editedFields);
+  if (parsed === undefined) return [];
+  return editedFields.filter(
+    (name) =>
+      !isDeepStrictEqual(parsed[name], edits[name]) &&
+      isDeepStrictEqual(parsed, parseWith(editedFields.filter((other) => other !== name))),
+  );
+};
 
 /** Returns the number of the newest dead letter of the same actor. */
 const findLastNumber = async (queue: DeadLetterQueue, { key, number }: StoredDeadLetter): Promise<number> => {

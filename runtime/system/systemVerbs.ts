@@ -36,7 +36,7 @@ import type { Destination } from '../supervisor/destination.ts';
 import { RunningSupervisor } from '../supervisor/supervisor.ts';
 import { supervisorMachine } from '../supervisor/views.ts';
 import type { Log, World } from '../world/world.ts';
-import { resendAsOperator } from './operatorResend.ts';
+import { type EventEdits, resendAsOperator } from './operatorResend.ts';
 import { sendAsOperator } from './operatorSend.ts';
 import { withExitStack, withNewestStacks } from './operatorStacks.ts';
 import type { RunningTree } from './runningTree.ts';
@@ -103,11 +103,7 @@ export const serveSystemMethods = (
     },
     'actor.letters': ({ payload }) => listDeadLetters(tree, payload),
     'actor.resend': ({ payload: { event = {}, ...request } }) =>
-      resendAsOperator(tree, request, (original) => ({
-        ...original,
-        ...(applyOperatorEdits(original, event) as object),
-        type: original.type,
-      })),
+      resendAsOperator(tree, request, (original) => applyOperatorEdits(original, event) as EventEdits),
     'actor.discard': async ({ payload: { id, letter: letterNumber } }) => {
       if (await new DeadLetterQueue(() => tree.deadLettersOf(id)).remove(letterNumber)) return { done: true };
       throw new LetterNotFoundError(id, letterNumber);

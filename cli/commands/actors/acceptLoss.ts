@@ -4,13 +4,13 @@ import { findCluster } from '../../../cluster/findCluster.ts';
 import { findNodeDir } from '../../../cluster/status/localNode.ts';
 import { rejectApplication, targetOf } from '../../../cluster/target.ts';
 import { clusterOf } from '../../../runtime/durable/admin/stores.ts';
-import { withoutNamespace } from '../../../storage/distributed/layout.ts';
 import {
   type DataLoss,
   type DataLossOptions,
   findDataLosses,
   sharedStreamsOwner,
 } from '../../../storage/distributed/losses.ts';
+import { loadAllWatermarks } from '../../../storage/distributed/watermarks.ts';
 import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
 import { retry } from '../../../storage/retry.ts';
@@ -37,17 +37,17 @@ const locationOfTarget = async (context: Context): Promise<string> => {
 const findRemainingLosses = (options: DataLossOptions): Promise<readonly DataLoss[]> =>
   retry(() => findDataLosses(options), { clock: options.clock, withinMs: leaderElectionTimeoutMs });
 
-/** Names the definitions that do have losses, and returns whether one differs from `actor` only in its namespace. */
+/** Names the definitions that do have losses, and returns whether `actor` may be a misspelling of one of them. */
 const warnAboutOtherLosses = async ({ output }: Context, options: DataLossOptions, actor: string): Promise<boolean> => {
   const dataLosses = await findDataLosses({ ...options, actors: undefined });
   const names = [...new Set(dataLosses.map((dataLoss) => dataLoss.actor))].filter(
     (name) => name !== sharedStreamsOwner,
   );
-  if (names.length > 0)
-    output.warn(
-      `data is missing for ${names.map((name) => `'${name}'`).join(', ')}. To accept that, use the name as shown`,
-    );
-  return names.some((name) => withoutNamespace(name) === withoutNamespace(actor));
+  if (names.length === 0) return false;
+  output.warn(
+    `data is missing for ${names.map((name) => `'${name}'`).join(', ')}. To accept that, use the name as shown`,
+  );
+  return !(await loadAllWatermarks(options.broker, options.cluster, options.clock)).has(actor);
 };
 
 /** Lists the losses on a connected server, accepts them after confirmation, and checks that none remains. */

@@ -38,6 +38,8 @@ export interface ChildView {
   readonly pid: number | null;
   /** An alternative display name for the child. */
   readonly label?: string | undefined;
+  /** Describes the missing data, while the child refuses events because of it. */
+  readonly dataLoss?: string | undefined;
 }
 
 /** The error text for reading the state of a child that does not run a machine. */

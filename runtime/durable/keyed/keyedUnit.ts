@@ -278,7 +278,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
       unreadableReasons[0] === undefined
         ? text
         : `${text}; ${waitingStatusText(unreadableReasons.length, unreadableReasons[0])}`;
-    return { state: this.#waitMonitor.describe(state), mailbox: 0, isolation: 'inline', pid: null };
+    const { dataLoss } = this.#monitor;
+    return { state: this.#waitMonitor.describe(state), mailbox: 0, isolation: 'inline', pid: null, dataLoss };
   }
 
   /** Sends an event, and resolves with true once it has been handled and the resulting state is committed. */

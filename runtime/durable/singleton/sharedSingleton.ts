@@ -219,6 +219,7 @@ export class SharedSingleton implements ChildHandle {
       mailbox: 0,
       isolation: this.#settings.limits.isolation,
       pid: null,
+      dataLoss: this.#monitor.dataLoss,
     };
   }
 

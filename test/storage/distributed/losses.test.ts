@@ -5,6 +5,7 @@ import { expect, test, vi } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { acceptLosses } from '../../../cli/commands/actors/acceptLoss.ts';
 import { defineActor, keyed, singleton } from '../../../index.ts';
+import { problemsOf } from '../../../protocol/supervisor/problems.ts';
 import { findDataLosses } from '../../../storage/distributed/losses.ts';
 import { commandContext } from '../../support/commandContext.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
@@ -108,7 +109,9 @@ const loseStreams = async (story: Story, stallMs = 0) => {
     for (const { stop } of processes) await stop();
   };
   const listLosses = () => settle(findDataLosses({ ...target, clock }));
-  return { runCommand, letWritersCatchUp, expectActorsToWork, listLosses };
+  const listProblems = () =>
+    problemsOf(processes.map(({ system }) => system.tree())).flatMap(({ text, isFailure }) => (isFailure ? text : []));
+  return { runCommand, letWritersCatchUp, expectActorsToWork, listLosses, listProblems };
 };
 
 test('accepting a loss once lets every actor work, however recent its last write is', { timeout: 300_000 }, () =>
@@ -120,6 +123,23 @@ test('accepting a loss once lets every actor work, however recent its last write
       await expectActorsToWork();
     }),
     { numRuns: 100 },
+  ),
+);
+
+test('a loss is a problem for `status` until it is accepted', { timeout: 300_000 }, () =>
+  fc.assert(
+    fc.asyncProperty(stories, async (story) => {
+      const { runCommand, letWritersCatchUp, listLosses, listProblems } = await loseStreams(story);
+      for (let period = 0; period < 2; period++) {
+        await letWritersCatchUp();
+        for (const { actor } of await listLosses())
+          expect(listProblems()).toContainEqual(expect.stringMatching(`/${actor} refuses events: .*accept-loss`));
+      }
+      expect((await runCommand()).exitCode).toBe(0);
+      await letWritersCatchUp();
+      expect(listProblems()).toEqual([]);
+    }),
+    { numRuns: 60 },
   ),
 );
 
@@ -162,19 +182,20 @@ test('no spelling of a definition hides the loss that blocks it', { timeout: 300
   fc.assert(
     fc.asyncProperty(
       fc.constantFrom(undefined, 'shop'),
-      fc.constantFrom('counter', 'shop=counter', 'other=counter', 'countr'),
+      fc.constantFrom('counter', 'shop=counter', 'other=counter', 'countr', 'shop', 'other'),
       fc.boolean(),
       async (namespace, typedName, isKeyed) => {
         const { clock, connect, server, settle, start } = createDeployment();
         server.shardCount = 1;
         const { system, stop } = await start(
-          [isKeyed ? keyed(counter) : singleton(counter)],
+          [isKeyed ? keyed(counter) : singleton(counter), singleton(other)],
           namespace === undefined ? {} : { namespace },
         );
         await settle(Promise.resolve((isKeyed ? system.actor(counter, 'a') : system.actor(counter)).send(add)));
+        await settle(Promise.resolve(system.actor(other).send(add)));
         await clock.advance(noticeMs);
         await stop();
-        for (const name of server.streams.keys()) if (!name.startsWith('KV_')) server.streams.delete(name);
+        for (const name of server.streams.keys()) if (!/^KV_|other$/.test(name)) server.streams.delete(name);
 
         const target = { broker: connect(), cluster: 'local' };
         const { context, messages } = commandContext({ globals: { yes: true } });
@@ -183,10 +204,10 @@ test('no spelling of a definition hides the loss that blocks it', { timeout: 300
         const isBlocked = (await settle(findDataLosses({ ...target, clock }))).length > 0;
         expect(isBlocked).toBe(typedName !== storedName);
         if (isBlocked) expect(messages.join('')).toContain(`'${storedName}'`);
-        // Any other name may be a healthy definition, for which there is nothing to do.
-        expect(exitCode).toBe(isBlocked && typedName.endsWith('counter') ? 1 : 0);
+        const isHealthyDefinition = namespace === undefined && typedName === 'other';
+        expect(exitCode).toBe(isBlocked && !isHealthyDefinition ? 1 : 0);
       },
     ),
-    { numRuns: 40 },
+    { numRuns: 60 },
   ),
 );
