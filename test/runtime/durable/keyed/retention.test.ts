@@ -1,4 +1,4 @@
-/** A changed `keepMs` applies to the actors that have already finished. */
+/** When finished actors expire, after a change of `keepMs` or a jump of the clock. */
 import { describe, expect, test, vi } from 'vitest';
 import { createMachine } from 'xstate';
 import { defineActor, keyed } from '../../../../index.ts';
@@ -32,6 +32,21 @@ describe.each(storageKinds)('on %s', { tags: 'slow' }, (kind) => {
     };
     expect([await countLater(), await countLater()]).toEqual(expected);
   });
+});
+
+test.each([-1, 1])('an actor that finishes just after a clock jump of %i hours expires on time', async (hours) => {
+  const { start, settle, clock } = createDeployment('a local store');
+  const process = await start([keyed(order, { keepMs: 5_000, idleMs: 500 })]);
+  const { system } = process;
+  // The actor must be active during the jump.
+  await settle(system.actor(order, 'a').snapshot());
+  process.clock.step(hours * 3_600_000);
+  await settle(system.actor(order, 'a').send({ type: 'end' }));
+  const countAfter = async (delayMs: number): Promise<number> => {
+    await clock.advance(delayMs);
+    return (await settle(system.keys(order, { status: 'done' }))).total;
+  };
+  expect([await countAfter(4_000), await countAfter(2_000)]).toEqual([1, 0]);
 });
 
 test.each([
