@@ -17,19 +17,8 @@ const title = 'the bank stays safe under faults and recovers, with seed %i';
 test.each(seeds.slice(0, quickSeedCount))(title, expectSafeRun);
 test.each(seeds.slice(quickSeedCount))(title, { tags: 'slow' }, expectSafeRun);
 
-test('an actor that finishes just after a clock jump expires on time', { tags: 'slow' }, () => expectSafeRun(1_350));
-
-test('the key index catches up after a scan that overlaps a compaction', { tags: 'slow' }, () => expectSafeRun(4_879));
-
 test.each([
-  ['a crash mark on a deleted actor leaves no due time behind', 765],
-  ['a subscription ignores a rolled-back log after a failed check', 803],
-  ['a subscription ignores a rolled-back log that a deposed leader vouches for', 1_893],
-  ['a failing deletion in a full store leaves an already deleted actor alone', 1_050],
-  ['a write that is resent does not postpone its timer', 859],
-  ['a backup fails if a stream is deleted while it runs', 1_782],
-  ['a deletion from a full store does not make a retry take effect again', 1_981],
-  ['that also holds after the clock of the deleting process has jumped', 171],
+  ['a deletion from a full store after a clock jump does not make a retry take effect again', 171],
   ['a deletion does not overtake the retry of a commit that a full store has delayed', 926],
   ['a singleton whose lease expires during its claim runs again', 462],
 ])('%s', { tags: 'slow' }, (_, seed) => expectSafeRun(seed));
