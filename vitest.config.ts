@@ -15,8 +15,8 @@ import { slowTag, tierOptions } from './test/support/runner/tiers.ts';
 const root = import.meta.dirname;
 
 const unitTimeoutMs = 30_000;
-/** The longest integration tests take half a minute, and must still pass on a machine ten times slower. */
-const integrationTimeoutMs = 300_000;
+/** The longest integration and slow tests take half a minute, and must still pass on a machine ten times slower. */
+const slowTimeoutMs = 300_000;
 const longTimeoutMs = 10_800_000;
 /** Vitest's default of one second is too short to wait for a process. */
 const pollTimeoutMs = 40_000;
@@ -49,7 +49,10 @@ class LongestFirst extends BaseSequencer {
 
 export default defineConfig(async ({ mode }) => {
   // `npm test` downloads a missing nats-server at this point, so that the test reporter can explain a failed download.
-  const tags = [slowTag, ...(await prerequisiteTags({ mayDownloadServer: mode === 'quick' }))];
+  const tags = [
+    { ...slowTag, timeout: slowTimeoutMs },
+    ...(await prerequisiteTags({ mayDownloadServer: mode === 'quick' })),
+  ];
   const tier = tierOptions(mode, root);
   const project = (name: string, include: string, timeoutMs: number, options: object) => ({
     plugins: [embedScripts(), distModes.includes(mode) && productFromBuild()],
@@ -85,7 +88,7 @@ export default defineConfig(async ({ mode }) => {
           execArgv: ['--max-semi-space-size=64'],
           alias,
         }),
-        project('integration', 'test/**/*.integration.test.ts', integrationTimeoutMs, {
+        project('integration', 'test/**/*.integration.test.ts', slowTimeoutMs, {
           ...tier,
           ...integrationWorkerOptions,
           // Limit concurrent tests, because their processes could starve other tests of CPU and trip leases or
