@@ -156,7 +156,7 @@ test('an abandoned system with a virtual World is garbage collected', async () =
 test('a system with a virtual World keeps its process alive on request', async () => {
   const start = (options: string) =>
     `const system = await open(setup({}).createMachine({}), {}, { world: createVirtualWorld().world, ${options} });
-    setTimeout(() => process.exit(7), 200).unref();`;
+    process.once('beforeExit', () => setTimeout(() => process.exit(7)).unref());`;
   const ends = await Promise.all([run(start('staysUp: true')), run(`${start('')} await system.exited;`)]);
   expect(ends.map(({ code }) => code)).toEqual([7, 7]);
 });
