@@ -27,7 +27,8 @@ export const parseEditedEvent = (
   onInvalid: (error: unknown) => void,
 ): AnyEventObject | undefined => {
   if (isDeepStrictEqual(original, edited)) return edited;
-  const parsedOriginal = validateEvent(definition, original);
+  // Without the copy, a schema that converts its input in place would seem to retain every value.
+  const parsedOriginal = validateEvent(definition, structuredClone(original));
   const acceptsOriginal = parsedOriginal !== undefined && retainsValues(original, parsedOriginal);
   // The schema need not describe the events of tasks and timers.
   if (!acceptsOriginal && definition.defers?.includes(edited.type) !== true) return edited;

@@ -76,7 +76,8 @@ const findIgnoredFields = (
 ): readonly string[] => {
   const editedFields = Object.keys(edits).filter((name) => !isDeepStrictEqual(edits[name], event[name]));
   const parseWith = (fields: readonly string[]): AnyEventObject | undefined => {
-    const edited = withEdits(event, Object.fromEntries(fields.map((name) => [name, edits[name]])));
+    // The event is copied, because a schema may convert it in place.
+    const edited = structuredClone(withEdits(event, Object.fromEntries(fields.map((name) => [name, edits[name]]))));
     // The resend itself reports an invalid edit.
     return isInternal ? parseEditedEvent(definition, event, edited, () => {}) : validateEvent(definition, edited);
   };

@@ -10,12 +10,22 @@ import { resendText } from '../../../protocol/supervisor/reportText.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
 import { connectOperator } from '../../support/runtime/operator.ts';
 
-const stripping = z.object({ type: z.string(), amount: z.number().default(1), fee: z.number().optional() });
+const stripping = z.object({
+  type: z.string(),
+  amount: z.number().default(1),
+  fee: z.number().optional(),
+  price: z.custom<{ cents: number }>(),
+});
 const schemas = {
   none: undefined,
   loose: stripping.loose(),
   stripping,
   deriving: stripping.transform((event) => ({ ...event, fee: event.amount / 10 })),
+  // Some validators convert their input in place.
+  mutating: stripping.transform((event) => {
+    if (event.type === 'pay') event.price.cents *= 100;
+    return event;
+  }),
 };
 
 const stories = fc.record({
@@ -57,21 +67,30 @@ test('a resend names the edited fields that had no effect', { timeout: 300_000 }
       const { start, settle, clock } = createDeployment('a local store');
       const { system, hub, stop } = await start([isKeyed ? keyed(order) : singleton(order)]);
       const ref = isKeyed ? system.actor(order, 'a') : system.actor(order);
-      await settle(Promise.resolve(ref.send({ type: 'pay', amount: 5 })));
-      if (isDeferred) await settle(Promise.resolve(ref.send({ type: 'open' })));
+      await settle(Promise.resolve(ref.send({ type: 'pay', amount: 5, price: { cents: 2 } })));
+      if (isDeferred) await settle(Promise.resolve(ref.send({ type: 'open', price: { cents: 0 } })));
       await clock.advance(4_000);
       isBroken = false;
 
       const letter = (await settle(system.deadLettersOf(order).list())).letters[0]!;
+      const storedEvent = structuredClone(letter.event);
       const request = { id: 'one/order', letter: letter.number, event: edit };
       const reply = await settle(askVerb(connectOperator(hub, clock), 'one', 'actor.resend', request));
+      await stop();
+      // A deferred event is stored in parsed form, so its edit is refused if the schema would convert it again.
+      if (schema === 'mutating' && isDeferred && reply.reason === 'invalid') {
+        expect(received).toEqual([]);
+        return;
+      }
       expect(reply.outcome).toBe('handled');
       expect(received).toHaveLength(1);
+      // The first delivery may already have converted the stored event, so only the resend's conversions count.
+      const storedCents = (storedEvent as AnyEventObject).price.cents;
+      expect(received[0]!.price.cents).toBe(schema === 'mutating' && !isDeferred ? 100 * storedCents : storedCents);
       const edits = Object.entries(edit).filter(([name, value]) => (letter.event as AnyEventObject)[name] !== value);
       const lostFields = edits.filter(([name, value]) => received[0]![name] !== value).map(([name]) => name);
       expect(reply.ignoredFields ?? []).toEqual(lostFields);
       for (const name of lostFields) expect(resendText(reply)).toContain(`'${name}'`);
-      await stop();
     }),
     { numRuns: 150 },
   ),
