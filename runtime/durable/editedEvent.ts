@@ -9,7 +9,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { AnyEventObject } from 'xstate';
 import type { AnyDefinition } from '../core/definition/define.ts';
 import { exposeCaller } from '../core/messaging/caller.ts';
-import { validateEvent } from '../core/messaging/validateEvent.ts';
+import { validateCopy } from '../core/messaging/validateEvent.ts';
 
 const notEditableMessage =
   'this deferred event cannot be edited, because it is stored in parsed form and `accepts` would transform it again; ' +
@@ -27,17 +27,16 @@ export const parseEditedEvent = (
   onInvalid: (error: unknown) => void,
 ): AnyEventObject | undefined => {
   if (isDeepStrictEqual(original, edited)) return edited;
-  // Without the copy, a schema that converts its input in place would seem to retain every value.
-  const parsedOriginal = validateEvent(definition, structuredClone(original));
+  const parsedOriginal = validateCopy(definition, original);
   const acceptsOriginal = parsedOriginal !== undefined && retainsValues(original, parsedOriginal);
   // The schema need not describe the events of tasks and timers.
   if (!acceptsOriginal && definition.defers?.includes(edited.type) !== true) return edited;
 
-  const validated = validateEvent(definition, edited, undefined, { invalid: onInvalid });
+  const validated = validateCopy(definition, edited, undefined, { invalid: onInvalid });
   if (validated === undefined) return undefined;
   const parsed = exposeCaller(validated);
   // A later release may reject the original, so the edit is tested too.
-  const parsedAgain = validateEvent(definition, parsed);
+  const parsedAgain = validateCopy(definition, parsed);
   const transformsOriginal = parsedOriginal !== undefined && !acceptsOriginal;
   if (transformsOriginal || parsedAgain === undefined || !retainsValues(parsed, parsedAgain)) {
     onInvalid(new TypeError(notEditableMessage));

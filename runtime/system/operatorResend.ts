@@ -10,7 +10,7 @@ import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
 import { pollUntil } from '../../timing/waiting.ts';
 import type { DeadLetterSource, StoredDeadLetter } from '../core/messaging/deadLetterQueue.ts';
 import { requestReport } from '../core/messaging/eventReports.ts';
-import { validateEvent } from '../core/messaging/validateEvent.ts';
+import { validateCopy } from '../core/messaging/validateEvent.ts';
 import { restartableTag } from '../durable/activation/deadLetters.ts';
 import { parseEditedEvent } from '../durable/editedEvent.ts';
 import { tokenOf } from '../durable/record.ts';
@@ -76,10 +76,9 @@ const findIgnoredFields = (
 ): readonly string[] => {
   const editedFields = Object.keys(edits).filter((name) => !isDeepStrictEqual(edits[name], event[name]));
   const parseWith = (fields: readonly string[]): AnyEventObject | undefined => {
-    // The event is copied, because a schema may convert it in place.
-    const edited = structuredClone(withEdits(event, Object.fromEntries(fields.map((name) => [name, edits[name]]))));
+    const edited = withEdits(event, Object.fromEntries(fields.map((name) => [name, edits[name]])));
     // The resend itself reports an invalid edit.
-    return isInternal ? parseEditedEvent(definition, event, edited, () => {}) : validateEvent(definition, edited);
+    return isInternal ? parseEditedEvent(definition, event, edited, () => {}) : validateCopy(definition, edited);
   };
   const parsed = editedFields.length === 0 ? undefined : parseWith(editedFields);
   if (parsed === undefined) return [];

@@ -27,10 +27,11 @@ import type { EventPreview } from '../machine/preview.ts';
 import type { MachineView } from '../machine/view.ts';
 import { awaitSelection, type Selection } from '../machine/xstatePrivate.ts';
 import { exposeCaller } from '../messaging/caller.ts';
+import { copyEvent } from '../messaging/copyEvent.ts';
 import type { EventOutcome } from '../messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../messaging/deadLetters.ts';
 import { type ReportListener, reportListenerOf } from '../messaging/eventReports.ts';
-import { isScheduled, markScheduled, validateEvent } from '../messaging/validateEvent.ts';
+import { isScheduled, markScheduled, validateCopy, validateEvent } from '../messaging/validateEvent.ts';
 import type { Observer, RuntimeWorld } from '../runtimeWorld.ts';
 import { hasActiveSchedules } from '../schedules/pending.ts';
 import { ScheduleRunner } from '../schedules.ts';
@@ -193,14 +194,14 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     while (this.#phase === 'resumeFailed')
       this.#restartMachine(() => this.#stateSaver?.loadInitialState(this.persist()));
     if (this.#phase === 'unrestorable') this.#restartMachine(() => void this.#stateSaver?.reject(this.#restoreError));
-    if (!this.#storesDeadLetters) this.#replayDeferred();
+    if (!this.storesDeadLetters) this.#replayDeferred();
     if (!this.#isOpen) return;
     const { world } = this.#parts;
     if (world !== undefined && hasSubscriptions(this.definition))
       this.guard(() => new Subscriptions(this, { ...this.#parts, world }).start());
     // The due schedules and deferred events of a keyed actor or singleton are left to `fireOverdue`, so that their
     // failure is not mistaken for a failed start.
-    if (!this.#mustCatchUp && !this.#storesDeadLetters) this.#sendScheduledEvents(0);
+    if (!this.#mustCatchUp && !this.storesDeadLetters) this.#sendScheduledEvents(0);
     if (this.#isOpen) this.#hooks.started();
   }
 
@@ -340,7 +341,9 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     const delivery = createDelivery(options, listener);
     const wasOpen = this.#isOpen;
     this.#delivery = delivery;
-    const outcome = options.isResent ? this.#redeliver(event, delivery) : this.#deliver(event, undefined, delivery);
+    const outcome = options.isResent
+      ? this.#redeliver(copyEvent(event), delivery)
+      : this.#deliver(event, undefined, delivery);
     this.#delivery = undefined;
     const exitReason = this.#exitReason;
     if (wasOpen && exitReason !== undefined && isAbnormal(exitReason) && !delivery.isApplied)
@@ -353,7 +356,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   #deliver(rawEvent: AnyEventObject, activity?: AnyActorRef, delivery?: Delivery): EventOutcome {
     this.catchUp(rawEvent);
     if (!this.#isOpen) return 'stopped';
-    const event = validateEvent(this.definition, rawEvent, this.#environment.log, delivery?.listener);
+    const validate = this.storesDeadLetters && activity === undefined ? validateCopy : validateEvent;
+    const event = validate(this.definition, rawEvent, this.#environment.log, delivery?.listener);
     if (event !== undefined)
       return this.#isTaskRetryRequest(event)
         ? this.#redeliver(event, delivery)
@@ -363,7 +367,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   }
 
   /** Whether this is a keyed actor or a singleton, whose dead letters are stored and are marked when resent. */
-  get #storesDeadLetters(): boolean {
+  get storesDeadLetters(): boolean {
     return this.#environment.transaction !== undefined;
   }
 
@@ -372,7 +376,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
    * without a persistent dead-letter queue need this check, because they receive resent events through `deliver`.
    */
   #isTaskRetryRequest(event: AnyEventObject): boolean {
-    if (!this.isSaved || this.#storesDeadLetters || !String(event.type).startsWith('xstate.error.')) return false;
+    if (!this.isSaved || this.storesDeadLetters || !String(event.type).startsWith('xstate.error.')) return false;
     return 'rerun' in (this.#planRedelivery(event) ?? {});
   }
 
@@ -409,7 +413,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   #planRedelivery(event: AnyEventObject): Repair | undefined {
     let repair: Repair | undefined;
     this.guard(() => {
-      const matchesById = !this.#storesDeadLetters;
+      const matchesById = !this.storesDeadLetters;
       repair = this.#parts.engine.planRepair(event, matchesById, this.definition.restore?.idempotent);
     });
     return repair;
@@ -873,7 +877,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     if (this.#delivery !== undefined) Object.assign(this.#delivery, { isApplied: true, listener: undefined });
     this.#hooks.applied?.();
     this.#replay = createDelivery({ eventId, needsTransition, isResent: false, wantsReport: false });
-    this.#runDispatch(event, undefined, this.#replay);
+    this.#runDispatch(this.storesDeadLetters ? copyEvent(event) : event, undefined, this.#replay);
     this.#replay = undefined;
   }
 

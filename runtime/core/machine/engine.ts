@@ -30,6 +30,7 @@ import { type AnyDefinition, placeholdersOf } from '../definition/define.ts';
 import { hasEventType, isMachine } from '../definition/machineNames.ts';
 import { brandPlaceholder, placeholderKind } from '../definition/placeholder.ts';
 import type { Scope } from '../instance/scope.ts';
+import { copyEvent } from '../messaging/copyEvent.ts';
 import type { DispatchCause } from '../state/crashRecovery.ts';
 import { applyRepair, planRepair, type Repair } from '../state/failedTasks.ts';
 import { MachineState } from '../state/machineState.ts';
@@ -77,6 +78,8 @@ export interface EngineHost {
   readonly isObserved: boolean;
   /** Whether the state is saved after each dispatch. */
   readonly isSaved: boolean;
+  /** Whether an event that crashes the machine is stored as a dead letter. */
+  readonly storesDeadLetters: boolean;
   readonly isDispatching: boolean;
   readonly effects: Effects;
   /** Tracks the running effects. */
@@ -453,7 +456,8 @@ const withEventReporting = (machine: AnyStateMachine): AnyStateMachine =>
     transition: {
       value: (snapshot: Snapshot<unknown>, event: AnyEventObject, scope: TransitionScope) => {
         const host = requireHost(scope.system);
-        host.currentEvent = event;
+        // The machine gets a task's original output, because it may compare that with its context by identity.
+        host.currentEvent = host.storesDeadLetters && event.output !== undefined ? copyEvent(event) : event;
         board.setCurrentEvent(event.type);
         const nextSnapshot = host.isObserved
           ? observedTransition(machine, snapshot, event, scope)

@@ -5,6 +5,7 @@ import { isPromiseLike } from '../../../timing/promises.ts';
 import type { Log } from '../../world/world.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import { callerOf, hideCaller, withCaller } from './caller.ts';
+import { copyEvent } from './copyEvent.ts';
 import { validateBySchema } from './userVerbs.ts';
 
 const scheduledEvents = new WeakSet<AnyEventObject>();
@@ -51,3 +52,7 @@ export const validateEvent = (
     return undefined;
   }
 };
+
+/** Like `validateEvent`, but neither the schema nor a user of the result can change the original event. */
+export const validateCopy: typeof validateEvent = (definition, event, log, listener) =>
+  validateEvent(definition, isScheduled(event) ? markScheduled(copyEvent(event)) : copyEvent(event), log, listener);

@@ -8,6 +8,7 @@ import type { WireOutcome, WireView } from '../../../protocol/keyed/messages.ts'
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { RequestOutcome } from '../../core/definition/replies.ts';
 import { NotOperableError } from '../../core/errors.ts';
+import { copyEvent } from '../../core/messaging/copyEvent.ts';
 import type { KeyedActorTarget } from '../../core/messaging/keyedActors.ts';
 import { validateBySchema } from '../../core/messaging/userVerbs.ts';
 import { encodeValue } from '../../core/state/values.ts';
@@ -40,7 +41,7 @@ export const checkExternalEvent = async (
   } catch (cause) {
     throw new BadRequestError('event', errorText(cause), cause);
   }
-  await validateBySchema(accepts, event);
+  await validateBySchema(accepts, accepts && copyEvent(event));
 };
 
 /**

@@ -73,7 +73,6 @@ test('a resend names the edited fields that had no effect', { timeout: 300_000 }
       isBroken = false;
 
       const letter = (await settle(system.deadLettersOf(order).list())).letters[0]!;
-      const storedEvent = structuredClone(letter.event);
       const request = { id: 'one/order', letter: letter.number, event: edit };
       const reply = await settle(askVerb(connectOperator(hub, clock), 'one', 'actor.resend', request));
       await stop();
@@ -84,9 +83,7 @@ test('a resend names the edited fields that had no effect', { timeout: 300_000 }
       }
       expect(reply.outcome).toBe('handled');
       expect(received).toHaveLength(1);
-      // The first delivery may already have converted the stored event, so only the resend's conversions count.
-      const storedCents = (storedEvent as AnyEventObject).price.cents;
-      expect(received[0]!.price.cents).toBe(schema === 'mutating' && !isDeferred ? 100 * storedCents : storedCents);
+      expect(received[0]!.price.cents).toBe(schema === 'mutating' ? 200 : 2);
       const edits = Object.entries(edit).filter(([name, value]) => (letter.event as AnyEventObject)[name] !== value);
       const lostFields = edits.filter(([name, value]) => received[0]![name] !== value).map(([name]) => name);
       expect(reply.ignoredFields ?? []).toEqual(lostFields);

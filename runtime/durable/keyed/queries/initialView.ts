@@ -8,7 +8,7 @@ import { withBoundEffects } from '../../../core/machine/engine.ts';
 import type { MachineView } from '../../../core/machine/view.ts';
 import { getInitialSnapshot } from '../../../core/machine/xstate.ts';
 import { isEventHandled } from '../../../core/machine/xstatePrivate.ts';
-import { validateEvent } from '../../../core/messaging/validateEvent.ts';
+import { validateCopy } from '../../../core/messaging/validateEvent.ts';
 import { silentLog } from '../../../observability/log/log.ts';
 import type { World } from '../../../world/world.ts';
 
@@ -35,7 +35,7 @@ export const findRejectionAtStart = (
   world: World,
   rawEvent: AnyEventObject,
 ): EventReport | undefined => {
-  const event = validateEvent(definition, rawEvent, silentLog);
+  const event = validateCopy(definition, rawEvent, silentLog);
   if (event === undefined) return { effect: 'failed', reason: 'invalid' };
   if (definition.defers?.includes(event.type)) return undefined;
   const snapshot = initialViewOf(definition, key, world) as AnyMachineSnapshot | undefined;

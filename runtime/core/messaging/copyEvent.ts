@@ -1,0 +1,25 @@
+/**
+ * Protects an event that may be stored or delivered again. A schema or a handler can change its event in place before it
+ * throws, and the dead letter would otherwise hold the changed event.
+ */
+import type { AnyEventObject } from 'xstate';
+import { deepCopy } from '../machine/deepCopy.ts';
+import { isPlainObject, isStorable } from '../state/values.ts';
+import { callerOf, hideCaller, withCaller } from './caller.ts';
+
+/**
+ * Returns a deep copy of an event, with its caller hidden. A field that cannot be stored, such as a client or a stream,
+ * stays shared.
+ */
+export const copyEvent = (event: AnyEventObject): AnyEventObject => {
+  if (!isPlainObject(event)) return hideCaller(event);
+  const copy = { ...event };
+  let copies: Map<unknown, unknown> | undefined;
+  for (const name of Object.keys(copy)) {
+    const value: unknown = copy[name];
+    if (typeof value !== 'object' || value === null || !isStorable(value)) continue;
+    copies ??= new Map();
+    copy[name] = deepCopy(value, copies);
+  }
+  return hideCaller(withCaller(copy, callerOf(event)));
+};

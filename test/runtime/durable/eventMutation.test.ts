@@ -1,0 +1,134 @@
+/** A schema or a handler changes an event in place. The dead letter and every later attempt still get the sent event. */
+// @module-tag slow
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { type AnyEventObject, createMachine, fromPromise } from 'xstate';
+import { z } from 'zod';
+import { askVerb } from '../../../bus/askVerb.ts';
+import { defineActor, keyed, singleton } from '../../../index.ts';
+import { checkExternalEvent } from '../../../runtime/durable/external/externalRequest.ts';
+import { createDeployment, storageKinds } from '../../support/durable/deployment.ts';
+import { connectOperator } from '../../support/runtime/operator.ts';
+
+const schemas = {
+  none: undefined,
+  passing: z.custom<AnyEventObject>(),
+  converting: z.custom<AnyEventObject>().transform((event) => {
+    if (event.type === 'pay') event.price.amount *= 100;
+    return event;
+  }),
+};
+
+const stories = fc.record({
+  storage: fc.constantFrom(...storageKinds),
+  schema: fc.constantFrom(...(Object.keys(schemas) as (keyof typeof schemas)[])),
+  isKeyed: fc.boolean(),
+  isDeferred: fc.boolean(),
+  isHandlerMutating: fc.boolean(),
+  route: fc.constantFrom('send', 'request', 'gateway', 'operator'),
+  failedResends: fc.nat(2),
+});
+
+const createPayment = () => ({ type: 'pay', price: { amount: 2 }, items: ['tea', 'milk'], note: 'gift' });
+
+test('an event is handled as it was sent, however often it has failed', () =>
+  fc.assert(
+    fc.asyncProperty(
+      stories,
+      async ({ storage, schema, isKeyed, isDeferred, isHandlerMutating, route, failedResends }) => {
+        const received: AnyEventObject[] = [];
+        let isBroken = true;
+        const book = ({ event }: { event: AnyEventObject }) => {
+          received.push(structuredClone(event));
+          if (!isBroken) return;
+          if (isHandlerMutating) event.note = event.items.shift();
+          throw new Error('a bug');
+        };
+        const machine = createMachine({
+          initial: isDeferred ? 'closed' : 'open',
+          states: { closed: { on: { open: 'open' } }, open: { on: { pay: { actions: book } } } },
+        });
+        const accepts = schemas[schema];
+        const order = defineActor({
+          name: 'order',
+          machine,
+          ...(accepts && { accepts }),
+          defers: ['pay'],
+          operable: ['pay'],
+          durable: { version: 1 },
+        });
+        const { start, settle, clock } = createDeployment(storage);
+        const children = [isKeyed ? keyed(order) : singleton(order)];
+        const { system, hub, stop } = await start(children);
+        const ref = isKeyed ? system.actor(order, 'a') : system.actor(order);
+        const payment = createPayment();
+        // Both gateways check an event in this way before they send it.
+        if (route === 'gateway') await checkExternalEvent(order, payment);
+        const send = () => {
+          if (route === 'send' || (route !== 'operator' && !isKeyed)) return ref.send(payment);
+          if (route !== 'operator') return ref.request(payment);
+          const request = { id: 'one/order', event: payment, ...(isKeyed && { key: 'a' }) };
+          return askVerb(connectOperator(hub, clock), 'one', 'actor.send', request);
+        };
+        await settle(Promise.allSettled([send()]));
+        if (isDeferred) await settle(Promise.resolve(ref.send({ type: 'open' })));
+
+        // On a broker, the letter is resent by a process that may not own the actor.
+        const resender = storage === 'a broker' ? await start(children, { name: 'two' }) : undefined;
+        const letters = (resender?.system ?? system).deadLettersOf(order);
+        for (let resends = 0; resends <= failedResends; resends++) {
+          await clock.advance(10_000);
+          isBroken = resends < failedResends;
+          const [letter] = (await settle(letters.list())).letters;
+          const { outcome } = await settle(letters.resend(letter!.number));
+          expect(outcome).toBe(isBroken ? 'failed' : 'handled');
+        }
+        await resender?.stop();
+        await stop();
+
+        expect(payment).toEqual(createPayment());
+        expect(received.length).toBeGreaterThan(failedResends + 1);
+        const price = { amount: schema === 'converting' ? 200 : 2 };
+        for (const event of received) expect(event).toEqual({ ...createPayment(), price });
+      },
+    ),
+    { numRuns: 200 },
+  ));
+
+test("the dead letter of a task's result holds the output that the task returned", () =>
+  fc.assert(
+    fc.asyncProperty(stories, async ({ storage, isKeyed, failedResends }) => {
+      const received: string[][] = [];
+      let isBroken = true;
+      const pack = ({ event }: { event: AnyEventObject }) => {
+        received.push([...event.output.items]);
+        if (isBroken) throw new Error(`a bug with ${event.output.items.shift()}`);
+      };
+      const machine = createMachine({
+        initial: 'idle',
+        states: {
+          idle: { on: { pay: 'loading' } },
+          loading: {
+            invoke: { src: fromPromise(async () => createPayment()), onDone: { target: 'packed', actions: pack } },
+          },
+          packed: {},
+        },
+      });
+      const order = defineActor({ name: 'order', machine, durable: { version: 1 } });
+      const { start, settle, clock } = createDeployment(storage);
+      const { system, stop } = await start([isKeyed ? keyed(order) : singleton(order)]);
+      await settle((isKeyed ? system.actor(order, 'a') : system.actor(order)).send({ type: 'pay' }));
+
+      const letters = system.deadLettersOf(order);
+      for (let resends = 0; resends <= failedResends; resends++) {
+        await clock.advance(10_000);
+        isBroken = resends < failedResends;
+        const [letter] = (await settle(letters.list())).letters;
+        await settle(letters.resend(letter!.number));
+      }
+      await stop();
+
+      expect(received).toEqual(Array.from({ length: failedResends + 2 }, () => createPayment().items));
+    }),
+    { numRuns: 30 },
+  ));
