@@ -2,7 +2,7 @@
 import { askVerb } from '../bus/askVerb.ts';
 import type { Connection } from '../cluster/actorRouting.ts';
 import { commandText } from '../cluster/commandText.ts';
-import { errorText } from '../protocol/errors.ts';
+import { errorText, IsochronError } from '../protocol/errors.ts';
 import type { TreeNode } from '../protocol/supervisor/verbs.ts';
 import { formatCount } from './render/text.ts';
 
@@ -14,6 +14,8 @@ export interface StuckActors {
   readonly deadLetters: number | null;
   /** Why a count is missing. */
   readonly error?: string;
+  /** Whether a count is missing because acknowledged data has been lost. */
+  readonly hasLostData?: true;
 }
 
 /** The timeout is long because a process reads all its records to answer its first query. */
@@ -39,7 +41,8 @@ const queryCounts = async ({ bus }: Pick<Connection, 'bus'>, { id, hasKeys }: Tr
     );
     return { id, unreadable: statuses?.unreadable ?? null, deadLetters };
   } catch (error) {
-    return { id, unreadable: null, deadLetters, error: errorText(error) };
+    const hasLostData = error instanceof IsochronError && error.code === 'STORAGE_LOST';
+    return { id, unreadable: null, deadLetters, error: errorText(error), ...(hasLostData && { hasLostData }) };
   }
 };
 
@@ -66,10 +69,10 @@ export const unreadableText = ({ id, unreadable: unreadableCount }: StuckActors)
     : [];
 };
 
-export const deadLettersText = ({ id, deadLetters, error }: StuckActors): readonly string[] => {
+export const deadLettersText = ({ id, deadLetters, error, hasLostData }: StuckActors): readonly string[] => {
   const command = commandText(['dead-letters', id, '--kept']);
   return [
     ...(deadLetters ? [`${id}: ${formatCount(deadLetters, 'dead letter')}; list them with: ${command}`] : []),
-    ...(error === undefined ? [] : [`${id}: its stuck actors could not be counted: ${error}`]),
+    ...(error === undefined || hasLostData ? [] : [`${id}: its stuck actors could not be counted: ${error}`]),
   ];
 };

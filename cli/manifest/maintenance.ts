@@ -152,7 +152,11 @@ export const maintenanceCommands = [
     json: '{accepted: [{actor, stream, expected, found}]}',
     args: [
       { name: 'server', summary: `${serverOrDirectory} (default: the current target)`, value: text('url', 'file') },
-      { name: 'actor', summary: 'only this definition, as NAME or NAMESPACE=NAME', value: text('name') },
+      {
+        name: 'actor',
+        summary: 'only this definition, as NAME, or as NAMESPACE=NAME if it has a namespace',
+        value: text('name'),
+      },
     ],
     examples: {
       'isochron accept-loss nats://127.0.0.1:4222': 'list the lost streams and ask for confirmation',

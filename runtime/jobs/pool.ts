@@ -138,7 +138,8 @@ export class JobPool implements ChildHandle, WorkerHooks {
   view(): ChildView {
     const { waiting, running } = this.status();
     const { isolation, workers } = this.#options;
-    return { state: `${running} of ${workers} busy`, mailbox: waiting, isolation, pid: null };
+    const dataLoss = this.#durableJobs?.view().dataLoss;
+    return { state: `${running} of ${workers} busy`, mailbox: waiting, isolation, pid: null, dataLoss };
   }
 
   status(): PoolStatus {

@@ -137,9 +137,15 @@ const checkActors = async (context: Context, connection: OperatorConnection, tre
   const actors = connection.isApplication ? await countStuckActors(connection, trees) : [];
   const problems: string[] = [];
   const warnings: string[] = [];
-  for (const { actor, text, isFailure } of problemsOf(trees)) {
+  const treeProblems = problemsOf(trees);
+  for (const { actor, text, isFailure } of treeProblems) {
     const command = commandOn(context, connection, inspectCommandOf(actor));
     (isFailure ? problems : warnings).push(`${withoutStackTrace(text)}; see the details with: ${command}`);
+  }
+  // A count can find a loss several seconds before the application reports it.
+  for (const { id, error, hasLostData } of actors) {
+    const isReported = treeProblems.some(({ actor }) => actor.id === id && actor.dataLoss !== undefined);
+    if (hasLostData && !isReported) problems.push(`${id} has lost data: ${error}`);
   }
   return {
     actors,

@@ -4,11 +4,13 @@ import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { acceptLosses } from '../../../cli/commands/actors/acceptLoss.ts';
-import { defineActor, keyed, singleton } from '../../../index.ts';
+import { countStuckActors } from '../../../cli/stuckActors.ts';
+import { defineActor, defineJob, jobs, keyed, singleton } from '../../../index.ts';
 import { problemsOf } from '../../../protocol/supervisor/problems.ts';
 import { findDataLosses } from '../../../storage/distributed/losses.ts';
 import { commandContext } from '../../support/commandContext.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
+import { connectOperator } from '../../support/runtime/operator.ts';
 
 const counter = defineActor({
   name: 'counter',
@@ -211,3 +213,21 @@ test('no spelling of a definition hides the loss that blocks it', { timeout: 300
     { numRuns: 60 },
   ),
 );
+
+test('a pool that has lost its durable jobs is a problem for `status`', async () => {
+  const { clock, server, settle, start } = createDeployment();
+  const echo = defineJob({ name: 'echo', run: (input: number) => input });
+  const { system, hub, stop } = await start([jobs(echo, { isolation: 'inline', keepMs: 3_600_000 })]);
+  await settle(system.pool(echo).run(1, { id: 'first' }));
+  await clock.advance(2 * noticeMs);
+  for (const name of server.streams.keys()) if (/-(log|records)-\d$/.test(name)) server.streams.delete(name);
+
+  // The command's own count can see the loss before the application has reported it.
+  const counts = await settle(countStuckActors({ bus: connectOperator(hub, clock) }, [system.tree()]));
+  expect(counts).toEqual([expect.objectContaining({ id: 'one/echo', hasLostData: true })]);
+  await clock.advance(noticeMs);
+  expect(problemsOf([system.tree()])).toEqual([
+    expect.objectContaining({ isFailure: true, text: expect.stringMatching('/echo refuses events: .*accept-loss') }),
+  ]);
+  await stop();
+});
