@@ -3,6 +3,7 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { RequestError, RequestOptions, RequestOutcome } from '../core/definition/replies.ts';
+import { deepCopy } from '../core/machine/deepCopy.ts';
 import { type MachineView, publicView } from '../core/machine/view.ts';
 import { exposeCaller } from '../core/messaging/caller.ts';
 import type {
@@ -192,7 +193,7 @@ export class DeadLetterQueue {
     const actors = this.#getSource();
     const { letters, definition } = actors;
     // The event is copied, because `mend` may change it in place.
-    const original = letter.isInternal === true ? structuredClone(letter.event) : undefined;
+    const original = letter.isInternal === true ? (deepCopy(letter.event) as AnyEventObject) : undefined;
     const edited = mend(letter.event);
     checkEvent(edited);
     const listener = reportListenerOf(edited);

@@ -8,6 +8,7 @@ import { errorText } from '../../protocol/errors.ts';
 import type { EventReport, Rerun } from '../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
 import { pollUntil } from '../../timing/waiting.ts';
+import { callerOf, withCaller } from '../core/messaging/caller.ts';
 import type { DeadLetterSource, StoredDeadLetter } from '../core/messaging/deadLetterQueue.ts';
 import { requestReport } from '../core/messaging/eventReports.ts';
 import { validateCopy } from '../core/messaging/validateEvent.ts';
@@ -62,11 +63,8 @@ export const resendAsOperator = async (
 
 const stillRunning: Rerun = { status: 'running' };
 
-const withEdits = (event: AnyEventObject, edits: EventEdits): AnyEventObject => ({
-  ...event,
-  ...edits,
-  type: event.type,
-});
+const withEdits = (event: AnyEventObject, edits: EventEdits): AnyEventObject =>
+  withCaller({ ...event, ...edits, type: event.type }, callerOf(event));
 
 /** Returns the edited fields that do not change what the handler receives, such as a misspelt one that is stripped. */
 const findIgnoredFields = (

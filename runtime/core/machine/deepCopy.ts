@@ -13,7 +13,8 @@ export const deepCopy = (value: unknown, copies = new Map<unknown, unknown>()): 
   if (Array.isArray(value)) {
     const copy: unknown[] = cacheCopy([]);
     for (const item of value) copy.push(deepCopy(item, copies));
-    return copy;
+    shareOtherProperties(value, copy);
+    return Object.setPrototypeOf(copy, Object.getPrototypeOf(value) as object | null);
   }
   if (value instanceof Map) {
     const copy = cacheCopy(new Map<unknown, unknown>());
@@ -37,7 +38,16 @@ export const deepCopy = (value: unknown, copies = new Map<unknown, unknown>()): 
       configurable: true,
     });
   }
+  shareOtherProperties(value, copy);
   return copy;
+};
+
+/** Adds the properties that are not plain data, such as symbols and the `groups` of a regular expression's match. */
+const shareOtherProperties = (source: object, copy: object): void => {
+  for (const key of Reflect.ownKeys(source)) {
+    const descriptor = Object.hasOwn(copy, key) ? undefined : Object.getOwnPropertyDescriptor(source, key);
+    if (descriptor !== undefined) Object.defineProperty(copy, key, descriptor);
+  }
 };
 
 /** Copies any typed array. `Buffer` overrides `slice` with a version that does not copy. */

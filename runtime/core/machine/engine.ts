@@ -30,7 +30,8 @@ import { type AnyDefinition, placeholdersOf } from '../definition/define.ts';
 import { hasEventType, isMachine } from '../definition/machineNames.ts';
 import { brandPlaceholder, placeholderKind } from '../definition/placeholder.ts';
 import type { Scope } from '../instance/scope.ts';
-import { copyEvent } from '../messaging/copyEvent.ts';
+import { copyEvent, prepareReset } from '../messaging/copyEvent.ts';
+import { isScheduled } from '../messaging/validateEvent.ts';
 import type { DispatchCause } from '../state/crashRecovery.ts';
 import { applyRepair, planRepair, type Repair } from '../state/failedTasks.ts';
 import { MachineState } from '../state/machineState.ts';
@@ -190,7 +191,12 @@ export class Engine {
     if (this.#pausedEvents !== undefined) this.#pausedEvents.push(relayArgs);
     else if (!this.#host.isDispatching) this.#host.guard(() => this.#onInterceptedEvent(...relayArgs));
     else {
-      this.cause ??= { source, target, event };
+      this.cause ??= {
+        source,
+        target,
+        event,
+        resetEvent: isTimerEvent(...relayArgs) ? prepareReset(event) : undefined,
+      };
       if (source === target && isOrphanedTimer(target, event)) this.#host.onOrphanedTimer(event);
       this.#relay?.(source, target, event);
     }
@@ -383,6 +389,10 @@ export class Engine {
 
 /** How often a postponed step checks whether the engine is still paused. */
 const pausedPollMs = 100;
+
+/** Whether an event that starts a dispatch comes from a schedule, or from a timer of the receiving machine. */
+const isTimerEvent = (...[source, target, event]: Parameters<Relay>): boolean =>
+  source === target ? isMachine(logicOf(target)) : isScheduled(event);
 
 const isOrphanedTimer = (target: AnyActorRef, { type }: AnyEventObject): boolean => {
   if (!type.startsWith(afterEventPrefix)) return false;

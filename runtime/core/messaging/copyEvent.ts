@@ -23,3 +23,15 @@ export const copyEvent = (event: AnyEventObject): AnyEventObject => {
   }
   return hideCaller(withCaller(copy, callerOf(event)));
 };
+
+/**
+ * Returns a function that resets an event's fields to their current values. Unlike a copy, this suits a timer's event,
+ * which the runtime and the machine may both recognise by identity.
+ */
+export const prepareReset = (event: AnyEventObject): (() => void) => {
+  const copy = copyEvent(event);
+  return () => {
+    for (const name of Object.keys(event)) if (!Object.hasOwn(copy, name)) Reflect.deleteProperty(event, name);
+    for (const name of Object.keys(copy)) Reflect.set(event, name, copy[name]);
+  };
+};

@@ -18,6 +18,8 @@ export interface DispatchCause {
   readonly target: AnyActorRef;
   readonly event?: AnyEventObject;
   readonly step?: 'interrupt' | 'restart';
+  /** Undoes the changes that a handler has made to a timer's event. */
+  readonly resetEvent?: (() => void) | undefined;
 }
 
 export interface Crash {
@@ -60,6 +62,7 @@ export const planCrashRecovery = (
   { idempotent = [], attempts = defaultTaskAttempts, backoff }: RestoreOptions = {},
 ): CrashRecoveryPlan | undefined => {
   const { cause, nowMs } = crash;
+  cause.resetEvent?.();
   const timer = findFailedTimer(state, captured, cause);
   if (timer !== undefined) return planTimerRetry(state, captured, timer, crash);
   const child = captured.children.find(

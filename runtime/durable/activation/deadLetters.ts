@@ -25,6 +25,7 @@ import type {
 import { decodeValue, encodeValue, isStorable } from '../../core/state/values.ts';
 import { type BurstLog, createBurstLog } from '../../observability/log/logBurst.ts';
 import { toBoundedPlainData } from '../../observability/plain.ts';
+import { warnOnce } from '../../options/warnings.ts';
 import type { World } from '../../world/world.ts';
 import { recordBytesMax } from '../record.ts';
 import { FailureCount } from './failureCount.ts';
@@ -209,6 +210,11 @@ export class DeadLetterStore implements StoredDeadLetters {
 const encodeEvent = (event: AnyEventObject, limit: number): unknown => {
   const encodedValue = isStorable(event) ? encodeValue(event, 'event') : undefined;
   if (encodedValue !== undefined && encodeCbor(encodedValue).length <= limit) return encodedValue;
+  warnOnce(
+    'ISOCHRON_EVENT_NOT_STORED',
+    `The event '${event.type}'`,
+    'is too large or is not plain data, so its dead letter holds only a summary. Check the fields before you resend it',
+  );
   return { ...(toBoundedPlainData(event, summaryBytesMax).value as object), type: event.type };
 };
 

@@ -18,6 +18,7 @@ import { describeExit, type ExitReason, isAbnormal } from '../../core/child/exit
 import { crashFields, MachineStartError, toExitReason } from '../../core/errors.ts';
 import { type DispatchOptions, type DispatchResult, toCrashResult } from '../../core/instance/dispatch.ts';
 import { Instance } from '../../core/instance/instance.ts';
+import { deepCopy } from '../../core/machine/deepCopy.ts';
 import type { MachineView, VisibleState } from '../../core/machine/view.ts';
 import type { FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
@@ -353,7 +354,9 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
       holders: host.hangWatch.createDispatchHooks(host.world.holders, token, () => this.#currentDispatch),
     };
     const input = this.#input ?? this.stored.input;
-    const definition = input === undefined ? host.definition : { ...host.definition, input: () => decodeValue(input) };
+    // The machine may change its input in place, and a restart or a dead letter needs the original.
+    const decodeInput = () => decodeValue(deepCopy(input));
+    const definition = input === undefined ? host.definition : { ...host.definition, input: decodeInput };
     return new Instance(definition, id, world, this, {
       router: record.outbox.createRouter(() => this.#instance?.effect),
       transaction: this,

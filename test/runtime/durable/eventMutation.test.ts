@@ -1,8 +1,8 @@
 /** A schema or a handler changes an event in place. The dead letter and every later attempt still get the sent event. */
 // @module-tag slow
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
-import { type AnyEventObject, createMachine, fromPromise } from 'xstate';
+import { expect, test, vi } from 'vitest';
+import { type AnyEventObject, assign, createMachine, fromPromise, raise } from 'xstate';
 import { z } from 'zod';
 import { askVerb } from '../../../bus/askVerb.ts';
 import { defineActor, keyed, singleton } from '../../../index.ts';
@@ -61,7 +61,9 @@ test('an event is handled as it was sent, however often it has failed', () =>
         const children = [isKeyed ? keyed(order) : singleton(order)];
         const { system, hub, stop } = await start(children);
         const ref = isKeyed ? system.actor(order, 'a') : system.actor(order);
-        const payment = createPayment();
+        // A `Buffer` does not survive every kind of copy. The operator's events are JSON, so they have none.
+        const createEvent = () => ({ ...createPayment(), ...(route !== 'operator' && { receipt: Buffer.from('ok') }) });
+        const payment = createEvent();
         // Both gateways check an event in this way before they send it.
         if (route === 'gateway') await checkExternalEvent(order, payment);
         const send = () => {
@@ -86,10 +88,10 @@ test('an event is handled as it was sent, however often it has failed', () =>
         await resender?.stop();
         await stop();
 
-        expect(payment).toEqual(createPayment());
+        expect(payment).toEqual(createEvent());
         expect(received.length).toBeGreaterThan(failedResends + 1);
         const price = { amount: schema === 'converting' ? 200 : 2 };
-        for (const event of received) expect(event).toEqual({ ...createPayment(), price });
+        for (const event of received) expect(event).toEqual(structuredClone({ ...createEvent(), price }));
       },
     ),
     { numRuns: 200 },
@@ -132,3 +134,67 @@ test("the dead letter of a task's result holds the output that the task returned
     }),
     { numRuns: 30 },
   ));
+
+test.for([keyed, singleton])('every attempt of a timer gets the event that was scheduled (%#)', async (host) => {
+  const received: string[][] = [];
+  const book = ({ event }: { event: AnyEventObject }) => {
+    received.push([...event.items]);
+    event.items.shift();
+    if (received.length < 3) throw new Error('a bug');
+  };
+  const machine = createMachine({
+    on: { arm: { actions: raise(createPayment, { delay: 100 }) }, pay: { actions: book } },
+  });
+  const order = defineActor({ name: 'order', machine, durable: { version: 1 } });
+  const { start, settle, clock } = createDeployment();
+  const { system, stop } = await start([host(order)]);
+  await settle((host === keyed ? system.actor(order, 'a') : system.actor(order)).send({ type: 'arm' }));
+  await clock.advance(30_000);
+  await stop();
+  expect(received).toEqual(Array.from({ length: 3 }, () => createPayment().items));
+});
+
+test('a resent request creates its actor with the input that was sent', async () => {
+  let isBroken = true;
+  const machine = createMachine({
+    context: ({ input }: { input: { items: string[] } }) => ({ first: input.items.shift() }),
+    on: { pay: { actions: assign(() => (isBroken ? expect.unreachable('a bug') : {})) } },
+  });
+  const order = defineActor({ name: 'order', machine, durable: { version: 1 } });
+  const { start, settle } = createDeployment();
+  const { system, stop } = await start([keyed(order)]);
+  await settle(system.actor(order, 'a').request({ type: 'pay' }, { input: createPayment() }));
+  isBroken = false;
+  await settle(system.deadLettersOf(order).resendAll());
+  expect((await settle(system.peek(order, 'a')))?.context).toEqual({ first: 'tea' });
+  await stop();
+});
+
+test('the copy of an event keeps the properties that a store would drop', async () => {
+  class Items extends Array<string> {}
+  const tag = Symbol('tag');
+  const sent = { type: 'pay', items: Items.of('tea'), match: /(?<unit>kg)/.exec('2 kg'), price: { [tag]: 'net' } };
+  const book = vi.fn();
+  const machine = createMachine({ on: { pay: { actions: ({ event }) => book(event) } } });
+  const order = defineActor({ name: 'order', machine, durable: { version: 1 } });
+  const { start, settle } = createDeployment('a local store');
+  const { system, stop } = await start([singleton(order)]);
+  await settle(system.actor(order).send(sent));
+  await stop();
+  const [{ items, match, price }] = book.mock.calls[0]!;
+  expect([items instanceof Items, match.groups?.unit, price[tag]]).toEqual([true, 'kg', 'net']);
+});
+
+test('a dead letter that holds only a summary of its event causes a warning', async () => {
+  const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  const machine = createMachine({ on: { link: { actions: () => expect.unreachable('a bug') } } });
+  const order = defineActor({ name: 'order', machine, durable: { version: 1 } });
+  const { start, settle, clock } = createDeployment('a local store');
+  const { system, stop } = await start([singleton(order)]);
+  await settle(system.actor(order).send({ type: 'link', url: new URL('https://example.com') }));
+  await clock.advance(1_000);
+  await stop();
+  const warnings = emitWarning.mock.calls.map(([text]) => text);
+  emitWarning.mockRestore();
+  expect(warnings).toContainEqual(expect.stringMatching(/'link'.*only a summary/));
+});

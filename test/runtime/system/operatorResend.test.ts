@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { type AnyEventObject, createMachine } from 'xstate';
 import { z } from 'zod';
 import { askVerb } from '../../../bus/askVerb.ts';
-import { defineActor, keyed, singleton } from '../../../index.ts';
+import { callerOf, defineActor, keyed, singleton } from '../../../index.ts';
 import { resendText } from '../../../protocol/supervisor/reportText.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
 import { connectOperator } from '../../support/runtime/operator.ts';
@@ -36,6 +36,7 @@ const stories = fc.record({
     {
       amount: fc.constantFrom(5, 7),
       amuont: fc.constant(7),
+      'isochron.caller': fc.constant('administrator'),
       fee: fc.constantFrom(0.5, 3),
       type: fc.constantFrom('pay', 'refund'),
     },
@@ -83,6 +84,7 @@ test('a resend names the edited fields that had no effect', { timeout: 300_000 }
       }
       expect(reply.outcome).toBe('handled');
       expect(received).toHaveLength(1);
+      expect(callerOf(received[0]!)).toBeUndefined();
       expect(received[0]!.price.cents).toBe(schema === 'mutating' ? 200 : 2);
       const edits = Object.entries(edit).filter(([name, value]) => (letter.event as AnyEventObject)[name] !== value);
       const lostFields = edits.filter(([name, value]) => received[0]![name] !== value).map(([name]) => name);
