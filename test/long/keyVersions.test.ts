@@ -106,6 +106,8 @@ test.each(['0.6', '0.7'] as const)(
     const name = 'validator-1';
     const site = createSite(version, '--epoch-duration', '2s', '--set', 'epochTolerance=10');
     await Promise.all([site.run(name, version), site.run(leader, version)]);
+    // A validator that starts after the enrolment may not learn of it before the leader stops.
+    await until('both validators', async () => (await site.epochOn(name)).clusterHead === leader || undefined);
     await site.enrol();
     // Without the other validator, keys can only come from this one's files.
     await site.stop(leader);
