@@ -91,7 +91,9 @@ const startClient = async () => {
   let calls = 0;
   const callWithRetries = async (lastMs: number): Promise<void> => {
     await getToken(client).catch(async (error: unknown) => {
-      if (!isRetryable(error) || clock.elapsed() > lastMs) throw error;
+      // Keys are replicated asynchronously, and not at all up to 0.6, so new keys can leave with a stopping validator.
+      const needsNewKeys = (error as { code?: string }).code === 'UNKNOWN_PSEUDONYM';
+      if (!(isRetryable(error) || needsNewKeys) || clock.elapsed() > lastMs) throw error;
       await delay(clock, callEveryMs);
       await callWithRetries(lastMs);
     });
