@@ -135,24 +135,61 @@ test("the dead letter of a task's result holds the output that the task returned
     { numRuns: 30 },
   ));
 
-test.for([keyed, singleton])('every attempt of a timer gets the event that was scheduled (%#)', async (host) => {
-  const received: string[][] = [];
-  const book = ({ event }: { event: AnyEventObject }) => {
-    received.push([...event.items]);
-    event.items.shift();
-    if (received.length < 3) throw new Error('a bug');
-  };
-  const machine = createMachine({
-    on: { arm: { actions: raise(createPayment, { delay: 100 }) }, pay: { actions: book } },
-  });
-  const order = defineActor({ name: 'order', machine, durable: { version: 1 } });
-  const { start, settle, clock } = createDeployment();
-  const { system, stop } = await start([host(order)]);
-  await settle((host === keyed ? system.actor(order, 'a') : system.actor(order)).send({ type: 'arm' }));
-  await clock.advance(30_000);
-  await stop();
-  expect(received).toEqual(Array.from({ length: 3 }, () => createPayment().items));
+const mutations = {
+  nested: (event: AnyEventObject) => event.items?.shift(),
+  added: (event: AnyEventObject) => Object.assign(event, { isBooked: true }),
+  overwritten: (event: AnyEventObject) => Object.assign(event, { note: 'seen', atMs: 0 }),
+  deleted: (event: AnyEventObject) => ['note', 'lateMs'].map((name) => Reflect.deleteProperty(event, name)),
+};
+
+const timerStories = fc.record({
+  storage: fc.constantFrom(...storageKinds),
+  isKeyed: fc.boolean(),
+  origin: fc.constantFrom('raise', 'after', 'schedule'),
+  failedAttempts: fc.array(fc.constantFrom(...(Object.keys(mutations) as (keyof typeof mutations)[])), {
+    minLength: 1,
+    maxLength: 2,
+  }),
 });
+
+test('every attempt of a timer or schedule gets the same event', () =>
+  fc.assert(
+    fc.asyncProperty(timerStories, async ({ storage, isKeyed, origin, failedAttempts }) => {
+      const received: AnyEventObject[] = [];
+      const book = ({ event }: { event: AnyEventObject }) => {
+        const mutation = failedAttempts[received.length];
+        received.push(structuredClone(event));
+        if (mutation === undefined) return;
+        mutations[mutation](event);
+        throw new Error('a bug');
+      };
+      const armed = {
+        raise: { entry: raise(createPayment, { delay: 100 }) },
+        after: { after: { 100: { actions: book } } },
+        schedule: {},
+      }[origin];
+      const machine = createMachine({
+        initial: 'idle',
+        states: { idle: { on: { arm: 'armed' } }, armed },
+        on: { pay: { actions: book } },
+      });
+      const { start, settle, clock } = createDeployment(storage);
+      const order = defineActor({
+        name: 'order',
+        machine,
+        durable: { version: 1 },
+        restore: { delays: { '*': 'deadline' } },
+        ...(origin === 'schedule' && { every: { pay: new Date(clock.now() + 20_000).toISOString() } }),
+      });
+      const { system, stop } = await start([isKeyed ? keyed(order) : singleton(order)]);
+      await settle((isKeyed ? system.actor(order, 'a') : system.actor(order)).send({ type: 'arm' }));
+      await clock.advance(60_000);
+      await stop();
+
+      expect(received).toEqual(Array.from({ length: failedAttempts.length + 1 }, () => received[0]));
+    }),
+    { numRuns: 60 },
+  ));
 
 test('a resent request creates its actor with the input that was sent', async () => {
   let isBroken = true;
