@@ -145,20 +145,24 @@ const mutations = {
 const timerStories = fc.record({
   storage: fc.constantFrom(...storageKinds),
   isKeyed: fc.boolean(),
+  isKilled: fc.boolean(),
   origin: fc.constantFrom('raise', 'after', 'schedule'),
   failedAttempts: fc.array(fc.constantFrom(...(Object.keys(mutations) as (keyof typeof mutations)[])), {
-    minLength: 1,
-    maxLength: 2,
+    minLength: 2,
+    maxLength: 3,
   }),
 });
 
 test('every attempt of a timer or schedule gets the same event', () =>
   fc.assert(
-    fc.asyncProperty(timerStories, async ({ storage, isKeyed, origin, failedAttempts }) => {
+    fc.asyncProperty(timerStories, async ({ storage, isKeyed, isKilled, origin, failedAttempts }) => {
       const received: AnyEventObject[] = [];
+      let onSecondAttempt = () => {};
+      const secondAttempt = new Promise<void>((resolve) => (onSecondAttempt = resolve));
       const book = ({ event }: { event: AnyEventObject }) => {
         const mutation = failedAttempts[received.length];
         received.push(structuredClone(event));
+        if (received.length === 2) onSecondAttempt();
         if (mutation === undefined) return;
         mutations[mutation](event);
         throw new Error('a bug');
@@ -181,11 +185,19 @@ test('every attempt of a timer or schedule gets the same event', () =>
         restore: { delays: { '*': 'deadline' } },
         ...(origin === 'schedule' && { every: { pay: new Date(clock.now() + 20_000).toISOString() } }),
       });
-      const { system, stop } = await start([isKeyed ? keyed(order) : singleton(order)]);
+      const children = [isKeyed ? keyed(order) : singleton(order)];
+      const { system, kill, stop } = await start(children);
       await settle((isKeyed ? system.actor(order, 'a') : system.actor(order)).send({ type: 'arm' }));
+      await settle(secondAttempt);
+      // The first retry is immediate. The second has a backoff, so it is stored and still pending after this time.
+      await clock.advance(20);
+      expect(received).toHaveLength(2);
+      if (isKilled) kill();
+      const successor = isKilled ? await start(children) : undefined;
       await clock.advance(60_000);
-      await stop();
+      await (successor?.stop ?? stop)();
 
+      if (origin === 'raise') expect(received[0]).toEqual(createPayment());
       expect(received).toEqual(Array.from({ length: failedAttempts.length + 1 }, () => received[0]));
     }),
     { numRuns: 60 },
