@@ -114,12 +114,10 @@ const buildCli = (root: string, options: Options, started: RunningCommand[]): Cl
   };
 };
 
-const inherited = (name: string): Record<string, string> => {
-  const value = process.env[name];
-  return value === undefined ? {} : { [name]: value };
-};
+/** Commands get the user's time zone, locale and proxy, because fixed values would hide faults of the product. */
+const inheritedNamePattern = /^(NATS_SERVER_BIN|NODE_COMPILE_CACHE|TZ|LANG|LC_\w+|LOCPATH|(https?|no)_proxy)$/i;
 
-/** Builds a clean environment that inherits only the search paths and the caches. */
+/** Builds an environment without the user's own clusters and Isochron settings. */
 const environment = (root: string): Record<string, string> => ({
   PATH: process.env.PATH ?? '',
   HOME: root,
@@ -128,8 +126,7 @@ const environment = (root: string): Record<string, string> => ({
   // A downloaded nats-server is in the real user's cache, and no test may start another download.
   XDG_CACHE_HOME: dirname(userCacheDirectory(process.env)),
   ISOCHRON_NO_INSTALL: '1',
-  ...inherited('NATS_SERVER_BIN'),
-  ...inherited('NODE_COMPILE_CACHE'),
+  ...Object.fromEntries(Object.entries(process.env).filter(([name]) => inheritedNamePattern.test(name))),
 });
 
 const call = async (args: readonly string[], { cwd, env, columns }: Options): Promise<CommandResult> => {

@@ -236,7 +236,7 @@ test.each(interfaces)('a batch request over %s returns several shares and omits 
 
 test('the HTTP and gRPC health checks report a draining server', async () => {
   const health = fromJSON(grpcHealthDescriptor())[grpcHealthService] as ServiceDefinition;
-  const grpc = new Client(grpcHost, credentials.createInsecure());
+  const grpc = new Client(grpcHost, credentials.createInsecure(), { 'grpc.enable_http_proxy': 0 });
   const { path, requestSerialize, responseDeserialize } = health.Check!;
   const checkHealth = async () => {
     const { status } = await new Promise<{ status: number }>((resolve, reject) =>

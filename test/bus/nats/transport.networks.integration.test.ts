@@ -60,7 +60,7 @@ const areBack = async (bus: Bus, store: NatsConnection): Promise<void> => {
 };
 
 describe('a clock that is years behind the server certificate', () => {
-  const later = new Date('2040-01-01T00:00:00Z');
+  const later = new Date(Date.UTC(new Date().getUTCFullYear() + 10, 0));
   const certificate = (from = later) => {
     const directory = temporaryDirectory();
     return writeCertificate(directory, from);

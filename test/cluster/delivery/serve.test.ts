@@ -221,7 +221,7 @@ test('a port that is in use does not affect the other port or the node', async (
 
 test('the gRPC health service knows only the delivery service', async () => {
   const { grpc } = await serve(async () => record);
-  const client = new Client(new URL(grpc).host, credentials.createInsecure());
+  const client = new Client(new URL(grpc).host, credentials.createInsecure(), { 'grpc.enable_http_proxy': 0 });
   onTestFinished(() => client.close());
   const { Check } = fromJSON(grpcHealthDescriptor())[grpcHealthService] as ServiceDefinition;
   const check = (service: string): Promise<number | undefined> =>
@@ -307,7 +307,7 @@ test('hundreds of idle connections neither lock out holders nor interrupt active
 }, async () => {
   const clock = createVirtualClock();
   const { rest, grpc } = await serve(async () => record, undefined, undefined, clock);
-  const client = new Client(new URL(grpc).host, credentials.createInsecure());
+  const client = new Client(new URL(grpc).host, credentials.createInsecure(), { 'grpc.enable_http_proxy': 0 });
   const { Watch } = fromJSON(grpcHealthDescriptor())[grpcHealthService] as ServiceDefinition;
   const { path, requestSerialize, responseDeserialize } = Watch!;
   const watching = client.makeServerStreamRequest(path, requestSerialize, responseDeserialize, { service: '' });

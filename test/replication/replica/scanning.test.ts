@@ -568,7 +568,7 @@ it('a private file stays private on every replica, even after edits, until its m
   expect([read(here, 'key'), modeOf(here, 'key')]).toEqual(['edited', 0o600]);
   chmodSync(join(here, 'key'), 0o644);
   await exchangeAll();
-  expect(modeOf(there, 'key')).toBe(0o644);
+  expect(modeOf(there, 'key')).toBe(0o666 & ~process.umask());
   expect(modeOf(there, '.isochron')).toBe(0o700);
 });
 

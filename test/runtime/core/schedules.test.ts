@@ -164,7 +164,8 @@ test('a local time that daylight saving skips fires within the next hour, and an
 });
 
 test('the event for missed times reports the first of them, and the time since the last', async () => {
-  const run = createVirtualWorld({ startMs });
+  // The pattern has no time zone, so the test starts at local midnight.
+  const run = createVirtualWorld({ startMs: new Date(2026, 0, 1).getTime() });
   const received: unknown[] = [];
   const validate = (value: unknown) => {
     received.push(value);

@@ -2,7 +2,7 @@
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { clusterPaths, readClusterFiles, readClusterMembership } from '../../../../cluster/files/clusterFiles.ts';
 import { prepareSingleServerFiles } from '../../../../cluster/files/membershipFiles.ts';
 import { nodePaths } from '../../../../cluster/files/nodeFiles.ts';
@@ -23,6 +23,9 @@ const random = createRandom();
 
 let dir: string;
 beforeEach(() => {
+  // The administrator's authorisation in the stored directory is valid for one year, until 2027-12-22.
+  vi.useFakeTimers({ toFake: ['Date'], now: Date.UTC(2027, 0, 1), shouldAdvanceTime: true });
+  onTestFinished(() => void vi.useRealTimers());
   dir = join(temporaryDirectory(), 'lab');
   cpSync(released, dir, { recursive: true });
 });

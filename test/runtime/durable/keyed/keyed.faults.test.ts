@@ -205,7 +205,7 @@ const fuseOf = (burn: () => void) =>
   }) as unknown as typeof bell;
 const triggers = {
   'a delay': { every: {}, type: 'xstate.after.60000.(machine).waiting' },
-  'a scheduled event': { every: { remind: '1 * * * *' }, type: 'remind' },
+  'a scheduled event': { every: { remind: { at: '1 * * * *', timeZone: 'UTC' } }, type: 'remind' },
 };
 
 test.each(Object.entries(triggers))(
