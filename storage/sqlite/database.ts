@@ -178,6 +178,10 @@ const requireModule = createRequire(import.meta.url);
  * @throws IsochronError `PACKAGE_MISSING`
  */
 export const loadSqlite = (): typeof Database => {
+  // libsql detects the C library from a diagnostic report, which by default blocks on a DNS query for each open socket.
+  const report: NodeJS.ProcessReport & { excludeNetwork?: boolean } = process.report;
+  const { excludeNetwork = false } = report;
+  report.excludeNetwork = true;
   try {
     return requireModule('libsql') as typeof Database;
   } catch (cause) {
@@ -187,6 +191,8 @@ export const loadSqlite = (): typeof Database => {
       ? 'a required package is missing: npm i libsql. If you use a bundler, add that package to its output'
       : `libsql has no native binary for ${machine}: install the packages on this machine, without --omit=optional`;
     throw new IsochronError('PACKAGE_MISSING', 500, message, { cause });
+  } finally {
+    report.excludeNetwork = excludeNetwork;
   }
 };
 
