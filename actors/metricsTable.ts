@@ -36,6 +36,9 @@ export const nodeMetrics = {
     'How many further machines can fail without stopping a service, or -1 if that is unknown. Validators and `up` report it.',
     { service: serviceNames },
   ),
+  process_crashes: gauge(
+    'How often this process crashed or was killed in the last 30 minutes. `up` and nodes that run without it report it.',
+  ),
   keys_agreed_total: counter('Keys derived from radio channel measurements shared by this validator and a device.'),
   agreements_refused_total: counter(
     "Failed key agreements on this device's radio channel. The existing keys stay valid.",

@@ -336,3 +336,22 @@ tests:
           - exp_labels: { severity: warning, cluster: unknown }
             exp_annotations:
               summary: "The storage of unknown may not survive a failed machine; isochron status shows why"
+
+  # Three processes restart every two minutes. One is being deployed, and one does not count its crashes.
+  - interval: 2m
+    input_series:
+      - { series: 'process_start_time_seconds{job="isochron", instance="killed"}', values: "0+120x5 600x20" }
+      - { series: 'isochron_process_crashes{job="isochron", instance="killed"}', values: "0+1x5 5x9 4-1x4 0x5" }
+      - { series: 'process_start_time_seconds{job="isochron", instance="deployed"}', values: "0+120x25" }
+      - { series: 'isochron_process_crashes{job="isochron", instance="deployed"}', values: "0x25" }
+      - { series: 'process_start_time_seconds{job="isochron", instance="app"}', values: "0+120x5 600x20" }
+    alert_rule_test:
+      - { eval_time: 7m, alertname: IsochronProcessRestarts, exp_alerts: [] }
+      - eval_time: 9m
+        alertname: IsochronProcessRestarts
+        exp_alerts:
+          - exp_labels: { severity: warning, job: isochron, instance: killed }
+            exp_annotations: { summary: "killed has restarted 4 times in 30 minutes; its service manager's log shows why" }
+          - exp_labels: { severity: warning, job: isochron, instance: app }
+            exp_annotations: { summary: "app has restarted 4 times in 30 minutes; its service manager's log shows why" }
+      - { eval_time: 40m, alertname: IsochronProcessRestarts, exp_alerts: [] }

@@ -189,6 +189,16 @@ groups:
         annotations:
           summary: "{{ $labels.unit }} on {{ $labels.instance }} keeps restarting; isochron tree shows its last exit reason"
 
+      # Nodes count their crashes, so deployments raise no alert. For any other process, every restart counts.
+      - alert: IsochronProcessRestarts
+        expr: |-
+          last_over_time(isochron_process_crashes[5m]) > 3
+            or changes(process_start_time_seconds{job="isochron"}[30m]) > 3
+              unless on (instance) last_over_time(isochron_process_crashes[30m])
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has restarted {{ $value }} times in 30 minutes; its service manager's log shows why"
+
       - alert: IsochronLoopLate
         expr: isochron_loop_lag_seconds{stat="p99"} > 0.5
         for: 5m

@@ -48,6 +48,7 @@ export const serveHostHealth = async (
   const metrics = createMetrics({
     ...runtimeMetrics,
     health: nodeMetrics.health,
+    process_crashes: nodeMetrics.process_crashes,
     failures_tolerated: nodeMetrics.failures_tolerated,
   });
   let nodeCounters: readonly MetricFamily[] = [];

@@ -20,6 +20,7 @@ import type { LoadedCluster } from '../files/readCluster.ts';
 import { readLogLevel } from '../logs/logLevel.ts';
 import { serviceProxiedEnvVar } from '../service/serve.ts';
 import { isNatsServer } from '../status/view.ts';
+import { CrashRecord } from './crashRecord.ts';
 import { createHostSeedSelector, followHostSeed, type HostSeedSelector } from './hostKey.ts';
 import { createHostSystem, defineHostChild } from './hostSystem.ts';
 import { LogFiles } from './logFiles.ts';
@@ -116,27 +117,21 @@ interface ClusterContext extends NatsClusterOptions {
 
 /** Builds and starts the supervision tree around the running servers, and adapts it whenever the members change. */
 const runCluster = (context: ClusterContext): NatsCluster => {
-  const { loadedCluster, clock, servers, bus, log, logs, hungAfterMs } = context;
+  const { loadedCluster, clock, servers, bus, log, logs } = context;
   const nats = servers[0]?.url ?? loadedCluster.config.nats.url;
   const treeExit = deferred<ExitReason>();
   const stoppedNodes = new StoppedNodes(loadedCluster.dir);
+  const crashRecord = new CrashRecord(loadedCluster.dir, context);
+  const checks = () => [...serverManager.checks(), ...crashRecord.checks('isochron up')];
   const proxies = new Map<string, ServiceProxy>();
   const defineProcess = nodeProcessFactory(context, nats, stoppedNodes, proxies);
   const { programs, nodes, stopped, started, failed } = defineNodes(loadedCluster, stoppedNodes, defineProcess);
-  const defineServerProcess = (server: StartedServer): ProgramDefinition =>
-    defineNatsProcess({
-      ...server,
-      bus,
-      clock,
-      hungAfterMs,
-      onHung: (silentMs) => logs.get(server.id).writeEntry('error', 'process_silent', { heldMs: silentMs }),
-      isLastServer: () => isOnlyServer(server.id),
-    });
+  const defineServerProcess = serverProcessFactory(context, (id) => isOnlyServer(id));
   const system = createHostSystem({
     ...context,
     programs: [...servers.map(defineServerProcess), ...programs],
     onExit: treeExit.resolve,
-    checks: () => serverManager.checks(),
+    checks,
   });
   const isOnlyServer = (id: string): boolean =>
     !system.tree().children.some((child) => isNatsServer(child.id) && child.id !== id && child.status === 'running');
@@ -149,7 +144,7 @@ const runCluster = (context: ClusterContext): NatsCluster => {
     { ...context, defineChild: (server) => defineHostChild(defineServerProcess(server), loadedCluster.config.preset) },
     system,
   );
-  registerHealthResponder(context, system, serverManager.checks);
+  registerHealthResponder(context, system, checks);
   const nodeStarter = keepNodesStarted(
     { loadedCluster, system, log, clock, defineProcess: defineJoiningNode, startServer: serverManager.startServer },
     loadedCluster.snapshot,
@@ -168,7 +163,9 @@ const runCluster = (context: ClusterContext): NatsCluster => {
   });
   log.info('starting', { cluster: loadedCluster.config.cluster, nats, pid: process.pid });
   void system.start();
+  let hasEnded = false;
   const shutdown = treeExit.promise.then(async (reason) => {
+    hasEnded = true;
     log.info('ended', { reason: describeExit(reason) });
     for (const proxy of proxies.values()) proxy.close();
     nodeStarter.stop();
@@ -186,11 +183,13 @@ const runCluster = (context: ClusterContext): NatsCluster => {
     stopped,
     bus,
     log,
-    tree: () => ({ ...system.tree(), checks: [...serverManager.checks()] }),
+    tree: () => ({ ...system.tree(), checks: checks() }),
     started,
     failed,
     ended: shutdown,
     stop: async () => {
+      // `up` also calls this after its supervision tree has failed, which counts as a crash.
+      if (!hasEnded) crashRecord.onStopRequested();
       stoppedNodes.close();
       nodeStarter.stop();
       system.stop();
@@ -226,6 +225,19 @@ const defineNodes = (
   );
   return { programs, nodes, stopped, started: allReady.promise, failed: firstFailure.promise };
 };
+
+/** Returns a function that defines the supervised process of a running nats-server. */
+const serverProcessFactory =
+  ({ bus, clock, hungAfterMs, logs }: ClusterContext, isOnlyServer: (id: string) => boolean) =>
+  (server: StartedServer): ProgramDefinition =>
+    defineNatsProcess({
+      ...server,
+      bus,
+      clock,
+      hungAfterMs,
+      onHung: (silentMs) => logs.get(server.id).writeEntry('error', 'process_silent', { heldMs: silentMs }),
+      isLastServer: () => isOnlyServer(server.id),
+    });
 
 /** Returns a function that defines a node's process, and opens the proxy for that node's HTTP API in `proxies`. */
 const nodeProcessFactory = (

@@ -42,7 +42,7 @@ export const serviceProxiedEnvVar = 'ISOCHRON_SERVICE_HELD';
 const firstInheritedFd = 3;
 
 /** Returns the sockets passed by systemd socket activation, which queue connections while the node starts. */
-const inheritedFds = ({ LISTEN_FDS, LISTEN_PID }: NonNullable<NodeServiceOptions['env']>): readonly number[] =>
+export const inheritedFds = ({ LISTEN_FDS, LISTEN_PID }: NonNullable<NodeServiceOptions['env']>): readonly number[] =>
   LISTEN_PID === String(process.pid)
     ? Array.from({ length: Number(LISTEN_FDS) || 0 }, (_, index) => firstInheritedFd + index)
     : [];

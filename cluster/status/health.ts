@@ -230,8 +230,8 @@ const nodesHealth = (view: ClusterView, includeErrorCodes: boolean): ComponentRe
   }
   // A process that keeps crashing is already a finding whenever it is down.
   const crashLoops = view.host === undefined ? [] : crashLoopsOf(view.host).map(({ text }) => text);
-  const storageReports = collectReports(view, 'nodes').filter(({ name }) => name === 'jetstream');
-  const warnings = [...crashLoops, ...(groupWarnings(storageReports).warnings ?? [])];
+  const reports = collectReports(view, 'nodes').filter(({ name }) => name === 'jetstream' || name === 'restarts');
+  const warnings = [...crashLoops, ...(groupWarnings(reports).warnings ?? [])];
   return {
     ...toComponentResult(findings, { status: 'ok', detail: `${nodes.length} of ${nodes.length} responding` }),
     ...(warnings.length > 0 && { warnings }),

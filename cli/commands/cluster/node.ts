@@ -18,6 +18,7 @@ import { ledgerHeightFile } from '../../../cluster/files/ledgerHeight.ts';
 import { type NodeFiles, nodePaths, readFilesToStart } from '../../../cluster/files/nodeFiles.ts';
 import { readValidatedJson } from '../../../cluster/files/read.ts';
 import { serverFilePath } from '../../../cluster/files/servers/serverFile.ts';
+import { CrashRecord } from '../../../cluster/host/crashRecord.ts';
 import { serveCounters } from '../../../cluster/host/nodeCounters.ts';
 import {
   healthAddress,
@@ -38,7 +39,7 @@ import {
 import { followCertificates, followTokenKey } from '../../../cluster/membership/keyUpdates.ts';
 import { followOwnEntry } from '../../../cluster/membership/ownEntry.ts';
 import { maintainConnection } from '../../../cluster/reconnect.ts';
-import { serveNode } from '../../../cluster/service/serve.ts';
+import { inheritedFds, serveNode } from '../../../cluster/service/serve.ts';
 import { openNodeWorld } from '../../../cluster/world.ts';
 import type { HealthCheck } from '../../../protocol/health.ts';
 import { measureLagOnDemand } from '../../../runtime/clock/eventLoopLag.ts';
@@ -71,6 +72,11 @@ export const run = async (context: Context, args: Arguments<'node'>): Promise<Ex
     };
     const exitCode = await runNode({ ...context, signal: stop.signal, onExit }, args, stopNode);
     if (context.signal.aborted || !stop.signal.aborted || exitCode !== exitCodes.ok) return exitCode;
+    // Stopping closes the sockets that systemd has passed, and only a new process receives them again.
+    if (inheritedFds(context.env).length > 0) {
+      context.output.message('exiting, so that systemd restarts this node with its new identity');
+      return exitCodes.unavailable;
+    }
     context.signal.removeEventListener('abort', stopNode);
     for (let cleanup = cleanups.pop(); cleanup !== undefined; cleanup = cleanups.pop()) await cleanup();
   }
@@ -144,10 +150,14 @@ const openNodeRuntime = async (files: NodeFiles, context: Context, args: Argumen
   };
   const nodeRuntime = await openNodeWorld({ files, clock, random, env, signal, udp: args.udp, nats });
   context.onExit(nodeRuntime.close);
+  // `isochron up` counts the crashes of its nodes itself.
+  const crashRecord = hasParent || signal.aborted ? undefined : new CrashRecord(files.dir, nodeRuntime.world);
+  signal.addEventListener('abort', () => crashRecord?.onStopRequested(), { once: true });
   return {
     ...nodeRuntime,
     ...initialServers,
     hasParent,
+    crashRecord,
     folderSync: new FolderSync(),
     health: healthAddress(files.config.health, args.healthPort),
     server,
@@ -175,6 +185,7 @@ const createActors = async (
     ...monitors.flatMap((monitor) => monitor.checks()),
     ...(server?.checks() ?? []),
     ...nodeRuntime.folderSync.checks(),
+    ...(nodeRuntime.crashRecord?.checks('the process') ?? []),
   ];
   const system: System = createNode({
     world,

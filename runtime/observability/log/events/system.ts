@@ -8,6 +8,7 @@ export const storageEvents = {
   waiting_for_store_lock: info(
     'another process has <file> open; the node exits if that lasts more than <timeoutMs> ms',
   ),
+  crash_record_failed: warn('<file> cannot be read or written, so crashes of this process may be miscounted: <reason>'),
   store_begun_anew: warn('<file> is missing although the node has run before, so it is recovering from the others'),
   storage_failed: warn("<unit>: the storage operation '<operation>' failed and will be retried: <error>"),
   storage_recovered: info("<unit>: the storage operation '<operation>' is working again"),
