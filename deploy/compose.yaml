@@ -20,6 +20,10 @@ x-isochron: &isochron
   # UDP beacons and a validator's NATS ports need the host network.
   network_mode: host
   stop_grace_period: 40s
+  # Docker's default driver never rotates its logs.
+  logging:
+    driver: json-file
+    options: { max-size: 10m, max-file: "3" }
 
 services:
   node:

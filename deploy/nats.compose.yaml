@@ -12,6 +12,10 @@ x-server: &server
   # This signal starts lame duck mode, in which the server hands over its streams before it exits.
   stop_signal: SIGUSR2
   stop_grace_period: 60s
+  # Docker's default driver never rotates its logs.
+  logging:
+    driver: json-file
+    options: { max-size: 10m, max-file: "3" }
 
 services:
   n1:

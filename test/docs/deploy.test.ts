@@ -61,3 +61,22 @@ it('the image is built from the sources, and never from a cluster directory', ()
   expect(neededEntries.filter((entry) => !rules.includes(`!${entry}`))).toEqual([]);
   expect(rules).toEqual(expect.arrayContaining(['**/keys', '**/admin-bundle.txt']));
 });
+
+it.each(['isochron@.service', 'isochron-cluster@.service'])('%s permits what the manual describes', (name) => {
+  const setting = (key: string) => new RegExp(`^${key}=(.*)$`, 'm').exec(read(name))?.[1];
+  expect(setting('ProtectSystem'), 'a folder in /srv is writable').toBe('full');
+  expect(setting('UMask'), 'synced files get ordinary permissions').toBeUndefined();
+  expect(setting('StateDirectoryMode'), 'the keys stay private').toBe('0700');
+  expect(setting('OOMPolicy'), 'a node outlives an isolated actor').toBe('continue');
+  expect(setting('ExecStartPre'), 'a restored file is readable').toContain('chown --no-dereference');
+});
+
+it.each(['compose.yaml', 'nats.compose.yaml'])('the log of every container in %s rotates', (name) => {
+  const services = Object.values(parse(read(name), { merge: true }).services);
+  expect(services).not.toEqual([]);
+  for (const service of services) expect(service).toHaveProperty(['logging', 'options', 'max-size']);
+});
+
+it('the image has a numeric user other than root', () => {
+  expect(read('Containerfile').match(/^USER .*/gm)).toEqual(['USER 1000:1000']);
+});

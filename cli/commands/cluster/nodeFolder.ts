@@ -1,7 +1,9 @@
 /** Syncs the folder in a node's configuration. A failure is reported as a health check, and does not stop the node. */
+import { accessSync, constants } from 'node:fs';
+import { resolve } from 'node:path';
 import { clockFact } from '../../../actors/facts.ts';
 import { checkResultBuilders } from '../../../cluster/checks/monitor.ts';
-import { messageOf, UsageError } from '../../../cluster/errors.ts';
+import { isAccessDenied, messageOf, UsageError } from '../../../cluster/errors.ts';
 import type { HealthCheck } from '../../../protocol/health.ts';
 import { openNodeFolder } from '../../../replication/index.ts';
 import type { System } from '../../../runtime/system/system.ts';
@@ -38,11 +40,23 @@ export class FolderSync {
       });
     } catch (error) {
       if (context.signal.aborted) return;
-      this.#findProblem = () => messageOf(error);
-      world.log.error('folder_not_synced', { path: folder.path, reason: messageOf(error) });
+      const reason = findAccessProblem(resolve(files.dir, folder.path)) ?? messageOf(error);
+      this.#findProblem = () => reason;
+      world.log.error('folder_not_synced', { path: folder.path, reason });
     }
   }
 }
+
+/** Folder sync itself reports a folder that a sandbox has made read-only or inaccessible as missing. */
+const findAccessProblem = (path: string): string | undefined => {
+  try {
+    accessSync(path, constants.W_OK);
+    return undefined;
+  } catch (error) {
+    if (!isAccessDenied(error)) return undefined;
+    return `${messageOf(error)}. Under systemd, also check the unit's ProtectHome and ReadWritePaths`;
+  }
+};
 
 /** How long folder sync waits after this node has synchronised, so that the other nodes can synchronise too. */
 const folderSyncDelayMs = 250;
