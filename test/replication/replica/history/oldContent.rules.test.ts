@@ -20,7 +20,7 @@ it('a damaged copy in the archive is not restored, and the content comes from th
     .map((name) => join(archive, name))
     .filter((path) => statSync(path).size === original.length);
   expect(copies).toHaveLength(1);
-  for (const path of copies) writeFileSync(path, original.toUpperCase());
+  for (const path of copies) writeFileSync(path, original.replace('f', 'F'));
 
   const operation = { clock, signal: new AbortController().signal };
   const result = await restoreVersions(us.site as FolderContext, { path: 'plan', atMs }, operation);
