@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { http } from '../../client/inspectHttp.ts';
+import { shellQuote } from '../../cluster/commandText.ts';
 import type { ProgramUpdate } from '../../protocol/programs/reports.ts';
 import { runListing, stopClusters, writeListings } from '../support/pages.ts';
 import { root } from '../support/repository.ts';
@@ -138,8 +139,10 @@ test('the examples of docs/api/ and the device keys example run against a real c
   try {
     await sh('isochron init lab && isochron up lab -d --wait');
     for (const name of readdirSync(join(root, 'examples/api')))
-      expect(await sh(`node ${join(root, 'examples/api', name)} lab`), name).toBe('');
-    expect(await sh(`node ${join(root, 'examples/device-keys.mjs')} lab`)).toMatch(/device-1.*[0-9a-f]{24}/s);
+      expect(await sh(`node ${shellQuote(join(root, 'examples/api', name))} lab`), name).toBe('');
+    expect(await sh(`node ${shellQuote(join(root, 'examples/device-keys.mjs'))} lab`)).toMatch(
+      /device-1.*[0-9a-f]{24}/s,
+    );
   } finally {
     await stopClusters(folder);
   }

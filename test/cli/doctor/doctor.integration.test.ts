@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { chmodSync, closeSync, cpSync, existsSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { shellQuote } from '../../../cluster/commandText.ts';
 import { openStore } from '../../../storage/sqlite/store.ts';
 import { type Cli, createCli, mainFile } from '../../support/cli.ts';
 import { writeCertificate } from '../../support/cluster/certificate.ts';
@@ -229,7 +230,7 @@ describe('keys', () => {
 describe('completion', () => {
   it('prints a script for each shell, and the bash script can be sourced twice', async () => {
     for (const shell of ['zsh', 'fish'])
-      expect((await cli.run('completion', shell)).stdout).toContain(`${mainFile} complete`);
+      expect((await cli.run('completion', shell)).stdout).toContain(`${shellQuote(mainFile)} complete`);
     const file = join(cli.root, 'completion.bash');
     writeFileSync(file, (await cli.run('completion', 'bash')).stdout);
     const twice = spawnSync('bash', ['-c', `. ${file}; . ${file}; complete -p isochron`], { encoding: 'utf8' });

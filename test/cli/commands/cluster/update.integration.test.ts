@@ -38,6 +38,6 @@ test('update installs and builds a newer version, and never discards local commi
   release(own, '0.2.1');
   await checkUpdate(own);
   await expect(applyUpdate(own)).rejects.toThrow(/^git merge: /);
-  await expect(checkUpdate(origin)).rejects.toThrow(/^git show: .*upstream/);
+  await expect(checkUpdate(origin)).rejects.toThrow(/^git show: .*\bmain\b/);
   await expect(checkUpdate(root)).rejects.toThrow('is not a git checkout');
 });
