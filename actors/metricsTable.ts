@@ -37,7 +37,7 @@ export const nodeMetrics = {
     { service: serviceNames },
   ),
   process_crashes: gauge(
-    'How often this process crashed or was killed in the last 30 minutes. `up` and nodes that run without it report it.',
+    'How often this process crashed or was killed in the last 30 minutes. Nodes under `up` do not export this metric.',
   ),
   keys_agreed_total: counter('Keys derived from radio channel measurements shared by this validator and a device.'),
   agreements_refused_total: counter(
