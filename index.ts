@@ -46,6 +46,7 @@ export type {
   PoolStatus,
   RunOptions,
   SubmitOptions,
+  SubmitResult,
 } from './runtime/core/definition/job.ts';
 export { action, activity, type Placeholder, task } from './runtime/core/definition/placeholder.ts';
 export type {
@@ -112,7 +113,13 @@ export type { Access, AccessGrant } from './runtime/gateway/access.ts';
 export { type ExposedActors, type HttpHandlerOptions, httpHandler } from './runtime/gateway/http.ts';
 export { transfer } from './runtime/isolation/transfer.ts';
 export { defineJob, type JobOptions, type JobRun } from './runtime/jobs/defineJob.ts';
-export { PoolStoppedError, ProgramDiedError, QueueFullError, WorkerDiedError } from './runtime/jobs/jobCall.ts';
+export {
+  JobTimeoutError,
+  PoolStoppedError,
+  ProgramDiedError,
+  QueueFullError,
+  WorkerDiedError,
+} from './runtime/jobs/jobCall.ts';
 export { type JobsOptions, jobs } from './runtime/jobs/jobs.ts';
 export {
   type Check,

@@ -236,8 +236,15 @@ export interface Placement extends Liveness, PartitionOwner {
   forward(token: string, request: Uint8Array): Promise<Uint8Array>;
   /** Resolves when another process's write is durable. `name` is the write's id, from `CommitWaiter.onSent`. */
   committed(name: string): Promise<void>;
-  /** Hands each partition to another process as soon as its tasks have finished. Reading and forwarding still work. */
-  handOver?(): Promise<void>;
+  /** Whether another process that is not stopping would take over this one's partitions. */
+  readonly hasSuccessor?: boolean;
+  /** Whether such a process runs release 0.8 or earlier. */
+  readonly hasLegacyPeer?: boolean;
+  /**
+   * Hands each partition to another process as soon as its tasks have finished. Reading and forwarding still work. With
+   * `adoptsOrphans`, this process still claims the partitions that have no owner while all processes are stopping.
+   */
+  handOver?(options?: { readonly adoptsOrphans: boolean }): Promise<void>;
   /** Releases all partitions, so that other processes take over at once. */
   close(): Promise<void>;
   /** Ends at once, as if the process had died. */

@@ -36,6 +36,7 @@ type EventMessage = Extract<MessageToGuest, { readonly type: 'event' }>;
 
 /** How often gauges that are computed on demand are sent to the host. */
 const gaugeRefreshMs = 5_000;
+const drainPollMs = 20;
 
 /** Waits for the host's start message, and then starts the incarnation. */
 export const runGuest = (port: GuestPort): void => {
@@ -59,6 +60,7 @@ class Guest {
   readonly #eventsBeforeStart: EventMessage[] = [];
   #instance: Instance | undefined;
   #isStopping = false;
+  #isDraining = false;
   #isObserved: boolean;
   /** Whether an event is being handled and has not been acknowledged to the host yet. */
   #isHandlingEvent = false;
@@ -97,6 +99,7 @@ class Guest {
       this.#instance = instance;
       // An observer may have been added or removed since the start message was sent.
       this.#updateObserver();
+      if (this.#isDraining) instance.holdTasks(() => true);
       instance.start();
       this.#port.send({ type: 'state', state: instance.view().state });
       // A singleton replays its stored deferred events after its start, and must not wait for a further event to do so.
@@ -221,6 +224,9 @@ class Guest {
         this.#isStopping = true;
         this.#instance?.stop();
         break;
+      case 'drain':
+        this.#drain();
+        break;
       case 'watch':
         this.#isObserved = message.on;
         this.#updateObserver();
@@ -303,6 +309,13 @@ class Guest {
   }
 
   // ── Exit ──────────────────────────────────────────────────────────────────
+
+  #drain(): void {
+    this.#isDraining = true;
+    this.#instance?.holdTasks(() => true);
+    if (this.#instance?.listRunningTasks().length) this.#guestWorld.world.clock.after(drainPollMs, () => this.#drain());
+    else this.#port.send({ type: 'drained' });
+  }
 
   #crash(error: unknown): void {
     if (this.#instance === undefined) this.#onInstanceExited(toExitReason(error));

@@ -229,6 +229,7 @@ export class IsolatedChild implements ChildHandle {
   #phase: GuestPhase = 'running';
   /** The first exit reason reported by the guest or the host. `ignored` means that the actor declined to start. */
   #exitReason: ExitReason | 'ignored' | undefined;
+  #drainPhase: 'none' | 'draining' | 'drained' = 'none';
   /** The timeout of the current phase. */
   readonly #phaseTimer: Timeout;
   /** The events that the guest had deferred. They are older than those in flight. */
@@ -430,6 +431,9 @@ export class IsolatedChild implements ChildHandle {
       case 'started':
         hooks.started();
         break;
+      case 'drained':
+        this.#drainPhase = 'drained';
+        break;
       case 'ignored':
         this.#onExitReported('ignored');
         break;
@@ -539,6 +543,18 @@ export class IsolatedChild implements ChildHandle {
   }
 
   // ── Exit ──────────────────────────────────────────────────────────────────
+
+  /** Like `Instance.holdTasks`, but the tasks are held permanently. */
+  holdTasks(): void {
+    if (this.#drainPhase !== 'none') return;
+    this.#drainPhase = 'draining';
+    this.#send({ type: 'drain' });
+  }
+
+  /** The guest's tasks are not visible here, so they count as one, from `holdTasks` until they have all finished. */
+  listRunningTasks(): readonly object[] {
+    return this.#drainPhase === 'draining' ? [this] : [];
+  }
 
   stop(): void {
     if (this.#phase === 'running') this.#phase = 'stopping';

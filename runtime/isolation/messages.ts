@@ -84,6 +84,8 @@ export type MessageToGuest =
       readonly wantsReport?: true;
     }
   | { readonly type: 'stop' }
+  /** Makes a singleton leave new tasks to its next process, and report `drained` when the running ones have finished. */
+  | { readonly type: 'drain' }
   | { readonly type: 'watch'; readonly on: boolean }
   /** Requests the machine's state, or a preview of an event. */
   | { readonly type: 'inspect'; readonly call: number; readonly preview: AnyEventObject | undefined }
@@ -116,6 +118,7 @@ export interface RemoteCall {
 /** A message from an isolated actor to its supervisor's thread. */
 export type MessageToHost =
   | { readonly type: 'started' }
+  | { readonly type: 'drained' }
   /** The actor declined to start. */
   | { readonly type: 'ignored' }
   /** The guest's last message, after which the thread or process terminates itself. */

@@ -1,16 +1,17 @@
 /**
  * Counts the attempts of a durable job, in order to quarantine a poison job: one that kills every process that runs it.
- * Each attempt is committed before the job starts. The submission records the first one, so that it needs no extra write.
+ * An attempt is recorded only while the job has a worker, and is committed before the job starts.
  *
  * An attempt may also end because the server is down or full. The ids of the attempting processes are therefore stored
  * too, and only processes that have died count against the job.
  *
  * Trade-off: a poison job kills three processes before it is quarantined. After two crashes, interrupted jobs run one
- * at a time.
+ * at a time. A busy pool leaves some attempts unrecorded (`AttemptWriteBudget`), which can cost one more crash.
  */
 import type { Liveness } from '../../storage/actorStorage.ts';
 import type { Store } from '../../storage/store.ts';
 import { attemptingProcessesKey } from '../durable/record.ts';
+import { type Clock } from '../../timing/clock.ts';
 
 /**
  * The store key for the number of attempts after the first. Version 0.3 reads only this count, and not the process ids.
@@ -20,7 +21,8 @@ const retryCountKey = 'tries';
 export class JobAttempts {
   readonly #store: Store;
   readonly #liveness: Liveness;
-  #retryCount = 0;
+  /** It is -1 until the first attempt. */
+  #retryCount = -1;
   /** The ids of the processes that attempted the job. Processes running version 0.3 are missing from the list. */
   #attemptedBy: readonly string[] = [];
 
@@ -44,8 +46,9 @@ export class JobAttempts {
     return processId !== this.#liveness.processId && this.#liveness.hasDied(processId);
   }
 
-  recordSubmission(): void {
-    this.#save(0, [this.#liveness.processId]);
+  /** Records that no attempt has crashed a process, because the job is new or its process has survived an attempt. */
+  reset(): void {
+    this.#save(-1, []);
   }
 
   /** Adds this process's attempt to the next commit, unless it is already recorded. */
@@ -62,9 +65,38 @@ export class JobAttempts {
   }
 
   #save(retryCount: number, attemptedBy: readonly string[]): void {
-    if (retryCount !== this.#retryCount) this.#store.put(retryCountKey, retryCount);
+    // A missing entry stands for 0.
+    if (retryCount !== 0 || this.#store.get(retryCountKey) !== undefined) this.#store.put(retryCountKey, retryCount);
     this.#store.put(attemptingProcessesKey, attemptedBy);
     this.#retryCount = retryCount;
     this.#attemptedBy = attemptedBy;
+  }
+}
+
+const budgetWindowMs = 1_000;
+const writesPerWindow = 10;
+
+/**
+ * A job that has waited for its worker needs an extra commit to record its attempt, which adds about a third to the
+ * cost of a short job. The process that stored the job therefore makes only a few such commits per second. Every later
+ * process records all attempts.
+ */
+export class AttemptWriteBudget {
+  readonly #clock: Clock;
+  #windowEndMs = Number.NEGATIVE_INFINITY;
+  #writeCount = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Returns whether another write is allowed now, and counts it. */
+  take(): boolean {
+    const nowMs = this.#clock.elapsed();
+    if (nowMs >= this.#windowEndMs) {
+      this.#windowEndMs = nowMs + budgetWindowMs;
+      this.#writeCount = 0;
+    }
+    return this.#writeCount++ < writesPerWindow;
   }
 }

@@ -5,22 +5,24 @@ import type { JobDefinition } from '../core/definition/job.ts';
 import { action } from '../core/definition/placeholder.ts';
 import { setup } from '../core/machine/xstate.ts';
 import { post } from '../core/messaging/recipient.ts';
-import type { SerializedError } from '../isolation/messages.ts';
-import { deserializeError, serializeError } from '../isolation/serialization.ts';
 import { getTransferList, transfer } from '../isolation/transfer.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
+import { type SerializedFailure, serializeFailure } from './failures.ts';
+import { type CallReply, GuestCalls } from './guestCalls.ts';
 
 /** A message from a pool to a worker. `call` is the id of one run of the job. */
 export type JobCommand =
-  | { readonly type: 'job'; readonly call: number; readonly input: unknown }
-  | { readonly type: 'abort'; readonly call: number };
+  | { readonly type: 'job'; readonly call: number; readonly input: unknown; readonly isIsolated: boolean }
+  | { readonly type: 'abort'; readonly call: number }
+  | CallReply;
 
 /** A message from a worker to its own address, where the pool intercepts it. */
 export type JobReport =
   | { readonly type: 'job.progress'; readonly call: number; readonly value: unknown }
   | { readonly type: 'job.done'; readonly call: number; readonly value: unknown }
-  | { readonly type: 'job.failed'; readonly call: number; readonly error: SerializedFailure };
+  /** With `job.resultLost`, the job has succeeded, but its result cannot be copied out of the worker. */
+  | { readonly type: 'job.failed' | 'job.resultLost'; readonly call: number; readonly error: SerializedFailure };
 
 /**
  * The function of a job. `signal` aborts when the result is no longer wanted, and the last argument reports progress.
@@ -40,7 +42,8 @@ export interface JobOptions<Input, Output> {
   /** The function that a worker runs for each input. */
   readonly run: JobRun<Input, Output>;
   /**
-   * How many times the job is retried after its worker has died, possibly halfway through the job. The default is 0.
+   * How many times the job is retried after its worker has died or its attempt has timed out, possibly halfway through
+   * the job. The default is 0.
    */
   readonly retries?: number;
   /** Whether the job is also retried after it has thrown an error. The default is `false`. */
@@ -49,11 +52,16 @@ export interface JobOptions<Input, Output> {
 
 const workerMachine = setup({
   types: { events: {} as JobCommand },
-  actions: { begin: action<Extract<JobCommand, { type: 'job' }>>(), abort: action<number>() },
+  actions: {
+    begin: action<Extract<JobCommand, { type: 'job' }>>(),
+    abort: action<number>(),
+    reply: action<CallReply>(),
+  },
 }).createMachine({
   on: {
     job: { actions: { type: 'begin', params: ({ event }) => event } },
     abort: { actions: { type: 'abort', params: ({ event }) => event.call } },
+    reply: { actions: { type: 'reply', params: ({ event }) => event } },
   },
 });
 
@@ -66,6 +74,7 @@ export const defineJob = <Input, Output>(options: JobOptions<Input, Output>): Jo
     ...defineActor({ name, machine: workerMachine, effects, ...(module === undefined ? {} : { module }) }),
     retries,
     retriesErrors,
+    isRetriesErrorsImplicit: options.retriesErrors === undefined,
   };
 };
 
@@ -75,12 +84,12 @@ export const workerDefinition = (job: JobDefinition) =>
 
 const createWorkerEffects = (run: JobRun<unknown, unknown>, world: ActorWorld) => {
   const controllersByCall = new Map<number, AbortController>();
+  const guestCalls = new GuestCalls(world);
   const reportResult = (callId: number, value: unknown): void => {
     try {
       post(world.self, transfer({ type: 'job.done', call: callId, value } satisfies JobReport, getTransferList(value)));
     } catch (error) {
-      // The result cannot be copied out of the worker's thread or process, so the job fails with that error.
-      reportFailure(callId, error);
+      post(world.self, { type: 'job.resultLost', call: callId, error: serializeFailure(error) } satisfies JobReport);
     }
     controllersByCall.delete(callId);
   };
@@ -88,13 +97,13 @@ const createWorkerEffects = (run: JobRun<unknown, unknown>, world: ActorWorld) =
     post(world.self, { type: 'job.failed', call: callId, error: serializeFailure(error) } satisfies JobReport);
     controllersByCall.delete(callId);
   };
-  const runJob = (callId: number, input: unknown): void => {
+  const runJob = ({ call: callId, input, isIsolated }: Extract<JobCommand, { type: 'job' }>): void => {
     const controller = new AbortController();
     controllersByCall.set(callId, controller);
     try {
       const reportProgress = (value: unknown) =>
         post(world.self, { type: 'job.progress', call: callId, value } satisfies JobReport);
-      const result = run(input, controller.signal, world, reportProgress);
+      const result = run(input, controller.signal, isIsolated ? guestCalls.world : world, reportProgress);
       if (!isPromiseLike(result)) reportResult(callId, result);
       else
         void result.then(
@@ -106,48 +115,8 @@ const createWorkerEffects = (run: JobRun<unknown, unknown>, world: ActorWorld) =
     }
   };
   return {
-    begin: ({ call: callId, input }: { readonly call: number; readonly input: unknown }) => runJob(callId, input),
+    begin: runJob,
+    reply: (reply: CallReply) => guestCalls.receive(reply),
     abort: (callId: number) => controllersByCall.get(callId)?.abort(),
   };
-};
-
-/**
- * A serialised job error. Its name, message, stack, code and cause are preserved, but its class and other fields are
- * not.
- */
-export interface SerializedFailure extends SerializedError {
-  /** Further details, if the thrown value was an `Error`. */
-  readonly more?: {
-    readonly name: string;
-    readonly stack: string | undefined;
-    readonly code?: string;
-    readonly cause?: SerializedFailure | undefined;
-  };
-}
-
-/** Longer chains of causes are truncated, which also ends cycles. */
-const causesMax = 8;
-
-export const serializeFailure = (error: unknown, depth = 0): SerializedFailure => {
-  const serializedError = serializeError(error);
-  if (!(error instanceof Error)) return serializedError;
-  const { name, stack, cause } = error;
-  const { code } = error as { readonly code?: unknown };
-  const details = {
-    name,
-    stack,
-    ...(typeof code === 'string' && { code }),
-    ...(cause !== undefined && cause !== null && depth < causesMax && { cause: serializeFailure(cause, depth + 1) }),
-  };
-  return { ...serializedError, more: details };
-};
-
-export const deserializeFailure = (failure: SerializedFailure): Error => {
-  const error = deserializeError(failure);
-  // A thrown value that was not an error has no stack, and the frames of this function would only mislead.
-  const { cause, ...details } = failure.more ?? { stack: `${error.name}: ${error.message}` };
-  const fields = { ...details, ...(cause && { cause: deserializeFailure(cause) }) };
-  for (const [field, value] of Object.entries(fields))
-    Object.defineProperty(error, field, { value, configurable: true, writable: true, enumerable: field === 'code' });
-  return error;
 };

@@ -5,10 +5,12 @@
 import type { Clock } from '../../timing/clock.ts';
 import { Backlog } from '../durable/keyed/backlog.ts';
 import { keyedWithRunner } from '../durable/keyed/keyed.ts';
+import type { KeyedOptions } from '../durable/keyed/options.ts';
 import type { ChildDefinition } from '../supervisor/tree.ts';
 import type { Tracing } from '../world/world.ts';
 import { describeJobs, type JobContext } from './jobChart.ts';
 import { type JobHost, JobRun } from './jobRun.ts';
+import { AttemptWriteBudget } from './attempts.ts';
 
 /** How long a job's actor stays in memory while it is finished or waiting. */
 const idleMs = 1_000;
@@ -21,7 +23,9 @@ const withoutStack = ({ context }: { readonly context: JobContext }): { readonly
   return { context: { ...context, error: { ...error, more } } };
 };
 
-export interface DurableJobsOptions extends Pick<JobHost, 'call' | 'cancel' | 'onFailed'> {
+export type JobStorageOptions = Pick<KeyedOptions, 'keepMs' | 'shards' | 'shutdown' | 'runsHere'>;
+
+export interface DurableJobsOptions extends Pick<JobHost, 'call' | 'cancel' | 'withdraw' | 'log' | 'poolId'> {
   readonly clock: Clock;
   readonly tracing: Tracing | undefined;
   /** Returns how many more jobs may leave the backlog for the pool's queue. */
@@ -32,10 +36,13 @@ export interface DurableJobsOptions extends Pick<JobHost, 'call' | 'cancel' | 'o
 
 export class DurableJobs implements JobHost {
   readonly backlog: Backlog;
+  readonly attemptWrites: AttemptWriteBudget;
   readonly tracing: Tracing | undefined;
   readonly call: JobHost['call'];
   readonly cancel: JobHost['cancel'];
-  readonly onFailed: JobHost['onFailed'];
+  readonly withdraw: JobHost['withdraw'];
+  readonly log: JobHost['log'];
+  readonly poolId: string;
   /** The jobs that have left the backlog and have not ended, by token. */
   readonly #runs = new Map<string, JobRun>();
   /**
@@ -45,11 +52,14 @@ export class DurableJobs implements JobHost {
   readonly #suspects = new Map<JobRun, () => void>();
   readonly #listenersByToken = new Map<string, Set<() => void>>();
 
-  constructor({ clock, tracing, call, cancel, onFailed, countFreeSlots, onDequeued }: DurableJobsOptions) {
+  constructor({ clock, tracing, call, cancel, withdraw, log, poolId, countFreeSlots, onDequeued }: DurableJobsOptions) {
     this.tracing = tracing;
+    this.attemptWrites = new AttemptWriteBudget(clock);
     this.call = call;
     this.cancel = cancel;
-    this.onFailed = onFailed;
+    this.withdraw = withdraw;
+    this.log = log;
+    this.poolId = poolId;
     const onLeft = (token: string): void => {
       onDequeued();
       this.#notify(token);
@@ -58,19 +68,15 @@ export class DurableJobs implements JobHost {
   }
 
   /** Returns the supervised child that stores the jobs. */
-  define(name: string, keepMs: number, shards: number | undefined): ChildDefinition {
-    // Do not wait for jobs at shutdown, because another process resumes them.
-    const options = {
-      idleMs,
-      keepMs,
-      shutdown: 'kill',
-      project: withoutStack,
-      ...(shards !== undefined && { shards }),
-    } as const;
-    return keyedWithRunner(describeJobs(name), options, {
-      backlog: this.backlog,
-      createRun: (owner) => new JobRun(this, owner),
-    });
+  define(name: string, options: JobStorageOptions): ChildDefinition {
+    return keyedWithRunner(
+      describeJobs(name),
+      { ...options, idleMs, project: withoutStack },
+      {
+        backlog: this.backlog,
+        createRun: (owner) => new JobRun(this, owner),
+      },
+    );
   }
 
   onStarted(token: string, run: JobRun, isSuspect: boolean, start: () => void): void {
@@ -87,11 +93,6 @@ export class DurableJobs implements JobHost {
     this.#suspects.delete(run);
     const [startNextSuspect] = this.#suspects.values();
     if (run === runningSuspect) startNextSuspect?.();
-  }
-
-  /** Withdraws the attempts of all running jobs during a graceful stop, so that they are not counted as crashes. */
-  async withdrawAttempts(): Promise<void> {
-    await Promise.all([...this.#runs.values()].map((run) => run.withdrawAttempt()));
   }
 
   /**

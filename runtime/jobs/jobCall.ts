@@ -1,12 +1,13 @@
 /**
- * A job call is one call of `pool.run`, with all its attempts. This file also holds the queue of calls, and the errors
- * with which a pool rejects a call.
+ * A job call is one call of `pool.run`, with all its attempts, or one attempt of a durable job.
+ * This file also holds the queue of calls, and the errors with which a pool rejects a call.
  */
 import { IsochronError } from '../../protocol/errors.ts';
 import { Fifo } from '../base/fifo.ts';
 import { describeExit, type ExitReason } from '../core/child/exitReason.ts';
 import type { RunOptions } from '../core/definition/job.ts';
 import type { MailboxOptions } from '../core/messaging/mailbox.ts';
+import type { OutgoingCalls } from '../durable/activation/outgoingCalls.ts';
 import type { TraceContext } from '../world/world.ts';
 
 /**
@@ -19,6 +20,14 @@ export interface JobCallHooks {
   readonly onProgress?: RunOptions['onProgress'] | undefined;
   /** Only a durable job has this hook. It is called when the call has a worker, which starts when the promise resolves. */
   readonly beforeStart?: () => Promise<unknown>;
+  /** Stores a failed attempt of a durable job, which makes a new call after the delay. */
+  readonly retryLater?: (error: Error, delayMs: number) => void;
+  /** Receives the reason why the result of a successful job is unavailable. The default is `reject`. */
+  readonly loseResult?: (error: Error) => void;
+  /** How many attempts have failed before this call. */
+  readonly failedAttempts?: number | undefined;
+  /** The calls that a durable job makes to other children. */
+  readonly outgoingCalls?: OutgoingCalls;
   resolve(value: unknown): void;
   reject(reason: unknown): void;
 }
@@ -29,7 +38,9 @@ export class JobCall {
   readonly #hooks: JobCallHooks;
   readonly #onSettled: (outcome: JobCallOutcome) => void;
   #cleanups: (() => void)[] | undefined;
-  failedAttempts = 0;
+  failedAttempts: number;
+  /** Whether the current attempt has exceeded its time limit. */
+  isOverdue = false;
   /** The trace in which the job was submitted. */
   trace: TraceContext | undefined;
   /** A `waiting` call is queued, in a backoff, or assigned to a worker that has not begun it. */
@@ -39,12 +50,17 @@ export class JobCall {
     this.callId = callId;
     this.input = input;
     this.#hooks = hooks;
+    this.failedAttempts = hooks.failedAttempts ?? 0;
     this.#onSettled = onSettled;
   }
 
   /** A durable job is stored and was acknowledged, so the queue must neither reject nor drop it. */
   get isDurable(): boolean {
     return this.#hooks.beforeStart !== undefined;
+  }
+
+  get outgoingCalls(): OutgoingCalls | undefined {
+    return this.#hooks.outgoingCalls;
   }
 
   beforeStart(): Promise<unknown> | undefined {
@@ -63,6 +79,23 @@ export class JobCall {
     if (this.#end(outcome)) this.#hooks.reject(reason);
   }
 
+  /** Ends the call of a job that has succeeded, but whose result cannot leave its worker. */
+  loseResult(error: Error): void {
+    const { loseResult } = this.#hooks;
+    if (loseResult === undefined) this.fail(error, 'failed');
+    else if (this.#end('done')) loseResult(error);
+  }
+
+  /** Ends the call of a durable job, whose next attempt is stored. */
+  retryLater(error: Error, delayMs: number): void {
+    if (this.#end(undefined)) this.#hooks.retryLater?.(error, delayMs);
+  }
+
+  /** Ends the call of a durable job without an outcome, because the job will run later or in another process. */
+  withdraw(): void {
+    this.#end(undefined);
+  }
+
   /** Calls `release` when the call ends, whatever its outcome. */
   onEnd(release: () => void): void {
     if (this.#cleanups === undefined) this.#cleanups = [release];
@@ -70,11 +103,11 @@ export class JobCall {
   }
 
   /** Marks the call as ended. Returns false if it had already ended. */
-  #end(outcome: JobCallOutcome): boolean {
+  #end(outcome: JobCallOutcome | undefined): boolean {
     if (this.state === 'settled') return false;
     this.state = 'settled';
     for (const release of this.#cleanups ?? []) release();
-    this.#onSettled(outcome);
+    if (outcome !== undefined) this.#onSettled(outcome);
     return true;
   }
 }
@@ -90,6 +123,15 @@ export class WorkerDiedError extends IsochronError {
       details: { pool, tries: attempts, reason: text },
     });
     this.reason = reason;
+  }
+}
+
+/** The job's last attempt exceeded the pool's `attemptTimeoutMs`. It may have done part of its work. */
+export class JobTimeoutError extends IsochronError {
+  constructor(pool: string, timeoutMs: number) {
+    super('JOB_TIMEOUT', 504, `${pool}: an attempt of the job took longer than attemptTimeoutMs (${timeoutMs} ms)`, {
+      details: { pool, timeoutMs },
+    });
   }
 }
 

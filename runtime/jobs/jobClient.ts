@@ -4,7 +4,16 @@ import { IsochronError } from '../../protocol/errors.ts';
 import { backoffMs } from '../../timing/backoff.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { DeadlineError, deadline } from '../../timing/waiting.ts';
-import { isRetryOfFailedJob, type JobStatus, type RunOptions, submitEvent } from '../core/definition/job.ts';
+import {
+  isRetryOfFailedJob,
+  type JobStatus,
+  notifyStored,
+  type RunOptions,
+  type SubmitOptions,
+  type SubmitResult,
+  submitEvent,
+  toSubmitResult,
+} from '../core/definition/job.ts';
 import { UnitStateError } from '../core/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { ActorRef } from '../core/messaging/actorRef.ts';
@@ -13,8 +22,9 @@ import { decodeValue } from '../core/state/values.ts';
 import { syntheticSenderId } from '../durable/activation/outcomes.ts';
 import { eventTimeoutMs } from '../durable/keyed/retryBudget.ts';
 import { encodeWithSizeLimit } from '../durable/record.ts';
-import { deserializeFailure } from './defineJob.ts';
+import { warnOnce } from '../options/warnings.ts';
 import type { DurableJobs } from './durableJobs.ts';
+import { deserializeFailure } from './failures.ts';
 import { type JobContext, type jobChart, runningTag, valueBytesMax } from './jobChart.ts';
 import { type Submissions, tryReadJob } from './submissions.ts';
 
@@ -45,8 +55,16 @@ export class JobClient {
   }
 
   /** Stores the job unless it exists. */
-  async submit(input: unknown, options: RunOptions): Promise<void> {
-    await this.#withSubmission(input, options, (stored) => stored);
+  async submit(input: unknown, options: SubmitOptions): Promise<ReturnType<typeof toSubmitResult>> {
+    const view = await this.#withSubmission(input, options, (stored) => stored, options.delayMs);
+    const state = view === undefined ? 'waiting' : (toStatus(view).state as SubmitResult['state']);
+    if (state === 'failed' || state === 'cancelled')
+      warnOnce(
+        'ISOCHRON_JOB_ID_ENDED',
+        `A job of '${this.#job.actors.definition.name}'`,
+        'was submitted with the id of a failed or cancelled job, so it will not run. Check the `state` that `submit` returns. To use an id again, call `pool.forget` first.',
+      );
+    return toSubmitResult(state);
   }
 
   /** Stores the job unless it exists, and waits for its result. */
@@ -66,18 +84,23 @@ export class JobClient {
   }
 
   async status(): Promise<JobStatus<unknown>> {
-    const { value, context, tags } = await this.#readAfterSubmission();
-    const { progress, result, error } = context as JobContext;
-    if (value === 'done') return { state: 'done', result };
-    if (error !== undefined) return { state: 'failed', error: deserializeFailure(error) };
-    if (value !== 'working') return { state: value === 'cancelled' ? 'cancelled' : 'unknown' };
-    return { state: tags.has(runningTag) ? 'running' : 'waiting', ...(progress !== undefined && { progress }) };
+    return toStatus(await this.#readAfterSubmission());
   }
 
-  /** Returns false if the job is neither waiting nor running. */
+  /** Returns false if the job is neither waiting nor running. @throws if the outcome is unknown */
   async cancel(): Promise<boolean> {
+    const { id, actors, token, key } = this.#job;
+    if ((await this.#readAfterSubmission()).value !== 'working') return false;
+    const outcome = await actors.request(token, key, { type: 'cancel' });
+    if (outcome === 'away') throw new UnitStateError(id, 'has not confirmed its cancellation, and may still run');
+    return outcome === true;
+  }
+
+  /** Cancels and deletes the job. Returns false if it did not exist. */
+  async forget(): Promise<boolean> {
     const { actors, token, key } = this.#job;
-    return (await this.#readAfterSubmission()).value === 'working' && actors.send(token, key, { type: 'cancel' });
+    await this.cancel();
+    return actors.forget(token, key);
   }
 
   /** Waits for this process's own submission first, which could otherwise create the job after it was found missing. */
@@ -89,19 +112,21 @@ export class JobClient {
     return actors.lookAt(token, key);
   }
 
-  async #withSubmission(
+  async #withSubmission<T>(
     input: unknown,
     options: RunOptions,
-    wait: (stored: Promise<MachineView | undefined>, signal: AbortSignal | undefined) => Promise<unknown>,
-  ): Promise<unknown> {
+    wait: (stored: Promise<MachineView | undefined>, signal: AbortSignal | undefined) => Promise<T>,
+    delayMs?: number,
+  ): Promise<T> {
     // The input is copied, because the caller may change it before the job is stored.
     const inputCopy = decodeValue(encodeWithSizeLimit(input, 'input', valueBytesMax));
     options.signal?.throwIfAborted();
     if (isRetryOfFailedJob(options)) await this.#restartIfFailed(inputCopy);
-    const submission = this.#job.submissions.submit(this.#job, inputCopy);
+    const submission = this.#job.submissions.submit(this.#job, { input: inputCopy, delayMs });
     this.#isUnconfirmed = true;
     const stored = submission.stored.then((view) => {
       this.#isUnconfirmed = false;
+      notifyStored(options);
       return view;
     });
     try {
@@ -162,13 +187,22 @@ export class JobClient {
   }
 
   /** Resolves when the job has ended or the time is up. @throws if the pool has stopped, or the signal aborts */
-  #watch(withinMs: number, signal: AbortSignal | undefined): Promise<unknown> {
-    return this.#job
-      .getRef()
-      .waitFor(({ status }) => status === 'done', { withinMs, ...(signal && { signal }) })
-      .catch((error: unknown) => {
-        if (!(error instanceof DeadlineError) || signal?.aborted) throw error;
-      });
+  async #watch(withinMs: number, signal: AbortSignal | undefined): Promise<void> {
+    const { id, submissions, getRef } = this.#job;
+    const controller = new AbortController();
+    const onAborted = (): void => controller.abort(signal?.reason);
+    const onStopped = (): void => controller.abort(new UnitStateError(id, 'is not running'));
+    const unsubscribe = submissions.onClosed(onStopped);
+    signal?.addEventListener('abort', onAborted);
+    if (submissions.isClosed) onStopped();
+    try {
+      await getRef().waitFor(({ status }) => status === 'done', { withinMs, signal: controller.signal });
+    } catch (error) {
+      if (!(error instanceof DeadlineError) || signal?.aborted) throw error;
+    } finally {
+      unsubscribe();
+      signal?.removeEventListener('abort', onAborted);
+    }
   }
 
   /** Reads the job, and retries while the server or the job's owner is down. */
@@ -203,8 +237,24 @@ export class JobClient {
   }
 }
 
+const toStatus = ({ value, context, tags }: MachineView): JobStatus<unknown> => {
+  const { progress, result, error, failedAttempts, lastError, dueMs } = context as JobContext;
+  const report = progress !== undefined && { progress };
+  if (value === 'done')
+    return { state: 'done', result, ...report, ...(error && { resultError: deserializeFailure(error) }) };
+  if (error !== undefined) return { state: 'failed', error: deserializeFailure(error), ...report };
+  if (value !== 'working') return { state: value === 'cancelled' ? 'cancelled' : 'unknown' };
+  return {
+    state: tags.has(runningTag) ? 'running' : 'waiting',
+    ...report,
+    ...(failedAttempts !== undefined && { failedAttempts }),
+    ...(lastError && { lastError: deserializeFailure(lastError) }),
+    ...(dueMs !== undefined && { dueMs }),
+  };
+};
+
 const unwrapResult = ({ value, context }: MachineView): unknown => {
   const { result, error } = context as JobContext;
-  if (value === 'done') return result;
+  if (value === 'done' && error === undefined) return result;
   throw error === undefined ? new DOMException('the job was cancelled', 'AbortError') : deserializeFailure(error);
 };

@@ -4,23 +4,26 @@
  */
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
+import { Timeout } from '../../timing/timeout.ts';
 import type { ExitReason } from '../core/child/exitReason.ts';
-import { submitEvent } from '../core/definition/job.ts';
+import { legacyKeepLetter, submitEvent } from '../core/definition/job.ts';
 import { errorStack } from '../core/errorStack.ts';
 import type { StateEntry } from '../core/evolution/matchStored.ts';
 import { type DispatchResult, toDispatchResult } from '../core/instance/dispatch.ts';
+import type { DelayedEvent } from '../core/machine/persistedState.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import { StateUnreadableError } from '../core/state/durable.ts';
 import { storeWithFallbacks } from '../core/state/finished.ts';
+import { restoredDelayMs } from '../core/state/restore.ts';
 import { copyState, decodeState } from '../core/state/values.ts';
 import { crashesMax } from '../durable/activation/quarantine.ts';
 import { type Backlog, queuePositionAt } from '../durable/keyed/backlog.ts';
 import type { MachineRun, RunOwner } from '../durable/keyed/machineRun.ts';
 import { encodeWithSizeLimit } from '../durable/record.ts';
 import { currentCarrier } from '../observability/traceCarrier.ts';
-import type { Tracing } from '../world/world.ts';
-import { JobAttempts } from './attempts.ts';
-import { serializeFailure } from './defineJob.ts';
+import type { Log, Tracing } from '../world/world.ts';
+import { JobAttempts, type AttemptWriteBudget } from './attempts.ts';
+import { serializeFailure, summarizeFailure } from './failures.ts';
 import { type JobCall, type JobCallHooks, ProgramDiedError } from './jobCall.ts';
 import {
   type JobContext,
@@ -35,6 +38,9 @@ import {
 const progressIntervalMs = 500;
 /** An upper bound of the size of a state entry's other fields. */
 const envelopeBytesMax = 800;
+/** A job stays in memory during a shorter delay, which is cheaper than loading it again. */
+const passivationDelayMinMs = 500;
+const clockToleranceMs = 1_000;
 
 const noTags: ReadonlySet<string> = new Set();
 const runningTags: ReadonlySet<string> = new Set([runningTag]);
@@ -45,22 +51,26 @@ const abortReason = new DOMException('the job was cancelled, or has moved to ano
 type Submission = {
   readonly position: number;
   readonly atMs: number;
-  /** No caller may learn of the failure of a job from an outbox, so its dead letter is never evicted. */
-  readonly isFromOutbox?: true;
+  /** The id of the process that stored the job. Release 0.8 does not record it. */
+  readonly storedBy?: string;
   /** The trace in which the job was submitted. */
   readonly trace?: string;
 };
 
 /** The services of the pool. */
 export interface JobHost {
+  readonly poolId: string;
+  readonly log: Log;
   readonly backlog: Backlog;
+  readonly attemptWrites: AttemptWriteBudget;
   readonly tracing: Tracing | undefined;
   /** Queues a call for one of this process's workers. Returns undefined if the pool is stopping. */
   call(input: unknown, hooks: JobCallHooks, waitedMs: number): JobCall | undefined;
   cancel(call: JobCall, reason: unknown): void;
+  /** Like `cancel`, for a job that will run later or in another process. */
+  withdraw(call: JobCall): void;
   /** Calls `start` at once, or when no other job that is suspected of killing its process is running. */
   onStarted(token: string, run: JobRun, isSuspect: boolean, start: () => void): void;
-  onFailed(id: string, failure: { readonly error: string; readonly stack: string }): void;
   onEnded(token: string, run: JobRun): void;
 }
 
@@ -68,17 +78,24 @@ export class JobRun implements MachineRun {
   readonly #host: JobHost;
   readonly #owner: RunOwner;
   readonly #attempts: JobAttempts;
-  /** A job is `admitted` from its turn in the backlog until it has a worker. */
-  #phase: 'unknown' | 'queued' | 'admitted' | 'running' | 'exited' = 'unknown';
+  /** A job is `delayed` until its due time, `queued` until its turn in the backlog, and `admitted` until it has a worker. */
+  #phase: 'unknown' | 'delayed' | 'queued' | 'admitted' | 'running' | 'exited' = 'unknown';
   #context: JobContext = {};
   #submission: Submission = { position: 0, atMs: 0 };
   #call: JobCall | undefined;
   #nextProgressMs = 0;
+  /** The latest progress report, while the throttle keeps it from being stored. */
+  #unsavedProgress: { readonly progress: unknown } | undefined;
+  /** Ends the delay of a delayed job, or the progress throttle of a running one. */
+  readonly #timer: Timeout;
+  /** Set during a drain, in which a job starts only if running work is waiting for it. */
+  #isHeld: (() => boolean) | undefined;
 
   constructor(host: JobHost, owner: RunOwner) {
     this.#host = host;
     this.#owner = owner;
     this.#attempts = new JobAttempts(owner.record.store, owner.partition);
+    this.#timer = new Timeout(owner.partition.clock);
   }
 
   get isQueued(): boolean {
@@ -96,7 +113,8 @@ export class JobRun implements MachineRun {
   look(): MachineView {
     const value = this.#phase === 'unknown' ? 'unknown' : 'working';
     const tags = this.#phase === 'running' ? runningTags : noTags;
-    return { status: 'active', value, context: this.#context, tags, error: undefined };
+    const context = this.#phase === 'delayed' ? { ...this.#context, dueMs: this.#owner.stored.dueMs } : this.#context;
+    return { status: 'active', value, context, tags, error: undefined };
   }
 
   start(): void {
@@ -110,47 +128,95 @@ export class JobRun implements MachineRun {
     this.#submission = entry?.submission ?? { position: queuePositionAt(atMs), atMs };
     this.#context = context as JobContext;
     this.#attempts.load();
-    this.#enqueue();
+    const [timer] = entry?.state?.delayed ?? [];
+    if (timer === undefined) this.#enqueue();
+    else this.#resumeDelay(timer);
     // A job of release 0.7 or earlier has no stored position, without which every start would load it.
     if (entry?.submission === undefined && this.isQueued) this.#save(this.#context);
   }
 
   dispatch(event: AnyEventObject): DispatchResult {
     const isUnknown = this.#phase === 'unknown';
-    if (event.type === 'submit' && isUnknown) return this.#submit(event.input, event.isFromOutbox === true);
+    if (event.type === 'submit' && isUnknown)
+      return this.#submit(event.input, Number.isFinite(event.delayMs) ? event.delayMs : 0);
     if (event.type !== 'cancel' || isUnknown) return toDispatchResult(event.type === 'submit');
     this.#finish('cancelled', this.#context);
     return toDispatchResult(true);
   }
 
-  #submit(input: unknown, isFromOutbox: boolean): DispatchResult {
+  #submit(input: unknown, delayMs: number): DispatchResult {
     const atMs = Math.round(this.#owner.partition.clock.now());
     const trace = currentCarrier(this.#host.tracing);
     const position = this.#host.backlog.nextPosition(atMs);
-    this.#submission = { position, atMs, ...(isFromOutbox && { isFromOutbox }), ...(trace && { trace }) };
+    const storedBy = this.#owner.partition.processId;
+    this.#submission = { position, atMs, storedBy, ...legacyKeepLetter, ...(trace && { trace }) };
     try {
-      this.#save({ input });
+      this.#save({ input }, delayMs);
     } catch (error) {
       return { outcome: 'crashed', error: errorText(error) };
     }
-    this.#attempts.recordSubmission();
-    this.#enqueue();
+    this.#enqueueAfter(delayMs);
+    if (this.#phase !== 'running') this.#attempts.reset();
     return toDispatchResult(true);
   }
 
-  /** @throws RecordTooLargeError */
-  #save(context: JobContext): void {
-    const { record, stored } = this.#owner;
+  /**
+   * A delay is stored as a timer, so that it is corrected for wrong clocks like any other. Its event has no effect in
+   * earlier releases.
+   * @throws RecordTooLargeError
+   */
+  #save(context: JobContext, delayMs = 0): void {
+    const { record, stored, partition } = this.#owner;
+    const createTimer = () => ({
+      id: 'due',
+      event: { type: 'submit' },
+      delayMs,
+      leftMs: delayMs,
+      dueMs: Math.ceil(partition.clock.now() + delayMs),
+    });
     const { value, bytesMax } = copyState({
       value: 'working',
       context,
       history: {},
-      delayed: [],
+      delayed: delayMs > 0 ? [createTimer()] : [],
       invoked: storedTasks,
     });
     const entry = { version: jobStateVersion, state: value, submission: this.#submission };
     stored.store.stage(record.stateKey, entry, bytesMax + envelopeBytesMax);
     this.#context = context;
+  }
+
+  #resumeDelay(timer: DelayedEvent): void {
+    const nowMs = this.#owner.partition.clock.now();
+    const remainingMs = restoredDelayMs(timer, { '*': 'deadline' }, nowMs);
+    if (remainingMs <= 0) {
+      this.#endDelay();
+      return;
+    }
+    // The stored time is from a wrong clock, and would wake the job at the wrong time once it has left memory.
+    if (Math.abs(timer.dueMs - nowMs - remainingMs) > clockToleranceMs) this.#save(this.#context, remainingMs);
+    this.#enqueueAfter(remainingMs);
+  }
+
+  /** The delay must already be saved. */
+  #enqueueAfter(delayMs: number): void {
+    if (delayMs <= 0) {
+      this.#enqueue();
+      return;
+    }
+    this.#phase = 'delayed';
+    this.#timer.start(delayMs, () => this.#endDelay());
+    if (delayMs >= passivationDelayMinMs) this.#owner.passivateSoon();
+  }
+
+  /** A delayed job joins the end of the backlog, whereas a retry keeps its place. */
+  #endDelay(): void {
+    if (this.#context.failedAttempts === undefined) {
+      const atMs = Math.round(this.#owner.partition.clock.now());
+      this.#submission = { ...this.#submission, atMs, position: this.#host.backlog.nextPosition(atMs) };
+    }
+    this.#save(this.#context);
+    this.#enqueue();
   }
 
   #enqueue(): void {
@@ -162,14 +228,25 @@ export class JobRun implements MachineRun {
   /** Starts a queued job if its turn has come. */
   fireOverdue(): void {
     const { partition, token, key } = this.#owner;
-    if (!this.isQueued || !this.#host.backlog.enter(partition, token, this.#submission.position)) return;
+    if (!this.isQueued || !this.#takeTurn()) return;
     const { crashCount } = this.#attempts;
     this.#phase = 'admitted';
     this.#host.onStarted(token, this, crashCount > 1, () => {
       // The failure is deferred, because the caller expects the run to outlive its start.
       if (crashCount >= crashesMax) partition.clock.soon(() => this.#fail(new ProgramDiedError(key, crashesMax)));
-      else this.#callWorker();
+      else if (this.#isHeld?.() !== true) this.#callWorker();
     });
+  }
+
+  /** Returns true if the job may start now, and otherwise leaves it in the backlog. */
+  #takeTurn(): boolean {
+    const { partition, token } = this.#owner;
+    const { backlog } = this.#host;
+    if (this.#isHeld === undefined) return backlog.enter(partition, token, this.#submission.position);
+    const isHeld = this.#isHeld();
+    if (isHeld) backlog.add(partition, token, this.#submission.position);
+    else backlog.remove(partition, token);
+    return !isHeld;
   }
 
   #callWorker(): void {
@@ -180,6 +257,10 @@ export class JobRun implements MachineRun {
       onProgress: (progress) => this.#reportProgress(progress),
       resolve: (result) => this.#succeed(result),
       reject: (error) => this.#fail(error),
+      retryLater: (error, delayMs) => this.#retryLater(error, delayMs),
+      loseResult: (error) => this.#loseResult(error),
+      failedAttempts: this.#context.failedAttempts,
+      outgoingCalls: this.#owner.record.outbox.calls,
     };
     const waitedMs = atMs && Math.max(0, this.#owner.partition.clock.now() - atMs);
     const call = () => this.#host.call(this.#context.input, hooks, waitedMs);
@@ -189,64 +270,128 @@ export class JobRun implements MachineRun {
   /** Resolves once the submission and this attempt are committed, or the call has been cancelled. */
   #commitAttempt(): Promise<unknown> {
     this.#phase = 'running';
-    this.#attempts.begin();
+    const { record, partition } = this.#owner;
+    const isInherited = this.#submission.storedBy !== partition.processId;
+    if (isInherited || record.isChanged || this.#host.attemptWrites.take()) this.#attempts.begin();
     // The failure has been reported, and has ended the activation. The job must not start without its commit.
     return this.#owner.whenCommitted().catch(() => this.kill());
   }
 
-  /** Withdraws the attempt of a running job, because it will resume in another process or later. */
-  async withdrawAttempt(): Promise<void> {
-    if (this.#phase !== 'running') return;
-    this.#attempts.withdraw();
-    // The failure has been reported. The attempt then counts, as it would after a crash.
-    await this.#owner.whenCommitted().catch(() => undefined);
+  /** A job that gets a worker counts as a new task, so that the wait for the worker does not use up its time. */
+  listRunningTasks(): readonly object[] {
+    if (!this.hasTask) return [];
+    return [this.#phase === 'running' && this.#call !== undefined ? this.#call : this];
   }
 
-  /** A report that cannot be stored fails the job. */
+  holdTasks(isHolding: () => boolean): void {
+    this.#isHeld = isHolding;
+    if (this.#phase === 'admitted' && isHolding()) this.#returnToBacklog();
+  }
+
+  startHeldTasks(): void {
+    this.fireOverdue();
+  }
+
+  /** Interrupts a job that has not finished in time. That counts neither as a failed attempt nor as a crash. */
+  prepareHandover(): void {
+    this.#isHeld = () => true;
+    if (!this.hasTask) return;
+    this.#saveProgress();
+    this.#attempts.withdraw();
+    this.#returnToBacklog();
+  }
+
+  #returnToBacklog(): void {
+    this.#enqueue();
+    if (this.#call !== undefined) this.#host.withdraw(this.#call);
+    this.#host.onEnded(this.#owner.token, this);
+  }
+
+  /** A report that cannot be stored fails the job, unless the throttle has delayed it. */
   #reportProgress(progress: unknown): void {
-    const elapsedMs = this.#owner.partition.clock.elapsed();
-    if (!this.hasTask || elapsedMs < this.#nextProgressMs) return;
-    this.#nextProgressMs = elapsedMs + progressIntervalMs;
+    if (!this.hasTask) return;
+    const waitMs = this.#nextProgressMs - this.#owner.partition.clock.elapsed();
+    this.#unsavedProgress = { progress };
+    if (waitMs <= 0) this.#saveProgress((error) => this.#fail(error));
+    else if (!this.#timer.isPending) this.#timer.start(waitMs, () => this.#saveProgress());
+  }
+
+  #saveProgress(onError = (error: unknown) => this.#logLostProgress(error)): void {
+    const report = this.#unsavedProgress;
+    if (report === undefined) return;
+    this.#unsavedProgress = undefined;
+    this.#timer.cancel();
+    this.#nextProgressMs = this.#owner.partition.clock.elapsed() + progressIntervalMs;
     try {
-      encodeWithSizeLimit(progress, 'progress', progressBytesMax);
-      this.#save({ ...this.#context, progress });
+      encodeWithSizeLimit(report.progress, 'progress', progressBytesMax);
+      this.#save({ ...this.#context, ...report });
     } catch (error) {
-      this.#fail(error);
+      onError(error);
     }
+  }
+
+  #logLostProgress(error: unknown): void {
+    this.#host.log.warn('progress_not_stored', { unit: this.#owner.id, why: errorText(error) });
   }
 
   #succeed(result: unknown): void {
     if (!this.hasTask) return;
+    this.#saveProgress();
     try {
       encodeWithSizeLimit(result, 'result', valueBytesMax);
       // The input is dropped, to leave room for the result.
       this.#owner.storeResult(finalViewOf('done', { ...this.#context, input: undefined, result }));
     } catch (error) {
-      this.#fail(error);
+      this.#loseResult(error);
       return;
     }
     this.#onFinished();
   }
 
+  /** The job has had its effect, so it gets no dead letter, with which an operator would run it again. */
+  #loseResult(error: unknown): void {
+    if (!this.hasTask) return;
+    this.#saveProgress();
+    this.#host.log.error('output_not_stored', { unit: this.#owner.id, why: errorText(error) });
+    const context = { ...this.#context, input: undefined, error: serializeFailure(error) };
+    this.#finish('done', context, { error: summarizeFailure(error) });
+  }
+
+  #retryLater(error: Error, delayMs: number): void {
+    if (!this.hasTask) return;
+    this.#saveProgress();
+    const failedAttempts = (this.#context.failedAttempts ?? 0) + 1;
+    try {
+      this.#save({ ...this.#context, failedAttempts, lastError: summarizeFailure(error) }, delayMs);
+    } catch {
+      // The record has no space for the attempt, so the job fails with its own error instead of retrying without a limit.
+      this.#fail(error);
+      return;
+    }
+    this.#attempts.reset();
+    this.#host.onEnded(this.#owner.token, this);
+    this.#enqueueAfter(delayMs);
+  }
+
   /** The failure is not committed without its dead letter, so the job can be resent even after a crash. */
   #fail(error: unknown): void {
     if (!this.hasTask) return;
-    const { isFromOutbox } = this.#submission;
+    this.#saveProgress();
+    const { key, partition } = this.#owner;
     const failure = { error: errorText(error), stack: errorStack(error) };
-    this.#host.onFailed(this.#owner.key, failure);
+    this.#host.log.warn('job_failed', { unit: this.#host.poolId, key, ...failure });
     this.#owner.addDeadLetter({
-      event: submitEvent(this.#context.input, this.#owner.partition.clock.now(), isFromOutbox),
-      eviction: isFromOutbox ? undefined : 'allowed',
+      event: submitEvent(this.#context.input, partition.clock.now()),
       reason: 'failed',
       ...failure,
     });
-    const shortError = serializeFailure(new Error(failure.error.slice(0, shortErrorLengthMax)));
+    const shortError = summarizeFailure(error);
     const context = { ...this.#context, error: serializeFailure(error) };
     this.#finish('failed', context, { input: context.input, error: shortError }, { error: shortError });
   }
 
   /** Stores the first of these contexts that fits into the record. */
-  #finish(value: 'failed' | 'cancelled', ...contexts: readonly JobContext[]): void {
+  #finish(value: 'done' | 'failed' | 'cancelled', ...contexts: readonly JobContext[]): void {
     const states = [...contexts, {}].map((context) => ({ value, context }));
     storeWithFallbacks(states, ({ context }) => this.#owner.storeResult(finalViewOf(value, context)));
     this.#onFinished();
@@ -271,13 +416,12 @@ export class JobRun implements MachineRun {
     if (this.#phase === 'exited') return;
     const { hasTask } = this;
     this.#phase = 'exited';
+    this.#timer.cancel();
     if (this.#call !== undefined && this.#call.state !== 'settled') this.#host.cancel(this.#call, abortReason);
     this.#owner.exited(reason);
     if (hasTask) this.#host.onEnded(this.#owner.token, this);
   }
 }
-
-const shortErrorLengthMax = 1_000;
 
 const finalViewOf = (value: string, context: unknown): MachineView => ({
   status: 'done',

@@ -1,5 +1,7 @@
 /** `jobs` adds a worker pool to a supervision tree, and `createPoolHandle` creates the handle for submitting jobs to it. */
 import { availableParallelism } from 'node:os';
+import { LeaseLostError } from '../../bus/errors.ts';
+import { isBrokerFailure } from '../../storage/broker.ts';
 import type { ChildHandle, ChildHooks, Isolation, ProgramContext } from '../core/child/child.ts';
 import type { JobDefinition, JobStatus, Pool } from '../core/definition/job.ts';
 import { poolNotDurableError, UnitStateError } from '../core/errors.ts';
@@ -9,7 +11,7 @@ import { withBackoffDefaults } from '../options/backoff.ts';
 import { checkOptions, findOptionFaults } from '../options/check.ts';
 import { DefinitionError } from '../options/definitionError.ts';
 import { optionTable } from '../options/table.ts';
-import { type ChildDefinition, type ChildOptions, program } from '../supervisor/tree.ts';
+import { type ChildDefinition, type ChildOptions, program, workerShutdownMs } from '../supervisor/tree.ts';
 import { workerDefinition } from './defineJob.ts';
 import { PoolStoppedError } from './jobCall.ts';
 import { JobClient, type JobRef } from './jobClient.ts';
@@ -33,6 +35,16 @@ export interface JobsOptions
    * disk writes. The first process stores the count, and `isochron migrate --shards` changes it. The default is 4.
    */
   readonly shards?: number;
+  /**
+   * Whether this process runs some of the durable jobs. With `false`, it starts no workers and only submits jobs to
+   * other processes, which requires `keepMs` and NATS. The default is `true`.
+   */
+  readonly runsHere?: boolean;
+  /**
+   * The time limit for each attempt of a job, in milliseconds. An attempt that exceeds it is aborted, and uses one of
+   * the job's `retries`. After the last one, the job fails with `JOB_TIMEOUT`. By default there is no limit.
+   */
+  readonly attemptTimeoutMs?: number;
 }
 
 /**
@@ -43,6 +55,8 @@ export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: 
   const faults = findOptionFaults(job.name, options, optionTable.jobs);
   if (options.isolation !== 'inline' && workerDefinition(job as JobDefinition).module === undefined)
     faults.push({ path: 'module', message: 'is missing: a worker needs it to load the job (module: import.meta.url)' });
+  if (options.runsHere === false && options.keepMs === undefined)
+    faults.push({ path: 'keepMs', message: 'is missing: with `runsHere: false`, only durable jobs can run' });
   if (faults.length > 0) throw DefinitionError.of(job.name, faults);
   const {
     workers = availableParallelism(),
@@ -53,9 +67,18 @@ export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: 
     hungAfterMs,
     keepMs,
     shards,
+    runsHere = true,
+    attemptTimeoutMs = Number.POSITIVE_INFINITY,
     ...childOptions
   } = options;
+  const { shutdown = workerShutdownMs } = options;
+  const implicitOptions = {
+    'defineJob.retriesErrors': job.retries > 0 && job.isRetriesErrorsImplicit === true,
+    'jobs.backoff': runsHere && job.retries > 0 && backoff === undefined,
+    'jobs.hungAfterMs': runsHere && isolation !== 'inline' && hungAfterMs === undefined,
+  };
   const poolOptions = {
+    implicitOptions,
     job: job as JobDefinition,
     workers,
     isolation,
@@ -63,16 +86,19 @@ export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: 
     backoff: withBackoffDefaults(backoff),
     heapMb,
     hungAfterMs,
-    keepMs,
-    shards,
+    attemptTimeoutMs,
+    storage: keepMs === undefined ? undefined : { keepMs, runsHere, shutdown, ...(shards !== undefined && { shards }) },
   };
   const start = (hooks: ChildHooks, _incarnation: number, context?: ProgramContext): ChildHandle =>
     new JobPool(poolOptions, context as ProgramContext, hooks);
   return program(
-    { name: job.name, start, hasKeys: keepMs !== undefined },
+    { name: job.name, start, isPool: true, implicitOptions, hasKeys: keepMs !== undefined },
     backoff === undefined ? childOptions : { ...childOptions, backoff },
   );
 };
+
+const isLifecycleError = (error: unknown): boolean =>
+  error instanceof UnitStateError || error instanceof LeaseLostError || isBrokerFailure(error, 'unavailable');
 
 /** @param getJobActor returns the actor of the durable job with that id */
 export const createPoolHandle = <Input, Output>(
@@ -86,7 +112,8 @@ export const createPoolHandle = <Input, Output>(
     throw unit === undefined ? new PoolStoppedError(id) : new UnitStateError(id, 'is not a pool of jobs');
   };
   const withJob = async <T>(key: string, use: (job: JobClient) => Promise<T>): Promise<T> => {
-    const { byKey: actors, clock, submissions, localJobs } = requireRunningPool();
+    const pool = requireRunningPool();
+    const { byKey: actors, clock, submissions, localJobs } = pool;
     if (actors === undefined) throw poolNotDurableError(id);
     const token = tokenOf(actors.definition.name, key);
     const getRef = () => getJobActor(key);
@@ -97,7 +124,7 @@ export const createPoolHandle = <Input, Output>(
     } catch (error) {
       // This throws a more specific error if the pool has stopped in the meantime.
       if (!(error instanceof PoolStoppedError)) requireRunningPool();
-      throw error instanceof UnitStateError && submissions.isClosed ? new PoolStoppedError(id) : error;
+      throw isLifecycleError(error) && !pool.acceptsCalls ? new PoolStoppedError(id) : error;
     }
   };
   const cancel = async (key: string) => requireRunningPool().byKey !== undefined && withJob(key, (job) => job.cancel());
@@ -112,7 +139,7 @@ export const createPoolHandle = <Input, Output>(
     },
     submit: async (input, options) => {
       checkOptions('submit', options, optionTable.submit);
-      await withJob(options?.id, (job) => job.submit(input, options));
+      return withJob(options?.id, (job) => job.submit(input, options));
     },
     statusOf: (key) => withJob(key, (job) => job.status()) as Promise<JobStatus<Output>>,
     resultOf: async (key, options = {}) => {
@@ -120,12 +147,7 @@ export const createPoolHandle = <Input, Output>(
       return (await withJob(key, (job) => job.result(options))) as Output;
     },
     cancel,
-    forget: async (key) => {
-      const { byKey: actors } = requireRunningPool();
-      if (actors === undefined) return false;
-      await cancel(key);
-      return actors.forget(tokenOf(actors.definition.name, key), key);
-    },
+    forget: async (key) => requireRunningPool().byKey !== undefined && withJob(key, (job) => job.forget()),
     room: async () => requireRunningPool().room(),
     status: () => requireRunningPool().status(),
   };

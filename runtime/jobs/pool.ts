@@ -13,21 +13,26 @@ import { DeadlineError } from '../../timing/waiting.ts';
 import type { ChildHandle, ChildHooks, ChildView, ProgramContext } from '../core/child/child.ts';
 import type { ExitReason } from '../core/child/exitReason.ts';
 import type { PoolStatus, RunOptions } from '../core/definition/job.ts';
+import { UnitStateError } from '../core/errors.ts';
 import { runUnattributed } from '../core/instance/attribution.ts';
 import { isInWatchedDispatch } from '../core/instance/watchedDispatch.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import type { MailboxOptions } from '../core/messaging/mailbox.ts';
+import { hasBroker } from '../durable/openStorage.ts';
 import { getTransferList, transfer } from '../isolation/transfer.ts';
 import { type Backoff, backoffDelayMs } from '../options/backoff.ts';
+import { type ImplicitOptions, warnAboutDefault } from '../options/riskyDefaults.ts';
 import { startProgram } from '../supervisor/tree.ts';
-import { deserializeFailure, type JobReport } from './defineJob.ts';
-import { DurableJobs } from './durableJobs.ts';
+import type { JobReport } from './defineJob.ts';
+import { DurableJobs, type JobStorageOptions } from './durableJobs.ts';
+import { deserializeFailure } from './failures.ts';
 import {
   AbortListeners,
   JobCall,
   type JobCallHooks,
   type JobCallOutcome,
   JobCallQueue,
+  JobTimeoutError,
   PoolStoppedError,
   QueueFullError,
   WorkerDiedError,
@@ -46,8 +51,10 @@ interface PoolOptions extends Omit<WorkerOptions, 'context'> {
   readonly queue: MailboxOptions;
   /** The backoff for retrying a job, and for restarting a worker that failed without a job. */
   readonly backoff: Backoff;
-  readonly keepMs: number | undefined;
-  readonly shards?: number | undefined;
+  readonly attemptTimeoutMs: number;
+  readonly implicitOptions: ImplicitOptions;
+  /** Undefined if the pool has no durable jobs. */
+  readonly storage: JobStorageOptions | undefined;
 }
 
 /** In the phase `ending`, the pool accepts no more jobs, but running jobs may finish. */
@@ -89,15 +96,20 @@ export class JobPool implements ChildHandle, WorkerHooks {
       call: (input, callHooks, waitedMs) =>
         this.#isOpen ? this.#enqueue(this.#createCall(input, callHooks, waitedMs)) : undefined,
       cancel: (call, reason) => this.#cancel(call, reason),
-      onFailed: (key, failure) => context.world.log.warn('job_failed', { unit: context.id, key, ...failure }),
+      withdraw: (call) => this.#cancel(call, undefined, /* isWithdrawn */ true),
+      log: context.world.log,
+      poolId: context.id,
       // One job is loaded ahead for each worker, so that no worker has to wait for the store.
       countFreeSlots: () => (this.#isStopRequested ? 0 : options.workers - this.#queue.durableCount),
       onDequeued: () => this.#queue.releaseProducer(),
     });
     this.#meters = new JobMeters(context.world, options.job.name, () => this.status());
-    const workerIds = Array.from({ length: options.workers }, (_, index) => `${context.id}-${index + 1}`);
+    // Without NATS, no other process could run the jobs.
+    const workerCount =
+      options.storage !== undefined && !options.storage.runsHere && hasBroker(context.world) ? 0 : options.workers;
+    const workerIds = Array.from({ length: workerCount }, (_, index) => `${context.id}-${index + 1}`);
     this.#workers = workerIds.map((id) => new Worker(id, { ...options, context }, this));
-    if (options.keepMs !== undefined) this.#durableJobs = this.#createDurableJobs(options.keepMs);
+    if (options.storage !== undefined) this.#durableJobs = this.#createDurableJobs(options.storage);
   }
 
   get clock(): Clock {
@@ -109,7 +121,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
     return this.#durableJobs?.byKey;
   }
 
-  #createDurableJobs(keepMs: number): ChildHandle {
+  #createDurableJobs(storage: JobStorageOptions): ChildHandle {
     const hooks: ChildHooks = {
       started: () => {
         this.#areDurableJobsUp = true;
@@ -123,7 +135,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
       undelivered: (...letter) => this.#hooks.undelivered?.(...letter),
     };
     const name = this.id.slice(this.id.indexOf('/') + 1);
-    return startProgram(this.localJobs.define(name, keepMs, this.#options.shards), hooks, this.#context);
+    return startProgram(this.localJobs.define(name, storage), hooks, this.#context);
   }
 
   start(): void {
@@ -137,9 +149,10 @@ export class JobPool implements ChildHandle, WorkerHooks {
 
   view(): ChildView {
     const { waiting, running } = this.status();
-    const { isolation, workers } = this.#options;
+    const { isolation } = this.#options;
+    const state = this.#workers.length === 0 ? 'submits only' : `${running} of ${this.#workers.length} busy`;
     const dataLoss = this.#durableJobs?.view().dataLoss;
-    return { state: `${running} of ${workers} busy`, mailbox: waiting, isolation, pid: null, dataLoss };
+    return { state, mailbox: waiting, isolation, pid: null, dataLoss };
   }
 
   status(): PoolStatus {
@@ -156,6 +169,10 @@ export class JobPool implements ChildHandle, WorkerHooks {
   run(input: unknown, { signal, withinMs, onProgress }: RunOptions): Promise<unknown> {
     if (signal?.aborted) return Promise.reject(signal.reason);
     if (!this.#isOpen) return Promise.reject(new PoolStoppedError(this.id, this.#state.exit));
+    if (this.#workers.length === 0)
+      return Promise.reject(
+        new UnitStateError(this.id, 'has no workers in this process (runsHere: false): give the job an id'),
+      );
     const { clock } = this.#context.world;
     return new Promise((resolve, reject) => {
       const call = this.#createCall(input, { resolve, reject, onProgress }, 0);
@@ -225,20 +242,31 @@ export class JobPool implements ChildHandle, WorkerHooks {
 
   #dispatch(worker: Worker, call: JobCall): void {
     const { callId, input } = call;
+    const { isolation, attemptTimeoutMs } = this.#options;
     call.state = 'running';
+    call.isOverdue = false;
+    if (Number.isFinite(attemptTimeoutMs))
+      worker.attemptTimer.start(attemptTimeoutMs, () => {
+        call.isOverdue = true;
+        this.#abortAttempt(worker, call);
+      });
     try {
-      worker.send(transfer({ type: 'job', call: callId, input }, getTransferList(input)));
+      worker.send(
+        transfer({ type: 'job', call: callId, input, isIsolated: isolation !== 'inline' }, getTransferList(input)),
+      );
     } catch (error) {
+      worker.attemptTimer.cancel();
       worker.call = undefined;
       call.fail(error, 'failed');
     }
   }
 
-  /** Rejects a call. If it is running, its signal is aborted, and its worker is killed unless it ends in time. */
-  #cancel(call: JobCall, reason: unknown): void {
+  /** Rejects or withdraws a call, and aborts its attempt if it is running. */
+  #cancel(call: JobCall, reason: unknown, isWithdrawn = false): void {
     const wasRunning = call.state === 'running';
     this.#queue.remove(call);
-    call.fail(reason, 'given up');
+    if (isWithdrawn) call.withdraw();
+    else call.fail(reason, 'given up');
     if (call.isDurable) this.localJobs.backlog.advance();
     const worker = this.#workers.find((candidate) => candidate.call === call);
     if (worker === undefined) return;
@@ -247,10 +275,17 @@ export class JobPool implements ChildHandle, WorkerHooks {
       this.#releaseWorker(worker);
       return;
     }
-    worker.send({ type: 'abort', call: call.callId });
-    this.#context.world.clock.after(abortGraceMs, () => {
-      if (worker.call === call) worker.kill();
-    });
+    this.#abortAttempt(worker, call);
+  }
+
+  /** Aborts a running job's signal, and kills its worker unless the job ends in time. */
+  #abortAttempt(worker: Worker, { callId }: JobCall): void {
+    worker.attemptTimer.start(abortGraceMs, () => worker.kill());
+    worker.send({ type: 'abort', call: callId });
+  }
+
+  #onAttemptTimedOut(call: JobCall): void {
+    this.#retryOrFail(call, new JobTimeoutError(this.id, this.#options.attemptTimeoutMs), 'failed');
   }
 
   /** Called when a worker or the storage of durable jobs is up. The pool has started once all of them are. */
@@ -272,7 +307,11 @@ export class JobPool implements ChildHandle, WorkerHooks {
     }
     worker.call = undefined;
     worker.failures = 0;
-    if (report.type === 'job.done') call.succeed(report.value);
+    worker.attemptTimer.cancel();
+    // A job that returns after its signal has aborted may have skipped part of its work.
+    if (call.isOverdue) this.#onAttemptTimedOut(call);
+    else if (report.type === 'job.done') call.succeed(report.value);
+    else if (report.type === 'job.resultLost') call.loseResult(deserializeFailure(report.error));
     else this.#retryOrFail(call, deserializeFailure(report.error), 'failed', this.#options.job.retriesErrors);
     this.#releaseWorker(worker);
   }
@@ -291,8 +330,10 @@ export class JobPool implements ChildHandle, WorkerHooks {
   }
 
   #onCallInterrupted(call: JobCall, reason: ExitReason): void {
+    if (reason.type === 'hung') this.#warnIfImplicit('jobs.hungAfterMs');
     if (!this.#isOpen) call.fail(new PoolStoppedError(this.id, this.#state.exit), 'stopped');
     else if (call.state === 'waiting' && this.#hasInput(call)) this.#queue.putBack(call);
+    else if (call.isOverdue) this.#onAttemptTimedOut(call);
     else this.#retryOrFail(call, new WorkerDiedError(this.id, reason, call.failedAttempts + 1), 'died');
   }
 
@@ -300,15 +341,26 @@ export class JobPool implements ChildHandle, WorkerHooks {
   #retryOrFail(call: JobCall, error: Error, outcome: JobCallOutcome, mayRetry = true): void {
     const isLastAttempt = ++call.failedAttempts > this.#options.job.retries;
     if (!mayRetry || isLastAttempt || call.state === 'settled' || !this.#isOpen || !this.#hasInput(call)) {
+      if (call.state !== 'settled' && (isLastAttempt || !mayRetry))
+        this.#warnIfImplicit(mayRetry ? 'jobs.backoff' : 'defineJob.retriesErrors');
       call.fail(error, outcome);
       return;
     }
     this.#meters.retried();
+    if (call.isDurable) {
+      call.retryLater(error, this.#backoffMs(call.failedAttempts));
+      return;
+    }
     call.state = 'waiting';
     this.#backOff(call.failedAttempts, call, () => {
       if (call.state !== 'settled') this.#queue.putBack(call);
       this.#assignCalls();
     });
+  }
+
+  #warnIfImplicit(option: Parameters<typeof warnAboutDefault>[0]): void {
+    const { implicitOptions, job } = this.#options;
+    if (implicitOptions[option] === true) warnAboutDefault(option, job.name);
   }
 
   /** Whether the call still has its input. Buffers that were transferred to a thread are lost with that thread. */
@@ -328,13 +380,24 @@ export class JobPool implements ChildHandle, WorkerHooks {
     else this.#backOff(worker.failures, undefined, () => worker.start());
   }
 
+  #backoffMs(failures: number): number {
+    return backoffDelayMs(this.#options.backoff, failures, this.#context.world.random.fraction());
+  }
+
   #backOff(failures: number, call: JobCall | undefined, run: () => void): void {
-    const { clock, random } = this.#context.world;
-    const timer = clock.after(backoffDelayMs(this.#options.backoff, failures, random.fraction()), () => {
+    const timer = this.clock.after(this.#backoffMs(failures), () => {
       this.#backoffTimers.delete(timer);
       run();
     });
     this.#backoffTimers.set(timer, call);
+  }
+
+  drain(deadlineMs: number): Promise<unknown> | undefined {
+    return this.#durableJobs?.drain?.(deadlineMs);
+  }
+
+  get acceptsCalls(): boolean {
+    return this.#isOpen && this.#durableJobs?.acceptsCalls !== false;
   }
 
   /** Lets running jobs finish, and rejects queued ones. */
@@ -348,10 +411,10 @@ export class JobPool implements ChildHandle, WorkerHooks {
     this.#reportExitIfComplete();
   }
 
-  /** The attempts of running jobs are withdrawn, because they resume elsewhere or later. The pool exits with the actors. */
+  /** The pool exits with the actors of its durable jobs, which wait for the running jobs. */
   async #stopDurableJobs(): Promise<void> {
+    void this.drain(Number.POSITIVE_INFINITY);
     await this.submissions.drain();
-    await this.localJobs.withdrawAttempts();
     this.#durableJobs?.stop();
   }
 

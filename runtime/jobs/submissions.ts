@@ -7,7 +7,7 @@ import type { Clock } from '../../timing/clock.ts';
 import { deferred } from '../../timing/promises.ts';
 import { settlesWithin } from '../../timing/waiting.ts';
 import { whenStalled } from '../clock/virtualClock.ts';
-import { submitEvent } from '../core/definition/job.ts';
+import { legacyKeepLetter, submitEvent } from '../core/definition/job.ts';
 import { UnitStateError } from '../core/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
@@ -40,6 +40,11 @@ export interface Submission {
   readonly leave: () => void;
 }
 
+interface JobRequest {
+  readonly input: unknown;
+  readonly delayMs: number | undefined;
+}
+
 interface Callers {
   count: number;
   /** When the last caller left, on the monotonic clock. */
@@ -52,6 +57,7 @@ export class Submissions {
   readonly #log: BurstLog;
   readonly #pending = new Map<string, { readonly stored: Submission['stored']; readonly callers: Callers }>();
   readonly #closed = deferred<void>();
+  readonly #closeListeners = new Set<() => void>();
   #isClosed = false;
 
   constructor(poolId: string, { clock, log }: RuntimeWorld) {
@@ -71,8 +77,8 @@ export class Submissions {
   }
 
   /** Stores a job unless it exists. Callers with the same id share one submission. */
-  submit(job: KeyedActorTarget, input: unknown): Submission {
-    const { stored, callers } = this.#pending.get(job.token) ?? this.#start(job, input);
+  submit(job: KeyedActorTarget, request: JobRequest): Submission {
+    const { stored, callers } = this.#pending.get(job.token) ?? this.#start(job, request);
     const leave = (): void => {
       callers.count--;
       callers.leftAtMs = this.#clock.elapsed();
@@ -81,9 +87,9 @@ export class Submissions {
     return { stored, leave };
   }
 
-  #start(job: KeyedActorTarget, input: unknown) {
+  #start(job: KeyedActorTarget, request: JobRequest) {
     const callers = { count: 0, leftAtMs: 0 };
-    const submission = { stored: this.#store(job, input, callers), callers };
+    const submission = { stored: this.#store(job, request, callers), callers };
     this.#pending.set(job.token, submission);
     submission.stored.then(
       () => this.#pending.delete(job.token),
@@ -97,14 +103,15 @@ export class Submissions {
   }
 
   /** The job is read first, so that an outage does not fill the event queues with inputs. */
-  async #store(job: KeyedActorTarget, input: unknown, callers: Callers): Submission['stored'] {
+  async #store(job: KeyedActorTarget, { input, delayMs }: JobRequest, callers: Callers): Submission['stored'] {
     const { actors, token, key } = job;
     const clock = this.#clock;
     for (;;) {
       const retryAtMs = clock.elapsed() + retryMs;
       const view = await tryReadJob(job);
       if (view !== undefined && view.value !== 'unknown') return view;
-      const outcome = view && (await actors.request(token, key, submitEvent(input, clock.now())));
+      const event = { ...submitEvent(input, clock.now(), delayMs), ...legacyKeepLetter };
+      const outcome = view && (await actors.request(token, key, event));
       if (outcome === true) return undefined;
       if (outcome === 'crashed' || outcome === 'unsendable')
         throw new UnitStateError(`${this.#poolId}/${token}`, 'cannot be stored: its input is too large for the server');
@@ -119,12 +126,16 @@ export class Submissions {
   /** Resolves after a delay, or when the pool has stopped. */
   async pause(delayMs = retryMs): Promise<void> {
     const { promise, resolve } = deferred<void>();
-    this.#pauses.add(resolve);
+    const unsubscribe = this.onClosed(resolve);
     if (!this.#isClosed) await settlesWithin(this.#clock, delayMs, promise);
-    this.#pauses.delete(resolve);
+    unsubscribe();
   }
 
-  readonly #pauses = new Set<() => void>();
+  /** Calls `listener` when the pool stops. Returns a function that unsubscribes. */
+  onClosed(listener: () => void): () => void {
+    this.#closeListeners.add(listener);
+    return () => void this.#closeListeners.delete(listener);
+  }
 
   /** Waits for the pending submissions before a graceful stop. */
   async drain(): Promise<void> {
@@ -142,7 +153,7 @@ export class Submissions {
     for (const [token, { callers }] of this.#pending)
       if (callers.count === 0)
         this.#log.warn('job_unconfirmed', { unit: `${this.#poolId}/${token}`, reason: 'the pool has stopped' });
-    for (const resolve of this.#pauses) resolve();
+    for (const listener of this.#closeListeners) listener();
     this.#log.end();
   }
 }

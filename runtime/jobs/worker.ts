@@ -1,6 +1,7 @@
 /** One worker slot of a pool. It runs one job at a time, and outlives the threads or processes that run those jobs. */
 import type { AnyEventObject } from 'xstate';
 import { deferred } from '../../timing/promises.ts';
+import { Timeout } from '../../timing/timeout.ts';
 import type { ChildHandle, ChildHooks, Isolation, ProgramContext } from '../core/child/child.ts';
 import { describeExit, type ExitReason } from '../core/child/exitReason.ts';
 import type { JobDefinition } from '../core/definition/job.ts';
@@ -10,6 +11,8 @@ import type { ActorRouter } from '../core/messaging/recipient.ts';
 import { createActorIncarnation } from '../isolation/isolatedUnit.ts';
 import { currentCarrier } from '../observability/traceCarrier.ts';
 import { type JobCommand, type JobReport, workerDefinition } from './defineJob.ts';
+import type { CallMessage } from './guestCalls.ts';
+import { type CallRouter, HostCalls } from './hostCalls.ts';
 import type { JobCall } from './jobCall.ts';
 
 export interface WorkerOptions {
@@ -33,6 +36,9 @@ export class Worker implements ChildHooks {
   readonly #options: WorkerOptions;
   readonly #hooks: WorkerHooks;
   readonly #router: ActorRouter;
+  readonly #hostCalls: HostCalls;
+  /** Enforces the time limit of the current attempt, and then the time that an aborted job has left. */
+  readonly attemptTimer: Timeout;
   /** The actor that currently runs the jobs, inline or in a thread or process. */
   #unit: ChildHandle | undefined;
   #isUp = false;
@@ -51,26 +57,45 @@ export class Worker implements ChildHooks {
     this.id = id;
     this.#options = options;
     this.#hooks = hooks;
+    this.attemptTimer = new Timeout(options.context.world.clock);
     const { reach: router } = options.context;
-    // A worker reports to its pool by sending events to its own id. All other events are routed as usual.
-    const send = (to: string, event: AnyEventObject) => {
-      if (to !== id) {
-        // Restore the job's trace context, which a message from a thread or process does not carry.
-        const tracing = options.isolation === 'inline' ? undefined : options.context.world.tracing;
-        return tracing?.within(this.#span?.traceparent, () => router.send(to, event)) ?? router.send(to, event);
-      }
-      const report = event as JobReport;
-      if (report.type !== 'job.progress')
-        this.#endSpan(report.type === 'job.failed' ? report.error.message : undefined);
-      hooks.onWorkerReport(this, report);
-      return true;
+    const calls: CallRouter = {
+      pool: (job, name) => (this.#callTarget as CallRouter).pool(job, name),
+      request: (...request) => (this.#callTarget as CallRouter).request(...request),
     };
+    this.#hostCalls = new HostCalls(calls, (reply) => this.send(reply));
     this.#router = {
       idOf: (name) => router.idOf(name),
       idOfOwn: (name, nameOrKey) => router.idOfOwn(name, nameOrKey),
       ...(router.idOfDurable && { idOfDurable: router.idOfDurable.bind(router) }),
-      send,
+      ...calls,
+      // A worker reports to its pool by sending events to its own id. All other events are routed as usual.
+      send: (to, event) =>
+        to === id
+          ? this.#receive(event as JobReport | CallMessage)
+          : this.#inTrace(() => this.#callTarget.send(to, event)),
     };
+  }
+
+  /** The calls of a durable job wait for their receivers, and those of other jobs do not. */
+  get #callTarget(): Pick<ActorRouter, 'send' | 'pool' | 'request'> {
+    return this.call?.outgoingCalls ?? this.#options.context.reach;
+  }
+
+  /** Restores the job's trace context, which a message from a thread or process does not carry. */
+  #inTrace<T>(run: () => T): T {
+    const { isolation, context } = this.#options;
+    const { tracing } = context.world;
+    return isolation === 'inline' || tracing === undefined ? run() : tracing.within(this.#span?.traceparent, run);
+  }
+
+  #receive(message: JobReport | CallMessage): true {
+    if (message.type === 'job.call') this.#inTrace(() => this.#hostCalls.receive(message));
+    else {
+      if (message.type !== 'job.progress') this.#endSpan('error' in message ? message.error.message : undefined);
+      this.#hooks.onWorkerReport(this, message);
+    }
+    return true;
   }
 
   get isUp(): boolean {
@@ -166,6 +191,8 @@ export class Worker implements ChildHooks {
   exited(reason: ExitReason): void {
     const { call } = this;
     this.#endSpan(describeExit(reason));
+    this.attemptTimer.cancel();
+    this.#hostCalls.abortAll();
     this.#isUp = false;
     this.#unit = undefined;
     this.call = undefined;

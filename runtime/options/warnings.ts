@@ -3,7 +3,7 @@
 import { emitWarningOnce } from '../../protocol/optionNames.ts';
 import { isModuleLoading } from '../base/builtModule.ts';
 
-type WarningCode =
+export type WarningCode =
   | 'ISOCHRON_INVALID_OPTION'
   | 'ISOCHRON_NO_STORE'
   | 'ISOCHRON_NO_NAMESPACE'
@@ -17,6 +17,12 @@ type WarningCode =
   | 'ISOCHRON_TIMER_RESTARTED'
   | 'ISOCHRON_TASK_REPEATED'
   | 'ISOCHRON_GUARDS_FAILED'
+  | 'ISOCHRON_JOB_ID_ENDED'
+  | 'ISOCHRON_TASK_INTERRUPTED'
+  | 'ISOCHRON_ERROR_NOT_RETRIED'
+  | 'ISOCHRON_SHORT_BACKOFF'
+  | 'ISOCHRON_JOB_HUNG'
+  | 'ISOCHRON_FILTER_NEVER_MATCHES'
   | 'ISOCHRON_STARTED_BY_READ'
   | 'ISOCHRON_EVENT_NOT_STORED';
 

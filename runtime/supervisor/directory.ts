@@ -10,6 +10,7 @@ import { Scheduler, type SendResult } from '../core/messaging/mailbox.ts';
 import { Notices } from '../core/messaging/notices.ts';
 import {
   type ActorRouter,
+  type DurableRouter,
   type PoolFinder,
   type StoredEvent,
   throwRequestUnavailable,
@@ -53,6 +54,10 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
   };
   /** Sends a request to a keyed actor. The running system provides it. */
   request: NonNullable<ActorRouter['request']> = throwRequestUnavailable;
+  /** The running system provides it. */
+  durableRouter: DurableRouter | undefined;
+  /** The ids of the keyed children, singletons and pools that are in the tree, even if their supervisor is down. */
+  readonly awaitableIds = new Set<string>();
   /** Called when a child has been removed. */
   onChildRemoved: (id: string) => void = () => {};
   /** Called when a supervisor has exited and will not be restarted. */
@@ -83,6 +88,9 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
       if (child.kind === 'program' && child.definition.hasKeys) this.#durableKinds.set(id, 'keyed');
       else if (child.kind === 'program' && child.definition.isSingleton) this.#durableKinds.set(id, 'singleton');
       else this.#durableKinds.delete(id);
+      if (this.#durableKinds.has(id) || (child.kind === 'program' && child.definition.isPool))
+        this.awaitableIds.add(id);
+      else this.awaitableIds.delete(id);
     }
   }
 
@@ -135,6 +143,11 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
     if (keyOffset === 0) return undefined;
     const child = this.children.get(id.slice(0, keyOffset - 1)) ?? this.children.get(this.idOf(parseActorId(id).name));
     return child?.hasKeys === true ? child : undefined;
+  }
+
+  /** Returns the id of the local child through which an actor is reached. */
+  hostIdOf(id: string): string {
+    return findKeyOffset(id) === 0 ? id : this.idOf(parseActorId(id).name);
   }
 
   /** Returns the address of a keyed actor or singleton that is valid in every process. Undefined for other actors. */

@@ -5,6 +5,7 @@ import type { ChildHandle, ChildHooks, Isolation, ProgramContext } from '../core
 import { type ActorDefinition, type AnyDefinition, anyDefinition } from '../core/definition/define.ts';
 import type { MailboxOptions } from '../core/messaging/mailbox.ts';
 import { type Backoff, defaultBackoff, withBackoffDefaults } from '../options/backoff.ts';
+import type { ImplicitOptions } from '../options/riskyDefaults.ts';
 import type { AutoShutdown, ChildRules, FailureRule, Restart, Shutdown, Strategy, SupervisorRules } from './model.ts';
 
 // ── Children ───────────────────────────────────────────────────────────────────
@@ -70,8 +71,14 @@ export interface ProgramDefinition {
   readonly hasKeys?: boolean;
   /** Whether the child is a singleton, which receives outbox events exactly once. */
   readonly isSingleton?: boolean;
+  /** @internal Whether the child is a job pool. */
+  readonly isPool?: boolean;
   /** @internal The durable actor that the child runs, if it runs exactly one. */
   readonly actor?: AnyDefinition;
+  /** @internal The definition of the keyed actors that the child hosts. */
+  readonly keyedActor?: AnyDefinition;
+  /** @internal Whether the child relies on the risky default of each of its options. */
+  readonly implicitOptions?: ImplicitOptions;
   /**
    * Returns the error for a stop command if the child must not be stopped individually. It can still be restarted and
    * killed.

@@ -41,9 +41,10 @@ import type { ProgramWorld } from '../world/programWorld.ts';
 import { publishActorEvents } from './actorEvents.ts';
 import type { CreateSystemOptions } from './createSystemOptions.ts';
 import type { SystemInternals } from './internals.ts';
-import { type SystemStorageOptions, warnIfStoreMissing } from './missingStore.ts';
+import { warnIfStoreMissing } from './missingStore.ts';
 import { forceExitSoon, ignoreRepeatedSignals, isHandlingSignal, ProcessLifetime } from './processExit.ts';
 import { createActorRef } from './ref.ts';
+import { checkStrict, type StrictOptions } from './strict.ts';
 import { System } from './system.ts';
 
 /** Options for starting a child from a dynamic supervisor's template. */
@@ -93,7 +94,7 @@ const startAndWait = (
 export class ActorSystem {
   readonly #world: ProgramWorld;
   readonly #system: System;
-  readonly #storageOptions: SystemStorageOptions;
+  readonly #checkedOptions: StrictOptions;
   readonly #exited: Promise<ExitReason>;
   readonly #lifetime: ProcessLifetime;
   readonly #stopController = new AbortController();
@@ -107,14 +108,24 @@ export class ActorSystem {
   /** @internal Use `createSystem`. */
   constructor(
     world: ProgramWorld,
-    { tree, world: customWorld, store, nats, log, metered = true, staysUp = false }: CreateSystemOptions,
+    {
+      tree,
+      world: customWorld,
+      store,
+      nats,
+      namespace,
+      strict,
+      log,
+      metered = true,
+      staysUp = false,
+    }: CreateSystemOptions,
     cleanUp: () => Promise<void>,
   ) {
     this.#lifetime = new ProcessLifetime(customWorld === undefined ? tree.name : undefined, staysUp, () =>
       this.stop({ withinMs: forcedStopMs }),
     );
     this.#world = world;
-    this.#storageOptions = { store, nats, world: customWorld };
+    this.#checkedOptions = { store, nats, namespace, strict, world: customWorld };
     const system = new System({ world, tree, metered, onExit: () => {}, logsSlowDispatches: log !== undefined });
     // Without NATS, nothing could subscribe to the events.
     if (nats !== undefined) publishActorEvents(world, system.notices);
@@ -146,8 +157,10 @@ export class ActorSystem {
   }
 
   /**
-   * Shuts the system down gracefully and resolves with the exit reason. Children stop in reverse order, each within its
-   * `shutdown` timeout. After `withinMs`, any remaining children are killed. If you call this from a `process.once`
+   * Shuts the system down gracefully and resolves with the exit reason. Durable tasks and jobs finish first. The
+   * children then stop in reverse order, each within its `shutdown` timeout.
+   *
+   * After `withinMs`, any remaining children are killed. If you call this from a `process.once`
    * signal handler, repeated signals are ignored until the shutdown is complete.
    */
   stop(options: StopOptions = {}): Promise<ExitReason> {
@@ -158,7 +171,7 @@ export class ActorSystem {
     this.#lifetime.markStopRequested();
     this.#stoppedBySignal ||= isHandlingSignal();
     this.#restoreSignals ??= ignoreRepeatedSignals();
-    this.#system.stop();
+    this.#system.stop(withinMs === undefined ? undefined : Number(withinMs));
     return this.#exited;
   }
 
@@ -235,11 +248,11 @@ export class ActorSystem {
 
   /**
    * Queries keyed actors without activating them. Results are sorted by key; to get the next page, pass the last key as
-   * `after`.
+   * `after`. For a job, it lists the durable jobs by id, in the states `working`, `done`, `failed` and `cancelled`.
    * @throws DefinitionError if `where` uses a field that is not in `durable.index`
    */
   keys<M extends AnyStateMachine, State extends string = string, Field extends string = string>(
-    definition: ActorDefinition<M>,
+    definition: ActorDefinition<M> | JobDefinition,
     query: Omit<KeysQuery, 'state' | 'where'> & {
       readonly state?: CheckedName<State, StatePathOf<NoInfer<M>>> | AnyNameIfGeneric<NoInfer<M>> | undefined;
       readonly where?: CheckedKeys<Field, keyof ContextFrom<NoInfer<M>>, unknown> | undefined;
@@ -324,8 +337,9 @@ export class ActorSystem {
     if ('kind' in child) {
       // A malformed child may have no name, so the name is read only after `add` has checked it.
       const getId = (): string => this.#toFullId(childNameOf(child));
+      checkStrict(child, this.#checkedOptions);
       await startAndWait(getId, (onSettled) => supervisor.add(child, onSettled));
-      warnIfStoreMissing(child, this.#storageOptions);
+      warnIfStoreMissing(child, this.#checkedOptions);
       return createActorRef(this.#system, getId());
     }
     checkOptions('startChild', child, optionTable.startChild);
@@ -370,8 +384,9 @@ export class ActorSystem {
    * next start.
    */
   changeChildren(parent: SupervisorSelector, definition: SupervisorDefinition): void {
+    checkStrict(supervisorChild(definition), this.#checkedOptions);
     this.#findSupervisor(parent).change(definition);
-    warnIfStoreMissing(supervisorChild(definition), this.#storageOptions);
+    warnIfStoreMissing(supervisorChild(definition), this.#checkedOptions);
   }
 
   /** Lists a supervisor's children in reverse start order (OTP `which_children`). `parent` defaults to the root. */

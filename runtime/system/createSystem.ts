@@ -23,6 +23,7 @@ import { warnIfModuleMissing } from './missingModules.ts';
 import { warnIfNamespaceMissing } from './missingNamespace.ts';
 import { warnIfStoreMissing } from './missingStore.ts';
 import { trackSignals } from './processExit.ts';
+import { checkStrict } from './strict.ts';
 
 /** The short form of the options, with `children` instead of `tree`. */
 interface OptionsWithChildren extends Omit<CreateSystemOptions, 'tree'> {
@@ -53,7 +54,7 @@ const resolveTree = (options: CreateSystemOptions | OptionsWithChildren): Superv
       'must be a list, unless you pass a `tree` from defineSupervisor()',
     );
   const tree = defineSupervisor({ name: 'root', strategy: 'one_for_one', children: options.children });
-  warnIfNamespaceMissing(tree, options);
+  if (options.strict !== true) warnIfNamespaceMissing(tree, options);
   return tree;
 };
 
@@ -63,6 +64,7 @@ const startSystem = async (options: CreateSystemOptions): Promise<ActorSystem> =
   requireXStateParts(findMissingInternals(createActor(createMachine({}))));
   checkSupervisor(options.tree);
   checkNesting(options.tree);
+  checkStrict(supervisorChild(options.tree), options);
   warnIfStoreMissing(supervisorChild(options.tree), options);
   warnIfModuleMissing(supervisorChild(options.tree));
   const { world, close } = await resolveWorld(options);

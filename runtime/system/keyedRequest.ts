@@ -55,7 +55,7 @@ const requestWithTimeout = async (
     return withView({ ...outcome }, () => view);
   };
   const result = withTimeout(tree.clock, `the request to '${id}'`, { withinMs }, matchView, sendAndWait);
-  if (until !== undefined) target.actors.finishBeforeStop(result);
+  if (until !== undefined) target.actors.finishBeforeStop(result, target);
   try {
     return await result;
   } catch (error) {

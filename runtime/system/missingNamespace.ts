@@ -3,17 +3,22 @@
  * apart by the names of their trees, and `createSystem({ children })` gives every tree the same name.
  */
 import { warnOnce } from '../options/warnings.ts';
-import { leafChildrenOf, type SupervisorDefinition, supervisor } from '../supervisor/tree.ts';
-import type { CreateSystemOptions } from './createSystemOptions.ts';
+import { type ChildDefinition, leafChildrenOf, type SupervisorDefinition, supervisor } from '../supervisor/tree.ts';
 
-export const warnIfNamespaceMissing = (
-  defaultTree: SupervisorDefinition,
-  { nats, namespace, world }: Pick<CreateSystemOptions, 'nats' | 'namespace' | 'world'>,
-): void => {
-  if (nats === undefined || namespace !== undefined || world !== undefined) return;
-  const sharedChild = leafChildrenOf(supervisor(defaultTree)).find(
+type NamespaceOptions = Readonly<Partial<Record<'nats' | 'namespace' | 'world', unknown>>>;
+
+export const findChildWithoutNamespace = (
+  child: ChildDefinition,
+  { nats, namespace, world }: NamespaceOptions,
+): ChildDefinition | undefined => {
+  if (nats === undefined || namespace !== undefined || world !== undefined) return undefined;
+  return leafChildrenOf(child).find(
     ({ kind, definition }) => kind === 'program' && (definition.hasKeys === true || definition.isSingleton === true),
   );
+};
+
+export const warnIfNamespaceMissing = (defaultTree: SupervisorDefinition, options: NamespaceOptions): void => {
+  const sharedChild = findChildWithoutNamespace(supervisor(defaultTree), options);
   if (sharedChild === undefined) return;
   warnOnce(
     'ISOCHRON_NO_NAMESPACE',

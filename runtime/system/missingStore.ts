@@ -8,13 +8,20 @@ import { type ChildDefinition, leafChildrenOf } from '../supervisor/tree.ts';
 /** The options of `createSystem` that determine where state is stored. */
 export type SystemStorageOptions = Readonly<Partial<Record<'store' | 'nats' | 'world', unknown>>>;
 
-export const warnIfStoreMissing = (child: ChildDefinition, { store, nats, world }: SystemStorageOptions): void => {
-  if (store !== undefined || world !== undefined) return;
+export const findChildWithoutStore = (
+  child: ChildDefinition,
+  { store, nats, world }: SystemStorageOptions,
+): ChildDefinition | undefined => {
+  if (store !== undefined || world !== undefined) return undefined;
   const needsStore = ({ kind, definition }: ChildDefinition): boolean => {
     if (kind === 'actor') return definition.durable !== undefined;
     return kind === 'program' && nats === undefined && (definition.hasKeys === true || definition.isSingleton === true);
   };
-  const durableChild = leafChildrenOf(child).find(needsStore);
+  return leafChildrenOf(child).find(needsStore);
+};
+
+export const warnIfStoreMissing = (child: ChildDefinition, options: SystemStorageOptions): void => {
+  const durableChild = findChildWithoutStore(child, options);
   if (durableChild === undefined) return;
   warnOnce(
     'ISOCHRON_NO_STORE',

@@ -29,6 +29,7 @@ import { SlowDispatchMonitor } from '../watchdog/slowDispatchMonitor.ts';
 import { MemoStore } from '../world/memory.ts';
 import type { World } from '../world/world.ts';
 import { Observers } from './observers.ts';
+import { SiblingWaits } from './siblingWaits.ts';
 
 export interface TreeOptions {
   readonly world: World;
@@ -50,6 +51,7 @@ export class RunningTree {
   /** The observers of the children, both local subscribers and remote viewers. */
   readonly watching: Observers;
   protected readonly directory: Directory<Child>;
+  protected readonly siblingWaits: SiblingWaits;
   protected readonly root: RunningSupervisor;
   protected isStopping = false;
   readonly #world: World;
@@ -79,6 +81,7 @@ export class RunningTree {
       metered,
       createDurableExtension(world),
     );
+    this.siblingWaits = new SiblingWaits(this.directory, world.clock);
     this.watching = new Observers(world, this.directory, (id) => this.destination(id).peek());
     this.directory.onSubtreeExited = () => {
       for (const listener of [...this.#subtreeExitListeners]) listener();
@@ -86,6 +89,8 @@ export class RunningTree {
     this.directory.onChildRemoved = (id) => {
       this.watching.forget(id);
       this.notices.forget(id);
+      this.directory.awaitableIds.delete(id);
+      this.siblingWaits.recheck(id);
     };
     this.root = new RunningSupervisor(tree, name, runtimeWorld, hooks, this.directory);
   }
@@ -257,7 +262,9 @@ export class RunningTree {
 
   /** Returns the tree as plain data, including the root. */
   tree(): TreeNode {
-    const { state } = this.root.view();
+    const { state: phase } = this.root.view();
+    // The root is told to stop only after the drain, but readiness probes must fail from the beginning.
+    const state = this.isStopping && !this.root.hasExited ? 'stopping' : phase;
     const { loss: dataLoss } = this.#world.store;
     const detachedCrashes = this.root.directory.detachedCrashes.list(this.clock.elapsed());
     return {

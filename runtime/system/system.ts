@@ -9,9 +9,12 @@ import { idPartOf } from '../durable/record.ts';
 import { createPoolHandle } from '../jobs/jobs.ts';
 import { type ChildMetrics, registerChildGauges } from '../observability/metrics/metricsActor.ts';
 import { childStatusOf } from '../supervisor/views.ts';
+import { createDurableRouter } from './durableRouter.ts';
 import { createActorRef } from './ref.ts';
 import { RunningTree, type TreeOptions } from './runningTree.ts';
+import { SystemDrain } from './systemDrain.ts';
 import { type ProcessInfo, serveSystemMethods } from './systemVerbs.ts';
+import { waitingForPool } from './waitingPool.ts';
 
 export interface SystemOptions extends TreeOptions, ProcessInfo {
   /** Called when the whole tree has exited, after `stop` or an escalation. See also `System.exited`. */
@@ -24,6 +27,7 @@ export class System extends RunningTree {
   readonly #startupOutcome = deferred<ExitReason | undefined>();
   readonly #started: Promise<void>;
   readonly #exited = deferred<ExitReason>();
+  readonly #drain: SystemDrain;
   #phase: 'new' | 'started' | 'ended' = 'new';
 
   constructor(options: SystemOptions) {
@@ -34,6 +38,14 @@ export class System extends RunningTree {
     this.#options = options;
     this.directory.pool = (job, poolName) => this.pool(job, poolName);
     this.directory.request = (id, event, requestOptions) => createActorRef(this, id).request(event, requestOptions);
+    this.directory.durableRouter = createDurableRouter({
+      directory: this.directory,
+      waits: this.siblingWaits,
+      clock: this.clock,
+      pool: (job, poolName = job.name) => this.#createPoolHandle(job, poolName, /* isCallerDurable */ true),
+      isStopping: () => this.isStopping,
+    });
+    this.#drain = new SystemDrain(this.clock, this.directory.children);
     this.#started = this.#startupOutcome.promise.then((exitReason) => {
       if (exitReason !== undefined) throw new StartFailedError(exitReason);
     });
@@ -66,11 +78,16 @@ export class System extends RunningTree {
     return this.#exited.promise;
   }
 
-  /** Stops the children in reverse order, and then calls `onExit`. */
-  stop(): void {
+  /**
+   * Lets the durable work finish, stops the children in reverse order, and then calls `onExit`.
+   * @param withinMs the time after which the caller will kill the system
+   */
+  stop(withinMs?: number): void {
+    if (withinMs !== undefined) this.#drain.limitTo(withinMs);
+    if (this.isStopping) return;
     this.isStopping = true;
     if (this.#phase === 'new') this.#onTreeExited({ type: 'shutdown' });
-    else this.root.stop();
+    else void runUnattributed(() => this.#drain.run(() => this.root.stop()));
   }
 
   /** Kills all children immediately, and then calls `onExit`. */
@@ -92,6 +109,7 @@ export class System extends RunningTree {
     const { world, onExit } = this.#options;
     this.#phase = 'ended';
     this.watching.close();
+    this.siblingWaits.close();
     // Wake the callers that are waiting for a child to start, because none will start now.
     this.directory.onSubtreeExited();
     for (const release of this.#cleanups.splice(0)) release();
@@ -101,12 +119,23 @@ export class System extends RunningTree {
   }
 
   /** Returns the pool that runs a job. */
-  pool<Input, Output>({ name }: JobDefinition<Input, Output>, poolName = name): Pool<Input, Output> {
+  pool<Input, Output>(job: JobDefinition<Input, Output>, poolName = job.name): Pool<Input, Output> {
+    return this.#createPoolHandle(job, poolName, /* isCallerDurable */ false);
+  }
+
+  #createPoolHandle<Input, Output>(
+    { name }: JobDefinition<Input, Output>,
+    poolName: string,
+    isCallerDurable: boolean,
+  ): Pool<Input, Output> {
     const id = poolName.includes('/') ? poolName : this.idOf(poolName);
     // If the pool's child is removed later, callers should see that it has stopped rather than that it is unknown.
     const wasPresent = this.has(id);
     const findPool = () => (wasPresent && !this.has(id) ? undefined : this.child(id).current?.unit);
-    return createPoolHandle(id, findPool, (job) => createActorRef(this, `${id}/${idPartOf(name, job)}`));
+    const pool = createPoolHandle<Input, Output>(id, findPool, (job) =>
+      createActorRef(this, `${id}/${idPartOf(name, job)}`),
+    );
+    return isCallerDurable ? waitingForPool(pool, this.directory, this.siblingWaits, this.clock) : pool;
   }
 
   /** Yields the current metric values of each child. */

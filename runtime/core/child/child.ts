@@ -87,6 +87,14 @@ export interface ChildHandle extends LegacyChildHandle {
   watch?(observer: Observer | undefined): void;
   /** The keyed actors that the child hosts. */
   readonly byKey?: KeyedActors | undefined;
+  /**
+   * @internal Lets the running durable work finish before the system stops, while the child still serves calls. Returns
+   * undefined if none is running. It is called repeatedly, because the work of one child can start work in another.
+   * @param deadlineMs when to stop waiting, on the monotonic clock
+   */
+  drain?(deadlineMs: number): Promise<unknown> | undefined;
+  /** @internal Whether a child that has been told to stop still serves the calls of durable tasks and jobs. */
+  readonly acceptsCalls?: boolean;
   /** Requests a graceful stop. The child must then call `ChildHooks.exited`. This is called at most once. */
   stop(): void;
   /** Terminates the child immediately. The child must then call `ChildHooks.exited`. */

@@ -81,7 +81,7 @@ export interface ActorWorldMembers {
   actor: ActorLookup;
   /**
    * Returns the pool in this system that runs a job. Pass `name` if the pool runs under another name. Available to
-   * inline actors only.
+   * inline actors and to jobs.
    */
   readonly pool: PoolFinder;
   /**
@@ -337,7 +337,7 @@ interface DefineActorOptions<M extends AnyStateMachine, W, TaskName extends stri
   readonly effects?: (world: W, key: string) => EffectsOf<M>;
   readonly restore?: Pick<
     RestoreOptions<ContextFrom<NoInfer<M>>, InputFrom<NoInfer<M>>>,
-    'renew' | 'attempts' | 'backoff' | 'concurrency'
+    'renew' | 'attempts' | 'retriesErrors' | 'backoff' | 'concurrency'
   > & {
     readonly delays?: CheckedKeys<Delay, DelayNameOf<NoInfer<M>>, RestorePolicy>;
     readonly idempotent?: true | readonly CheckedName<TaskName, ActorNameOf<NoInfer<M>>>[];

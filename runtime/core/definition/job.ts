@@ -10,6 +10,8 @@ export interface JobDefinition<Input = never, Output = unknown> {
   readonly retries: number;
   /** Whether the job is also retried after it has thrown an error. */
   readonly retriesErrors: boolean;
+  /** @internal Whether `retriesErrors` was left to its default. */
+  readonly isRetriesErrorsImplicit?: boolean;
   readonly [jobTypeBrand]?: (input: Input) => Output;
 }
 
@@ -33,14 +35,40 @@ export interface RunOptions {
 export interface SubmitOptions extends Pick<RunOptions, 'signal' | 'withinMs'> {
   /** The job's id. A job is not submitted again while its id exists. */
   readonly id: string;
+  /** The job starts no earlier than this many milliseconds after it was stored. The default is 0. */
+  readonly delayMs?: number;
+}
+
+/** The result of `Pool.submit`. */
+export interface SubmitResult {
+  /**
+   * `waiting` for a new job, and otherwise the state of the job that already has this id. With `done`, `failed` or
+   * `cancelled`, nothing will run.
+   */
+  readonly state: 'waiting' | 'running' | 'done' | 'failed' | 'cancelled';
 }
 
 /** The status of a durable job. A job is `unknown` if it was never submitted, has expired or was forgotten. */
 export type JobStatus<Output> =
   | { readonly state: 'unknown' | 'cancelled' }
-  | { readonly state: 'waiting' | 'running'; readonly progress?: unknown }
-  | { readonly state: 'done'; readonly result: Output }
-  | { readonly state: 'failed'; readonly error: Error };
+  | {
+      readonly state: 'waiting' | 'running';
+      readonly progress?: unknown;
+      /** How many attempts have failed, if any. */
+      readonly failedAttempts?: number;
+      /** The error of the last failed attempt. */
+      readonly lastError?: Error;
+      /** When the job's delay or backoff ends, in Unix milliseconds. */
+      readonly dueMs?: number;
+    }
+  | {
+      readonly state: 'done';
+      readonly result: Output;
+      readonly progress?: unknown;
+      /** Why `result` is missing, if the job's result could not be stored. */
+      readonly resultError?: Error;
+    }
+  | { readonly state: 'failed'; readonly error: Error; readonly progress?: unknown };
 
 /** This option is a symbol, because only the runtime sets it. */
 const retriesFailedJob = Symbol('retriesFailedJob');
@@ -54,9 +82,21 @@ export const withRetryOfFailedJob = <Options extends RunOptions>(options: Option
 /** @internal */
 export const isRetryOfFailedJob = (options: RunOptions): boolean => retriesFailedJob in options;
 
+const storedListener = Symbol('storedListener');
+
+/** @internal Makes `run` call `onStored` once its durable job is stored. */
+export const withStoredListener = (options: RunOptions, onStored: () => void): RunOptions => ({
+  ...options,
+  ...{ [storedListener]: onStored },
+});
+
+/** @internal */
+export const notifyStored = (options: RunOptions): void =>
+  (options as { readonly [storedListener]?: () => void })[storedListener]?.();
+
 /** The current status of a pool. */
 export interface PoolStatus {
-  /** The number of queued jobs, including the stored ones that this process will run. */
+  /** The number of queued jobs, including the stored ones that are due and that this process will run. */
   readonly waiting: number;
   /** The number of jobs that are running now. */
   readonly running: number;
@@ -86,10 +126,12 @@ export interface Pool<Input, Output> {
    */
   run(input: Input, options?: RunOptions): Promise<Output>;
   /**
-   * Stores a durable job unless its id exists, and resolves once it is stored, without waiting for it to run.
+   * Stores a durable job unless its id exists, and resolves once it is stored, without waiting for it to run. The
+   * result tells you if a job with this id has already ended.
    * @throws PoolStoppedError, DeadlineError, or the reason of `signal`
    */
-  submit(input: Input, options: SubmitOptions): Promise<void>;
+  // biome-ignore lint/suspicious/noConfusingVoidType: Existing programs use the result as a `Promise<void>`.
+  submit(input: Input, options: SubmitOptions): Promise<SubmitResult & void>;
   /** Returns the status of a durable job. */
   statusOf(id: string): Promise<JobStatus<Output>>;
   /**
@@ -115,9 +157,13 @@ export interface Pool<Input, Output> {
   status(): PoolStatus;
 }
 
-/**
- * Returns the event that submits a durable job. The time makes each submission a distinct event.
- * @param isFromOutbox whether the job has no caller that is certain to learn of its failure
- */
-export const submitEvent = (input: unknown, atMs: number, isFromOutbox = false) =>
-  ({ type: 'submit', input, atMs, ...(isFromOutbox && { isFromOutbox }) }) as const;
+/** @internal What `Pool.submit` resolves with. */
+export const toSubmitResult = (state: SubmitResult['state']) =>
+  ({ state }) as Awaited<ReturnType<Pool<unknown, unknown>['submit']>>;
+
+/** Without this field in its submission, release 0.8 may evict a job's dead letter. */
+export const legacyKeepLetter = { isFromOutbox: true } as const;
+
+/** Returns the event that submits a durable job. The time makes each submission a distinct event. */
+export const submitEvent = (input: unknown, atMs: number, delayMs = 0) =>
+  ({ type: 'submit', input, atMs, ...(delayMs > 0 && { delayMs }) }) as const;

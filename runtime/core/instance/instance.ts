@@ -22,6 +22,7 @@ import type { AnyDefinition } from '../definition/define.ts';
 import { errorStack } from '../errorStack.ts';
 import { crashFields, PreviewError, toExitReason, UnitStateError } from '../errors.ts';
 import type { Effects, EngineHost } from '../machine/engine.ts';
+import { findAwaitedJob } from '../machine/jobWaits.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { EventPreview } from '../machine/preview.ts';
 import type { MachineView } from '../machine/view.ts';
@@ -41,6 +42,7 @@ import { IdempotencyKeys } from '../state/idempotencyKeys.ts';
 import type { StateToRestore } from '../state/restoration.ts';
 import { UnrestorableError } from '../state/restore.ts';
 import type { StateSaver } from '../state/stateSaver.ts';
+import { findTaskSlots, type TaskSlots } from '../state/taskSlots.ts';
 import { ActorStatus } from './actorStatus.ts';
 import { dispatchAttributedTo, runAttributedTo } from './attribution.ts';
 import { type DeferredEvent, DeferredEvents, deadLetterOf } from './deferredEvents.ts';
@@ -111,6 +113,9 @@ const createDelivery = (options: DispatchOptions, listener?: DeliveryListener): 
   isApplied: false,
 });
 
+/** A wait whose timeout has passed during a restart still gets this long to read a result that is already there. */
+const resumedWaitMinMs = 5_000;
+
 const needsEffect = ({ listener, options }: Delivery): boolean =>
   listener !== undefined || options.needsTransition || options.wantsReport;
 
@@ -150,6 +155,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /** The delivery of the deferred event that is being replayed, which may happen inside `#delivery`. */
   #replay: Delivery | undefined;
   #exitReason: ExitReason | undefined;
+  /** Set while the actor is being drained. See `holdTasks`. */
+  #isHoldingTasks: (() => boolean) | undefined;
   /** Resumes the engine. It is set only while the instance is paused. */
   #unpause: (() => void) | undefined;
 
@@ -221,6 +228,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   #startMachine(): void {
     this.#scheduleRunner = this.#createScheduleRunner();
+    if (this.#isHoldingTasks !== undefined) this.holdTasks(this.#isHoldingTasks);
     this.guard(() => {
       this.#parts.engine.start();
       this.#mustCatchUp = this.#phase !== 'running' && this.#parts.scope.findOverdueTimers().length > 0;
@@ -568,6 +576,38 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     return this.#parts.scope.resourceCounts;
   }
 
+  // ── Draining ─────────────────────────────────────────────────────────────
+
+  /** Returns the tasks that a stop would interrupt. With `savesJobWaits`, a task that only awaits a job is not one. */
+  listRunningTasks(savesJobWaits = true): readonly object[] {
+    return this.#parts.engine.runningTasks.filter((task) => !savesJobWaits || findAwaitedJob(task) === undefined);
+  }
+
+  /** Leaves new tasks to the actor's next process, whenever `isHolding` returns true. */
+  holdTasks(isHolding: () => boolean): void {
+    this.#isHoldingTasks = isHolding;
+    this.#parts.engine.openLauncher().isHolding = isHolding;
+  }
+
+  startHeldTasks(): void {
+    this.#parts.engine.openLauncher().startHeldTasks();
+  }
+
+  /** Adds to the saved state what the next process needs in order to continue the tasks. */
+  prepareHandover(): void {
+    if (this.#isHealthy) this.#parts.engine.saveJobWaits();
+  }
+
+  resumeJobWait(task: AnyActorRef, signal: AbortSignal): Promise<unknown> | undefined {
+    const job = this.isSaved ? this.#parts.engine.state.resumptionOf(task) : undefined;
+    if (typeof job !== 'object') return undefined;
+    const timeout = job.untilMs !== undefined && {
+      withinMs: Math.max(resumedWaitMinMs, job.untilMs - this.clock.now()),
+    };
+    const pool = this.#parts.world?.pool({ name: job.pool, retries: 0, retriesErrors: false });
+    return pool?.resultOf(job.id, { signal, ...timeout });
+  }
+
   // ── Stopping and crashing ────────────────────────────────────────────────
 
   /** Releases everything, then waits for running effects to settle. The supervisor enforces the deadline. */
@@ -822,6 +862,10 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       return keys.get({ path: effect, identity: effectActor, isResumed: this.#parts.engine.isResuming });
     const delivery = this.#replay ?? this.#delivery;
     return delivery?.options.eventId ? `${delivery.options.eventId}.${++delivery.keyCount}` : keys.get(undefined);
+  }
+
+  findTaskSlots(task: AnyActorRef): TaskSlots | undefined {
+    return findTaskSlots(this.definition, this.#environment.world.random, task);
   }
 
   forgetIdempotencyKey(taskPath: string): void {

@@ -8,12 +8,12 @@ import type { ChildHooks } from '../child/child.ts';
 import { type AnyDefinition, checkEffects } from '../definition/define.ts';
 import { type RunOptions, withRetryOfFailedJob } from '../definition/job.ts';
 import { type Effects, Engine, type EngineHost, withBoundEffects } from '../machine/engine.ts';
+import { withJobWaits } from '../machine/jobWaits.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import { type ActorRouter, createRecipients, nullRouter, type PoolFinder } from '../messaging/recipient.ts';
 import type { RuntimeWorld } from '../runtimeWorld.ts';
 import { type StateToRestore, withRenewedContext } from '../state/restoration.ts';
 import { StateSaver } from '../state/stateSaver.ts';
-import { findTaskSlots } from '../state/taskSlots.ts';
 import { runAttributedTo } from './attribution.ts';
 import { Scope, type ScopeOwner } from './scope.ts';
 import type { Subscriber, SubscriberParts } from './subscriptions.ts';
@@ -57,8 +57,6 @@ type Incarnation = Subscriber &
   EngineHost &
   ScopeOwner & {
     getIdempotencyKey(): Promise<string>;
-    /** See `IdempotencyKeys.forget`. */
-    forgetIdempotencyKey(taskPath: string): void;
     readonly wantsEmitted: boolean;
     /** See `Engine.claimJobRetry`. */
     claimJobRetry(job: string): boolean;
@@ -98,11 +96,6 @@ export const createParts = (
       const machine = withBoundEffects(definition);
       const stateToRestore = savedState && withRenewedContext({ ...definition, machine }, savedState, input);
       const engine = new Engine(machine, input, scope, owner, stateToRestore);
-      if (definition.restore?.concurrency !== undefined)
-        engine.limitTasks(
-          (task) => findTaskSlots(definition, environment.world.random, task),
-          (path) => owner.forgetIdempotencyKey(path),
-        );
       if (owner.wantsEmitted) engine.setEmitForwarding(true);
       return { scope, world, effects, engine };
     });
@@ -118,16 +111,19 @@ export const createParts = (
  */
 const createActorWorld = (
   owner: Incarnation,
-  { world, log, router = nullRouter }: InstanceEnvironment,
+  { world, log, router = nullRouter, transaction }: InstanceEnvironment,
   scope: Scope,
 ) => {
   const recipients = createRecipients({ id: owner.id, router, scope, incarnation: owner });
+  const findPool = withJobRetries(recipients.pool, owner);
+  const pool: PoolFinder =
+    transaction === undefined ? findPool : (job, name) => withJobWaits(findPool(job, name), scope);
   const actorWorld = {
     ...world,
     clock: scope,
     log,
     ...recipients,
-    pool: withJobRetries(recipients.pool, owner),
+    pool,
     idempotencyKey: () => owner.getIdempotencyKey(),
   };
   return actorWorld as unknown as SubscriberParts['world'];

@@ -15,7 +15,6 @@
 import type {
   ActorScope,
   AnyActor,
-  AnyActorLogic,
   AnyActorRef,
   AnyEventObject,
   AnyStateMachine,
@@ -28,7 +27,7 @@ import { isPromiseLike } from '../../../timing/promises.ts';
 import { board } from '../../watchdog/activityBoard.ts';
 import { type AnyDefinition, placeholdersOf } from '../definition/define.ts';
 import { hasEventType, isMachine } from '../definition/machineNames.ts';
-import { brandPlaceholder, placeholderKind } from '../definition/placeholder.ts';
+import { brandPlaceholder } from '../definition/placeholder.ts';
 import type { Scope } from '../instance/scope.ts';
 import { copyEvent, prepareReset } from '../messaging/copyEvent.ts';
 import { isScheduled } from '../messaging/validateEvent.ts';
@@ -38,15 +37,17 @@ import { MachineState } from '../state/machineState.ts';
 import { Restoration, type RestorationHost, rootSnapshotOf, type StateToRestore } from '../state/restoration.ts';
 import { type IdempotentTasks, UnrestorableError } from '../state/restore.ts';
 import type { TaskSlots } from '../state/taskSlots.ts';
+import { warnAboutFailedTask, warnAboutInterruptedTask } from '../state/taskWarnings.ts';
 import { copyWithSafetyChecks } from './guardedMachine.ts';
+import { findAwaitedJob, noteTaskResult } from './jobWaits.ts';
 import { type EventPreview, previewEvent } from './preview.ts';
-import { isTaskLogic } from './taskLogic.ts';
+import { TaskLauncher } from './taskLauncher.ts';
+import { effectFailedType, isTaskLogic } from './taskLogic.ts';
 import type { MachineView } from './view.ts';
 import { createActor } from './xstate.ts';
 import {
   afterEventPrefix,
   collectMicrosteps,
-  createRejectionEvent,
   delayedSendsOf,
   interceptEvents,
   isEventHandled,
@@ -54,7 +55,6 @@ import {
   onActorStart,
   parentActorOf,
   type Relay,
-  replaceLogic,
   reportSelections,
   runningActorsOf,
   sendToParent,
@@ -67,6 +67,7 @@ export type Effects = Readonly<Record<string, (...args: readonly unknown[]) => u
 
 /** What the engine needs from the instance whose machine it runs. */
 export interface EngineHost {
+  readonly definition: AnyDefinition;
   /** The event being handled, for crash reports. The engine sets it and the host clears it. */
   currentEvent: AnyEventObject | undefined;
   /** The effect that is running synchronously, before its first `await`: the task's path, or `''` for an action. */
@@ -93,6 +94,12 @@ export interface EngineHost {
   ): void;
   /** Delivers an event that an activity has sent to its machine. */
   deliver(event: AnyEventObject, activity?: AnyActorRef): unknown;
+  /** Returns the slots that limit a task's concurrency, if there is a limit. */
+  findTaskSlots(task: AnyActorRef): TaskSlots | undefined;
+  /** See `IdempotencyKeys.forget`. */
+  forgetIdempotencyKey(taskPath: string): void;
+  /** Returns the result of the job that a restored task awaits. Returns undefined if the task must run instead. */
+  resumeJobWait(task: AnyActorRef, signal: AbortSignal): Promise<unknown> | undefined;
   /** Reports an interrupted task that cannot be retried and has no `onError` handler. */
   onTaskAbandoned(event: AnyEventObject): void;
   /** Reports a restored timer whose `after` is no longer in the machine. */
@@ -147,6 +154,7 @@ export class Engine {
   /** XState's original function for passing events between actors. It is set once events are intercepted. */
   #relay: Relay | undefined;
   #state: MachineState | undefined;
+  #launcher: TaskLauncher | undefined;
   #emitSubscription: Subscription | undefined;
   #retriedTasks: readonly RetriedTask[] | undefined;
 
@@ -198,12 +206,16 @@ export class Engine {
         resetEvent: isTimerEvent(...relayArgs) ? prepareReset(event) : undefined,
       };
       if (source === target && isOrphanedTimer(target, event)) this.#host.onOrphanedTimer(event);
+      if (source !== undefined && source !== target && event.type === `xstate.error.actor.${source.id}`)
+        warnAboutFailedTask(this.#host.definition, this.state, source, event);
       this.#relay?.(source, target, event);
     }
   }
 
   /** Starts the machine. After a restore, the caller must call `resumeWork` next. */
   start(): void {
+    const { concurrency, retriesErrors } = this.#host.definition.restore ?? {};
+    if (concurrency !== undefined || retriesErrors === true) this.openLauncher();
     this.#host.currentEvent = initEvent;
     this.#actor.start();
     if (this.#restoration === undefined) return;
@@ -219,10 +231,12 @@ export class Engine {
     if (restoration === undefined) return;
     this.#restoration = undefined;
     const host: RestorationHost = {
+      state: this.state,
       // A task that an `onError` transition starts is a new invocation, even if it has the id of the interrupted one.
       step: (cause, run) => this.#runStep({ cause, isResuming: cause.step === 'restart' }, run),
       // A delayed retry also continues the stored task, so it must get the same idempotency key.
       stepAfter: (delayMs, cause, run) => this.#runStepAfter(delayMs, { cause, isResuming: true }, run),
+      onInterrupted: () => warnAboutInterruptedTask(this.#host.definition),
       abandoned: (event) => this.#host.onTaskAbandoned(event),
     };
     restoration.resumeWork(host, this.#clock.now());
@@ -248,23 +262,37 @@ export class Engine {
     });
   }
 
-  /**
-   * Limits task concurrency: each task waits for a free slot before it starts. `onQueued` receives the path of a new
-   * task that has to wait.
-   */
-  limitTasks(findSlots: (task: AnyActorRef) => TaskSlots | undefined, onQueued: (path: string) => void): void {
-    onActorStart(this.#actor, (task) => {
-      const logic = logicOf(task);
-      const slots = isTaskLogic(logic) ? findSlots(task) : undefined;
-      if (slots === undefined) return;
-      const start: AnyActorLogic['start'] = (snapshot, scope) => {
-        const { isResuming } = this;
-        const run = (): void => startQueuedTask(logic, task, scope);
-        const onGranted = (): void => this.#runStepAfter(0, { isResuming }, run);
-        if (slots.acquire(task, this.#host.scope, onGranted)) logic.start?.(snapshot, scope);
-        else if (!isResuming) onQueued(taskPathOf(task));
-      };
-      replaceLogic(task, () => ({ ...logic, start }));
+  /** Returns the launcher of the tasks that start from now on. It is created lazily, because most actors need none. */
+  openLauncher(): TaskLauncher {
+    if (this.#launcher !== undefined) return this.#launcher;
+    const host = this.#host;
+    const launcher = new TaskLauncher({
+      state: this.state,
+      scope: host.scope,
+      restore: host.definition.restore,
+      findSlots: (task) => host.findTaskSlots(task),
+      isResuming: () => this.isResuming,
+      runStepAfter: (delayMs, isResuming, run) => this.#runStepAfter(delayMs, { isResuming }, run),
+      onPostponed: (task) => host.forgetIdempotencyKey(taskPathOf(task)),
+    });
+    onActorStart(this.#actor, (actor) => launcher.intercept(actor));
+    this.#launcher = launcher;
+    return launcher;
+  }
+
+  /** The tasks and promises whose code is running. */
+  get runningTasks(): readonly AnyActorRef[] {
+    return runningActorsOf(this.#actor).filter(
+      (actor) => isTaskLogic(logicOf(actor)) && this.#launcher?.isWaiting(actor) !== true,
+    );
+  }
+
+  /** Saves the job of each task that only awaits one, so that the next process continues the wait. */
+  saveJobWaits(): void {
+    const tasks = this.runningTasks.filter((task) => findAwaitedJob(task) !== undefined);
+    if (tasks.length === 0) return;
+    this.#host.guard(() => {
+      for (const task of tasks) this.state.setResumption(task, findAwaitedJob(task));
     });
   }
 
@@ -510,7 +538,6 @@ const runAction = (system: object, name: string, params: unknown): void => {
 
 type EffectSnapshot = Snapshot<unknown> & { readonly input: unknown };
 const effectDoneType = 'effect.done';
-const effectFailedType = 'effect.failed';
 
 const controllers = new WeakMap<object, AbortController>();
 
@@ -582,8 +609,9 @@ const startEffect = (
   host.effect = path;
   host.effectActor = self;
   try {
-    const result = requireEffect(host, name).call(host.effects, input, signal, send);
-    if (isPromiseLike(result)) scope.awaitOnStop(result);
+    const result =
+      host.resumeJobWait(self, signal) ?? requireEffect(host, name).call(host.effects, input, signal, send);
+    if (isPromiseLike(result) && !noteTaskResult(self, result, signal)) scope.awaitOnStop(result);
     return result;
   } catch (error) {
     scope.endEffect(controller);
@@ -608,18 +636,6 @@ const requireEffect = ({ effects }: EngineHost, name: string): Effects[string] =
 const taskPathOf = (task: AnyActorRef): string => {
   const owner = parentActorOf(task);
   return owner === undefined || parentActorOf(owner) === undefined ? task.id : `${taskPathOf(owner)}/${task.id}`;
-};
-
-/**
- * Starts a task that was waiting for a concurrency slot. XState already considers the task started and cannot catch a
- * synchronous error here, so that error is sent to the task as a rejection.
- */
-const startQueuedTask = (logic: AnyActorLogic, task: AnyActorRef, scope: TransitionScope): void => {
-  try {
-    if (task.getSnapshot().status === 'active') logic.start?.(task.getSnapshot(), scope);
-  } catch (error) {
-    task.send(placeholderKind(logic) === 'task' ? { type: effectFailedType, error } : createRejectionEvent(error));
-  }
 };
 
 const endEffect = (self: AnyActorRef, system: AnySystem): void => {

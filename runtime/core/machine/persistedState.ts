@@ -32,6 +32,18 @@ export interface DelayedEvent {
   readonly retry?: RetryState;
 }
 
+/** The durable job whose result is also the result of a task. */
+export interface AwaitedJob {
+  /** The pool's name in the supervision tree. */
+  readonly pool: string;
+  readonly id: string;
+  /** When the wait times out, in Unix milliseconds. */
+  readonly untilMs?: number;
+}
+
+/** How a task continues after a graceful stop: it starts for the first time, or it waits for its job again. */
+export type TaskResumption = 'start' | AwaitedJob;
+
 /** A child actor, invoked or spawned: a machine, a promise, a task, an activity or any other logic. */
 export interface PersistedChild {
   /** The id of the child, as in `xstate.error.actor.<id>`. */
@@ -55,6 +67,8 @@ export interface PersistedChild {
   /** For a child spawned from an inline machine, which has no name: a signature by which a restore finds it. */
   readonly logic?: string;
   readonly failure?: TaskFailure;
+  /** Set if a graceful stop has left the task to the next process without interrupting it. */
+  readonly resumption?: TaskResumption;
   /** The task's idempotency key, which a migration must keep. */
   readonly idempotencyKey?: string | undefined;
 }

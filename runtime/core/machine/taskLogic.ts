@@ -1,10 +1,16 @@
-import type { AnyActorLogic } from 'xstate';
+import type { AnyActorLogic, AnyEventObject } from 'xstate';
 import { isMachine } from '../definition/machineNames.ts';
 import { placeholderKind } from '../definition/placeholder.ts';
-import { isPromiseLogic } from './xstatePrivate.ts';
+import { createRejectionEvent, isPromiseLogic } from './xstatePrivate.ts';
 
 /** Whether the logic is a task or a promise. Unlike activities and callbacks, these finish by themselves. */
 export const isTaskLogic = (logic: AnyActorLogic): boolean => {
   const kind = placeholderKind(logic);
   return kind === undefined ? !isMachine(logic) && logic.start !== undefined && isPromiseLogic(logic) : kind === 'task';
 };
+
+export const effectFailedType = 'effect.failed';
+
+/** Returns the event that makes a task or a promise fail. */
+export const createFailureEvent = (logic: AnyActorLogic, error?: unknown): AnyEventObject =>
+  placeholderKind(logic) === 'task' ? { type: effectFailedType, error } : createRejectionEvent(error);

@@ -53,7 +53,9 @@ export interface KeyedActors {
    * Delays a graceful stop until `wait` has settled, so that a request that is waiting for a state still gets its
    * reply.
    */
-  finishBeforeStop(wait: Promise<unknown>): void;
+  finishBeforeStop(wait: Promise<unknown>, actor?: { readonly token: string; readonly key: string }): void;
+  /** @internal Lets an actor start its tasks although it is being drained, because running work is waiting for it. */
+  expedite?(token: string, key: string): void;
   /** Sets the observer of an actor's state changes and, optionally, of its emitted events. */
   watchKey(token: string, observer: Observer | undefined, wantsEmitted?: boolean): void;
   /**

@@ -38,6 +38,12 @@ export interface NamedDefinition {
   readonly durable?: unknown;
 }
 
+/** @internal The calls of durable tasks and jobs. Each waits while its durable receiver is starting or stopped. */
+export interface DurableRouter extends Required<Pick<ActorRouter, 'send' | 'request' | 'pool'>> {
+  /** See `KeyedActors.expedite`. */
+  expedite(id: string): void;
+}
+
 /** Routes events to the other actors in a tree. */
 export interface ActorRouter {
   /** Returns the id of the actor with this name on this node. */
@@ -54,6 +60,8 @@ export interface ActorRouter {
   readonly pool?: PoolFinder;
   /** Sends a request to a keyed actor. Available to inline actors only. */
   readonly request?: (id: string, event: AnyEventObject, options?: RequestOptions) => Promise<RequestOutcome>;
+  /** @internal */
+  readonly durableRouter?: DurableRouter | undefined;
   /** Sends without an acknowledgement, which halves the number of messages between threads. Default: `send`. */
   post?(id: string, event: AnyEventObject): void;
   /**
@@ -113,7 +121,7 @@ export const nullRouter: ActorRouter = {
 };
 
 export const throwRequestUnavailable = (): never => {
-  throw new TypeError('`request` is available to inline actors only: from a thread or process, use `send`');
+  throw new TypeError('`request` is available to jobs and inline actors only: from a thread or process, use `send`');
 };
 
 /** The sending actor, for one incarnation: a run from its start to its exit. */
@@ -170,7 +178,7 @@ export const post = (to: Recipient, event: AnyEventObject): void => {
 };
 
 const throwPoolUnavailable = (): never => {
-  throw new TypeError('pools are available to inline actors only: run the job from an inline actor');
+  throw new TypeError('pools are available to jobs and inline actors only: run the job from an inline actor');
 };
 
 /** Returns the `self`, `actor` and `pool` members of an incarnation's World. */

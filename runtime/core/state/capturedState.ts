@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { AnyActorRef, AnyMachineSnapshot, Snapshot } from 'xstate';
-import type { DelayedEvent } from '../machine/persistedState.ts';
+import type { DelayedEvent, TaskResumption } from '../machine/persistedState.ts';
 import { type DelayedSend, isInvokedChild, isObservableSnapshot } from '../machine/xstatePrivate.ts';
 import type { ActorPath } from './actorRefs.ts';
 import { sourceOfChild } from './actorSources.ts';
@@ -27,6 +27,7 @@ export interface CapturedChild {
   /** The parent of this child, or undefined if the parent is the root machine. */
   readonly parent: CapturedChild | undefined;
   readonly path: ActorPath;
+  readonly resumption?: TaskResumption | undefined;
 }
 
 export interface CapturedDelay {
@@ -81,6 +82,7 @@ export const hasSameTimersAndChildren = (a: CapturedState, b: CapturedState): bo
  */
 const isSameChild = (a: CapturedChild, b: CapturedChild): boolean =>
   a.actor === b.actor &&
+  a.resumption === b.resumption &&
   (a.snapshot === b.snapshot || (isObservableSnapshot(a.snapshot) && a.snapshot.status === b.snapshot.status));
 
 const sameItems = <T>(a: readonly T[], b: readonly T[], isSame: (a: T, b: T) => boolean): boolean =>

@@ -44,7 +44,7 @@ export interface CrashRecoveryPlan {
  * How many times a failing idempotent task runs by default. The number is low, because each attempt repeats a side
  * effect.
  */
-const defaultTaskAttempts = 3;
+export const defaultTaskAttempts = 3;
 /**
  * How many times a timer whose handler crashes is fired. With backoff, this spans about a minute, which outlasts a
  * short outage.

@@ -5,7 +5,13 @@
 import type { AnyActor, AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
 import { isMachine } from '../definition/machineNames.ts';
-import type { PersistedChild, PersistedState, RetryState, TaskFailure } from '../machine/persistedState.ts';
+import type {
+  PersistedChild,
+  PersistedState,
+  RetryState,
+  TaskFailure,
+  TaskResumption,
+} from '../machine/persistedState.ts';
 import { type DelayedSend, delayedSendsOf, logicOf, parentActorOf, runningActorsOf } from '../machine/xstatePrivate.ts';
 import { sourceOfChild } from './actorSources.ts';
 import {
@@ -22,12 +28,13 @@ const noChildren: readonly CapturedChild[] = [];
 
 export class MachineState {
   /**
-   * These four tables are created lazily, because most actors need none, and weak maps slow down the garbage collector.
+   * These tables are created lazily, because most actors need none, and weak maps slow down the garbage collector.
    */
   #restoredTimers: WeakMap<AnyEventObject, RestoredTimer> | undefined;
   #records: WeakMap<AnyActorRef, PersistedChild> | undefined;
   #failures: WeakMap<AnyActorRef, TaskFailure> | undefined;
   #retries: WeakMap<AnyActorRef | AnyEventObject, RetryState> | undefined;
+  #resumptions: WeakMap<AnyActorRef, TaskResumption> | undefined;
   readonly #root: AnyActor;
   readonly #clock: Clock;
   /**
@@ -67,6 +74,16 @@ export class MachineState {
     return this.#retries;
   }
 
+  /** Returns how a task would continue in another process, unless moving there would interrupt it. */
+  resumptionOf(task: AnyActorRef): TaskResumption | undefined {
+    return this.#resumptions?.get(task);
+  }
+
+  setResumption(task: AnyActorRef, resumption: TaskResumption | undefined): void {
+    if (resumption === undefined) this.#resumptions?.delete(task);
+    else this.#resumptions = (this.#resumptions ?? new WeakMap()).set(task, resumption);
+  }
+
   /** Whether any task or timer may have failed. Unlike `retries`, this allocates nothing. */
   get hasRetries(): boolean {
     return this.#retries !== undefined;
@@ -104,7 +121,8 @@ export class MachineState {
         [...listedChildren, ...unlistedChildren, ...listedChildren].map((actor) => [actor.id, actor]),
       );
       return [...byId.values()].flatMap((actor) => {
-        const child = { actor, snapshot: actor.getSnapshot(), parent, path: [...(parent?.path ?? []), actor.id] };
+        const path = [...(parent?.path ?? []), actor.id];
+        const child = { actor, snapshot: actor.getSnapshot(), parent, path, resumption: this.resumptionOf(actor) };
         const hasChildren = child.snapshot.status === 'active' && isMachine(logicOf(actor));
         return hasChildren ? [child, ...captureDescendants(actor, child.snapshot, child)] : [child];
       });
@@ -179,6 +197,7 @@ export class MachineState {
       failures: this.#failures,
       records: this.#records,
       retries: this.#retries,
+      resumptions: this.#resumptions,
     }).write(this.#clock);
   }
 }

@@ -69,10 +69,13 @@ export interface StateToRestore {
 
 /** What a restoration needs from the running actor. */
 export interface RestorationHost {
+  readonly state: MachineState;
   /** Runs one step as a dispatch of its own. If the step crashes the actor, `cause` is to blame. */
   step(cause: DispatchCause, run: () => void): void;
   /** Runs a step after a delay, during which the actor handles events. */
   stepAfter(delayMs: number, cause: DispatchCause, run: () => void): void;
+  /** Called when an interrupted task takes an `onError` transition. */
+  onInterrupted(): void;
   /** Called for an interrupted task that cannot be restarted, and whose machine has no handler for the error. */
   abandoned(event: AnyEventObject): void;
 }
@@ -173,6 +176,7 @@ export class Restoration {
     for (const { actor, stored, path, isPlaceholder } of this.#children) {
       if (stored.failure !== undefined) state.failures.set(actor, this.#resolveRefs(stored.failure, path));
       if (stored.retry !== undefined) state.retries.set(actor, stored.retry);
+      state.setResumption(actor, stored.resumption);
       if (hasFinished(stored)) stopChildSilently(actor, {});
       else if (isPlaceholder) state.records.set(actor, stored);
       else if (!isRunningTask(stored)) {
@@ -225,7 +229,7 @@ export class Restoration {
       ({ stored, isPlaceholder }) => !hasFinished(stored) && (isPlaceholder || isRunningTask(stored)),
     );
     for (const child of work)
-      if (child.stored.hasFailed === true || !this.#isIdempotent(child)) this.#reportInterruption(child, host);
+      if (child.stored.hasFailed === true || !this.#isSafeToStart(child)) this.#reportInterruption(child, host);
     for (const child of work.filter((candidate) => this.#isStillActive(candidate))) {
       const waitMs =
         child.stored.hasFailed === true ? 0 : retryDelayMs(child.stored.retry, nowMs, this.#stateToRestore.backoff);
@@ -234,6 +238,10 @@ export class Restoration {
       if (waitMs === 0) host.step(cause, restart);
       else host.stepAfter(waitMs, cause, restart);
     }
+  }
+
+  #isSafeToStart(child: RestoredChild): boolean {
+    return child.stored.resumption !== undefined || this.#isIdempotent(child);
   }
 
   /** Whether `restore.idempotent` lists this child, or an ancestor that was invoked and not spawned. */
@@ -266,6 +274,7 @@ export class Restoration {
         const event = interruptedEventOf(child.stored);
         if (!handlesErrorEvent(snapshotOf(child.owner), event)) continue;
         stopChildSilently(child.actor, { status: 'error', error: event.error });
+        if (work.stored.hasFailed !== true) host.onInterrupted();
         child.owner.send(event);
         return;
       }
@@ -279,12 +288,14 @@ export class Restoration {
     const mayRun = stored.hasFailed !== true;
     const restartedActor = mayRun && (isPlaceholder ? reinvoke(child) : actor);
     if (restartedActor) {
-      if (!this.#isIdempotent(child) && isTaskLogic(logicOf(restartedActor)))
+      if (!this.#isSafeToStart(child) && isTaskLogic(logicOf(restartedActor)))
         warnOnce(
           'ISOCHRON_TASK_REPEATED',
           `An interrupted task of '${this.#stateToRestore.definitionName}' (${stored.source})`,
           'is running again. If that is safe, set `restore.idempotent`. Otherwise, give the task an `onError` transition.',
         );
+      // From now on, the task may have side effects, so another restart would interrupt it.
+      host.state.setResumption(restartedActor, stored.resumption === 'start' ? undefined : stored.resumption);
       restartedActor.start();
       return;
     }

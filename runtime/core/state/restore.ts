@@ -78,8 +78,13 @@ export interface RestoreOptions<Context = MachineContext, Input = unknown> {
    * Other interrupted work ends in its `onError` with an `InterruptedError`, and runs again if it has no `onError`.
    */
   readonly idempotent?: IdempotentTasks;
-  /** How many times an idempotent task without `onError` runs before it becomes a dead letter. The default is 3. */
+  /**
+   * How many times a failing idempotent task runs before it becomes a dead letter. A task with `onError` runs only once,
+   * unless `retriesErrors` is set. The default is 3.
+   */
   readonly attempts?: number;
+  /** Whether an idempotent task uses all its `attempts` before it takes `onError`. The default is `false`. */
+  readonly retriesErrors?: boolean;
   /** The delay between those attempts. Without this option, the first retry is immediate. */
   readonly backoff?: TaskBackoff;
   /**
@@ -116,7 +121,9 @@ export const checkRestoreOptions = (
       throw optionError('delays', `${name} must be one of ${restorePolicies.join(', ')}`);
   }
   if (idempotent === true) return;
-  const unusedOption = (['attempts', 'backoff', 'concurrency'] as const).find((field) => restore[field] !== undefined);
+  const unusedOption = (['attempts', 'retriesErrors', 'backoff', 'concurrency'] as const).find(
+    (field) => restore[field] !== undefined,
+  );
   if (unusedOption !== undefined && restore.idempotent === undefined)
     throw optionError(unusedOption, 'applies only to the tasks in `restore.idempotent`, which is missing');
   const isKnown = (name: string): boolean =>

@@ -15,6 +15,7 @@ import type {
   PersistedState,
   RetryState,
   TaskFailure,
+  TaskResumption,
 } from '../machine/persistedState.ts';
 import {
   activeStatesOf,
@@ -53,6 +54,7 @@ interface WriterOptions extends PersistOptions {
   readonly records: WeakMap<AnyActorRef, PersistedChild> | undefined;
   readonly failures: WeakMap<AnyActorRef, TaskFailure> | undefined;
   readonly retries: WeakMap<AnyActorRef | AnyEventObject, RetryState> | undefined;
+  readonly resumptions: WeakMap<AnyActorRef, TaskResumption> | undefined;
   /** Whether values must be searched for actor refs. */
   readonly hasRefs: boolean;
 }
@@ -179,6 +181,8 @@ export class StateWriter {
   /** Returns a child's identity, with its snapshot and its own children if those are needed and can be stored. */
   #serializeRunningChild(child: CapturedChild): PersistedChild {
     const { actor, path } = child;
+    // The captured value is outdated if the task has started in a dispatch that then crashed.
+    const resumption = this.#options.resumptions?.get(actor);
     const record = this.#options.records?.get(actor);
     if (record !== undefined) return record;
     const { id, systemId } = actor as AnyActor;
@@ -189,6 +193,7 @@ export class StateWriter {
       source,
       ...(systemId && { systemId }),
       ...(syncsSnapshots(actor) && { syncSnapshot: true }),
+      ...(resumption && { resumption }),
     };
     if (source === unnamedSource) return identity;
     const logic = logicOf(actor);
@@ -196,6 +201,7 @@ export class StateWriter {
     // The input of a task that will not run again is not needed, and may be large or secret.
     if (
       !resumesFromSnapshot &&
+      resumption === undefined &&
       hasUnguardedOnError(owner, id) &&
       !isIdempotent(child, this.#captured, this.#options.idempotent)
     )

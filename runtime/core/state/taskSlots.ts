@@ -5,6 +5,7 @@ import type { Scope } from '../instance/scope.ts';
 import { parentActorOf } from '../machine/xstatePrivate.ts';
 import { sourceOfChild } from './actorSources.ts';
 import { type CapturedChild, isIdempotent } from './capturedState.ts';
+import type { IdempotentTasks } from './restore.ts';
 
 export class TaskSlots {
   #freeCount: number;
@@ -56,6 +57,16 @@ const rootOf = (actor: AnyActorRef): AnyActorRef => {
   return owner === undefined ? actor : rootOf(owner);
 };
 
+/** Whether `restore.idempotent` covers a live task. */
+export const isIdempotentTask = (task: AnyActorRef, idempotent: IdempotentTasks = []): boolean => {
+  const child = toCapturedChild(task);
+  return child !== undefined && isIdempotent(child, { snapshot: rootOf(task).getSnapshot() }, idempotent);
+};
+
+/** Returns the name under which a live task's logic is registered. */
+export const sourceOfTask = (task: AnyActorRef): string =>
+  sourceOfChild(parentActorOf(task)?.getSnapshot().machine, task);
+
 /**
  * Returns the slots that a task needs, or undefined if it is not limited.
  * @param process an object that all actors of one system share
@@ -65,11 +76,9 @@ export const findTaskSlots = (
   process: object,
   task: AnyActorRef,
 ): TaskSlots | undefined => {
-  const { concurrency, idempotent = [] } = restore ?? {};
-  const child = toCapturedChild(task);
-  const root = { snapshot: rootOf(task).getSnapshot() };
-  if (concurrency === undefined || child === undefined || !isIdempotent(child, root, idempotent)) return undefined;
-  const key = `${name}/${sourceOfChild((child.parent ?? root).snapshot.machine, task)}/${concurrency}`;
+  const { concurrency, idempotent } = restore ?? {};
+  if (concurrency === undefined || !isIdempotentTask(task, idempotent)) return undefined;
+  const key = `${name}/${sourceOfTask(task)}/${concurrency}`;
   const byName = slotsByProcess.get(process) ?? new Map<string, TaskSlots>();
   const slots = byName.get(key) ?? new TaskSlots(concurrency);
   slotsByProcess.set(process, byName.set(key, slots));

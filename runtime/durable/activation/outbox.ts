@@ -23,19 +23,23 @@ import type { FencingToken } from '../../../storage/actorStorage.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import { backoffMs } from '../../../timing/backoff.ts';
 import { delay } from '../../../timing/waiting.ts';
-import { submitEvent } from '../../core/definition/job.ts';
-import { errorCode, poolNotDurableError } from '../../core/errors.ts';
 import {
-  type ActorRouter,
-  type EventOrigin,
-  type PoolFinder,
-  type StoredEvent,
-  throwRequestUnavailable,
-} from '../../core/messaging/recipient.ts';
+  type JobDefinition,
+  legacyKeepLetter,
+  type Pool,
+  type SubmitOptions,
+  submitEvent,
+  toSubmitResult,
+} from '../../core/definition/job.ts';
+import { errorCode, poolNotDurableError } from '../../core/errors.ts';
+import type { ActorRouter, EventOrigin, PoolFinder, StoredEvent } from '../../core/messaging/recipient.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
+import { checkOptions } from '../../options/check.ts';
+import { optionTable } from '../../options/table.ts';
 import type { World } from '../../world/world.ts';
 import { idPartOf, recordBytesMax } from '../record.ts';
 import { valueFromBytes, valueToBytes } from '../valueBytes.ts';
+import { OutgoingCalls } from './outgoingCalls.ts';
 import type { Wait, WaitMonitor } from './waitMonitor.ts';
 
 export interface OutboxOptions extends Pick<World, 'clock' | 'random' | 'tracing'> {
@@ -65,6 +69,8 @@ const eventBytesMax = 900_000;
 const discardedOutcomes = new WeakSet<Promise<boolean>>();
 
 export class Outbox {
+  /** The calls that bypass the outbox. */
+  readonly calls: OutgoingCalls;
   readonly #options: OutboxOptions;
   /** The entries, in the order in which they were sent. */
   #entries: OutboxEntry[];
@@ -89,6 +95,7 @@ export class Outbox {
   /** @param stored a value that `serialize` returned */
   constructor(options: OutboxOptions, stored: StoreValue | undefined) {
     this.#options = options;
+    this.calls = new OutgoingCalls(options.router);
     this.#entries = ((stored ?? []) as readonly StoredEntry[]).map((entry) => new OutboxEntry(this, entry, 'stored'));
   }
 
@@ -133,34 +140,9 @@ export class Outbox {
       const data = usesOutbox ? tryEncodeEvent(event) : undefined;
       if (usesOutbox && data !== undefined) return this.#add(to, data, { isOutsideDispatch: effect() === undefined });
       if (usesOutbox && isInAction()) checkSendable(id, event);
-      return router.send(id, event);
+      return this.calls.send(id, event);
     };
-    // A job with an id that an action starts is durable, so its submission goes through the outbox too.
-    const pool: PoolFinder = (job, name) => {
-      const jobPool = (router.pool as PoolFinder)(job, name);
-      // This function is not async, so that a job which cannot be stored fails the action that submits it.
-      const viaOutbox = <T>(input: unknown, id: string | undefined, call: () => Promise<T>): Promise<T> => {
-        // Once the activation has ended, return a promise that never settles, because another process may be running
-        // the actor.
-        const start = async () => (this.#isClosed ? new Promise<never>(() => {}) : call());
-        if (id === undefined || !isInAction() || router.lastingPlace === undefined) return start();
-        const to = router.lastingPlace(`${jobPool.id}/${idPartOf(job.name, id)}`);
-        if (to === undefined) throw poolNotDurableError(jobPool.id);
-        const data = valueToBytes(
-          submitEvent(input, this.#options.clock.now(), /* isFromOutbox */ true),
-          'job',
-          eventBytesMax,
-        );
-        const outcome = this.#add(to, data, { isOutsideDispatch: false });
-        // The job of a failed dispatch must not be submitted, and its actor is no longer there to receive an error.
-        return outcome.then(() => (discardedOutcomes.has(outcome) ? new Promise<never>(() => {}) : start()));
-      };
-      return {
-        ...jobPool,
-        run: (input, options) => viaOutbox(input, options?.id, () => jobPool.run(input, options)),
-        submit: (input, options) => viaOutbox(input, options?.id, () => jobPool.submit(input, options)),
-      };
-    };
+    const pool: PoolFinder = (job, name) => this.#createPool(job, name, isInAction);
     const request: ActorRouter['request'] = async (id, event, options) => {
       // A request bypasses the outbox. To preserve the order, it first waits for earlier outbox events to the same
       // receiver.
@@ -170,9 +152,7 @@ export class Outbox {
           .filter((entry) => entry.to === to)
           .map((entry) => entry.outcome),
       );
-      return this.#isClosed
-        ? { outcome: 'failed', reason: 'stopped' }
-        : (router.request ?? throwRequestUnavailable)(id, event, options);
+      return this.#isClosed ? { outcome: 'failed', reason: 'stopped' } : this.calls.request(id, event, options);
     };
     return {
       request,
@@ -183,6 +163,47 @@ export class Outbox {
       checkSendable,
       send,
       ...(router.pool && { pool }),
+    };
+  }
+
+  /** A job with an id that an action starts is durable, so its submission goes through the outbox too. */
+  #createPool<Input, Output>(
+    job: JobDefinition<Input, Output>,
+    name: string | undefined,
+    isInAction: () => boolean,
+  ): Pool<Input, Output> {
+    const { router, clock } = this.#options;
+    const pool = this.calls.pool(job, name);
+    // This function is not async, so that a job which cannot be stored fails the action that submits it.
+    const viaOutbox = <T>(
+      input: unknown,
+      options: Partial<SubmitOptions> | undefined,
+      call: (isAccepted: boolean) => Promise<T>,
+    ): Promise<T> => {
+      const { id, delayMs } = options ?? {};
+      // Once the activation has ended, return a promise that never settles, because another process may be running
+      // the actor.
+      const start = async (isAccepted = false) => (this.#isClosed ? new Promise<never>(() => {}) : call(isAccepted));
+      if (id === undefined || !isInAction() || router.lastingPlace === undefined) return start();
+      const to = router.lastingPlace(`${pool.id}/${idPartOf(job.name, id)}`);
+      if (to === undefined) throw poolNotDurableError(pool.id);
+      const event = { ...submitEvent(input, clock.now(), delayMs), ...legacyKeepLetter };
+      const outcome = this.#add(to, valueToBytes(event, 'job', eventBytesMax), { isOutsideDispatch: false });
+      // The job of a failed dispatch must not be submitted, and its actor is no longer there to receive an error.
+      return outcome.then((isAccepted) =>
+        discardedOutcomes.has(outcome) ? new Promise<never>(() => {}) : start(isAccepted),
+      );
+    };
+    const submit: typeof pool.submit = (input, options) => {
+      if (isInAction()) checkOptions('submit', options, optionTable.submit);
+      return viaOutbox(input, options, async (isAccepted) =>
+        isAccepted ? toSubmitResult('waiting') : pool.submit(input, options),
+      );
+    };
+    return {
+      ...pool,
+      submit,
+      run: (input, options) => viaOutbox(input, { ...options, delayMs: 0 }, () => pool.run(input, options)),
     };
   }
 

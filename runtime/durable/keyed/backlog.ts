@@ -109,7 +109,7 @@ export class Backlog {
     this.advance();
   }
 
-  /** Removes an actor that has been cancelled or deleted. */
+  /** Removes an actor that has been cancelled or deleted, or that starts out of turn. */
   remove(partition: Partition, token: string): void {
     const queue = this.#queues.get(partition);
     const entry = queue?.entries.get(token);

@@ -1,24 +1,27 @@
 /**
- * Lets the running tasks of keyed actors finish before their partition (a group of keys) moves to another process, or
- * this process stops (connection draining). The partition keeps serving its other keys meanwhile.
+ * Lets running tasks and jobs finish before their actors move to another process, or this process stops (connection
+ * draining). The actors continue to handle events meanwhile, because the running work may depend on them.
  *
- * Under load, new tasks start as fast as old ones end, so draining alternates between two phases. In the open phase,
- * all events are served until the initially busy actors have finished. In the closed phase, events that could start a
- * task are rejected, and their senders retry them.
+ * Under load, new tasks start as fast as old ones end, so a drain has two phases. In the open phase, tasks still start,
+ * and one slow task delays no other actor. In the closed phase, new tasks are *held*: they are stored without being
+ * started, and the next process starts them.
  *
- * One slow task therefore delays no other actor. Under a steady load, new tasks are delayed by about the duration of
- * one task.
+ * Running work may be waiting for a held task or job, even in another process. The drain then *expedites* that actor,
+ * which lets it start work for a short time (priority inheritance). Each task gets the full timeout from the moment at
+ * which the drain first sees it.
  */
-import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
-import { delay } from '../../../timing/waiting.ts';
-import { hasEventlessTransitions, stateNodesOf } from '../../core/definition/machineNames.ts';
+import { type Deferred, deferred } from '../../../timing/promises.ts';
+import { Timeout } from '../../../timing/timeout.ts';
 import type { Shutdown } from '../../supervisor/model.ts';
+import type { BlockedCall } from '../activation/outgoingCalls.ts';
 
 export interface DrainableActor {
-  readonly isRunningTask: boolean;
-  /** Returns a promise if events are in progress, which resolves when they have been dispatched. */
-  whenDispatched(): Promise<unknown> | undefined;
+  /** One object for each task that a stop would interrupt. */
+  readonly runningTasks: readonly object[];
+  readonly blockedCalls: Iterable<BlockedCall>;
+  /** Called repeatedly during the closed phase. */
+  holdTasks?(): void;
 }
 
 export const interruptedReason = 'the task did not finish within the shutdown time';
@@ -34,106 +37,136 @@ const drainFraction = 0.8;
 export const taskTimeoutMsOf = (shutdown: Shutdown): number =>
   typeof shutdown === 'number' ? drainFraction * shutdown : { kill: 0, infinity: Number.POSITIVE_INFINITY }[shutdown];
 
-const pollMs = 20;
-/** The longest time for which events are turned away. Senders retry for twice as long, so their events do not fail. */
-const rejectionPhaseMaxMs = 10_000;
+export const drainPollMs = 20;
+/** How long an expedited actor may start work. A call that is still blocked renews this in time. */
+export const expeditedForMs = 500;
+const expediteIntervalMs = 200;
+/** Limits the load when thousands of tasks are waiting for queued jobs. */
+const expeditedPerPollMax = 32;
+const graceFraction = 0.2;
+const graceMaxMs = 10_000;
+
 /**
- * The fraction of the drain timeout that is reserved for the final phase, in which events that start tasks are
- * rejected.
+ * Returns how long a stopping system still starts tasks, so that a sequence of short ones can finish. A task that starts
+ * at the end of this period still ends within the shutdown timeout.
  */
-const rejectionPhaseFraction = 0.8;
+export const graceMsOf = (tasksMs: number): number => Math.min(graceMaxMs, graceFraction * tasksMs);
 
-export class TaskDrainer {
-  /** Whether events that could start a task are turned away. */
-  isClosed = false;
-  readonly #clock: Clock;
-  #deadlineMs: number;
-
-  constructor(clock: Clock, withinMs: number) {
-    this.#clock = clock;
-    this.#deadlineMs = clock.elapsed() + withinMs;
-  }
-
-  /**
-   * Resolves when no actor is running a task, or at the deadline. Events that could start a task stay blocked
-   * afterwards.
-   */
-  async run(actors: () => readonly DrainableActor[]): Promise<void> {
-    const clock = this.#clock;
-    const listBusyActors = () => actors().filter(({ isRunningTask }) => isRunningTask);
-    const finalRejectionPhaseMs = Math.min(
-      rejectionPhaseMaxMs,
-      rejectionPhaseFraction * (this.#deadlineMs - clock.elapsed()),
-    );
-    const acceptEventsUntilMs = this.#deadlineMs - finalRejectionPhaseMs;
-    do {
-      this.isClosed = false;
-      const initiallyBusy = listBusyActors();
-      if (initiallyBusy.length > 0) await this.waitForTasks(initiallyBusy, acceptEventsUntilMs);
-      this.isClosed = true;
-      const untilMs = clock.elapsed() + rejectionPhaseMaxMs;
-      await Promise.all(actors().flatMap((actor) => actor.whenDispatched() ?? []));
-      let busyActors = listBusyActors();
-      while (busyActors.length > 0 && this.#isBeforeDeadline(untilMs)) {
-        await this.waitForTasks(busyActors, untilMs);
-        busyActors = listBusyActors();
-      }
-    } while (listBusyActors().length > 0 && this.#isBeforeDeadline(this.#deadlineMs));
-  }
-
-  /** Resolves when each of these actors has been seen without a task, or the time is up. */
-  async waitForTasks(actors: readonly DrainableActor[], untilMs = this.#deadlineMs): Promise<void> {
-    for (let remainingActors = actors; this.#isBeforeDeadline(untilMs); await delay(this.#clock, pollMs)) {
-      remainingActors = remainingActors.filter(({ isRunningTask }) => isRunningTask);
-      if (remainingActors.length === 0) return;
-    }
-  }
-
-  /** Moves the deadline to `endMs` on the monotonic clock, if that is earlier. */
-  shortenDeadline(endMs: number): void {
-    this.#deadlineMs = Math.min(this.#deadlineMs, endMs);
-  }
-
-  #isBeforeDeadline(untilMs: number): boolean {
-    return this.#clock.elapsed() < Math.min(untilMs, this.#deadlineMs);
-  }
+export interface DrainOptions {
+  readonly clock: Clock;
+  /** How long each task may take. */
+  readonly tasksMs: number;
+  readonly listActors: () => readonly DrainableActor[];
 }
 
-/**
- * Returns a function that tells whether an event type may lead into a state that invokes something. A wrong guess is
- * harmless: it either delays an event, or starts a task that is then waited for.
- */
-export const createTaskStartPredicate = (machine: AnyStateMachine): ((type: string) => boolean) => {
-  const nodes = stateNodesOf(machine.root);
-  const hasInvoke = (node: AnyStateNode): boolean => node.invoke.length > 0;
-  if (!nodes.some(hasInvoke)) return () => false;
-  // A nested final state or a history state may lead anywhere, so both are assumed to start a task.
-  const entersInvokingState = (target: AnyStateNode, source: AnyStateNode): boolean =>
-    target.type === 'final'
-      ? target.parent !== machine.root
-      : target.type === 'history' || enteredStates(target, source).some(hasInvoke);
-  const isEventless = hasEventlessTransitions(machine);
-  const types = new Set(
-    nodes
-      .flatMap(({ transitions }) => [...transitions.values()].flat())
-      .filter(({ source, target = [] }) => target.some((node) => isEventless || entersInvokingState(node, source)))
-      .map(({ eventType }) => String(eventType)),
-  );
-  // Any event may create an actor, which then enters its initial states.
-  const mayAnyEventStartTask =
-    initialNodesOf(machine.root).some(hasInvoke) || [...types].some((type) => type.endsWith('*'));
-  return (type) => mayAnyEventStartTask || types.has(type);
-};
+/** The limits of a drain, on the monotonic clock. */
+export interface DrainLimits {
+  /** The latest end of the open phase. */
+  readonly closeAtMs: number;
+  readonly deadlineMs: number;
+}
 
-const initialNodesOf = (node: AnyStateNode): readonly AnyStateNode[] => {
-  const children = node.type === 'parallel' ? Object.values(node.states) : (node.initial.target ?? []);
-  return [node, ...children.flatMap(initialNodesOf)];
-};
+export class TaskDrainer {
+  /** When the closed phase began, on the monotonic clock. */
+  closedAtMs: number | undefined;
+  readonly #options: DrainOptions;
+  readonly #startedAtMs: number;
+  readonly #nextPoll: Timeout;
+  readonly #deadlinesByTask = new WeakMap<object, number>();
+  readonly #expeditedAtMs = new WeakMap<BlockedCall, number>();
+  readonly #initialTasks: ReadonlySet<object>;
+  /** The actors that have been running tasks since the drain began. */
+  #busyActors: readonly DrainableActor[];
+  #closeAtMs = Number.POSITIVE_INFINITY;
+  #deadlineMs = Number.POSITIVE_INFINITY;
+  /** A task that starts later could not be held. It gets less time, so that a series of them cannot prolong the drain. */
+  #lastStartMs = Number.NEGATIVE_INFINITY;
+  #idle: Deferred<void> | undefined;
 
-/** Returns the states that a transition enters: the target, its initial states, and its ancestors outside the source. */
-const enteredStates = (target: AnyStateNode, source: AnyStateNode): readonly AnyStateNode[] => {
-  const nodes = [...initialNodesOf(target)];
-  for (let node = target.parent; node !== undefined && !stateNodesOf(node).includes(source); node = node.parent)
-    nodes.push(node);
-  return nodes;
-};
+  constructor(options: DrainOptions) {
+    this.#options = options;
+    this.#startedAtMs = options.clock.elapsed();
+    this.#nextPoll = new Timeout(options.clock);
+    this.#busyActors = options.listActors();
+    this.#initialTasks = new Set(this.#busyActors.flatMap(({ runningTasks }) => runningTasks));
+  }
+
+  get isClosed(): boolean {
+    return this.closedAtMs !== undefined;
+  }
+
+  /** Applies these limits, where they are earlier than the current ones. */
+  limit({ closeAtMs = this.#closeAtMs, deadlineMs = this.#deadlineMs }: Partial<DrainLimits>): void {
+    const isEarlier = closeAtMs < this.#closeAtMs || deadlineMs < this.#deadlineMs;
+    this.#deadlineMs = Math.min(this.#deadlineMs, deadlineMs);
+    this.#closeAtMs = Math.min(this.#closeAtMs, closeAtMs, deadlineMs);
+    if (isEarlier) this.recheck();
+  }
+
+  /** Notes that one of the actors has been expedited, so that the work which it starts gets the full timeout. */
+  onExpedited(): void {
+    this.#lastStartMs = this.#options.clock.elapsed() + expeditedForMs;
+  }
+
+  /** Returns a promise that resolves when each task has finished or timed out, or undefined if that is already so. */
+  whenIdle(): Promise<void> | undefined {
+    if (this.#idle === undefined) this.#poll();
+    return this.#idle?.promise;
+  }
+
+  /** Checks the tasks now instead of at the next poll. */
+  recheck(): void {
+    if (this.#idle !== undefined) this.#poll();
+  }
+
+  #poll(): void {
+    const nowMs = this.#options.clock.elapsed();
+    const actors = this.#options.listActors();
+    if (!this.isClosed) {
+      this.#lastStartMs = Math.max(this.#lastStartMs, nowMs);
+      if (!this.#staysOpen(nowMs)) this.closedAtMs = nowMs;
+    }
+    if (this.isClosed) for (const actor of actors) actor.holdTasks?.();
+    const awaitedActors = actors.filter((actor) => this.#listAwaitedTasks(actor, nowMs).length > 0);
+    if (awaitedActors.length === 0) {
+      this.#nextPoll.cancel();
+      this.#idle?.resolve();
+      this.#idle = undefined;
+      return;
+    }
+    this.#idle ??= deferred();
+    this.#nextPoll.start(drainPollMs, () => this.#poll());
+    this.#expedite(awaitedActors, nowMs);
+  }
+
+  #staysOpen(nowMs: number): boolean {
+    const isInGracePeriod = nowMs < this.#startedAtMs + graceMsOf(this.#options.tasksMs);
+    this.#busyActors = this.#busyActors.filter((actor) =>
+      this.#listAwaitedTasks(actor, nowMs).some((task) => isInGracePeriod || this.#initialTasks.has(task)),
+    );
+    return this.#busyActors.length > 0 && nowMs < this.#closeAtMs;
+  }
+
+  /** Returns an actor's running tasks that have not timed out. */
+  #listAwaitedTasks({ runningTasks }: DrainableActor, nowMs: number): readonly object[] {
+    return runningTasks.filter((task) => {
+      const deadlineMs = this.#deadlinesByTask.get(task) ?? Math.min(nowMs, this.#lastStartMs) + this.#options.tasksMs;
+      this.#deadlinesByTask.set(task, deadlineMs);
+      return nowMs < Math.min(deadlineMs, this.#deadlineMs);
+    });
+  }
+
+  /** Expedites the receivers of blocked calls, beginning with those that have waited longest for that. */
+  #expedite(actors: readonly DrainableActor[], nowMs: number): void {
+    const expeditedAtMs = (call: BlockedCall) =>
+      this.#expeditedAtMs.get(call) ?? this.#startedAtMs - 2 * expediteIntervalMs;
+    const dueCalls = actors
+      .flatMap(({ blockedCalls }) => [...blockedCalls])
+      .filter((call) => nowMs >= expeditedAtMs(call) + expediteIntervalMs)
+      .sort((a, b) => expeditedAtMs(a) - expeditedAtMs(b));
+    for (const call of dueCalls.slice(0, expeditedPerPollMax)) {
+      this.#expeditedAtMs.set(call, nowMs);
+      call.expedite();
+    }
+  }
+}

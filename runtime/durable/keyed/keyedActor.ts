@@ -39,7 +39,6 @@ import {
 } from '../record.ts';
 import { decodeBatch } from './decodeBatch.ts';
 import type { DrainableActor } from './draining.ts';
-import { preloadMs } from './dueTimes.ts';
 import { KeyedMachine, type MachineHost } from './keyedMachine.ts';
 import { encodeError } from './pendingReply.ts';
 import { initialViewOf } from './queries/initialView.ts';
@@ -134,8 +133,26 @@ export class KeyedActor implements DrainableActor {
     return this.activation.runner?.record.unreadableReason;
   }
 
-  get isRunningTask(): boolean {
-    return !this.activation.hasEnded && this.activation.runner?.isRunningTask === true;
+  get #liveMachine(): KeyedMachine | undefined {
+    return this.activation.hasEnded ? undefined : this.activation.runner;
+  }
+
+  get runningTasks(): readonly object[] {
+    return this.#liveMachine?.runningTasks ?? [];
+  }
+
+  get blockedCalls(): DrainableActor['blockedCalls'] {
+    return this.#liveMachine?.record.outbox.calls.blocked ?? [];
+  }
+
+  holdTasks(): void {
+    this.#liveMachine?.holdTasks();
+  }
+
+  /** Starts the work that a drain has held, loading the actor if necessary. */
+  startHeldTasks(): Promise<void> {
+    this.#liveMachine?.startHeldTasks();
+    return this.wake();
   }
 
   /** Remembers a stored due time until the record is loaded, so that the actor is woken again if the load fails. */
@@ -321,7 +338,11 @@ export class KeyedActor implements DrainableActor {
     };
     const record = new ActorRecord(options, data && (storedRecord ?? { key: this.#key, entries: {}, senders: {} }));
     const scheduleStart = (delayMs: number): void => this.#scheduleStart(delayMs);
-    const machine = new KeyedMachine({ host, activation, partition, id: this.#id, token, scheduleStart }, record);
+    const passivateSoon = (): void => void Promise.resolve(this.whenDispatched()).then(() => this.passivateIfIdle());
+    const machine = new KeyedMachine(
+      { host, activation, partition, id: this.#id, token, scheduleStart, passivateSoon },
+      record,
+    );
     // Discard an unreadable state only with `unreadable: 'restart'`, because resetting one actor among thousands could
     // go unnoticed.
     const { unreadable, version = 0 } = definition.durable ?? {};
@@ -456,7 +477,7 @@ export class KeyedActor implements DrainableActor {
     const nextTimerAtMs = machine?.record.finalState === undefined ? machine?.dueMs : undefined;
     const msUntilNextTimer = (nextTimerAtMs ?? 0) - clock.now();
     // Keep the actor in memory if its timer is due soon, because it would have to be reloaded almost at once.
-    if (msUntilNextTimer > 0 && msUntilNextTimer <= 2 * preloadMs)
+    if (msUntilNextTimer > 0 && msUntilNextTimer <= 2 * this.#host.settings.preloadMs)
       this.#checkIdleAfter(Math.max(remainingMs, msUntilNextTimer + idleMs));
     else if (remainingMs > 0 || !isSettled || machine?.isIdle === false)
       this.#checkIdleAfter(Math.max(remainingMs, idleMs / 4, 1));
@@ -475,6 +496,7 @@ export class KeyedActor implements DrainableActor {
   }
 
   #onPassivated(nextTimerAtMs: number | undefined, machine: KeyedMachine | undefined): void {
+    const { preloadMs } = this.#host.settings;
     const dueMs = nextTimerAtMs === undefined ? machine && this.activation.dueMsOf(machine) : nextTimerAtMs - preloadMs;
     const storedDueMs = this.#committedDueMs;
     const isEarlyEnough = storedDueMs !== undefined && dueMs !== undefined && storedDueMs - preloadMs <= dueMs;
@@ -483,6 +505,7 @@ export class KeyedActor implements DrainableActor {
 
   /** Commits everything and ends, because the partition is moving to another process. */
   async drain(): Promise<void> {
+    this.#liveMachine?.prepareHandover();
     await this.activation.drain();
     this.#onEnded(undefined);
   }

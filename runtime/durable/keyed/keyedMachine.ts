@@ -47,6 +47,7 @@ import { RecordTooLargeError, recordLimitOf, UnreadableRecordError } from '../re
 import type { HangWatchdog } from './hangWatch.ts';
 import type { MachineRun, RunOwner } from './machineRun.ts';
 import type { KeyedSettings } from './options.ts';
+import type { PartitionDrain } from './partitionDrain.ts';
 import { PendingReply } from './pendingReply.ts';
 import { planRecovery, type Recovery } from './recovery.ts';
 import { encodeSavedView, encodeView } from './remoteViews.ts';
@@ -60,6 +61,7 @@ export interface MachineHost extends ActivationHost {
   readonly hangWatch: HangWatchdog;
   /** Returns when this process took over a partition, on the partition's clock. */
   readonly deployedAtMsOf: (partition: Partition) => number;
+  readonly findDrain: (partition: Partition) => PartitionDrain | undefined;
   readonly reportUnreadable: (id: string, reason: string) => void;
   readonly reportCrashLoop: (series: CrashSeries) => void;
 }
@@ -75,6 +77,7 @@ export interface KeyedMachineOptions {
   readonly token: string;
   /** Asks for the machine to be started after a delay, without waiting for an event. */
   readonly scheduleStart: (delayMs: number) => void;
+  readonly passivateSoon: () => void;
 }
 
 interface CurrentDispatch {
@@ -109,7 +112,13 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     this.#options = options;
     this.record = record;
     this.#mayReplay = record.hasDeferredEvents;
-    this.stored = new StoredMachine(record, options.host.definition, options.id, options.partition.clock);
+    this.stored = this.#createStoredMachine();
+  }
+
+  #createStoredMachine(): StoredMachine {
+    const { host, id, partition } = this.#options;
+    const isJob = host.settings.runner !== undefined;
+    return new StoredMachine(this.record, host.definition, id, partition.clock, isJob);
   }
 
   get key(): string {
@@ -147,6 +156,30 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
 
   get isRunningTask(): boolean {
     return this.#instance?.hasTask === true;
+  }
+
+  get runningTasks(): readonly object[] {
+    const { host, partition } = this.#options;
+    return this.#instance?.listRunningTasks(host.findDrain(partition)?.isLegacyHandover !== true) ?? [];
+  }
+
+  /** Subjects the current run to the drain of its partition, if there is one. */
+  holdTasks(): void {
+    const { host, partition, token } = this.#options;
+    const drain = host.findDrain(partition);
+    if (drain !== undefined) this.#instance?.holdTasks(() => drain.holds(token));
+  }
+
+  startHeldTasks(): void {
+    this.#instance?.startHeldTasks();
+  }
+
+  prepareHandover(): void {
+    this.#instance?.prepareHandover();
+  }
+
+  passivateSoon(): void {
+    this.#options.passivateSoon();
   }
 
   /** Whether the machine has timers or tasks, but is not running and may start now. */
@@ -283,11 +316,11 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
 
   /** Deletes the actor's state, so that the next event starts it from scratch. `erases` also wipes it from disk. */
   delete({ erases }: { readonly erases: boolean }): void {
-    const { host, id, token, partition } = this.#options;
+    const { host, token, partition } = this.#options;
     this.kill();
     host.settings.runner?.backlog.remove(partition, token);
     this.record = this.record.createSuccessor(erases);
-    this.stored = new StoredMachine(this.record, host.definition, id, partition.clock);
+    this.stored = this.#createStoredMachine();
     this.#restarts.reset();
     this.#mayReplay = false;
     this.#input = undefined;
@@ -325,6 +358,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     try {
       const instance = host.settings.runner?.createRun(this) ?? this.#createXStateRun();
       this.#instance = instance;
+      this.holdTasks();
       const version = record.version;
       const restoredState = record.store.encodedState;
       instance.start();

@@ -10,9 +10,6 @@ import type { AnyEventObject } from 'xstate';
 import { randomId } from '../../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
 import type { ActorStorage, Placement } from '../../../storage/actorStorage.ts';
-import { deferred } from '../../../timing/promises.ts';
-import { settlesWithin } from '../../../timing/waiting.ts';
-import { whenStalled } from '../../clock/virtualClock.ts';
 import type { ChildHandle, ChildHooks, ChildView, ProgramContext } from '../../core/child/child.ts';
 import type { ExitReason } from '../../core/child/exitReason.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
@@ -32,6 +29,7 @@ import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { missedEventsReason } from '../activation/emittedEvents.ts';
 import { ActorHistory } from '../activation/history.ts';
 import { fingerprintOf } from '../activation/outcomes.ts';
+import type { BlockedCall } from '../activation/outgoingCalls.ts';
 import { getPoisonMessageIsolator } from '../activation/quarantine.ts';
 import type { SenderStatus } from '../activation/recentBatches.ts';
 import { localScope } from '../activation/requestScopes.ts';
@@ -43,10 +41,11 @@ import { hasBroker, StorageMonitor } from '../openStorage.ts';
 import { encodeWithSizeLimit, isRemnant, recordBytesMax, waitingStatusText } from '../record.ts';
 import { warnAboutLongWait } from './admission.ts';
 import { BatchAttempts } from './batchAttempts.ts';
-import { interruptedReason, stalledClockTimeoutMs } from './draining.ts';
+import { interruptedReason } from './draining.ts';
 import { type Attempts, Forwarder } from './forwarder.ts';
 import { HangWatchdog } from './hangWatch.ts';
 import { withDeadLettersForIgnoredEvents } from './ignoredEvents.ts';
+import { KeyedStop } from './keyedStop.ts';
 import { openKeyedStorage } from './keyedStorage.ts';
 import { LocalActors } from './localActors.ts';
 import type { KeyedSettings } from './options.ts';
@@ -95,10 +94,11 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   readonly #loggedReasons = new Set<string>();
   readonly #cleanups: (() => void)[] = [];
   /** The requests that are waiting for their actor to reach a state (`until`). A graceful stop waits for them. */
-  readonly #waitingRequests = new Set<Promise<unknown>>();
+  readonly #waitingRequests = new Set<BlockedCall>();
   /** The slots for retrying failed reads, by partition. */
   readonly #retrySlots = new Map<string | undefined, RetrySlots>();
   #openResources: OpenResources | undefined;
+  #gracefulStop: KeyedStop | undefined;
   #stopServing: (() => void) | undefined;
   #exitReason: ExitReason | undefined;
   #hasExited = false;
@@ -202,8 +202,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
       // The supervisor restarts this child, which then opens the storage with the new shard count.
       onResharded: (error) => this.#abort(toExitReason(error)),
     });
-    actors.startRetentionSweep(placement);
-    actors.startDeploymentPass(placement);
+    actors.start(placement);
     return {
       storage,
       storageId,
@@ -354,10 +353,17 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   }
 
   /** Makes a graceful stop wait for this promise, so that a request that is waiting for a state gets its reply. */
-  finishBeforeStop(wait: Promise<unknown>): void {
-    const remove = (): boolean => this.#waitingRequests.delete(wait);
-    this.#waitingRequests.add(wait);
+  finishBeforeStop(...[wait, actor]: Parameters<KeyedActors['finishBeforeStop']>): void {
+    const request = { expedite: () => actor && this.expedite(actor.token, actor.key) };
+    const remove = (): boolean => this.#waitingRequests.delete(request);
+    this.#waitingRequests.add(request);
     wait.then(remove, remove);
+  }
+
+  expedite(token: string, key: string): void {
+    const send = async () => this.#route({ do: 'expedite', token, key });
+    // The drain repeats this hint for as long as its call is blocked, so a failure needs no handling.
+    send().catch(() => undefined);
   }
 
   /** Sets or removes the observer of an actor's committed states and, with `wantsEmitted`, of its emitted events. */
@@ -430,50 +436,39 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     this.#failureLog.warn('actor_not_stored', { unit, reason });
   }
 
-  stop(): void {
+  drain(deadlineMs: number): Promise<unknown> | undefined {
+    return this.#beginStop()?.drain(deadlineMs);
+  }
+
+  get acceptsCalls(): boolean {
+    const isOpen = this.#openResources !== undefined && this.#exitReason === undefined;
+    return isOpen && this.#gracefulStop?.acceptsCalls !== false;
+  }
+
+  #beginStop(): KeyedStop | undefined {
+    if (this.#openResources === undefined || this.#gracefulStop !== undefined) return this.#gracefulStop;
     // New NATS requests go to the other processes from now on.
     this.#stopServing?.();
+    this.#gracefulStop = new KeyedStop({
+      ...this.#openResources,
+      clock: this.#context.world.clock,
+      settings: this.#settings,
+      router: this.#router,
+      waitingRequests: this.#waitingRequests,
+    });
+    return this.#gracefulStop;
+  }
+
+  stop(): void {
     void this.#stop();
   }
 
   async #stop(): Promise<void> {
-    if (this.#openResources !== undefined) await this.#drain(this.#openResources);
+    const gracefulStop = this.#beginStop();
+    if (gracefulStop !== undefined) await gracefulStop.finish();
     const reason = this.#close({ type: 'shutdown' });
     await this.#openResources?.placement.close();
     this.#reportExit(reason);
-  }
-
-  /**
-   * Waits for the accepted events, then for the running tasks, and then for the events and requests that were sent
-   * meanwhile.
-   */
-  async #drain({ actors, placement }: OpenResources): Promise<void> {
-    const { clock } = this.#context.world;
-    const { drainMs, tasksMs } = this.#settings;
-    const startedAtMs = clock.elapsed();
-    const clockStalled = deferred<void>();
-    const waitWithTimeout = async (limitMs: number | undefined, work: Promise<unknown> | undefined): Promise<void> => {
-      if (work === undefined) return;
-      const finishedOrStalled = Promise.race([work, clockStalled.promise]);
-      await (limitMs === undefined
-        ? finishedOrStalled
-        : settlesWithin(clock, Math.max(0, startedAtMs + limitMs - clock.elapsed()), finishedOrStalled));
-    };
-    const stopWatching = whenStalled(clock, stalledClockTimeoutMs, () => {
-      actors.setStopDeadline(startedAtMs);
-      clockStalled.resolve();
-    });
-    actors.setStopDeadline(startedAtMs + tasksMs);
-    await waitWithTimeout(drainMs, this.#router.whenDrained());
-    await waitWithTimeout(drainMs, placement.handOver?.() ?? actors.finishAllTasks());
-    // Wait for the events sent during the handover. A local store has no handover, and no other process that could
-    // serve them.
-    if (placement.handOver !== undefined) await waitWithTimeout(drainMs, this.#router.whenDrained());
-    await waitWithTimeout(
-      drainMs,
-      this.#waitingRequests.size === 0 ? undefined : Promise.allSettled(this.#waitingRequests),
-    );
-    stopWatching();
   }
 
   kill(): void {

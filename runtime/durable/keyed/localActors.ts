@@ -8,20 +8,23 @@
 import type { Partition, PartitionOwner, Placement, PlacementListener } from '../../../storage/actorStorage.ts';
 import { isQueuePosition } from '../../../storage/dueTimes.ts';
 import type { FailureReporter } from '../../../storage/retry.ts';
-import { delay } from '../../../timing/waiting.ts';
+import { type Deferred, deferred } from '../../../timing/promises.ts';
+import { delay, settlesWithin } from '../../../timing/waiting.ts';
 import { Fifo } from '../../base/fifo.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import { evidenceClockOf } from '../activation/retryWindow.ts';
 import { keyOf } from '../record.ts';
 import { type BundledRequestHandler, decodeBundle, serveBundle } from './bundles.ts';
 import { DeploymentPass } from './deploymentPass.ts';
-import { createTaskStartPredicate, TaskDrainer } from './draining.ts';
+import { type DrainLimits, drainPollMs } from './draining.ts';
 import { DueScanner } from './dueScanner.ts';
-import { DueTimes, preloadMs } from './dueTimes.ts';
+import { DueTimes } from './dueTimes.ts';
 import { KeyedActor, type KeyedHost } from './keyedActor.ts';
+import { PartitionDrain } from './partitionDrain.ts';
 import { RecordLoader } from './recordLoader.ts';
 import { RetentionSweep } from './retention.ts';
 import { encodeRefusal, type Request, serveForwarded, type WaiterFactory } from './rpc.ts';
+import { createTaskStartPredicate } from './taskStartEvents.ts';
 
 /**
  * Limits concurrent wake-ups. After a start, thousands of actors may be due at once, and their reads would time out.
@@ -38,8 +41,6 @@ interface OwnedActors {
   readonly dueTimes: DueTimes;
   readonly scanner: DueScanner;
   readonly loader: RecordLoader;
-  /** Waits for running tasks. It is created when the partition is about to move to another process. */
-  drainer?: TaskDrainer;
 }
 
 /** Keeps a stored due time until the actor's loaded record replaces it, because a load in progress may still fail. */
@@ -56,18 +57,24 @@ export class LocalActors implements PlacementListener {
   readonly #wakeQueue = new Fifo<WakeStep>();
   /** Whether an event of this type may start a task. */
   readonly #mayStartTask: (type: string) => boolean;
-  /** When this process has to be done with all tasks, because it is stopping. */
-  #stopDeadlineMs = Number.POSITIVE_INFINITY;
+  /** The drains of the partitions that are about to move to another process. They outlive the partitions' removal. */
+  readonly #drains = new WeakMap<Partition, PartitionDrain>();
+  /** Set when this process is stopping. */
+  #stopLimits: DrainLimits | undefined;
+  /** Set while a stopping process must continue to serve the partitions that no other process would take over. */
+  #releaseAllowed: Deferred<void> | undefined;
+  #placement: Placement | undefined;
   #runningWakeCount = 0;
   #retentionSweep: RetentionSweep | undefined;
   #deploymentPass: DeploymentPass | undefined;
   /** When each partition was acquired, on the monotonic clock, because the wall clock may be corrected later. */
   readonly #acquiredElapsedMs = new WeakMap<Partition, number>();
 
-  constructor(host: Omit<KeyedHost, 'onEnded' | 'deployedAtMsOf'>, reporter: FailureReporter) {
+  constructor(host: Omit<KeyedHost, 'onEnded' | 'deployedAtMsOf' | 'findDrain'>, reporter: FailureReporter) {
     this.#host = {
       ...host,
       onEnded: (actor, dueMs, storedDueMs) => this.#onActorEnded(actor, dueMs, storedDueMs),
+      findDrain: (partition) => this.#drains.get(partition),
       deployedAtMsOf: (partition) =>
         Math.min(this.#acquiredAtMsOf(partition), partition.resumedRolloutMs ?? Number.POSITIVE_INFINITY),
     };
@@ -81,12 +88,13 @@ export class LocalActors implements PlacementListener {
 
   /**
    * Serves a request for an actor of an owned partition: `handle` dispatches a batch of events, `look` reads the state,
-   * and `forget` deletes the actor.
+   * `forget` deletes the actor, and `expedite` exempts it from a drain.
    * @throws synchronously if the partition is being released
    */
   serve(partition: Partition, request: Request, waiter?: WaiterFactory): Promise<unknown> {
+    if (request.do === 'expedite') return this.#expedite(partition, request.token, request.key);
     if (
-      this.#rejectsNewTasks(partition) &&
+      this.#drains.get(partition)?.rejectsTaskStarts === true &&
       request.do === 'handle' &&
       request.events.some(({ type }) => this.#mayStartTask(type))
     )
@@ -139,11 +147,18 @@ export class LocalActors implements PlacementListener {
     return encodeRefusal(reason);
   }
 
+  /** Starts the work that needs to know about all partitions, once this process has joined the others. */
+  start(placement: Placement): void {
+    this.#placement = placement;
+    this.#startRetentionSweep(placement);
+    this.#startDeploymentPass(placement);
+  }
+
   /**
    * Starts the background scan that applies a shortened retention period (`keepMs`) to actors that have already
    * finished.
    */
-  startRetentionSweep(placement: Placement): void {
+  #startRetentionSweep(placement: Placement): void {
     const { settings, world } = this.#host;
     const { keepMs = Number.POSITIVE_INFINITY } = settings;
     if (keepMs === Number.POSITIVE_INFINITY) return;
@@ -163,7 +178,7 @@ export class LocalActors implements PlacementListener {
   }
 
   /** Starts the background pass that gives passivated actors their new schedules and migrated timers. */
-  startDeploymentPass(placement: Placement): void {
+  #startDeploymentPass(placement: Placement): void {
     const { id, definition, world } = this.#host;
     this.#deploymentPass = new DeploymentPass({
       id,
@@ -172,8 +187,7 @@ export class LocalActors implements PlacementListener {
       placement,
       reporter: this.#reporter,
       isOwnershipSettled: () =>
-        this.#partitions.size > 0 &&
-        [...this.#partitions].every(([{ isHeld }, { drainer }]) => isHeld && drainer === undefined),
+        this.#partitions.size > 0 && [...this.#partitions.keys()].every((partition) => this.#mayStartWork(partition)),
       update: (token) => this.#followDeployment(placement.owned(token), token),
     });
     this.#deploymentPass.onOwnershipChanged(this.#partitions.size > 0);
@@ -187,7 +201,7 @@ export class LocalActors implements PlacementListener {
   async #followDeployment(partition: Partition | undefined, token: string): Promise<void> {
     const partitionActors = partition && this.#partitions.get(partition);
     const wasActive = partitionActors?.active.has(token) === true;
-    const mayStart = partition?.isHeld === true && partitionActors?.drainer === undefined;
+    const mayStart = partition !== undefined && this.#mayStartWork(partition);
     const actor = mayStart ? this.#activate(partition, token, keyOf(token)) : undefined;
     if (actor === undefined) throw new UnitStateError(this.#host.id, 'is not running this actor');
     await actor.followDeployment();
@@ -214,7 +228,7 @@ export class LocalActors implements PlacementListener {
     });
     this.#partitions.set(partition, { active: new Map(), dueTimes, loader: new RecordLoader(partition), scanner });
     this.#host.settings.runner?.backlog.open(partition, {
-      mayStart: () => partition.isHeld && this.#partitions.get(partition)?.drainer === undefined,
+      mayStart: () => this.#mayStartWork(partition),
       wake: (token) => this.#admit(partition, token),
     });
     scanner.scan();
@@ -224,7 +238,7 @@ export class LocalActors implements PlacementListener {
     const partitionActors = this.#partitions.get(partition);
     const backlog = isQueuePosition(dueMs) ? this.#host.settings.runner?.backlog : undefined;
     if (partitionActors === undefined) return;
-    if (backlog === undefined) noteDueTime(partitionActors, token, dueMs - preloadMs);
+    if (backlog === undefined) noteDueTime(partitionActors, token, dueMs - this.#host.settings.preloadMs);
     // An active actor enters the backlog by itself.
     else if (partitionActors.active.has(token)) noteDueTime(partitionActors, token, 0);
     else backlog.add(partition, token, dueMs);
@@ -239,46 +253,80 @@ export class LocalActors implements PlacementListener {
     if (actor?.activation.hasEnded && this.#partitions.has(partition)) await delay(partition.clock, pausedRetryMs);
   }
 
-  /** Shortens the wait for running tasks, including the waits that have not begun. */
-  setStopDeadline(endMs: number): void {
-    this.#stopDeadlineMs = endMs;
-    for (const { drainer } of this.#partitions.values()) drainer?.shortenDeadline(endMs);
+  #mayStartWork(partition: Partition): boolean {
+    return partition.isHeld && !this.#drains.has(partition);
   }
 
-  async finishAllTasks(): Promise<void> {
-    await Promise.all([...this.#partitions.keys()].map((partition) => this.finishTasks(partition)));
+  #openDrain(partition: Partition, { active }: OwnedActors): PartitionDrain {
+    const { world, settings } = this.#host;
+    const isJob = settings.runner !== undefined;
+    const drain =
+      this.#drains.get(partition) ??
+      new PartitionDrain({
+        clock: world.clock,
+        tasksMs: settings.tasksMs,
+        listActors: () => [...active.values()],
+        isLegacyHandover: !isJob && this.#placement?.hasLegacyPeer === true,
+      });
+    this.#drains.set(partition, drain);
+    // Jobs are expected to wait for their turn, so they need no open phase.
+    drain.tasks.limit({ ...this.#stopLimits, ...(isJob && { closeAtMs: world.clock.elapsed() }) });
+    return drain;
+  }
+
+  async #expedite(partition: Partition, token: string, key: string): Promise<void> {
+    if (this.#drains.get(partition)?.expedite(token) === true)
+      await this.#activate(partition, token, key)?.startHeldTasks();
+  }
+
+  /** Drains all partitions, because this process is stopping. Returns a promise for each one that has running tasks. */
+  drainAll(limits: DrainLimits): readonly Promise<void>[] {
+    if (this.#stopLimits === undefined) this.#releaseAllowed = deferred();
+    this.#stopLimits = limits;
+    return [...this.#partitions].flatMap(
+      ([partition, actors]) => this.#openDrain(partition, actors).tasks.whenIdle() ?? [],
+    );
+  }
+
+  /** Lets a stopping process release its partitions, even if no other process will take them over. */
+  allowRelease(): void {
+    this.#releaseAllowed?.resolve();
+    this.#releaseAllowed = undefined;
   }
 
   /** Resolves when a partition's running tasks have finished or the time is up, so that it can be handed over. */
   async finishTasks(partition: Partition): Promise<void> {
     const partitionActors = this.#partitions.get(partition);
     if (partitionActors === undefined) return;
-    const { world } = this.#host;
-    const { tasksMs } = this.#host.settings;
-    partitionActors.drainer = new TaskDrainer(
-      world.clock,
-      Math.min(tasksMs, this.#stopDeadlineMs - world.clock.elapsed()),
-    );
-    await partitionActors.drainer.run(() => [...partitionActors.active.values()]);
+    const drain = this.#openDrain(partition, partitionActors);
+    await drain.tasks.whenIdle();
+    await Promise.all([...partitionActors.active.values()].flatMap((actor) => actor.whenDispatched() ?? []));
+    while (this.#partitions.has(partition)) {
+      const wait = drain.tasks.whenIdle() ?? this.#waitForSuccessor();
+      if (wait === undefined) break;
+      await wait;
+    }
+    drain.seal();
   }
 
-  /** Whether the partition is being drained, and turns away events that could start a task. */
-  #rejectsNewTasks(partition: Partition): boolean {
-    return this.#partitions.get(partition)?.drainer?.isClosed === true;
+  /** Without a successor, the running work of other children could not reach the actors of a released partition. */
+  #waitForSuccessor(): Promise<unknown> | undefined {
+    if (this.#releaseAllowed === undefined || this.#placement?.hasSuccessor === true) return undefined;
+    return settlesWithin(this.#host.world.clock, drainPollMs, this.#releaseAllowed.promise);
   }
 
   /** Commits and passivates the actors of a partition that this process is handing over. */
   async releasing(partition: Partition): Promise<void> {
-    const { id } = this.#host;
-    const { tasksMs } = this.#host.settings;
-    const drainer = this.#partitions.get(partition)?.drainer;
-    const drain = async (actor: KeyedActor): Promise<void> => {
-      // A timer may have started a task since `finishTasks`.
-      if (actor.isRunningTask) await drainer?.waitForTasks([actor]);
-      if (actor.isRunningTask && tasksMs > 0) this.#host.reportInterrupted(`${id}/${actor.token}`);
+    const { id, settings } = this.#host;
+    const drain = this.#drains.get(partition);
+    const release = async (actor: KeyedActor): Promise<void> => {
+      // A task that cannot be held may have started since `finishTasks`.
+      if (actor.runningTasks.length > 0) await drain?.tasks.whenIdle();
+      if (actor.runningTasks.length > 0 && settings.tasksMs > 0) this.#host.reportInterrupted(`${id}/${actor.token}`);
       await actor.drain();
     };
-    await Promise.all(this.#removePartition(partition).map(drain));
+    drain?.seal();
+    await Promise.all(this.#removePartition(partition).map(release));
   }
 
   /** Aborts the actors of a partition that this process no longer owns. */
@@ -328,7 +376,7 @@ export class LocalActors implements PlacementListener {
   }
 
   async #wake(partition: Partition, token: string): Promise<void> {
-    if (partition.isHeld && !this.#rejectsNewTasks(partition))
+    if (partition.isHeld && this.#drains.get(partition)?.tasks.isClosed !== true)
       await this.#activate(partition, token, keyOf(token))?.wake();
     else this.#partitions.get(partition)?.dueTimes.set(token, partition.clock.now() + pausedRetryMs);
   }

@@ -25,6 +25,11 @@ export interface MachineRun {
   dispatch(event: AnyEventObject, options: DispatchOptions, listener?: DeliveryListener): DispatchResult;
   look(): MachineView;
   canPassivate(): boolean;
+  /** These four methods serve a drain (draining.ts). `Instance` documents them. */
+  listRunningTasks(savesJobWaits: boolean): readonly object[];
+  holdTasks(isHolding: () => boolean): void;
+  startHeldTasks(): void;
+  prepareHandover(): void;
   pause?(): void;
   resume?(): void;
   stop(): void;
@@ -38,6 +43,8 @@ export interface RunOwner extends KeyedTransaction, Pick<ChildHooks, 'exited'> {
   readonly partition: Partition;
   readonly record: ActorRecord;
   readonly stored: StoredMachine;
+  /** Passivates the actor once its changes are committed, without waiting for `idleMs`. */
+  passivateSoon(): void;
   /** Adds a dead letter to the next commit. */
   addDeadLetter(letter: Omit<FailedEvent, 'id'>): void;
 }

@@ -11,6 +11,7 @@ import type { Shutdown } from '../../supervisor/model.ts';
 import { type ChildOptions, workerShutdownMs } from '../../supervisor/tree.ts';
 import type { SanitizeHistory } from '../activation/history.ts';
 import { taskTimeoutMsOf } from './draining.ts';
+import { preloadMs } from './dueTimes.ts';
 import type { CustomRunner } from './machineRun.ts';
 
 /** The options of `keyed`. */
@@ -91,6 +92,8 @@ export const toKeyedSettings = (definition: AnyDefinition, options: KeyedOptions
     // The rules for these two options tolerate a numeric string.
     historyMs: historyMs && Number(historyMs),
     hungAfterMs: Number(hungAfterMs),
+    /** How long before its timer an actor is loaded. A job's timer only moves it to the backlog, so it can be late. */
+    preloadMs: runner === undefined ? preloadMs : 0,
     /** How long a stop or a handover waits for running tasks. */
     tasksMs,
     /** How long a stop waits for accepted events. If it is undefined, each event has its usual timeout. */

@@ -56,6 +56,7 @@ export class StoredMachine {
   readonly #definition: AnyDefinition;
   readonly #id: string;
   readonly #clock: Clock;
+  readonly #isJob: boolean;
   /**
    * The wall clock minus the monotonic clock when the stored times were computed. A change in it reveals a clock jump.
    */
@@ -65,7 +66,8 @@ export class StoredMachine {
   /** The machine's own context object, if the stored state was serialised directly from it. */
   #serializedContext: unknown;
 
-  constructor(record: ActorRecord, definition: AnyDefinition, id: string, clock: Clock) {
+  constructor(record: ActorRecord, definition: AnyDefinition, id: string, clock: Clock, isJob = false) {
+    this.#isJob = isJob;
     this.#record = record;
     this.#definition = definition;
     this.#id = id;
@@ -90,12 +92,17 @@ export class StoredMachine {
    */
   open(aheadMs: number): number {
     const { state, version = 0 } = this.#stateEntry;
-    this.#stateDueMs = state && earliestDueMs(state);
+    this.#stateDueMs = state && this.#dueMsOf(state);
     // Correct the timers for the writer's clock skew, unless a later version wrote the state, which must then stay
     // untouched.
     if (version <= (this.#definition.durable?.version ?? 0)) this.#wallClockOffsetMs += aheadMs;
     this.#adjustForClockJump();
     return version;
+  }
+
+  /** A job with a timer is delayed. Its state also lists its task, without which earlier releases would not run it. */
+  #dueMsOf(state: PersistedState): number | undefined {
+    return (this.#isJob ? state.delayed[0]?.dueMs : undefined) ?? earliestDueMs(state);
   }
 
   /** Stores a new final state. Its times are current, so an earlier jump of the clock must not shift them. */
@@ -123,7 +130,7 @@ export class StoredMachine {
   /** Writes an entry, and tracks the due time if it is the state. With `bytesMax`, its encoding may be deferred. */
   #put(key: string, value: StoreValue, bytesMax: number | undefined): void {
     const isState = key === this.#record.stateKey;
-    const dueMs = isState ? earliestDueMs((value as unknown as StateEntry).state) : undefined;
+    const dueMs = isState ? this.#dueMsOf((value as unknown as StateEntry).state) : undefined;
     if (dueMs !== undefined) this.#adjustForClockJump();
     if (bytesMax === undefined) this.#record.store.put(key, value);
     else this.#record.store.stage(key, value, bytesMax);
@@ -132,14 +139,14 @@ export class StoredMachine {
 
   #putAll(entries: Readonly<Record<string, StoreValue>>): void {
     const { state } = (entries[this.#record.stateKey] ?? {}) as Partial<StateEntry>;
-    const dueMs = state && earliestDueMs(state);
+    const dueMs = state && this.#dueMsOf(state);
     if (dueMs !== undefined) this.#adjustForClockJump();
     this.#record.store.putAll(entries);
     if (state !== undefined) this.#onStateSaved(dueMs, undefined);
   }
 
   #putPlainState(entry: StateEntry): boolean {
-    const dueMs = earliestDueMs(entry.state);
+    const dueMs = this.#dueMsOf(entry.state);
     if (dueMs !== undefined) this.#adjustForClockJump();
     const isStored = this.#record.store.putPlainState(entry);
     if (isStored) this.#onStateSaved(dueMs, entry.state.context);
@@ -201,6 +208,8 @@ export class StoredMachine {
   /** The work that would run first if the machine started now: a deferred event, a due schedule or timer, or its tasks. */
   get dueWork(): DueWork | undefined {
     if (this.#record.finalState !== undefined || this.#record.unreadableReason !== undefined) return undefined;
+    // A job's timer runs none of the application's code, so it cannot have caused a crash.
+    if (this.#isJob) return this.#findTasks();
     const deferredWork = this.#findReleasedEvent();
     if (deferredWork !== undefined) return deferredWork;
     this.#adjustForClockJump();

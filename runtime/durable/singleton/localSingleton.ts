@@ -268,6 +268,10 @@ export class LocalSingleton implements ChildHandle {
     }
   }
 
+  drain(deadlineMs: number): Promise<unknown> | undefined {
+    return this.#actor.drain(deadlineMs);
+  }
+
   stop(): void {
     const uncommitted = this.#uncommittedEvents.length === 0 ? undefined : this.#waitForUncommitted();
     void andThen(uncommitted, () => this.#actor.requestStop());

@@ -117,6 +117,7 @@ export class SharedSingleton implements ChildHandle {
   #hangWatch: HangWatchdog | undefined;
   /** Whether this process is claiming or running the actor. */
   #isRunning = false;
+  #isDraining = false;
   #committedView: MachineView | undefined;
   #observer: Observer | undefined;
   #exitReason: ExitReason | undefined;
@@ -291,6 +292,8 @@ export class SharedSingleton implements ChildHandle {
     this.#actor = actor;
     // `reset` reruns a finished workflow on request. It applies to this activation only, and not after later takeovers.
     if (context.completion === 'reset') this.#context = { ...context, completion: 'keep' };
+    // A stopping process can still acquire the lease, but must start no tasks.
+    if (this.#isDraining) void actor.drain(Number.POSITIVE_INFINITY);
     actor.start();
     await store.consume(claim.record.handled, consumerAbort.signal, async (event) => {
       await handleInboxEvent(actor, event, (result) => {
@@ -310,6 +313,16 @@ export class SharedSingleton implements ChildHandle {
     this.#monitor.ownershipChanged(this.#exitReason === undefined ? 'lost' : 'released', 'lease');
     if (this.#exitReason === undefined) this.#context.world.log.warn('singleton_lost', { unit: this.id });
     this.#actor?.abort();
+  }
+
+  drain(deadlineMs: number): Promise<unknown> | undefined {
+    this.#isDraining = true;
+    return this.#actor?.drain(deadlineMs);
+  }
+
+  /** The inbox stays open until the actor has finished its tasks. */
+  get acceptsCalls(): boolean {
+    return this.#isRunning;
   }
 
   stop(): void {

@@ -10,7 +10,7 @@ import type { EventReport } from '../../../protocol/supervisor/verbs.ts';
 import type { Ownership } from '../../../storage/actorStorage.ts';
 import { singletonNameOf } from '../../../storage/embedded/singletonStore.ts';
 import type { Store } from '../../../storage/store.ts';
-import { type Deferred, deferred } from '../../../timing/promises.ts';
+import { deferred } from '../../../timing/promises.ts';
 import { Timeout } from '../../../timing/timeout.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { whenStalled } from '../../clock/virtualClock.ts';
@@ -32,7 +32,7 @@ import { getPoisonMessageIsolator } from '../activation/quarantine.ts';
 import { Restarts } from '../activation/restarts.ts';
 import { SenderSweep } from '../activation/senderSweep.ts';
 import { WaitMonitor } from '../activation/waitMonitor.ts';
-import { interruptedReason, stalledClockTimeoutMs } from '../keyed/draining.ts';
+import { graceMsOf, interruptedReason, stalledClockTimeoutMs, TaskDrainer } from '../keyed/draining.ts';
 import type { HangWatchdog } from '../keyed/hangWatch.ts';
 import { planRecovery, type Recovery } from '../keyed/recovery.ts';
 import { StoredMachine } from '../keyed/storedMachine.ts';
@@ -103,8 +103,8 @@ export class SingletonActor implements MachineOwner {
   #exitReason: ExitReason | undefined;
   #isEnding = false;
   #isStopping = false;
-  /** Set during a graceful stop, and resolves when the running tasks have finished or timed out. */
-  #tasksFinished: Deferred<void> | undefined;
+  /** Set during a graceful stop. */
+  #drainer: TaskDrainer | undefined;
 
   constructor(options: SingletonActorOptions) {
     const { context, hooks, definition, deadLetters, write } = options;
@@ -276,7 +276,7 @@ export class SingletonActor implements MachineOwner {
   onDispatched(result?: DispatchResult): void {
     if (result !== undefined) this.lastOutcome = result.outcome;
     if (result?.outcome === true) this.#restarts.reset();
-    if (!this.#runner.isRunningTask) this.#tasksFinished?.resolve();
+    this.#drainer?.recheck();
   }
 
   onMachineExited(reason: ExitReason | 'ignored', cause: 'start' | 'work'): number | undefined {
@@ -295,26 +295,42 @@ export class SingletonActor implements MachineOwner {
     return this.#restarts.onCrashed({ name: definition.name, world: context.world }, this.id, exitReason, backoff);
   }
 
+  get isHoldingTasks(): boolean {
+    return this.#drainer?.isClosed === true;
+  }
+
+  /** See `ChildHandle.drain`. @param graceMs how long new tasks may still start */
+  drain(deadlineMs: number, graceMs = graceMsOf(this.#options.tasksMs)): Promise<void> | undefined {
+    const { tasksMs, context } = this.#options;
+    const { clock } = context.world;
+    this.#drainer ??= new TaskDrainer({ clock, tasksMs, listActors: () => [this.#runner] });
+    this.#drainer.limit({ deadlineMs, closeAtMs: clock.elapsed() + graceMs });
+    return this.#drainer.whenIdle();
+  }
+
   /** Stops the machine once its running tasks have finished. Events that it has not begun go to the next activation. */
   requestStop(): void {
     this.#isStopping = true;
     this.#stopAcceptingEvents();
-    if (this.#runner.isRunningTask && this.#options.tasksMs > 0) void this.#stopAfterTasks();
-    else this.#stopMachine();
+    void this.#stopAfterTasks();
   }
 
   async #stopAfterTasks(): Promise<void> {
     const { tasksMs, context } = this.#options;
     const { clock, log } = context.world;
-    this.#tasksFinished ??= deferred();
-    const { promise, resolve } = this.#tasksFinished;
-    const timeout = new Timeout(clock);
-    if (Number.isFinite(tasksMs)) timeout.start(tasksMs, resolve);
-    const stopWatching = whenStalled(clock, stalledClockTimeoutMs, resolve);
-    await Promise.race([promise, this.ended]);
-    timeout.cancel();
-    stopWatching();
-    if (this.#runner.isRunningTask) log.warn('task_interrupted', { unit: context.id, reason: interruptedReason });
+    const tasksFinished = this.drain(clock.elapsed() + tasksMs, 0);
+    if (tasksFinished !== undefined) {
+      const stopWatching = whenStalled(clock, stalledClockTimeoutMs, () => this.drain(clock.elapsed()));
+      await Promise.race([tasksFinished, this.ended]);
+      stopWatching();
+    }
+    if (this.#runner.runningTasks.length > 0 && tasksMs > 0) {
+      log.warn('task_interrupted', { unit: context.id, reason: interruptedReason });
+      // The task has had its time, so it must not get the supervisor's timeout as well by ignoring its signal.
+      const killTimer = clock.after(graceMsOf(tasksMs), () => this.machine?.kill());
+      void this.ended.then(() => clock.cancel(killTimer));
+    }
+    this.#runner.prepareHandover();
     this.#stopMachine();
   }
 

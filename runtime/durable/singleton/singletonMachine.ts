@@ -22,6 +22,7 @@ import type { Activation, Runner } from '../activation/activation.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
 import { type Awaitable, andThen } from '../activation/awaitable.ts';
 import { catchUpRestartsMax } from '../activation/restarts.ts';
+import type { DrainableActor } from '../keyed/draining.ts';
 import type { Recovery } from '../keyed/recovery.ts';
 
 /** What the machine needs from the singleton's activation. `SingletonActor` implements it. */
@@ -32,6 +33,8 @@ export interface MachineOwner {
   readonly hooks: ChildHooks;
   /** Whether events may still begin, because the singleton is not exiting and this process owns it. */
   readonly acceptsEvents: boolean;
+  /** Whether new tasks are left to the singleton's next process. */
+  readonly isHoldingTasks: boolean;
   createMachine(runner: SingletonMachine): ChildHandle;
   /** Returns the recovery of the due work, if a process has died and that work may be to blame. */
   planRecovery(runner: SingletonMachine): Recovery<SingletonMachine> | undefined;
@@ -41,7 +44,7 @@ export interface MachineOwner {
   onMachineExited(reason: ExitReason | 'ignored', cause: 'start' | 'work'): number | undefined;
 }
 
-export class SingletonMachine implements Runner, SingletonTransaction, ChildHooks {
+export class SingletonMachine implements Runner, SingletonTransaction, ChildHooks, DrainableActor {
   readonly kind = 'singleton';
   readonly record: ActorRecord;
   /** The machine restarts by itself, so nothing has to wake it. */
@@ -79,9 +82,20 @@ export class SingletonMachine implements Runner, SingletonTransaction, ChildHook
     return this.#phase !== 'down' && this.#phase !== 'discarded';
   }
 
-  /** Whether an inline machine is running a task. The tasks of a machine in another thread or process are not visible. */
-  get isRunningTask(): boolean {
-    return this.isRunning && this.machine instanceof Instance && this.machine.hasTask;
+  get runningTasks(): readonly object[] {
+    return (this.isAlive && this.#runnableMachine?.listRunningTasks()) || [];
+  }
+
+  get blockedCalls(): DrainableActor['blockedCalls'] {
+    return this.record.outbox.calls.blocked;
+  }
+
+  holdTasks(): void {
+    this.#runnableMachine?.holdTasks(() => true);
+  }
+
+  prepareHandover(): void {
+    if (this.machine instanceof Instance) this.machine.prepareHandover();
   }
 
   /** Tells the outbox which effect is sending. */
@@ -157,6 +171,7 @@ export class SingletonMachine implements Runner, SingletonTransaction, ChildHook
     this.#enterPhase('starting');
     try {
       this.machine = this.#owner.createMachine(this);
+      if (this.#owner.isHoldingTasks) this.holdTasks();
       this.machine.start?.();
     } catch (error) {
       if (error instanceof StartDeclinedError) this.ignored();

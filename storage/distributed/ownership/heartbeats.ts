@@ -12,9 +12,10 @@
  * have finished. Peers also wait for a process that is blocked by a slow handler, because it cannot update that list.
  *
  * A heartbeat is the following text:
- * `<kind> <process id> <monotonic ms> <version> <shard>:<version>,… <held shard>,…`
+ * `<kind> <process id> <monotonic ms> <version> <shard>:<version>,… <held shard>,… <protocol revision>`
  * The kinds are `joins` (starting), `lives` (running), `retires` (draining, and assigned no shards), `leaves` (stopped)
  * and `dies` (killed by its watchdog). Releases up to 0.4 ignore held shards, and treat `retires` as `lives`.
+ * Releases up to 0.8 send no revision.
  */
 
 import { utf8 } from '../../../protocol/bytes.ts';
@@ -45,6 +46,9 @@ const joinResponseWaitMs = 150;
  */
 const handoverGraceMs = 3 * heartbeatMs;
 
+/** A process of revision 1 can start the tasks that the previous owner of a shard has stored without starting them. */
+const protocolRevision = 1;
+
 type HeartbeatKind = 'joins' | 'lives' | 'leaves';
 
 /**
@@ -62,6 +66,7 @@ interface Peer {
   /** The peer's version of the definition. Undefined for release 0.3, which announces none. */
   readonly version: number | undefined;
   readonly isRetiring: boolean;
+  readonly isLegacy: boolean;
   /** The shards that the peer is still draining and that must not be claimed yet, as comma-separated numbers. */
   readonly heldShardList: string;
   /** For how long the peer's event loop has been seen running since the assignment last changed. */
@@ -93,6 +98,7 @@ export class Heartbeats {
   #assignment: { readonly inputs: string; readonly shards: ReadonlySet<number> } | undefined;
   readonly #heldShards = new Set<number>();
   #isRetiring = false;
+  #adoptsOrphans = false;
   #isAnnouncementPending = false;
   /** The subscription to the definition's heartbeats. It is defined only between `join` and `leave`. */
   #subscription: Subscription | undefined;
@@ -154,6 +160,15 @@ export class Heartbeats {
     return 1 + [...this.#peers.values()].filter(({ isRetiring }) => !isRetiring).length;
   }
 
+  get isRetiring(): boolean {
+    return this.#isRetiring;
+  }
+
+  /** Whether a peer that accepts shards announces no protocol revision. */
+  get hasLegacyPeer(): boolean {
+    return [...this.#peers.values()].some(({ isLegacy, isRetiring }) => isLegacy && !isRetiring);
+  }
+
   /** Whether the server has echoed a recent heartbeat. If it has not, peers may take over this process's shards. */
   get isValid(): boolean {
     return this.#options.clock.elapsed() < this.#validUntilMs;
@@ -181,6 +196,7 @@ export class Heartbeats {
     for (const [id, peer] of this.#peers)
       if (clock.elapsed() > peer.seenMs + takeoverMs) this.#peers.delete(id);
       else if (!peer.isRetiring) liveVersions.set(id, peer.version);
+    if (liveVersions.size === 0 && this.#adoptsOrphans) liveVersions.set(processId, version);
     const inputs = `${[...liveVersions]} ${[...this.#requiredVersions]}`;
     if (this.#assignment?.inputs !== inputs) {
       const shards = shardNumbersOf(address);
@@ -217,8 +233,12 @@ export class Heartbeats {
     this.#announce();
   }
 
-  /** Assigns all shards to the peers, while this process stays alive to finish its work. */
-  retire(): void {
+  /**
+   * Assigns all shards to the peers, while this process stays alive to finish its work.
+   * @param adoptsOrphans whether the shards are assigned to this process instead while all peers are retiring too
+   */
+  retire(adoptsOrphans = false): void {
+    this.#adoptsOrphans = adoptsOrphans;
     this.#isRetiring = true;
     this.#announce();
   }
@@ -284,12 +304,13 @@ export class Heartbeats {
     const { clock, processId, version } = this.#options;
     const requiredVersionList = Array.from(this.#requiredVersions, (entry) => entry.join(':')).join();
     const sentKind = this.#isRetiring && kind !== 'leaves' ? 'retires' : kind;
-    const heldShardList = this.#heldShards.size === 0 ? '' : ` ${[...this.#heldShards].join()}`;
-    return `${sentKind} ${processId} ${clock.elapsed()} ${version} ${requiredVersionList}${heldShardList}`;
+    const heldShardList = [...this.#heldShards].join();
+    return `${sentKind} ${processId} ${clock.elapsed()} ${version} ${requiredVersionList} ${heldShardList} ${protocolRevision}`;
   }
 
   #receive(heartbeat: string): void {
-    const [kind, id = '', sentMs, version, requiredVersionList = '', heldShardList = ''] = heartbeat.split(' ');
+    const [kind, id = '', sentMs, version, requiredVersionList = '', heldShardList = '', revision] =
+      heartbeat.split(' ');
     if (id === this.#options.processId) {
       if (kind === 'joins' || sentMs !== '0') this.#onEcho(Number(sentMs));
       return;
@@ -311,6 +332,7 @@ export class Heartbeats {
         seenMs: nowMs,
         version: version === undefined ? undefined : Number(version),
         isRetiring: kind === 'retires',
+        isLegacy: revision === undefined,
         heldShardList,
         responsiveMs:
           knownPeer === undefined ? 0 : knownPeer.responsiveMs + Math.min(nowMs - knownPeer.respondedMs, heartbeatMs),

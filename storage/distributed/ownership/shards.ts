@@ -204,9 +204,17 @@ export class Shards implements Placement {
     return new AskTimeoutError(this.#options.address.name, 'keyed', requestTimeoutMs);
   }
 
+  get hasSuccessor(): boolean {
+    return this.#heartbeats.processCount > 1;
+  }
+
+  get hasLegacyPeer(): boolean {
+    return this.#heartbeats.hasLegacyPeer;
+  }
+
   /** Hands each shard to a peer once its running tasks have finished. This process can still forward requests. */
-  async handOver(): Promise<void> {
-    this.#heartbeats.retire();
+  async handOver({ adoptsOrphans = false } = {}): Promise<void> {
+    this.#heartbeats.retire(adoptsOrphans);
     await Promise.all([...this.#ownedShards.values()].map((ownedShard) => this.#drain(ownedShard)));
   }
 
@@ -423,6 +431,7 @@ export class Shards implements Placement {
       this.#heartbeats.recordRequiredVersion(number, version);
       this.#reportOwnership('acquired', ownedShard);
       listener.acquired(shard);
+      if (this.#heartbeats.isRetiring) void this.#drain(ownedShard);
     } catch (error) {
       if (error instanceof StorageLostError) this.#rejectRequests(number, error);
       // Waiting for the previous owner, or losing the race against its last write, is a normal part of a handover.

@@ -281,7 +281,7 @@ describe('durable jobs', () => {
         return `${steps} steps`;
       },
     });
-    const children = [jobs(load, { workers: 2, isolation: 'inline', keepMs: 60_000 })];
+    const children = [jobs(load, { workers: 2, isolation: 'inline', keepMs: 60_000, shutdown: 500 })];
     const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children });
     const system = await createSystem({ tree, world: run.world, attributeErrors: false });
     return { run, system, pool: system.pool(load) };
@@ -457,8 +457,9 @@ describe('durable jobs', () => {
       name: 'work',
       run: async (what: string, signal, { clock }, tell) => {
         tell({ what });
-        // Progress is throttled, so a report that follows at once is dropped.
+        // Progress is throttled, so a report that follows at once is replaced by the next one.
         tell('too soon');
+        tell('latest');
         await delay(clock, 1_000, signal);
         return what;
       },
@@ -471,9 +472,9 @@ describe('durable jobs', () => {
       const reports: unknown[] = [];
       const end = system.pool(work, name).run(name, { id: 'a', onProgress: (progress) => void reports.push(progress) });
       await run.clock.advance(900);
-      expect(reports).toEqual([{ what: name }]);
+      expect(reports).toEqual([{ what: name }, 'latest']);
       await run.clock.advance(1_000);
-      expect([await end, reports.length]).toEqual([name, 1]);
+      expect([await end, reports.length]).toEqual([name, 2]);
     }
   });
 
@@ -498,7 +499,7 @@ describe('durable jobs', () => {
               return new Promise<string>(() => {});
             },
           });
-          const children = [jobs(work, { workers: 2, isolation: 'inline', keepMs: 3_600_000 })];
+          const children = [jobs(work, { workers: 2, isolation: 'inline', keepMs: 3_600_000, shutdown: 500 })];
           const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children });
           const system = await createSystem({ tree, world: { ...run.world, store }, attributeErrors: false });
           const ends = ids.map((id) =>

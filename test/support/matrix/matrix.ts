@@ -67,6 +67,7 @@ const optionRows: Rows = {
   subject: { works: ['shop.subject'] },
   project: { works: [() => ({ context: {} })], refused: [['count']] },
   runsHere: { works: [true, false], warns: [1] },
+  attemptTimeoutMs: { works: [largest, infinity], refused: [0, notANumber, '1000'] },
 };
 
 const listOptionPaths = (rules: OptionRules): string[] =>
@@ -98,7 +99,8 @@ export const listFactors = (kind: Kind): Factor[] => {
   const fields = isJob(kind)
     ? toFactors('fields', optionTable.defineJob, jobRows)
     : toFactors('fields', optionTable.defineActor, fieldRows);
-  const makesDurable = ({ path }: Factor): boolean => path === 'keepMs' || path.startsWith('durable.');
+  const makesDurable = ({ path }: Factor): boolean =>
+    path === 'keepMs' || path === 'runsHere' || path.startsWith('durable.');
   const allFactors = [...fields, ...toFactors('options', optionTable[constructorOf(kind)], optionRows)];
   return kind === 'actor' || kind === 'job' ? allFactors.filter((factor) => !makesDurable(factor)) : allFactors;
 };
@@ -134,7 +136,7 @@ export const defineSubject = ({ kind, isolation, fields, options: choices }: Sub
   ) => ChildDefinition;
   const child = create(definition, options);
   defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [child] });
-  return { definition, options, child };
+  return { definition, options, child, create };
 };
 
 const dimensions = ['isolation', 'store', 'interruption'] as const;

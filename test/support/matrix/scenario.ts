@@ -50,9 +50,12 @@ class Scenario {
     const { definition, options } = this.#subject;
     try {
       if (options.runsHere === false && store === 'a broker')
-        await this.#deployment.start([keyed(witness), keyed(definition, { ...options, runsHere: true })], {
-          name: 'owner',
-        });
+        await this.#deployment.start(
+          [keyed(witness), this.#subject.create(definition, { ...options, runsHere: true })],
+          {
+            name: 'owner',
+          },
+        );
       await this.#start();
       await (isJob(kind) ? this.#checkJob() : this.#checkActor());
     } catch (cause) {

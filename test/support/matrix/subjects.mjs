@@ -68,6 +68,7 @@ export const fieldRows = {
   'restore.delays': { works: [{ '*': 'deadline' }, { '*': 'remaining' }], refused: [{ '*': 'never' }] },
   'restore.idempotent': { works: [true, []], refused: [false, ['unknown']] },
   'restore.attempts': { works: [1], refused: [0, Number.NaN, '3'] },
+  'restore.retriesErrors': { works: [true, false], refused: [1] },
   'restore.backoff.minMs': { works: [0], refused: [-1, Number.NaN] },
   'restore.backoff.maxMs': { works: [0], refused: [-1, Number.POSITIVE_INFINITY] },
   'restore.concurrency': { works: [1], refused: [0, 1.5, Number.NaN] },
@@ -102,7 +103,9 @@ export const describeSubject = (machine, name, kind, choices) => {
   const module = new URL(`?${new URLSearchParams({ subject: JSON.stringify([name, kind, choices]) })}`, url).href;
   if (kind.endsWith('job'))
     return withChoices({ name, module, run: (input) => (input === 'fail' ? fail() : input) }, jobRows, choices);
-  const limitsTasks = Object.keys(choices).some((path) => /^restore\.(attempts|backoff|concurrency)/.test(path));
+  const limitsTasks = Object.keys(choices).some((path) =>
+    /^restore\.(attempts|retriesErrors|backoff|concurrency)/.test(path),
+  );
   return withChoices(
     {
       name,

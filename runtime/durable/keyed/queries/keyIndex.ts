@@ -13,6 +13,7 @@ import type { AnyDefinition } from '../../../core/definition/define.ts';
 import { matchesState } from '../../../core/machine/xstate.ts';
 import type { KeyedActorSummary, KeyStatus, KeysPage, KeysQuery } from '../../../core/messaging/keyedActors.ts';
 import { DefinitionError } from '../../../options/definitionError.ts';
+import { warnAboutImpossibleFilters } from './impossibleFilters.ts';
 import { createListReader, type ListedActor } from './storedActor.ts';
 
 const defaultLimit = 1_000;
@@ -94,6 +95,7 @@ export class KeyIndex implements RecordVisitor {
     const hasFilter = fields.length > 0 || (text ?? state ?? status ?? abandoned) !== undefined;
     const matchingActors = hasFilter ? this.#sortedActors.filter(matches) : this.#sortedActors;
     if (matchingActors.length === 0 && state !== undefined) this.#checkState(state);
+    if (matchingActors.length === 0) warnAboutImpossibleFilters(this.#definition.name, where, this.#sortedActors);
     const orderedActors = order === undefined ? matchingActors : sortByLastEvent(matchingActors, order);
     const findPageStart = order === undefined ? binarySearchAfter : linearSearchAfter;
     const startIndex = after === undefined ? 0 : findPageStart(orderedActors, after);

@@ -199,7 +199,17 @@ const hasAbandonedTask = (state: PersistedState): boolean =>
 const shapeKeysMax = 10_000;
 /** The fields of a stored state that enter its shape key, without the nested `perActorFields`. */
 const shapeKeyFields = ['history', 'invoked', 'finished', 'timers', 'spent'];
-const perActorFields = new Set(['input', 'output', 'error', 'dueMs', 'delayMs', 'leftMs', 'rewoundFromMs', 'retry']);
+const perActorFields = new Set([
+  'input',
+  'output',
+  'error',
+  'dueMs',
+  'delayMs',
+  'leftMs',
+  'rewoundFromMs',
+  'retry',
+  'resumption',
+]);
 
 /**
  * Returns a cache key for a state's structure. Current-version states with the same key are equally compatible with the

@@ -83,6 +83,7 @@ export const durableActorEvents = {
     "could not persist the state of <actor>'s child '<child>', which will start over after a restart: <why>",
   ),
   output_not_stored: error('<unit|actor> has finished, but its result could not be stored: <why>'),
+  progress_not_stored: warn('a progress report of the job <unit> could not be stored: <why>'),
   letters_not_kept: warn('<count> dead letters of <actor> could not be stored: <error>'),
   dead_letters_evicted: warn(
     'the dead-letter queue of <actor> is full, and is discarding ignored events and events whose callers were told of the failure',
