@@ -5,6 +5,7 @@
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { simulateBugs } from '../support/durable/simulation/bugs/simulate.ts';
+import { simulateDeployments } from '../support/durable/simulation/deployments/simulate.ts';
 import { simulate } from '../support/durable/simulation/simulate.ts';
 import { scaled } from './scale.ts';
 
@@ -34,4 +35,8 @@ test.each(starts)('the bank stays safe under faults and recovers, from seed %i',
 
 test.each(starts)("a bug in an actor's code neither loses nor repeats work, from seed %i", (start) =>
   expectNoViolations(simulateBugs, start),
+);
+
+test.each(starts)('deployments change nothing but timing, from seed %i', (start) =>
+  expectNoViolations(simulateDeployments, start),
 );

@@ -1,6 +1,9 @@
 /** Replaces three instances one by one under 200 requests a second. This test is the load balancer, and never retries. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
@@ -87,4 +90,35 @@ test('a rolling deploy of three instances fails no request and interrupts no tas
     `${JSON.stringify(counts)}; median ${sorted[sorted.length >> 1]} ms, longest ${sorted.at(-1)} ms\n`,
   );
   expect(counts).toEqual({ paid: responses.length });
+});
+
+test('twenty rolling deployments under load repeat no job and fail no workflow', async () => {
+  const server = await startJetStream(temporaryDirectory());
+  onTestFinished(() => server.down());
+  const journal = join(temporaryDirectory(), 'journal');
+  const start = async (role: string): Promise<ChildProcess> => {
+    const child = fork(new URL('shippingService.mjs', service), [role, server.url, journal], { execArgv: [] });
+    onTestFinished(() => void child.kill('SIGKILL'));
+    await once(child, 'message');
+    return child;
+  };
+  const workers = [await start('worker'), await start('worker')];
+  const web = await start('web');
+  for (let replacements = 0; replacements < 20 * 2; replacements++) {
+    workers.push(await start('worker'));
+    // The old process stops at different stages of the handover to the new one.
+    await sleep(300 * (replacements % 4));
+    const oldWorker = workers.shift() as ChildProcess;
+    oldWorker.kill('SIGTERM');
+    expect(await once(oldWorker, 'exit')).toEqual([0, null]);
+  }
+  const countOrders = async (): Promise<Record<'placed' | 'active' | 'shipped', number>> => {
+    web.send('count');
+    return (await once(web, 'message'))[0];
+  };
+  await expect.poll(countOrders, { interval: 1_000, timeout: 120_000 }).toMatchObject({ active: 0 });
+  const { placed, shipped } = await countOrders();
+  const effects = readFileSync(journal, 'utf8').trim().split('\n');
+  process.stdout.write(`${shipped} of ${placed} orders were shipped, with ${effects.length} side effects\n`);
+  expect([shipped, effects.length, new Set(effects).size]).toEqual([placed, 2 * placed, 2 * placed]);
 });

@@ -1,6 +1,7 @@
 /** A few seeds of the durable-actor simulation. `test/long/durableSimulation.test.ts` runs more. */
 import { expect, test } from 'vitest';
 import { simulateBugs } from '../../support/durable/simulation/bugs/simulate.ts';
+import { simulateDeployments } from '../../support/durable/simulation/deployments/simulate.ts';
 import { simulate } from '../../support/durable/simulation/simulate.ts';
 
 const seeds = Array.from({ length: 24 }, (_, index) => index + 1);
@@ -38,3 +39,8 @@ const poisonSeeds = [71, 189, 1923];
 test.each([...seeds, ...poisonSeeds])(bugsTitle, { tags: 'slow' }, async (seed) =>
   expect(await simulateBugs(seed)).toEqual([]),
 );
+
+const deploymentsTitle = 'deployments change nothing but timing, with seed %i';
+const expectSameOutcome = async (seed: number) => expect(await simulateDeployments(seed)).toEqual([]);
+test.each([2])(deploymentsTitle, expectSameOutcome);
+test.each(seeds.slice(2))(deploymentsTitle, { tags: 'slow' }, expectSameOutcome);

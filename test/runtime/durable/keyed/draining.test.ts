@@ -1,7 +1,7 @@
 /** Running tasks during a scale-up or a shutdown, in virtual time. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { fromCallback, fromPromise, setup } from 'xstate';
-import { defineActor, delay, keyed, singleton, task } from '../../../../index.ts';
+import { defineActor, delay, keyed, singleton, task, checkTree } from '../../../../index.ts';
 import { createDeployment, storageKinds, takeoverMs } from '../../../support/durable/deployment.ts';
 
 type Event = { type: 'pay'; ms: number } | { type: 'ping' | 'watch' | 'hang' };
@@ -121,4 +121,39 @@ test.each(storageKinds)('a singleton also finishes its task before it stops, on 
   expect(await stopAfter({ type: 'watch' })).toEqual([0, 0, 'watching']);
   expect(await stopAfter({ type: 'pay', ms: 2_000 })).toEqual([2, 0, 'paid']);
   expect(await stopAfter({ type: 'hang' })).toEqual([4, 1, 'failed']);
+});
+
+test('a system is not ready while it drains', async () => {
+  const { start, settle } = createDeployment('a local store');
+  const { system } = await start([keyed(order)]);
+  await settle(system.actor(order, 'a').send({ type: 'pay', ms: 100 }));
+  const stopped = system.stop();
+  expect(checkTree(system.tree()).ready).toBe(false);
+  await settle(stopped);
+});
+
+test.each([
+  ['this release', true],
+  ['release 0.8', false],
+])('a drain stores unstarted tasks only for a successor that can start them: %s', { tags: 'slow' }, async (_, isHeld) => {
+  const { start, settle, clock } = createDeployment();
+  const first = await start([keyed(order)]);
+  const { system, broker } = await start([keyed(order)], { name: 'two' });
+  const publish = broker.publish.bind(broker);
+  // The heartbeats of release 0.8 end before the protocol revision.
+  if (!isHeld)
+    vi.spyOn(broker, 'publish').mockImplementation((subject, data, ...rest) => {
+      const text = Buffer.from(data).toString();
+      publish(subject, /\blives /.test(text) ? Buffer.from(text.replace(/ +1$/gm, ' ')) : data, ...rest);
+    });
+  await clock.advance(takeoverMs);
+  const payAll = (prefix: string) => Promise.all(keys.slice(0, 16).map((key) => system.actor(order, prefix + key).send({ type: 'pay', ms: 3_500 })));
+  await settle(payAll('early-'));
+  void first.system.stop();
+  await clock.advance(1_000);
+  const sentAtMs = clock.elapsed();
+  await settle(payAll('late-'));
+  expect(clock.elapsed() - sentAtMs < 1_000).toBe(isHeld);
+  await clock.advance(10_000);
+  expect((await settle(system.keys(order, { state: 'paid' }))).total).toBe(32);
 });

@@ -1,0 +1,220 @@
+/**
+ * Generates an application of keyed actors, a singleton and job pools that call each other in both directions. Its
+ * outcome does not depend on timing, and each task and job fits into the shutdown timeout.
+ */
+import { assign, setup } from 'xstate';
+import {
+  type ActorWorld,
+  action,
+  defineActor,
+  defineJob,
+  defineSupervisor,
+  delay,
+  jobs,
+  keyed,
+  singleton,
+  supervisor,
+  task,
+} from '../../../../../index.ts';
+
+/** Returns a whole number below `limit`. */
+export type Choose = (limit: number) => number;
+
+const shutdown = 10_000;
+const durable = { version: 1 };
+const retries = 2;
+const backoff = { minMs: 2_000, maxMs: 8_000 };
+
+/** `awaitJob` does nothing after its job, which may therefore take longer than the shutdown timeout. */
+const stepKinds = ['work', 'awaitJob', 'runJob', 'submitJob', 'askHelper', 'tellAuditor', 'failOnce'] as const;
+const jobCalls = ['none', 'send', 'askHelper', 'tellAuditor', 'submitJob', 'runJob'] as const;
+
+interface JobInput {
+  readonly id: string;
+  readonly workMs: number;
+  readonly failures: number;
+  readonly call: (typeof jobCalls)[number];
+}
+
+interface Step {
+  readonly kind: (typeof stepKinds)[number];
+  readonly id: string;
+  readonly workMs: number;
+  /** A timer before the step, or the delay of the job that it submits. */
+  readonly delayMs: number;
+  readonly job: JobInput;
+}
+
+export const generateSteps = (choose: Choose, key: string): readonly Step[] =>
+  Array.from({ length: 1 + choose(4) }, (_, index) => {
+    const id = `${key}-${index}`;
+    const kind = stepKinds[choose(stepKinds.length)] ?? 'work';
+    const isAwaitedByCode = kind === 'runJob';
+    const job = {
+      id,
+      workMs: choose(isAwaitedByCode ? 1_000 : 3_000),
+      failures: isAwaitedByCode ? 0 : choose(retries + 3),
+      call: jobCalls[choose(jobCalls.length)] ?? 'none',
+    };
+    return { kind, id, job, workMs: choose(kind === 'work' ? 7_500 : 1_000), delayMs: choose(2) * choose(4_000) };
+  });
+
+/** Runs a list of steps, and remembers how each has ended. It also counts `note` events. */
+const machine = setup({
+  types: {
+    context: {} as { steps: readonly Step[]; outcomes: readonly string[]; notes: number },
+    events: {} as { type: 'begin'; steps: readonly Step[] } | { type: 'note' },
+  },
+  actors: { step: task<unknown, Step>() },
+  actions: { report: action() },
+  delays: { pause: ({ context }) => context.steps[0]?.delayMs ?? 0 },
+}).createMachine({
+  context: { steps: [], outcomes: [], notes: 0 },
+  on: { note: { actions: assign({ notes: ({ context }) => context.notes + 1 }) } },
+  initial: 'new',
+  states: {
+    new: { on: { begin: { target: 'pausing', actions: assign({ steps: ({ event }) => event.steps }) } } },
+    pausing: {
+      always: [
+        { guard: ({ context }) => context.steps.length === 0, target: 'finished' },
+        { guard: ({ context }) => context.steps[0]?.delayMs === 0, target: 'working' },
+      ],
+      after: { pause: 'working' },
+    },
+    working: {
+      exit: assign({ steps: ({ context }) => context.steps.slice(1) }),
+      invoke: {
+        src: 'step',
+        input: ({ context }) => context.steps[0] as Step,
+        onDone: {
+          target: 'pausing',
+          actions: assign({ outcomes: ({ context, event }) => [...context.outcomes, String(event.output)] }),
+        },
+        onError: {
+          target: 'pausing',
+          actions: assign({ outcomes: ({ context, event }) => [...context.outcomes, String(event.error)] }),
+        },
+      },
+    },
+    finished: { entry: 'report' },
+  },
+});
+
+export class Application {
+  /** How often each side effect has run. */
+  readonly effects: Record<string, number> = {};
+  readonly order;
+  readonly helper;
+  readonly auditor;
+  readonly ship = this.#defineJob('ship');
+  readonly mail = this.#defineJob('mail');
+  readonly #choose: Choose;
+  readonly #trace: (line: string) => void;
+
+  constructor(choose: Choose, trace: (line: string) => void) {
+    this.#trace = trace;
+    this.#choose = choose;
+    this.order = this.#defineActor('order');
+    this.helper = this.#defineActor('helper');
+    this.auditor = this.#defineActor('auditor');
+  }
+
+  /** Returns the children in a random order, some of them below a supervisor of their own. */
+  createChildren(choose: Choose) {
+    const poolOptions = { isolation: 'inline', keepMs: 3_600_000, workers: 8, shutdown, backoff, shards: 2 } as const;
+    const children = [
+      keyed(this.order, { shutdown, shards: 2 }),
+      keyed(this.helper, { shutdown, shards: 2 }),
+      singleton(this.auditor, { shutdown }),
+      jobs(this.ship, poolOptions),
+      jobs(this.mail, poolOptions),
+    ];
+    return [5, 4, 3, 2, 1].flatMap((count) => {
+      const chosen = children.splice(choose(count), 1);
+      return choose(4) > 0
+        ? chosen
+        : supervisor(defineSupervisor({ name: `group-${count}`, strategy: 'one_for_one', children: chosen }));
+    });
+  }
+
+  #record(name: string): number {
+    this.#trace(name);
+    this.effects[name] = (this.effects[name] ?? 0) + 1;
+    return this.effects[name];
+  }
+
+  #defineActor(name: string) {
+    const taskOptions =
+      this.#choose(2) === 0 ? { idempotent: [] } : ({ idempotent: true, retriesErrors: true, backoff } as const);
+    return defineActor({
+      name,
+      machine,
+      durable,
+      restore: { ...taskOptions, delays: { '*': 'deadline' } },
+      effects: (world, key) => ({
+        step: (step, signal) => this.#startStep(world, step, signal),
+        report: () => this.#report(world, `${name}-${key}`),
+      }),
+    });
+  }
+
+  #report(world: ActorWorld, id: string): void {
+    void world.pool(this.mail).submit({ id, workMs: 500, failures: 0, call: 'send' }, { id, delayMs: 1_000 });
+  }
+
+  #startStep(world: ActorWorld, step: Step, signal: AbortSignal): Promise<unknown> {
+    const attempt = this.#record(`start of the task ${step.id}`);
+    if (step.kind === 'failOnce' && attempt === 1) throw new Error('the task has failed');
+    return step.kind === 'awaitJob'
+      ? world.pool(this.ship).run(step.job, { id: step.id, signal })
+      : this.#runStep(world, step, signal);
+  }
+
+  async #runStep(world: ActorWorld, { kind, id, workMs, delayMs, job }: Step, signal: AbortSignal): Promise<unknown> {
+    await delay(world.clock, workMs, signal);
+    const result = await this.#call(world, kind, { pool: 'ship', job, delayMs, signal });
+    this.#record(`end of the task ${id}`);
+    return result;
+  }
+
+  #defineJob(name: string) {
+    const run = (input: JobInput, signal: AbortSignal, world: ActorWorld) => this.#runJob(world, input, signal);
+    return defineJob({ name, retries, retriesErrors: true, run });
+  }
+
+  async #runJob(world: ActorWorld, { id, workMs, failures, call }: JobInput, signal: AbortSignal): Promise<unknown> {
+    const attempt = this.#record(`start of the job ${id}`);
+    await delay(world.clock, workMs, signal);
+    if (attempt <= failures) throw new Error(`attempt ${attempt} has failed`);
+    const job = { id: `${id}-next`, workMs: workMs / 4, failures: 0, call: 'send' } as const;
+    const result = await this.#call(world, call, { pool: 'mail', job, delayMs: workMs, signal });
+    this.#record(`end of the job ${id} with ${result}`);
+    return result;
+  }
+
+  async #call(
+    world: ActorWorld,
+    kind: Step['kind'] | JobInput['call'],
+    { pool, job, delayMs, signal }: { pool: 'ship' | 'mail'; job: JobInput; delayMs: number; signal: AbortSignal },
+  ): Promise<unknown> {
+    const { id } = job;
+    switch (kind) {
+      case 'runJob':
+        return world.pool(this[pool]).run(job, { id, signal });
+      case 'submitJob':
+        return void (await world.pool(this[pool]).submit(job, { id, delayMs }));
+      case 'send':
+        return world.actor(this.order, 'order-0').send({ type: 'note' });
+      case 'tellAuditor':
+        return world.actor(this.auditor).send({ type: 'note' });
+      case 'askHelper': {
+        const steps = ['a', 'b'].map(
+          (part) => ({ kind: 'work', id: `${id}-${part}`, workMs: 300, delayMs: 0, job }) as const,
+        );
+        return (await world.actor(this.helper, id).request({ type: 'begin', steps }, { until: 'finished' })).outcome;
+      }
+      default:
+        return kind;
+    }
+  }
+}

@@ -1,0 +1,125 @@
+/**
+ * A differential property: graceful restarts, rolling deployments and scaling change nothing but timing. A generated
+ * application runs with and without them, and its final states and the counts of its side effects must be equal.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import type { ActorSystem } from '../../../../../index.ts';
+import { createSeededRandom } from '../../../../../runtime/world/random.ts';
+import { createDeployment, storageKinds } from '../../deployment.ts';
+import { Application, type Choose, generateSteps } from './application.ts';
+
+const orderKeys = Array.from({ length: 5 }, (_, index) => `order-${index}`);
+const localChanges = ['restart', 'restart a pool', 'restart the orders'] as const;
+const sharedChanges = [...localChanges, 'roll', 'roll', 'scale up', 'scale down'] as const;
+const finishWithinMs = 300_000;
+const checkIntervalMs = 5_000;
+
+const createChooser = (seed: number): Choose => {
+  const random = createSeededRandom(seed);
+  return (limit) => Math.floor(random.fraction() * limit);
+};
+
+type Deployment = ReturnType<typeof createDeployment>;
+type Process = Awaited<ReturnType<Deployment['start']>>;
+
+class Run {
+  readonly #choose: Choose;
+  readonly #changes: readonly (typeof sharedChanges)[number][];
+  readonly #deployment: Deployment;
+  readonly #application: Application;
+  readonly #trace: (line: string) => void;
+  readonly #processes: Process[] = [];
+  #startCount = 0;
+
+  constructor(seed: number, onTrace?: (line: string) => void) {
+    const kind = storageKinds[seed % storageKinds.length];
+    this.#choose = createChooser(seed);
+    this.#changes = kind === 'a broker' ? sharedChanges : localChanges;
+    this.#deployment = createDeployment(kind);
+    this.#trace = (line) => onTrace?.(`${Math.round(this.#deployment.clock.elapsed())} ${line}`);
+    this.#application = new Application(this.#choose, this.#trace);
+  }
+
+  get #system(): ActorSystem {
+    return (this.#processes.at(-1) as Process).system;
+  }
+
+  async play(changeCount: number): Promise<Readonly<Record<string, unknown>>> {
+    const { clock, settle } = this.#deployment;
+    const { order, auditor, effects } = this.#application;
+    await this.#start();
+    const refs = () => [...orderKeys.map((key) => this.#system.actor(order, key)), this.#system.actor(auditor)];
+    await settle(
+      Promise.all(
+        refs().map((ref, index) => ref.send({ type: 'begin', steps: generateSteps(this.#choose, `${index}`) })),
+      ),
+    );
+    for (let count = 0; count < changeCount; count++) {
+      await clock.advance(this.#choose(3_000));
+      await this.#change();
+    }
+    const readStates = () => settle(Promise.all(refs().map((ref) => ref.snapshot())));
+    let isFinished = false;
+    for (let waitedMs = 0; !isFinished && waitedMs < finishWithinMs; waitedMs += checkIntervalMs) {
+      isFinished = (await readStates()).every(({ value }) => value === 'finished');
+      await clock.advance(checkIntervalMs);
+      isFinished &&= !Object.values(await this.#readJobs()).includes('working');
+    }
+    await clock.advance(checkIntervalMs);
+    const states = (await readStates()).map(({ value, context }, index) => [`actor ${index}`, { value, ...context }]);
+    const outcome = { isFinished, ...Object.fromEntries(states), ...(await this.#readJobs()), ...effects };
+    for (const process of this.#processes) process.kill();
+    return outcome;
+  }
+
+  async #readJobs(): Promise<Readonly<Record<string, unknown>>> {
+    const { ship, mail } = this.#application;
+    const pages = await this.#deployment.settle(Promise.all([ship, mail].map((job) => this.#system.keys(job))));
+    return Object.fromEntries(pages.flatMap(({ actors }) => actors.map(({ key, value }) => [`job ${key}`, value])));
+  }
+
+  async #start(): Promise<void> {
+    const name = `process-${++this.#startCount}`;
+    const onLog = (line: object): void => this.#trace(`${name} ${JSON.stringify(line)}`);
+    this.#processes.push(await this.#deployment.start(this.#application.createChildren(this.#choose), { name, onLog }));
+  }
+
+  /** Stops the oldest processes, all at once. */
+  async #stop(count: number): Promise<void> {
+    const stop = ({ system, kill }: Process) => system.stop().then(kill);
+    await this.#deployment.settle(Promise.all(this.#processes.splice(0, count).map(stop)));
+  }
+
+  async #change(): Promise<void> {
+    const { clock, settle } = this.#deployment;
+    const change = this.#changes[this.#choose(this.#changes.length)];
+    this.#trace(`${change}`);
+    if (change === 'restart') {
+      await this.#stop(this.#processes.length);
+      await clock.advance(this.#choose(5_000));
+      await this.#start();
+    } else if (change === 'restart a pool' || change === 'restart the orders') {
+      const child = change === 'restart a pool' ? 'ship' : 'order';
+      await settle(this.#system.terminateChild(child));
+      await clock.advance(this.#choose(2_000));
+      await settle(this.#system.restartChild(child));
+    } else {
+      if (change !== 'scale down') await this.#start();
+      await clock.advance(this.#choose(1_500));
+      if (change !== 'scale up' && this.#processes.length > 1) await this.#stop(1);
+    }
+  }
+}
+
+/** Returns the differences that deployments have made. */
+export const simulateDeployments = async (
+  seed: number,
+  onTrace?: (line: string) => void,
+): Promise<readonly string[]> => {
+  const expected = await new Run(seed).play(0);
+  if (expected.isFinished !== true) return ['the application does not finish even without deployments'];
+  const actual = await new Run(seed, onTrace).play(5);
+  return Object.keys({ ...expected, ...actual })
+    .filter((name) => !isDeepStrictEqual(expected[name], actual[name]))
+    .map((name) => `${name}: ${JSON.stringify(actual[name])} instead of ${JSON.stringify(expected[name])}`);
+};

@@ -1,0 +1,67 @@
+/** A job that calls a pool and a keyed actor, and a singleton with two tasks, for any isolation. */
+import { defineActor, defineJob, delay, task } from '../../../dist/runtime/actor.js';
+import { assign, createMachine, setup } from 'xstate';
+
+const module = import.meta.url;
+
+export const counter = defineActor({
+  name: 'counter',
+  durable: { version: 1 },
+  machine: createMachine({
+    context: { count: 0 },
+    on: { add: { actions: assign({ count: ({ context }) => context.count + 1 }) } },
+  }),
+  replies: { add: ({ context }) => context.count },
+});
+
+export const double = defineJob({
+  name: 'double',
+  run: (number) => {
+    if (number < 0) throw Object.assign(new Error('negative'), { code: 'NEGATIVE' });
+    return 2 * number;
+  },
+});
+
+export const caller = defineJob({
+  name: 'caller',
+  module,
+  retries: 2,
+  retriesErrors: true,
+  run: async (input, signal, world) => {
+    const pool = world.pool(double);
+    const { reply, view } = await world.actor(counter, input).request({ type: 'add' });
+    if (input === 'unsendable') return { retry() {} };
+    const controller = new AbortController();
+    const submitted = await pool.submit(1, { id: 'later', delayMs: 3_600_000 });
+    const aborted = pool.resultOf('later', { signal: controller.signal }).catch((reason) => reason);
+    controller.abort('enough');
+    return {
+      reply,
+      count: view.context.count,
+      submitted,
+      aborted: await aborted,
+      result: await pool.run(21, { id: 'good', signal }),
+      code: await pool.run(-1, { id: 'bad' }).catch(({ code }) => code),
+      storedCode: (await pool.statusOf('bad')).error.code,
+      isCancelled: await pool.cancel('later'),
+    };
+  },
+});
+
+export const relay = defineActor({
+  name: 'relay',
+  module,
+  durable: { version: 1 },
+  machine: setup({ actors: { work: task() } }).createMachine({
+    initial: 'first',
+    states: {
+      first: { invoke: { src: 'work', onDone: 'second', onError: 'failed' } },
+      second: { invoke: { src: 'work', onDone: 'finished', onError: 'failed' } },
+      finished: {},
+      failed: {},
+    },
+  }),
+  effects: ({ clock, actor }) => ({
+    work: (_input, signal) => delay(clock, 300, signal).then(() => actor(counter, 'relay').send({ type: 'add' })),
+  }),
+});
