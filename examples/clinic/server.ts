@@ -10,7 +10,7 @@ const { PORT: port = '8081', NATS_URL: servers } = process.env;
 // `project` chooses what callers see, and `capacity` bounds their waiting time under overload.
 const children = [
   jobs(mail, { isolation: 'inline', keepMs: 7 * 86_400_000 }),
-  keyed(agenda, { project: ({ context: { taken } }) => ({ context: { taken } }) }),
+  keyed(agenda, { project: ({ context: { taken } }) => ({ context: { taken } }), capacity: 1_000 }),
   keyed(booking, {
     project: ({ context: { patient, day, time } }) => ({ context: { patient, day, time } }),
     capacity: 1_000,
@@ -19,6 +19,7 @@ const children = [
 const system = await createSystem({
   tree: defineSupervisor({ name: 'clinic', strategy: 'one_for_one', children }),
   name: `clinic-${port}`,
+  strict: true,
   ...(servers ? { namespace: 'clinic', nats: { servers, whenAway: 'wait' } } : { store: 'clinic.db' }),
 });
 
