@@ -147,5 +147,5 @@ const formatChoices = (choices: readonly ImplicitChoice[]): string => {
     const line = `  // ${riskyDefaults[option].risk}\n  ${field}: ${suggestion},`;
     linesByPlace.set(place, (linesByPlace.get(place) ?? new Set<string>()).add(line));
   }
-  return [...linesByPlace].map(([place, lines]) => `\n${place}\n${[...lines].join('\n')}\n`).join('');
+  return [...linesByPlace].map(([place, lines]) => `\n${place}\n${[...lines].join('\n')}`).join('\n');
 };
