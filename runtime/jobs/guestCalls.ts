@@ -11,6 +11,7 @@ import { type PoolFinder, post } from '../core/messaging/recipient.ts';
 import type { SerializedView } from '../isolation/messages.ts';
 import { deserializeView } from '../isolation/serialization.ts';
 import { deserializeFailure, type SerializedFailure } from './failures.ts';
+import { encodeValue, isStorable } from '../core/state/values.ts';
 
 export type PoolMethod = Exclude<keyof Pool<unknown, unknown>, 'id' | 'status'>;
 
@@ -40,7 +41,7 @@ export interface CallReply {
   /** The fields of a job's status that are errors, whose codes structured clone would drop. */
   readonly errorFields?: Readonly<Record<string, SerializedFailure>>;
   /** The `view` of a request's outcome. */
-  readonly view?: SerializedView | undefined;
+  readonly view?: (SerializedView & { readonly version: number | undefined }) | undefined;
 }
 
 const decodeReply = ({ value, errorFields = {}, view }: CallReply): unknown => {
@@ -74,6 +75,7 @@ export class GuestCalls {
   async #request(id: string, event: AnyEventObject, options: RequestOptions = {}): Promise<unknown> {
     if (typeof options.until === 'function')
       throw new TypeError('in a thread or process, `until` must be the name of a state instead of a function');
+    if (!isStorable([event, options.input])) return { outcome: 'failed', reason: 'unsendable' };
     return this.#call('request', id, event, options as object);
   }
 
@@ -107,6 +109,8 @@ export class GuestCalls {
     const number = ++this.#lastNumber;
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
+      // Structured clone would silently turn an unstorable object, such as a URL, into a plain one.
+      if (method !== 'request' && options.id !== undefined) encodeValue(argument, 'input');
       const request = { method, id, argument, options, wantsProgress: onProgress !== undefined };
       post(self, { type: 'job.call', number, request } satisfies CallMessage);
       const abort = (): void => {

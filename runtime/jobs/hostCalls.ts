@@ -54,7 +54,8 @@ export class HostCalls {
   async #perform({ method, id, argument, options }: GuestCall, waitOptions: RunOptions): Promise<ReplyFields> {
     if (method === 'request') {
       const outcome = await this.#router.request(id, argument as AnyEventObject, options);
-      return { value: { ...outcome }, view: outcome.view && serializeView(outcome.view as unknown as MachineView) };
+      const view = outcome.view as MachineView | undefined;
+      return { value: { ...outcome }, view: view && { ...serializeView(view), version: view.version } };
     }
     const pool = this.#router.pool({ name: id, retries: 0, retriesErrors: false });
     const value = await pool[method](argument as never, { ...options, ...waitOptions } as never);

@@ -55,9 +55,9 @@ export const createDurableRouter = ({
     }
   };
 
-  const expedite = (id: string): void => {
+  const expedite = (id: string, depth: number): void => {
     const target = directory.resolve(id)?.keyed;
-    target?.actors.expedite?.(target.token, target.key);
+    target?.actors.expedite?.(target.token, target.key, depth);
   };
 
   return { send, request, pool, expedite };

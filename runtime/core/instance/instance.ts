@@ -22,7 +22,7 @@ import type { AnyDefinition } from '../definition/define.ts';
 import { errorStack } from '../errorStack.ts';
 import { crashFields, PreviewError, toExitReason, UnitStateError } from '../errors.ts';
 import type { Effects, EngineHost } from '../machine/engine.ts';
-import { findAwaitedJob } from '../machine/jobWaits.ts';
+import { findAwaitedJob, continueJobWait } from '../machine/jobWaits.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { EventPreview } from '../machine/preview.ts';
 import type { MachineView } from '../machine/view.ts';
@@ -112,9 +112,6 @@ const createDelivery = (options: DispatchOptions, listener?: DeliveryListener): 
   deferral: undefined,
   isApplied: false,
 });
-
-/** A wait whose timeout has passed during a restart still gets this long to read a result that is already there. */
-const resumedWaitMinMs = 5_000;
 
 const needsEffect = ({ listener, options }: Delivery): boolean =>
   listener !== undefined || options.needsTransition || options.wantsReport;
@@ -601,11 +598,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   resumeJobWait(task: AnyActorRef, signal: AbortSignal): Promise<unknown> | undefined {
     const job = this.isSaved ? this.#parts.engine.state.resumptionOf(task) : undefined;
     if (typeof job !== 'object') return undefined;
-    const timeout = job.untilMs !== undefined && {
-      withinMs: Math.max(resumedWaitMinMs, job.untilMs - this.clock.now()),
-    };
     const pool = this.#parts.world?.pool({ name: job.pool, retries: 0, retriesErrors: false });
-    return pool?.resultOf(job.id, { signal, ...timeout });
+    return pool && continueJobWait(pool, job, signal, this.clock);
   }
 
   // ── Stopping and crashing ────────────────────────────────────────────────

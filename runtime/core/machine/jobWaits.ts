@@ -55,3 +55,23 @@ export const findAwaitedJob = (task: AnyActorRef): AwaitedJob | undefined => {
   const wait = jobWaits.get(task);
   return wait?.isStored === true ? wait.job : undefined;
 };
+
+/** With less time left, a wait could time out before its pool has started, although the result is already there. */
+const poolStartMs = 5_000;
+
+/** Continues a wait that the actor's previous process has saved. */
+export const continueJobWait = (
+  pool: Pool<never, unknown>,
+  { id, untilMs }: AwaitedJob,
+  signal: AbortSignal,
+  clock: Clock,
+): Promise<unknown> => {
+  if (untilMs === undefined) return pool.resultOf(id, { signal });
+  const waitUntilTimeout = () => pool.resultOf(id, { signal, withinMs: Math.max(0, untilMs - clock.now()) });
+  if (untilMs - clock.now() > poolStartMs) return waitUntilTimeout();
+  return pool
+    .statusOf(id)
+    .then(({ state }) =>
+      state === 'waiting' || state === 'running' ? waitUntilTimeout() : pool.resultOf(id, { signal }),
+    );
+};

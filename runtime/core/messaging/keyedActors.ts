@@ -54,8 +54,11 @@ export interface KeyedActors {
    * reply.
    */
   finishBeforeStop(wait: Promise<unknown>, actor?: { readonly token: string; readonly key: string }): void;
-  /** @internal Lets an actor start its tasks although it is being drained, because running work is waiting for it. */
-  expedite?(token: string, key: string): void;
+  /**
+   * @internal Lets an actor start its tasks although it is being drained, because running work is waiting for it.
+   * @param depth the number of actors through which that work is waiting
+   */
+  expedite?(token: string, key: string, depth: number): void;
   /** Sets the observer of an actor's state changes and, optionally, of its emitted events. */
   watchKey(token: string, observer: Observer | undefined, wantsEmitted?: boolean): void;
   /**

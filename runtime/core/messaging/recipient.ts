@@ -41,7 +41,7 @@ export interface NamedDefinition {
 /** @internal The calls of durable tasks and jobs. Each waits while its durable receiver is starting or stopped. */
 export interface DurableRouter extends Required<Pick<ActorRouter, 'send' | 'request' | 'pool'>> {
   /** See `KeyedActors.expedite`. */
-  expedite(id: string): void;
+  expedite(id: string, depth: number): void;
 }
 
 /** Routes events to the other actors in a tree. */

@@ -224,6 +224,7 @@ export class Outbox {
     const trace = currentCarrier(this.#options.tracing);
     const entry = new OutboxEntry(this, trace === undefined ? stored : [...stored, trace], 'new');
     this.#currentDispatchEntries.push(entry);
+    this.calls.noteReceiver(this.#options.router.idOf(to));
     if (isOutsideDispatch) this.acceptDispatch();
     return entry.outcome;
   }

@@ -11,19 +11,48 @@ import { idPartOf } from '../record.ts';
 
 /** A call that cannot finish until its receiver has run a task or a job. */
 export interface BlockedCall {
-  expedite(): void;
+  expedite(depth?: number): void;
 }
+
+const recentReceiversMax = 16;
+/** These two limits bound the number of messages when actors call each other in a cycle. */
+const expediteDepthMax = 4;
+const expediteIntervalMinMs = 100;
 
 export class OutgoingCalls {
   readonly #router: ActorRouter;
   #blockedCalls: Set<BlockedCall> | undefined;
+  /** Stands for the unfinished job whose status the caller has read last, and which it is probably polling. */
+  #polledJob: BlockedCall | undefined;
+  /** The ids of the latest receivers, for whose reply events the caller may be waiting. */
+  #recentReceivers: string[] | undefined;
+  #expeditedAtMs: number | undefined;
 
   constructor(router: ActorRouter) {
     this.#router = router;
   }
 
   get blocked(): Iterable<BlockedCall> {
-    return this.#blockedCalls ?? [];
+    return [...(this.#blockedCalls ?? []), this.#polledJob ?? []].flat();
+  }
+
+  noteReceiver(id: string): void {
+    this.#recentReceivers ??= [];
+    if (!this.#recentReceivers.includes(id)) this.#recentReceivers.push(id);
+    if (this.#recentReceivers.length > recentReceiversMax) this.#recentReceivers.shift();
+  }
+
+  /** Expedites everything for which the caller may be waiting, because running work is waiting for the caller. */
+  expediteReceivers(depth: number, nowMs: number): void {
+    const isTooSoon = this.#expeditedAtMs !== undefined && nowMs < this.#expeditedAtMs + expediteIntervalMinMs;
+    if (depth > expediteDepthMax || isTooSoon) return;
+    this.#expeditedAtMs = nowMs;
+    const recentCalls = (this.#recentReceivers ?? []).map((id) => this.#createBlockedCall(id));
+    for (const call of [...this.blocked, ...recentCalls]) call.expedite(depth);
+  }
+
+  #createBlockedCall(id: string): BlockedCall {
+    return { expedite: (depth = 0) => this.#router.durableRouter?.expedite(id, depth) };
   }
 
   get #target(): Pick<ActorRouter, 'send' | 'request' | 'pool'> {
@@ -31,7 +60,9 @@ export class OutgoingCalls {
   }
 
   send(id: string, event: AnyEventObject): SendResult {
-    return this.#target.send(id, event);
+    const result = this.#target.send(id, event);
+    this.noteReceiver(id);
+    return result;
   }
 
   request(id: string, event: AnyEventObject, options?: RequestOptions): Promise<RequestOutcome> {
@@ -41,17 +72,28 @@ export class OutgoingCalls {
 
   pool<Input, Output>(job: JobDefinition<Input, Output>, name?: string): Pool<Input, Output> {
     const pool = (this.#target.pool as PoolFinder)(job, name);
+    const actorIdOf = (id: string): string => `${pool.id}/${idPartOf(job.name, id)}`;
     const track = async (id: string | undefined, wait: () => Promise<Output>): Promise<Output> =>
-      id === undefined ? wait() : this.#track(`${pool.id}/${idPartOf(job.name, id)}`, wait);
+      id === undefined ? wait() : this.#track(actorIdOf(id), wait);
     return {
       ...pool,
       run: (input, options) => track(options?.id, () => pool.run(input, options)),
+      submit: async (input, options) => {
+        const result = await pool.submit(input, options);
+        this.noteReceiver(actorIdOf(options.id));
+        return result;
+      },
+      statusOf: async (id) => {
+        const status = await pool.statusOf(id);
+        this.#polledJob = status.state === 'waiting' ? this.#createBlockedCall(actorIdOf(id)) : undefined;
+        return status;
+      },
       resultOf: (id, options) => track(id, () => pool.resultOf(id, options)),
     };
   }
 
   async #track<T>(id: string, wait: () => Promise<T>): Promise<T> {
-    const call = { expedite: () => this.#router.durableRouter?.expedite(id) };
+    const call = this.#createBlockedCall(id);
     this.#blockedCalls ??= new Set();
     this.#blockedCalls.add(call);
     try {

@@ -145,6 +145,10 @@ export class KeyedActor implements DrainableActor {
     return this.#liveMachine?.record.outbox.calls.blocked ?? [];
   }
 
+  expediteReceivers(depth: number): void {
+    this.#liveMachine?.record.outbox.calls.expediteReceivers(depth, this.partition.clock.elapsed());
+  }
+
   holdTasks(): void {
     this.#liveMachine?.holdTasks();
   }

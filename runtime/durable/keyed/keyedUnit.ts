@@ -360,8 +360,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     wait.then(remove, remove);
   }
 
-  expedite(token: string, key: string): void {
-    const send = async () => this.#route({ do: 'expedite', token, key });
+  expedite(token: string, key: string, depth = 0): void {
+    const send = async () => this.#route({ do: 'expedite', token, key, depth });
     // The drain repeats this hint for as long as its call is blocked, so a failure needs no handling.
     send().catch(() => undefined);
   }

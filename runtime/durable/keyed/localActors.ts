@@ -23,7 +23,7 @@ import { KeyedActor, type KeyedHost } from './keyedActor.ts';
 import { PartitionDrain } from './partitionDrain.ts';
 import { RecordLoader } from './recordLoader.ts';
 import { RetentionSweep } from './retention.ts';
-import { encodeRefusal, type Request, serveForwarded, type WaiterFactory } from './rpc.ts';
+import { encodeRefusal, type Request, serveForwarded, type WaiterFactory, type ExpediteRequest } from './rpc.ts';
 import { createTaskStartPredicate } from './taskStartEvents.ts';
 
 /**
@@ -92,7 +92,7 @@ export class LocalActors implements PlacementListener {
    * @throws synchronously if the partition is being released
    */
   serve(partition: Partition, request: Request, waiter?: WaiterFactory): Promise<unknown> {
-    if (request.do === 'expedite') return this.#expedite(partition, request.token, request.key);
+    if (request.do === 'expedite') return this.#expedite(partition, request);
     if (
       this.#drains.get(partition)?.rejectsTaskStarts === true &&
       request.do === 'handle' &&
@@ -274,9 +274,14 @@ export class LocalActors implements PlacementListener {
     return drain;
   }
 
-  async #expedite(partition: Partition, token: string, key: string): Promise<void> {
+  async #expedite(partition: Partition, { token, key, depth }: ExpediteRequest): Promise<void> {
     if (this.#drains.get(partition)?.expedite(token) === true)
       await this.#activate(partition, token, key)?.startHeldTasks();
+    // Even an actor that is not being drained may depend on one that is.
+    this.#partitions
+      .get(partition)
+      ?.active.get(token)
+      ?.expediteReceivers(depth + 1);
   }
 
   /** Drains all partitions, because this process is stopping. Returns a promise for each one that has running tasks. */

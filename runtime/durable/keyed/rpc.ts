@@ -43,10 +43,12 @@ interface Address {
   readonly key: string;
 }
 export type BatchRequest = Address & Batch & { readonly do: 'handle' };
+export type ExpediteRequest = Address & { readonly do: 'expedite'; readonly depth: number };
 /** `sender` identifies one call of `forget`. Releases up to 0.6 omit and ignore it, and those up to 0.8 refuse `expedite`. */
 export type Request =
   | BatchRequest
-  | (Address & { readonly do: 'look' | 'forget' | 'expedite'; readonly sender?: string | undefined });
+  | ExpediteRequest
+  | (Address & { readonly do: 'look' | 'forget'; readonly sender?: string | undefined });
 
 const addressFields = { token: z.string(), key: z.string() };
 const originsSchema = z.array(z.object({ from: z.string(), number: z.number() })).optional();
@@ -73,7 +75,8 @@ const requestSchema = z.discriminatedUnion('do', [
     input: z.unknown().optional(),
     traces: z.array(z.string()).optional(),
   }),
-  z.object({ do: z.enum(['look', 'forget', 'expedite']), ...addressFields, sender: z.string().optional() }),
+  z.object({ do: z.literal('expedite'), ...addressFields, depth: z.int().nonnegative() }),
+  z.object({ do: z.enum(['look', 'forget']), ...addressFields, sender: z.string().optional() }),
 ]);
 
 /** The capabilities of the caller. Release 0.3 omits these fields. */

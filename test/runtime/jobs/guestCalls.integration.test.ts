@@ -31,6 +31,7 @@ test.each(isolations)(
       result: 42,
       code: 'NEGATIVE',
       storedCode: 'NEGATIVE',
+      isUrlRefused: true,
       isCancelled: true,
     });
     await expect(system.pool(caller).run('unsendable', { id: 'b' })).rejects.toThrow('retry');

@@ -43,6 +43,7 @@ export const caller = defineJob({
       result: await pool.run(21, { id: 'good', signal }),
       code: await pool.run(-1, { id: 'bad' }).catch(({ code }) => code),
       storedCode: (await pool.statusOf('bad')).error.code,
+      isUrlRefused: await pool.submit(new URL('x:y'), { id: 'url' }).catch(({ message }) => message.includes('URL')),
       isCancelled: await pool.cancel('later'),
     };
   },

@@ -96,7 +96,7 @@ export const durableActorEvents = {
     "<actor> cannot restart its interrupted child '<child>', because the child's logic or input was not stored. The actor stays in its current state, and a dead letter was recorded",
   ),
   task_interrupted: warn(
-    '<unit> had to stop or move before its task finished. Give its keyed actors a longer shutdown time',
+    '<unit> had to stop or move before its task or job finished. Raise the shutdown option of its keyed(), singleton() or jobs()',
     { fields: ['reason'] },
   ),
   event_given_up: error('<unit> will not receive the event <event> again, because its process died while handling it', {

@@ -26,7 +26,17 @@ const retries = 2;
 const backoff = { minMs: 2_000, maxMs: 8_000 };
 
 /** `awaitJob` does nothing after its job, which may therefore take longer than the shutdown timeout. */
-const stepKinds = ['work', 'awaitJob', 'runJob', 'submitJob', 'askHelper', 'tellAuditor', 'failOnce'] as const;
+const stepKinds = [
+  'work',
+  'awaitJob',
+  'runJob',
+  'submitJob',
+  'askHelper',
+  'tellAuditor',
+  'failOnce',
+  'pollJob',
+  'delegateJob',
+] as const;
 const jobCalls = ['none', 'send', 'askHelper', 'tellAuditor', 'submitJob', 'runJob'] as const;
 
 interface JobInput {
@@ -49,7 +59,7 @@ export const generateSteps = (choose: Choose, key: string): readonly Step[] =>
   Array.from({ length: 1 + choose(4) }, (_, index) => {
     const id = `${key}-${index}`;
     const kind = stepKinds[choose(stepKinds.length)] ?? 'work';
-    const isAwaitedByCode = kind === 'runJob';
+    const isAwaitedByCode = kind === 'runJob' || kind === 'pollJob' || kind === 'delegateJob';
     const job = {
       id,
       workMs: choose(isAwaitedByCode ? 1_000 : 3_000),
@@ -201,6 +211,16 @@ export class Application {
     switch (kind) {
       case 'runJob':
         return world.pool(this[pool]).run(job, { id, signal });
+      case 'pollJob':
+        await world.pool(this[pool]).submit(job, { id });
+        while ((await world.pool(this[pool]).statusOf(id)).state !== 'done') await delay(world.clock, 300, signal);
+        return kind;
+      case 'delegateJob': {
+        const steps = [{ kind: 'awaitJob', id: `${id}-delegated`, workMs: 0, delayMs: 0, job }] as const;
+        return (
+          await world.actor(this.helper, `${id}-delegate`).request({ type: 'begin', steps }, { until: 'finished' })
+        ).outcome;
+      }
       case 'submitJob':
         return void (await world.pool(this[pool]).submit(job, { id, delayMs }));
       case 'send':
