@@ -7,7 +7,8 @@ test('the delay doubles with each crash, until the machine handles an event or r
   const { clock, world } = createVirtualWorld();
   const restarts = new Restarts();
   const backoff = { minMs: 100, maxMs: 500, jitter: 0, resetAfterMs: 10_000 };
-  const crash = () => restarts.onCrashed({ name: 'order', world }, 'order/1', { type: 'killed' }, backoff);
+  const crash = () =>
+    restarts.onCrashed({ name: 'order', world }, 'order/1', { type: 'killed', signal: 'SIGKILL' }, backoff);
   expect([crash(), crash(), crash(), crash()]).toEqual([100, 200, 400, 500]);
   restarts.reset();
   expect(crash()).toBe(100);
