@@ -10,8 +10,8 @@
  */
 import type { Liveness } from '../../storage/actorStorage.ts';
 import type { Store } from '../../storage/store.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { attemptingProcessesKey } from '../durable/record.ts';
-import { type Clock } from '../../timing/clock.ts';
 
 /**
  * The store key for the number of attempts after the first. Version 0.3 reads only this count, and not the process ids.

@@ -8,9 +8,9 @@ import { keyedWithRunner } from '../durable/keyed/keyed.ts';
 import type { KeyedOptions } from '../durable/keyed/options.ts';
 import type { ChildDefinition } from '../supervisor/tree.ts';
 import type { Tracing } from '../world/world.ts';
+import { AttemptWriteBudget } from './attempts.ts';
 import { describeJobs, type JobContext } from './jobChart.ts';
 import { type JobHost, JobRun } from './jobRun.ts';
-import { AttemptWriteBudget } from './attempts.ts';
 
 /** How long a job's actor stays in memory while it is finished or waiting. */
 const idleMs = 1_000;

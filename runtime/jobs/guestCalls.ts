@@ -8,10 +8,10 @@ import type { Pool, RunOptions } from '../core/definition/job.ts';
 import type { RequestOptions } from '../core/definition/replies.ts';
 import { publicView } from '../core/machine/view.ts';
 import { type PoolFinder, post } from '../core/messaging/recipient.ts';
+import { encodeValue, isStorable } from '../core/state/values.ts';
 import type { SerializedView } from '../isolation/messages.ts';
 import { deserializeView } from '../isolation/serialization.ts';
 import { deserializeFailure, type SerializedFailure } from './failures.ts';
-import { encodeValue, isStorable } from '../core/state/values.ts';
 
 export type PoolMethod = Exclude<keyof Pool<unknown, unknown>, 'id' | 'status'>;
 

@@ -22,7 +22,7 @@ import type { MachineRun, RunOwner } from '../durable/keyed/machineRun.ts';
 import { encodeWithSizeLimit } from '../durable/record.ts';
 import { currentCarrier } from '../observability/traceCarrier.ts';
 import type { Log, Tracing } from '../world/world.ts';
-import { JobAttempts, type AttemptWriteBudget } from './attempts.ts';
+import { type AttemptWriteBudget, JobAttempts } from './attempts.ts';
 import { serializeFailure, summarizeFailure } from './failures.ts';
 import { type JobCall, type JobCallHooks, ProgramDiedError } from './jobCall.ts';
 import {

@@ -22,7 +22,7 @@ import type { AnyDefinition } from '../definition/define.ts';
 import { errorStack } from '../errorStack.ts';
 import { crashFields, PreviewError, toExitReason, UnitStateError } from '../errors.ts';
 import type { Effects, EngineHost } from '../machine/engine.ts';
-import { findAwaitedJob, continueJobWait } from '../machine/jobWaits.ts';
+import { continueJobWait, findAwaitedJob } from '../machine/jobWaits.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { EventPreview } from '../machine/preview.ts';
 import type { MachineView } from '../machine/view.ts';

@@ -23,7 +23,7 @@ import { KeyedActor, type KeyedHost } from './keyedActor.ts';
 import { PartitionDrain } from './partitionDrain.ts';
 import { RecordLoader } from './recordLoader.ts';
 import { RetentionSweep } from './retention.ts';
-import { encodeRefusal, type Request, serveForwarded, type WaiterFactory, type ExpediteRequest } from './rpc.ts';
+import { type ExpediteRequest, encodeRefusal, type Request, serveForwarded, type WaiterFactory } from './rpc.ts';
 import { createTaskStartPredicate } from './taskStartEvents.ts';
 
 /**

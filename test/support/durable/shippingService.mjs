@@ -3,8 +3,8 @@
  * Arguments: its role (`web` or `worker`), the server's URL and the journal's path.
  */
 import { appendFileSync } from 'node:fs';
-import { createSystem, defineActor, defineJob, delay, jobs, keyed, task } from '../../../dist/index.js';
 import { setup } from 'xstate';
+import { createSystem, defineActor, defineJob, delay, jobs, keyed, task } from '../../../dist/index.js';
 
 const [role, servers, journal] = process.argv.slice(2);
 const record = (line) => appendFileSync(journal, `${line}\n`);

@@ -1,6 +1,7 @@
 /** A job that calls a pool and a keyed actor, and a singleton with two tasks, for any isolation. */
-import { defineActor, defineJob, delay, task } from '../../../dist/runtime/actor.js';
+
 import { assign, createMachine, setup } from 'xstate';
+import { defineActor, defineJob, delay, task } from '../../../dist/runtime/actor.js';
 
 const module = import.meta.url;
 

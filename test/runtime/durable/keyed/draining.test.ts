@@ -1,7 +1,7 @@
 /** Running tasks during a scale-up or a shutdown, in virtual time. */
 import { expect, test, vi } from 'vitest';
 import { fromCallback, fromPromise, setup } from 'xstate';
-import { defineActor, delay, keyed, singleton, task, checkTree, action, defineJob, jobs } from '../../../../index.ts';
+import { action, checkTree, defineActor, defineJob, delay, jobs, keyed, singleton, task } from '../../../../index.ts';
 import { createDeployment, storageKinds, takeoverMs } from '../../../support/durable/deployment.ts';
 
 type Event = { type: 'pay'; ms: number } | { type: 'ping' | 'watch' | 'hang' };
