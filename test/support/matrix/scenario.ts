@@ -48,14 +48,12 @@ class Scenario {
   async run(): Promise<void> {
     const { kind, store } = this.#combination;
     const { definition, options } = this.#subject;
+    let owner: ActorSystem | undefined;
     try {
-      if (options.runsHere === false && store === 'a broker')
-        await this.#deployment.start(
-          [keyed(witness), this.#subject.create(definition, { ...options, runsHere: true })],
-          {
-            name: 'owner',
-          },
-        );
+      if (options.runsHere === false && store === 'a broker') {
+        const children = [keyed(witness), this.#subject.create(definition, { ...options, runsHere: true })];
+        owner = await this.#settle(this.#deployment.launch(children, { name: 'owner' }).starting);
+      }
       await this.#start();
       await (isJob(kind) ? this.#checkJob() : this.#checkActor());
     } catch (cause) {
@@ -64,6 +62,7 @@ class Scenario {
       });
     } finally {
       await this.#settle(this.#system?.stop());
+      await this.#settle(owner?.stop());
     }
   }
 
