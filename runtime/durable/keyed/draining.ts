@@ -135,7 +135,9 @@ export class TaskDrainer {
       return;
     }
     this.#idle ??= deferred();
-    this.#nextPoll.start(drainPollMs, () => this.#poll());
+    // A very short timeout needs a shorter interval, or the drain would overrun it.
+    const intervalMs = Math.min(drainPollMs, Math.max(1, graceMsOf(this.#options.tasksMs)));
+    this.#nextPoll.start(intervalMs, () => this.#poll());
     this.#expedite(awaitedActors, nowMs);
   }
 
