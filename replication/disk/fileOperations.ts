@@ -72,12 +72,16 @@ export const readPart = (path: string, offset: number, length: number): Uint8Arr
   }
 };
 
+const setuidAndSetgidBits = 0o6000;
+
 /** Sets the file mode, unless the file system does not support permissions. */
 export const setMode = (path: string, mode: number): void => {
   try {
     if (statSync(path).mode !== mode) chmodSync(path, mode);
   } catch (error) {
     if (!['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'].includes(systemCodeOf(error))) throw error;
+    // A systemd sandbox can refuse every mode with these bits, which must not leave a private directory readable.
+    if ((mode & setuidAndSetgidBits) !== 0) setMode(path, mode & ~setuidAndSetgidBits);
   }
 };
 

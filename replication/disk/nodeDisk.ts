@@ -7,6 +7,7 @@
  * cannot store permissions, would send the result back and undo the original edit. Only a difference from what this
  * disk reported earlier counts as a change.
  */
+
 import {
   accessSync,
   type BigIntStats,
@@ -46,6 +47,7 @@ import {
   tryLstat,
   tryReadLink,
 } from './fileOperations.ts';
+import { withInheritedGroup, withoutGroupPrivileges } from './groups.ts';
 import { EffectiveRules } from './ignore.ts';
 import { DiskLockFiles } from './lockFiles.ts';
 import { MaskTracker, readMountPoints } from './masks.ts';
@@ -72,6 +74,8 @@ export interface DiskOptions {
   readonly listMountPoints?: () => readonly string[];
   /** Flushes a file descriptor to disk (fsync). */
   readonly sync?: (file: number) => Promise<void>;
+  /** Called if a file could not be given the group of the file that it replaces. */
+  readonly onGroupRefused?: (path: string) => void;
 }
 
 export class NodeDisk implements Disk {
@@ -97,13 +101,14 @@ export class NodeDisk implements Disk {
   readonly isReadOnly: boolean;
 
   readonly #fsync: (file: number) => Promise<void>;
+  readonly #onGroupRefused: DiskOptions['onGroupRefused'];
   /** Called before a directory is listed, with its absolute path. */
   onList: ((folder: string, absolutePath: string) => void) | undefined;
 
   /** Unless the disk is read-only, `root` must already contain `.isochron/`. */
   constructor(
     root: string,
-    { clock, history, isReadOnly = false, listMountPoints, sync = promisify(fsync) }: DiskOptions = {},
+    { clock, history, isReadOnly = false, listMountPoints, onGroupRefused, sync = promisify(fsync) }: DiskOptions = {},
   ) {
     this.#root = root;
     this.#spelling = new DiskSpelling(root);
@@ -112,6 +117,7 @@ export class NodeDisk implements Disk {
     this.#masks = new MaskTracker(root, (path) => this.#absolutePath(path), listMountPoints ?? readMountPoints);
     this.isReadOnly = isReadOnly;
     this.#fsync = sync;
+    this.#onGroupRefused = onGroupRefused;
     this.#privateDir = join(root, privateDirName);
     this.#staging = new StagingArea(join(this.#privateDir, 'arriving'), sync, isReadOnly);
     this.archive = new VersionArchive(
@@ -360,32 +366,46 @@ export class NodeDisk implements Disk {
   }
 
   install(targetFile: TargetFile, stagedName: string, oldHash: string | undefined): DiskEntry | undefined {
-    const source = this.#staging.absolutePath(stagedName);
+    const stagedFile = this.#staging.absolutePath(stagedName);
     const destination = this.#absolutePath(targetFile.path);
     const { path, stamp } = targetFile;
     if (!this.#isUnchanged(targetFile)) return undefined;
+    const replaced = stamp === undefined ? undefined : statSync(destination);
     // The new version inherits the old one's read permissions, unless it specifies its own.
-    setMode(
-      source,
-      this.#modeFor(stamp === undefined ? this.#defaultMode & ~executeBits : statSync(destination).mode, targetFile),
-    );
-    setTimes(source, targetFile);
-    if (stamp === undefined) {
-      this.#checkCollision(path);
-      if (!moveIfAbsent(source, destination)) return undefined;
-      this.#spelling.recordCreation(path);
-    } else {
-      const undoArchive =
-        oldHash === undefined ? undefined : this.archive.addCopy(destination, { path, stamp, hash: oldHash });
-      try {
-        moveFile(source, destination);
-      } catch (error) {
-        undoArchive?.();
-        throw error;
-      }
-    }
+    const mode = this.#modeFor(replaced?.mode ?? this.#defaultMode & ~executeBits, targetFile);
+    const restrictedMode = withoutGroupPrivileges(mode);
+    setMode(stagedFile, restrictedMode);
+    const isInstalled = withInheritedGroup(stagedFile, destination, replaced, (source, isGroupRefused) => {
+      // The user may have saved the file while a large copy was being made.
+      if (source !== stagedFile && !this.#isUnchanged(targetFile)) return false;
+      if (isGroupRefused) this.#onGroupRefused?.(path);
+      else if (mode !== restrictedMode) setMode(source, mode);
+      setTimes(source, targetFile);
+      return this.#moveIntoPlace(source, targetFile, oldHash);
+    });
+    if (!isInstalled) return undefined;
     this.#dirtyDirectories.add(dirname(destination));
     return this.stat(path);
+  }
+
+  /** Returns false if another file has appeared at the path of a new file. */
+  #moveIntoPlace(source: string, { path, stamp }: TargetFile, oldHash: string | undefined): boolean {
+    const destination = this.#absolutePath(path);
+    if (stamp === undefined) {
+      this.#checkCollision(path);
+      if (!moveIfAbsent(source, destination)) return false;
+      this.#spelling.recordCreation(path);
+      return true;
+    }
+    const undoArchive =
+      oldHash === undefined ? undefined : this.archive.addCopy(destination, { path, stamp, hash: oldHash });
+    try {
+      moveFile(source, destination);
+    } catch (error) {
+      undoArchive?.();
+      throw error;
+    }
+    return true;
   }
 
   async flush(): Promise<void> {
