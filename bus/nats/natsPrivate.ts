@@ -1,8 +1,9 @@
 /**
- * Every use of the private API of nats.js is confined to this file. It works around four problems. nats.js:
+ * Every use of the private API of nats.js is confined to this file. It works around five problems. nats.js:
  * - waits as long for an unreachable address as for a slow login (`dial`);
  * - rejects a certificate that is not yet valid, as on a board whose clock starts years behind (`startTLS`);
  * - does not reconnect after the clock is set back until the clock has caught up (`limitReconnectWait`);
+ * - drops a working connection whose pongs are queued behind a large message (`takeOverLiveness`);
  * - spends most of its time encoding and decoding (`createPublisher`, messageReader.ts).
  *
  * Trade-off: package.json pins the nats.js packages to one exact version, which is compiled in. If a new version lacks one of
@@ -30,7 +31,8 @@ import type { ServerTlsOptions } from './servers.ts';
 /** The private parts of a connection. If one is missing, the slower public API is used instead. */
 interface NatsInternals {
   readonly servers: ServerPool;
-  readonly transport: { readonly socket?: Socket };
+  readonly transport: { readonly socket?: Socket; readonly tcpSocket?: Socket };
+  readonly heartbeats: { maxOut: number };
   readonly parser: Parser;
   readonly sendCommand: (command: Uint8Array) => void;
   readonly flushPending: () => void;
@@ -102,6 +104,19 @@ export const replaceServers = (connection: NatsConnection, urls: readonly string
 
 const defaultPort = 4222;
 
+const pongCommand = new TextEncoder().encode('PONG\r\n');
+
+/** Stops nats.js from reconnecting after unanswered pings, and returns what the caller needs to decide that itself. */
+export const takeOverLiveness = (connection: NatsConnection) => {
+  const internals = natsInternals(connection);
+  if (internals.heartbeats !== undefined) internals.heartbeats.maxOut = Number.POSITIVE_INFINITY;
+  return {
+    /** Unlike the public statistics, this count includes incomplete messages and TLS records. */
+    receivedBytes: (): number => internals.transport?.tcpSocket?.bytesRead ?? connection.stats().inBytes,
+    sendPong: (): void => internals.sendCommand?.(pongCommand),
+  };
+};
+
 /**
  * The IP addresses that `switchServer` has moved away from, most recent last. DNS results are sorted to try them last.
  */
@@ -166,6 +181,8 @@ const certNotYetValidCode = 'CERT_NOT_YET_VALID';
 class ClockTolerantTransport extends NodeTransport {
   /** Whether the server's certificate is not yet valid according to this machine's clock. */
   #isClockBehind = false;
+  /** The socket below TLS. */
+  tcpSocket: Socket | undefined;
 
   override async connect(address: Address, options: Parameters<NodeTransport['connect']>[1]): Promise<void> {
     try {
@@ -188,6 +205,7 @@ class ClockTolerantTransport extends NodeTransport {
   override dial({ hostname, port }: Omit<Address, 'tlsName'>): Promise<Socket> {
     return new Promise((resolve, reject) => {
       const socket = connect({ host: hostname, port, noDelay: true });
+      this.tcpSocket = socket;
       socket.setTimeout(connectTimeoutMs, () =>
         socket.destroy(new Error(`no response within ${connectTimeoutMs / 1_000} s`)),
       );

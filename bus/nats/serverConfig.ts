@@ -148,7 +148,7 @@ export const natsConfig = (config: ServerConfig): string => {
     ...optionalLines(storeDirectory, (directory) => jetStreamLines(directory + generationSuffix, config)),
     ...accountsBlock(config.accounts ?? clusterAccounts(config)),
     ...optionalLines(config.tags, (tags) => [`server_tags: ${inlineList(tags)}`]),
-    ...pingLines,
+    ...(config.accounts === undefined ? pingLines : slowClientLines),
     ...optionalLines(routes, (settings) => [...reconnectLogLines, ...routeLines(config, host, settings)]),
     ...optionalLines(config.websocketPort, (websocketPort) => websocketLines(websocketPort, host, config)),
     ...configBlock('authorization', [
@@ -177,6 +177,12 @@ export const isServerNamed = (server: string, name: string): boolean =>
  * route requests to it. A lost route is then retried every second.
  */
 const pingLines = ['ping_interval: "3s"', 'ping_max: 2'];
+
+/**
+ * A folder server's client can need a minute to transfer one message. It cannot answer a ping while it is sending, and
+ * the server's write blocks while it is receiving.
+ */
+const slowClientLines = ['ping_interval: "30s"', 'ping_max: 4', 'write_deadline: "10m"'];
 
 const tlsLines = ({ certFile, keyFile, caFile }: ServerTls): readonly string[] =>
   configBlock('tls', [

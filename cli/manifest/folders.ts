@@ -172,8 +172,8 @@ const replicateSubcommands = [
   {
     name: 'versions',
     summary: 'list old versions of files',
-    description: 'Lists the earlier versions of files or folders that can be restored.',
-    json: '{path, untilMs, region, type, size, modifiedMs, isHere} for each version',
+    description: 'Lists the earlier versions of files or folders, and where their content was found.',
+    json: '{path, untilMs, region, type, size, modifiedMs, isHere, content} for each version; content is here, server, notFound or unchecked',
     args: [pathsArgument],
     examples: { 'isochron replicate versions ~/work/plan.txt': 'show the history of a file' },
   },
@@ -196,7 +196,10 @@ const replicateSubcommands = [
         value: text('path', 'file'),
       },
       { name: 'remove-later', summary: 'remove files that were added after that time, keeping them as old versions' },
-      { name: 'dry-run', summary: 'show what would be restored, without changing anything' },
+      {
+        name: 'dry-run',
+        summary: 'show what would be restored, without changing anything; exits 1 if content is not found',
+      },
     ],
     examples: { "isochron replicate restore ~/work/photos --at 'yesterday 18:00'": 'roll back a whole folder' },
   },

@@ -87,6 +87,9 @@ const formatOpenFile = ({
 const lowStorageWarning = (freeBytes: number): string =>
   `the server has only ${bytesText(freeBytes)} of storage left; free some disk space, or raise its limit with ${commandText(['replicate', 'serve', '--room'])}`;
 
+const evictionWarning = (untilMs: number): string =>
+  `the server ran low on space, so it no longer has the old versions that were replaced up to ${dateMinuteText(untilMs)}; give it more space to keep the full history`;
+
 export const keyRotationWarning = (folder: string): string =>
   `the server may know this group's key, because isochron 0.7 or earlier created it; a member with write access should run: ${commandText(['replicate', 'rotate-key', folder])}`;
 
@@ -116,6 +119,7 @@ export const statusLines = (status: RegionStatus, { folder, nowMs, ...options }:
     ...(status.needsKeyRotation ? [keyRotationWarning(folder)] : []),
     ...(access === 'read' ? [`this folder has read-only access to '${syncGroup}', so local changes are not sent`] : []),
     ...(server?.isNearlyFull ? [lowStorageWarning(server.freeBytes)] : []),
+    ...(status.evictedUntilMs === undefined ? [] : [evictionWarning(status.evictedUntilMs)]),
     ...status.unstoredFiles.map(
       ({ path }) => `${path}: not on the server yet; leave a computer with this file online until it is uploaded`,
     ),

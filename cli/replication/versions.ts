@@ -39,6 +39,15 @@ const changeText = ({ region: replicaName, type }: VersionView): string => {
   return `${type === 'DELETE' ? 'deleted' : 'changed'} by ${replicaName}`;
 };
 
+const locationLabels = { here: '', server: 'on the server', notFound: 'not found', unchecked: 'not checked' };
+const locationOf = ({ content, isHere }: VersionView) => content ?? (isHere ? 'here' : 'unchecked');
+
+const unavailableLocations = ['notFound', 'unchecked'] as const;
+const locationNotes = {
+  notFound: 'the content is neither here nor on the server; a restore works only if another running computer has it',
+  unchecked: 'the content is not here, and the server could not be asked; retry while isochron replicate is connected',
+};
+
 const versionColumns = (allVersions: readonly VersionView[], path: string): readonly TableColumn<VersionView>[] => [
   { title: 'current until', text: formatReplacedAt },
   { title: 'replaced', text: changeText },
@@ -49,8 +58,8 @@ const versionColumns = (allVersions: readonly VersionView[], path: string): read
     : [{ title: 'file', text: (version: VersionView) => plain(version.path) }]),
   {
     title: '',
-    text: ({ isHere: isStoredLocally }) => (isStoredLocally ? '' : 'on other computers'),
-    colour: () => 'yellow',
+    text: (version) => locationLabels[locationOf(version)],
+    colour: (version) => (locationOf(version) === 'server' ? undefined : 'yellow'),
   },
 ];
 
@@ -62,6 +71,9 @@ export const listVersions = async (context: Context, args: Arguments<'replicate'
     if (output.json) for (const version of oldVersions) output.result(version, () => '');
     else if (oldVersions.length > 0)
       output.result(oldVersions, () => tableLines(versionColumns(oldVersions, path), oldVersions, output).join('\n'));
+    for (const location of unavailableLocations)
+      if (oldVersions.some((version) => locationOf(version) === location))
+        output.message(`${locationLabels[location]}: ${locationNotes[location]}`);
     const restoreCommand = `isochron replicate restore ${shellQuote(pathArgument.startsWith('-') ? `./${pathArgument}` : pathArgument)} --at <time>`;
     const noVersionsText = existsSync(resolve(cwd, pathArgument))
       ? 'has no earlier versions on this computer'
@@ -99,6 +111,7 @@ export const restorePaths = async (context: Context, args: Arguments<'replicate'
   });
   let hasGaps = false;
   let isComplete = true;
+  let isContentFound = true;
   for (const { folder, pathArgument, request } of targets) {
     const preview = await callReplica(folder, { ask: 'preview', ...request }, context);
     showGaps(context, preview);
@@ -107,9 +120,12 @@ export const restorePaths = async (context: Context, args: Arguments<'replicate'
       output.warn('--remove-later will remove nothing, because some files from that time are unknown');
       isComplete = false;
     }
-    if (args.dryRun) showPreview(context, pathArgument, preview, removeLater && preview.isPartial !== true);
+    const hasAllContent = unavailableLocations.every((location) => !preview[location]?.length);
+    isContentFound &&= hasAllContent;
+    if (args.dryRun)
+      showPreview(context, pathArgument, preview, removeLater && hasAllContent && preview.isPartial !== true);
   }
-  if (args.dryRun) return exitCodes.ok;
+  if (args.dryRun) return isContentFound ? exitCodes.ok : exitCodes.failure;
   // A restore outside the synced folder overwrites nothing, so it needs no confirmation.
   const changesFolder = targets.some(({ request }) => !isAbsolute(request.to ?? ''));
   if (hasGaps && changesFolder && !(await confirm(context, 'Restore anyway?'))) {
@@ -118,7 +134,7 @@ export const restorePaths = async (context: Context, args: Arguments<'replicate'
   }
   for (const { folder, request } of targets) {
     const timer = clock.after(progressNoticeDelayMs, () =>
-      output.message('waiting for file contents from other replicas'),
+      output.message('waiting for file contents from the server or other replicas'),
     );
     const reply = callReplica(folder, { ask: 'restore', ...request, ...(removeLater && { removeLater }) }, context);
     const result = await reply.finally(() => clock.cancel(timer));
@@ -175,11 +191,17 @@ const showPreview = (
   const lines = [
     ...missingPaths.map((path) => ['would come back', path] as const),
     ...changedPaths.map((path) => ['would be as it was', path] as const),
+    ...(preview.notFound ?? []).map((path) => ['content not found', path] as const),
+    ...(preview.unchecked ?? []).map((path) => ['content not checked', path] as const),
     ...newerPaths.map((path) => [removesNewerFiles ? 'would go: came later' : 'would stay: came later', path] as const),
     ...repositories.map((path) => ['would stay: git has its own history', path] as const),
   ];
   for (const [plannedAction, path] of lines)
     output.result({ would: plannedAction, path }, () => `${previewLabels[plannedAction]}  ${plain(path)}`);
+  for (const location of unavailableLocations) {
+    const count = preview[location]?.length ?? 0;
+    if (count > 0) output.warn(`${formatCount(count, 'file')} ${locationLabels[location]}: ${locationNotes[location]}`);
+  }
   if (unchangedCount > 0) output.message(`${formatCount(unchangedCount, 'file')} unchanged since then`);
   if (lines.length === 0 && !preview.gaps?.length) output.message(`${plain(pathArgument)} has not changed since then`);
 };
@@ -188,6 +210,8 @@ const showPreview = (
 const previewLabels = {
   'would come back': 'would recreate',
   'would be as it was': 'would revert',
+  'content not found': 'content not found',
+  'content not checked': 'content not checked',
   'would go: came later': 'would remove (added later)',
   'would stay: came later': 'would keep (added later)',
   'would stay: git has its own history': 'would keep (git has its own history)',

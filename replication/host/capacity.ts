@@ -3,17 +3,17 @@
  * rejects new writes and keeps serving everything else. It therefore gets a limit that leaves some disk space free.
  * Changing the limit requires a restart, because version 2.9 cannot reload it.
  */
+
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemCodeOf } from '../../cluster/errors.ts';
 import { readDiskSpace } from '../../cluster/files/diskSpace.ts';
+import { nearlyFullFraction } from '../messages/hosting.ts';
 
 const bytesPerMb = 1_048_576;
 /** Fraction of the disk reserved for other uses. */
 const reservedFraction = 0.05;
 const reservedBytesMax = 10_240 * bytesPerMb;
-/** The operator is warned when less than this fraction of the limit is free. */
-const nearlyFullFraction = 0.1;
 /** A restart interrupts every replica, so the limit is raised only if the free space has grown by this factor. */
 const growthFactor = 1.1;
 /**

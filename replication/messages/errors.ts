@@ -124,3 +124,10 @@ export const hostDiskFullError = (): ReplicationError =>
     'STORE_FULL',
     "the server's disk is full. Nothing is lost: free some space on that disk, and syncing resumes automatically",
   );
+
+export const isServerFull = (error: unknown): error is ReplicationError =>
+  error instanceof ReplicationError && error.code === 'STORE_FULL';
+
+/** Whether the server has refused a write at a storage limit. Unlike a server with a full disk, it can still delete. */
+export const isStorageLimitReached = (error: unknown): error is ReplicationError =>
+  isServerFull(error) && error.details.isAtLimit === true;

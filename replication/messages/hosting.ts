@@ -121,3 +121,6 @@ export const parseHostReply = <Kind extends RequestKind>(kind: Kind, text: strin
 /** Derives the NATS credentials for joining from an invitation secret. */
 export const invitationCredentials = (secret: Uint8Array): Nkey =>
   nkeyOf(sha256(utf8('isochron invitation login'), secret));
+
+/** A server counts as nearly full when less than this fraction of its storage limit is free. */
+export const nearlyFullFraction = 0.1;

@@ -68,6 +68,15 @@ const replicaStateSchema = z.object({
    * chunks while they are in use, so other replicas never acknowledge its garbage collection plans.
    */
   keepsShared: z.boolean().optional(),
+  /**
+   * Whether the replica's garbage collector retains old versions. Versions up to 0.8 would delete them, so other
+   * replicas never acknowledge their plans.
+   */
+  keepsHistory: z.boolean().optional(),
+  /** The replica's retention period in ms, if its user has set one. */
+  keepMs: z.number().optional(),
+  /** The versions that were replaced up to this time (Unix ms) have been evicted from the server to make space. */
+  evictedUntilMs: z.number().optional(),
   /** Sizes of the blobs that this replica needs but the server has lost, by hash. */
   lacks: z.record(z.string(), z.number()).optional(),
   /** Whether the replica supports peer-to-peer transfers (peerTransfer.ts). */

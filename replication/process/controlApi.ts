@@ -149,7 +149,8 @@ const handlers: { readonly [Q in ControlRequest['ask']]: Handler<Q> } = {
     path,
     region: (await resolveConflict(replica, path, winnerReplicaOrVersionId)).region,
   }),
-  versions: ({ replica }, { name, path }) => listOldVersions(replica, path, name),
+  versions: (replicaContext, { name, path }, { clock }) =>
+    listOldVersions(requireDisk(replicaContext), clock, path, name),
   text: (replicaContext, { hash, path }) => loadVersionText(requireDisk(replicaContext), path, hash),
   restore: (replicaContext, request, context) =>
     (isOutsideFolder(request) ? restoreToExternalPath : restoreVersions)(

@@ -11,12 +11,12 @@ import { type SupervisorDefinition, supervisor } from '../../runtime/supervisor/
 import { createActorRef } from '../../runtime/system/ref.ts';
 import type { System } from '../../runtime/system/system.ts';
 import type { World } from '../../runtime/world/world.ts';
-import { connectJetStream, type JetStreamAccess } from '../../storage/jetstream/connection.ts';
+import { connectJetStream } from '../../storage/jetstream/connection.ts';
 import { delay } from '../../timing/waiting.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { findOutage } from '../replica/status.ts';
 import { replicaEntryKey } from '../replica/transfer/receiving.ts';
-import { natsCoordinator } from '../server/natsCoordinator.ts';
+import { type CoordinatorAccess, natsCoordinator } from '../server/natsCoordinator.ts';
 import { checkFolder, type ReplicaActorSystem, startReplica } from './region.ts';
 import { isReplicated, readReplicaConfig, syncGroupNameDefault } from './regionFile.ts';
 
@@ -134,15 +134,18 @@ const listRegistrations = async (options: NodeFolderOptions): Promise<readonly s
   }
 };
 
+const bytesPerMb = 1_048_576;
+
 /**
  * Opens dedicated JetStream connections for folder sync. The node's connection cannot be reused, because the sync
  * coordinator closes every connection that it is given.
  */
 const createNodeJetStreamAccess = ({
-  files: { config, dir, memberSeed },
+  files: { config, dir, memberSeed, parameters },
   servers,
   world,
-}: NodeFolderOptions): JetStreamAccess => ({
+}: NodeFolderOptions): CoordinatorAccess => ({
+  serverBytesMax: parameters.storeFileMb * bytesPerMb,
   get replicas() {
     return world.jetStream?.replicas ?? 1;
   },

@@ -30,18 +30,12 @@ import { withLoopbackIfLocal } from '../host/addresses.ts';
 import { isHostDirectory } from '../host/hostFile.ts';
 import type { HostState } from '../messages/hosting.ts';
 import { defineReplicaSupervisor } from '../replica/actors.ts';
-import {
-  type ConflictStrategy,
-  createReplicaContext,
-  type ReplicaContext,
-  strategyName,
-  type TransferProgress,
-} from '../replica/context.ts';
+import { type ConflictStrategy, createReplicaContext, type ReplicaContext, strategyName } from '../replica/context.ts';
 import { retentionKey } from '../replica/history/retention.ts';
 import { mirrorLocks } from '../replica/openDocuments.ts';
 import { openReplica, type Replica } from '../replica/replica.ts';
 import { publishStopped } from '../replica/stateExchange.ts';
-import { replicationLagSeconds, trackProgress } from '../replica/status.ts';
+import { replicationLagSeconds } from '../replica/status.ts';
 import type { Coordinator } from '../server/coordinator.ts';
 import { serveControlApi } from './controlApi.ts';
 import {
@@ -112,16 +106,12 @@ export const startReplica = async (options: ReplicaOptions): Promise<RunningRepl
   const tables = new NodeTables(databasePathIn(folder), clock, options.log);
   const replica = openExclusive(folder, () => openReplica(region, tables.open, clock));
   await saveFolderSettings(folder, replica, options);
-  const disk = new NodeDisk(folder, { clock, history: replica.history });
+  const onGroupRefused = (path: string): void => options.log?.warn('group_not_kept', { path });
+  const disk = new NodeDisk(folder, { clock, history: replica.history, onGroupRefused });
   const coordinator = await options.coordinator(replicaConfig);
-  const onProgress = (progress: TransferProgress): void => {
-    trackProgress(context, progress);
-    options.onProgress?.(progress);
-  };
   const saveHostAddresses = ({ addresses }: HostState): void => saveAddresses(folder, withLoopbackIfLocal(addresses));
   const context: ReplicaContext = createReplicaContext({
     ...options,
-    onProgress,
     onHost: saveHostAddresses,
     replica,
     disk,

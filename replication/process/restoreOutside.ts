@@ -2,6 +2,7 @@
  * Implements `restore --to` for a destination outside the synced folder, which is not modified. Files outside the
  * folder have no version history, so an existing file is never overwritten.
  */
+
 import { mkdirSync, mkdtempSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -11,7 +12,8 @@ import { readPart, setTimes, tryLstat } from '../disk/fileOperations.ts';
 import type { FileMetadata } from '../messages/change.ts';
 import { simplifyErrorText } from '../messages/errors.ts';
 import { readAndHash } from '../replica/disk.ts';
-import { isElsewhere, OldContentReader, type WritePiece } from '../replica/history/oldContent.ts';
+import { type PlannedWrite, previewWrites } from '../replica/history/availability.ts';
+import { OldContentReader, type WritePiece } from '../replica/history/oldContent.ts';
 import type { OperationContext, RestoreContext } from '../replica/history/restoreContext.ts';
 import { noVersionError, type RestoreResult } from '../replica/history/restoring.ts';
 import {
@@ -77,17 +79,16 @@ export const previewExternalRestore = async (
   context: OperationContext,
 ): Promise<RestorePreview> => {
   const yielder = new Yielder(context.clock, context.signal);
-  const preview = { missing: [] as string[], same: 0, elsewhere: 0 };
+  const writes: PlannedWrite[] = [];
+  let same = 0;
   const { files, gaps } = await buildPointInTimeView(restoreContext, request, yielder);
   for (const file of files.filter(({ kind }) => kind !== 'folder')) {
     const path = destinationPathOf(request, file);
     const comparison = await compareExisting(path, file, yielder);
-    if (comparison === 'same') preview.same++;
-    if (comparison !== 'absent') continue;
-    preview.missing.push(path);
-    if (isElsewhere(restoreContext, file)) preview.elsewhere++;
+    if (comparison === 'same') same++;
+    if (comparison === 'absent') writes.push({ file, path, isNew: true });
   }
-  return { ...preview, changed: [], later: [], repositories: [], gaps };
+  return { ...(await previewWrites(restoreContext, writes)), same, later: [], repositories: [], gaps };
 };
 
 const compareExisting = async (

@@ -22,6 +22,7 @@ import { mirrorRemoteLocks } from './openDocuments.ts';
 import { scanAll, scanChanged } from './scanning.ts';
 import { exchangeState, publishOutage } from './stateExchange.ts';
 import { isReadOnlyReplica, lockoutKey } from './status.ts';
+import { withServerSpace } from './transfer/eviction.ts';
 import { collectGarbage } from './transfer/garbageCollection.ts';
 import { createPeerSource } from './transfer/peerTransfer.ts';
 import { fetchMessages, joinShare, mergeFetchedChanges } from './transfer/receiving.ts';
@@ -95,10 +96,16 @@ const freeDiskSpace = async ({ clock, log }: ActorWorld, context: FolderContext)
 };
 
 /** Joins the sync group, and remembers whether it rejects this replica. */
-const connect = async (world: ActorWorld, context: ReplicaContext): Promise<void> => {
+const connect = async (world: ActorWorld, context: ReplicaContext, signal: AbortSignal): Promise<void> => {
   const { records, tables } = context.replica;
   try {
-    await joinShare(world, context);
+    await withServerSpace(world, context, signal, async () => {
+      await joinShare(world, context);
+      if (context.link.serverFullError !== undefined) throw context.link.serverFullError;
+    }).catch((error: unknown) => {
+      // A replica can still read from a server that stays full.
+      if (error !== context.link.serverFullError) throw error;
+    });
   } catch (error) {
     if (error instanceof ReplicationError && ['KEY_DIFFERS', 'LOGIN_OVER'].includes(error.code))
       await tables.write(() => records.setMetadata(lockoutKey, error.message));
@@ -164,7 +171,7 @@ const defineReplicationActor = (context: ReplicaContext) =>
         };
         signal.addEventListener('abort', stopAll, { once: true });
       },
-      connect: () => connect(world, context),
+      connect: (_input, signal) => connect(world, context, signal),
       fetch: () => fetchMessages(world, context),
       detect: () => mergeFetchedChanges(world, context),
       apply: async (_input, signal) => {
@@ -182,7 +189,9 @@ const defineReplicationActor = (context: ReplicaContext) =>
           hasMoreWork: hasMoreWork || (hasDisk(context) && (await prefetch(world, context, timeSliceMs, signal))),
         };
       },
-      push: async (_input, signal) => ({ hasMoreWork: await push(world, context, signal) }),
+      push: async (_input, signal) => ({
+        hasMoreWork: await withServerSpace(world, context, signal, () => push(world, context, signal)),
+      }),
       notifyResolver: () => void world.actor('conflictResolver').send({ type: 'conflicts.found' }),
       reportFailure: createFailureReporter(world, context, 'link_failed'),
       reportRound: () => {

@@ -64,6 +64,8 @@ class ConflictQueue {
    */
   async next(): Promise<FileConflict | null> {
     const { replica } = this.#context;
+    // A conflict in the middle of the history may have been resolved weeks ago, by a change that is still unread.
+    if (this.#decisions.length === 0 && replica.position?.hasBacklog === true) return null;
     if (this.#decisions.length === 0) this.#batch = replica.records.undecidedConflicts(conflictsPerTransaction);
     if (this.#batch.length > 0) return describeConflict(this.current);
     await closeDisposableGitConflicts(replica);

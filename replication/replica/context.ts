@@ -45,6 +45,10 @@ export interface TransferProgress {
   readonly bytes: number;
   /** The total size in bytes. */
   readonly of: number;
+  /** The number of failed attempts since the last progress. */
+  readonly failures?: number;
+  /** Why the last attempt failed. */
+  readonly error?: string;
 }
 
 interface ReplicaContextOptions {
@@ -208,6 +212,8 @@ interface ServerLink {
   readonly publicKeys: Map<string, Uint8Array>;
   /** Messages that have been fetched but not merged yet. */
   unmergedBatch: FetchedBatch | undefined;
+  /** The number of messages to read at once. It is undefined before the first read. */
+  readCount: number | undefined;
   /** While there is a backlog, the time at which the last fetched message was stored, in Unix ms. */
   backlogSinceMs: number | undefined;
   /**
@@ -223,10 +229,12 @@ export interface GarbageCollectionPlan {
   readonly id: number;
   /** The last stream sequence that the plan covers. */
   readonly sequence: number;
-  /** The stream sequences of the messages whose changes have all been superseded. */
+  /** The stream sequences of the messages that no live or retained version needs. */
   readonly messages: readonly number[];
   /** The unused blobs, each with the revision to delete. */
-  readonly unusedBlobs: ReadonlyMap<string, number>;
+  readonly unusedBlobs: readonly (readonly [hash: string, revision: number])[];
+  /** The retention periods on which the plan is based, as JSON. */
+  readonly retention: string;
   /** Orphaned parts left by replicas that were killed during an upload. */
   readonly orphanedUploads: readonly string[];
 }
@@ -274,6 +282,10 @@ export interface ReplicaContext extends ReplicaContextOptions {
   readonly lastPublished: { atMs: number; urgentJson: string };
   /** The pending garbage collection plan, and the monotonic time of the last planning run. */
   readonly garbageCollection: { plan: GarbageCollectionPlan | undefined; atMs: number };
+  /** The ID of the last plan that this process has acknowledged, by the name of its collector. */
+  readonly acknowledgedPlans: Map<string, number>;
+  /** The running eviction, the number of finished ones, and the monotonic time of the next check for free space. */
+  readonly eviction: { running: Promise<void> | undefined; count: number; nextCheckMs: number };
   /** Progress of the partially transferred files, by path. */
   readonly transfers: Map<string, TransferProgress>;
   /** The errors that currently block syncing, by source. */
@@ -307,6 +319,7 @@ export const createSharedState = (allowsManyDeletions = false): Omit<ReplicaCont
   link: {
     publicKeys: new Map(),
     unmergedBatch: undefined,
+    readCount: undefined,
     backlogSinceMs: undefined,
     clockOffsets: { aheadMs: 0, fromMonotonicMs: 0 },
     serverFullError: undefined,
@@ -331,6 +344,8 @@ export const createSharedState = (allowsManyDeletions = false): Omit<ReplicaCont
   host: undefined,
   lastPublished: { atMs: Number.NEGATIVE_INFINITY, urgentJson: '' },
   garbageCollection: { plan: undefined, atMs: 0 },
+  acknowledgedPlans: new Map(),
+  eviction: { running: undefined, count: 0, nextCheckMs: 0 },
   transfers: new Map(),
   failures: new Map(),
   outages: new Map(),

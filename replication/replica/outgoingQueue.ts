@@ -83,6 +83,10 @@ export class OutgoingQueue {
     this.#tables.insert(queueInsert, path, queuePriorityOf(change), this.#encode(change), Math.floor(nowMs), 0, 0);
   }
 
+  listAll(): readonly QueuedChange[] {
+    return this.#tables.rows('SELECT number, change, at, attempts FROM queue').map(toQueuedChange);
+  }
+
   /** Returns the changes that are ready to send. Ordering them by age now and then prevents starvation. */
   listReady(nowMs: number, limit: number, orderBy: 'priority' | 'age'): readonly QueuedChange[] {
     const sortOrder = orderBy === 'age' ? 'number' : 'priority, number';

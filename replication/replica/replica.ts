@@ -85,6 +85,8 @@ export interface StreamPosition {
   /** The stream ID. A recreated stream is read from the start. */
   readonly stream: string;
   readonly sequence: number;
+  /** Set if the stream had further messages when this position was reached. */
+  readonly hasBacklog?: true;
 }
 
 /** A received message of changes, from another replica or an earlier run of this one. */
@@ -225,7 +227,7 @@ export class Replica {
     const predecessors = record === undefined ? [] : this.#predecessorsOf(undatedChange, record);
     const lifetime = createLifetime(date, predecessors.map(startOf), supersededEntries[0]?.change.lifetime);
     const change = { ...undatedChange, lifetime };
-    if (record !== undefined) this.history.timeline.record(change, record.versions, disk?.hash);
+    if (record !== undefined) this.history.timeline.record(change, record.versions);
     this.#storeVersions(record, addVersion(record?.versions, change), disk);
     this.records.queue.add(change, this.#clock.now());
   }
@@ -334,7 +336,7 @@ export class Replica {
     const record = this.records.file(change.file.path);
     const localVersions = record === undefined ? undefined : this.#dropUnsentDuplicate(record, change);
     const versions = addVersion(localVersions, change);
-    if (localVersions !== undefined) this.history.timeline.record(change, localVersions, record?.disk?.hash);
+    if (localVersions !== undefined) this.history.timeline.record(change, localVersions);
     if (versions === record?.versions) return false;
     this.#storeVersions(record, versions, record?.disk);
     return true;

@@ -11,8 +11,10 @@ import type { World } from '../../runtime/world/world.ts';
 import { hostDiskFullError, ReplicationError } from '../messages/errors.ts';
 import { parseReplicaState, type ReplicaState, stateKeyPrefix } from '../messages/regionState.ts';
 import type { ReplicaContext } from './context.ts';
+import { customRetentionMsOf } from './history/retention.ts';
 import { announceStateChange, listLocalLocks } from './openDocuments.ts';
 import { buildReplicaState, findOutage, isReadOnlyReplica } from './status.ts';
+import { resumePlan } from './transfer/collectionPlan.ts';
 import { listLocalPendingUploads } from './transfer/pendingUploads.ts';
 
 /** Refreshes the host's status, if `isochron replicate serve` runs the server. */
@@ -56,7 +58,7 @@ export const exchangeState = async (
   if (!isJoining) await refreshHostState(context);
   checkHostDisk(context);
   const localUpdateCount = (replica.records.metadata('turn') ?? 0) as number;
-  let serverUpdateCount = 0;
+  let publishedState: ReplicaState | undefined;
   const keys = await coordinator.listEntryKeys(stateKeyPrefix);
   // Drop the replicas that have been removed from the sync group.
   for (const region of context.peers.keys())
@@ -64,17 +66,19 @@ export const exchangeState = async (
   for (const key of keys) {
     const entry = await coordinator.getEntry(key);
     const peerState = parseReplicaState(entry?.text);
-    if (peerState?.region === replica.region) serverUpdateCount = peerState.turn ?? 0;
+    if (peerState?.region === replica.region) publishedState = peerState;
     if (peerState === undefined || peerState.region === replica.region) continue;
     const atMs = entry === undefined ? peerState.atMs : entry.storedMs + context.link.clockOffsets.aheadMs;
     context.peers.set(peerState.region, { ...peerState, atMs });
   }
+  const serverUpdateCount = publishedState?.turn ?? 0;
   if (serverUpdateCount > localUpdateCount)
     throw new ReplicationError(
       'REGION_TAKEN',
       `the server has newer state for '${replica.region}' than this folder: it was copied, or restored from a backup. Move .isochron/ out of it, and choose another --region`,
     );
   await advanceUpdateCount(context, localUpdateCount, serverUpdateCount);
+  if (isJoining) resumePlan(context, publishedState);
   const state = {
     ...buildReplicaState(context, clock.now()),
     ...buildProgressState(context),
@@ -83,6 +87,11 @@ export const exchangeState = async (
     turn: serverUpdateCount + 1,
   };
   if (isReadOnlyReplica(context)) state.queued = 0;
+  // A plan may list the parts of an interrupted upload as orphans, so that upload must not resume afterwards.
+  for (const [region, id] of Object.entries(state.seen ?? {})) {
+    if (context.acknowledgedPlans.get(region) !== id) await coordinator.abandonUploads();
+    context.acknowledgedPlans.set(region, id);
+  }
   await coordinator.setEntry(`${stateKeyPrefix}${replica.region}`, JSON.stringify(state));
   context.lastPublished.urgentJson = JSON.stringify(urgentState);
   if (hasUrgentChange && !isReadOnlyReplica(context)) await announceStateChange(world, context);
@@ -153,7 +162,7 @@ const buildUrgentState = (context: ReplicaContext, nowMs: number): Partial<Repli
 };
 
 /**
- * Returns this replica's capabilities (`keepsShared`, `learnsKeys`, `takes`), its read position, and its part in
+ * Returns this replica's capabilities (such as `keepsHistory`), its read position, and its part in
  * garbage collection: `mark` is the ID of its own plan, and `seen` acknowledges the plans of the others.
  */
 const buildProgressState = (context: ReplicaContext): Partial<ReplicaState> => {
@@ -161,10 +170,12 @@ const buildProgressState = (context: ReplicaContext): Partial<ReplicaState> => {
   const { plan } = garbageCollection;
   const pendingCount = (isReadOnlyReplica(context) ? 0 : replica.records.queue.size) + replica.records.counts().due;
   const planIds = [...peers.values()].flatMap((peer) =>
-    peer.mark === undefined || peer.keepsShared !== true ? [] : [[peer.region, peer.mark] as const],
+    peer.mark === undefined || peer.keepsHistory !== true ? [] : [[peer.region, peer.mark] as const],
   );
   return {
     keepsShared: true,
+    keepsHistory: true,
+    keepMs: customRetentionMsOf(replica),
     learnsKeys: true,
     ...(disk !== undefined && coordinator.fetchFromPeer !== undefined && { takes: true }),
     sequence: replica.position?.sequence ?? 0,

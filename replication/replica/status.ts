@@ -10,11 +10,13 @@ import { isOnline, type ReplicaState } from '../messages/regionState.ts';
 import type { ReplicaContext, TransferProgress } from './context.ts';
 import type { ReftableConflict } from './git/reftables.ts';
 import type { BranchConflict } from './git/repositories.ts';
+import type { ContentLocation } from './history/availability.ts';
 import { archiveBytesMax, retentionMsOf } from './history/retention.ts';
 import { listOpenDocuments, type OpenDocument } from './openDocuments.ts';
 import type { StoredRejection } from './rejections.ts';
 import type { Replica } from './replica.ts';
 import { listLocalPendingUploads, type PendingUpload } from './transfer/pendingUploads.ts';
+import { describeRepeatedFailure } from './transfer/progress.ts';
 
 /** The context available to status queries. The optional fields may be absent while the replica is stopped. */
 type StatusContext = Pick<ReplicaContext, 'replica' | 'share'> &
@@ -50,12 +52,14 @@ export const buildReplicaState = (context: StatusContext, nowMs: number): Replic
     unstored: listLocalPendingUploads(context.replica).length,
   };
   const outage = findOutage(context);
+  const evictedUntilMs = findEvictedUntilMs(context, nowMs);
   return {
     region,
     atMs: nowMs,
     lagSeconds: replicationLagSeconds(context, nowMs),
     ...counts,
     ...(outage && { outage }),
+    ...(evictedUntilMs !== undefined && { evictedUntilMs }),
   };
 };
 
@@ -93,6 +97,8 @@ export interface VersionView {
   readonly modifiedMs: number;
   /** Whether the version's content is available on this machine. */
   readonly isHere: boolean;
+  /** Where the content was found. Absent if a replica up to version 0.8 has replied. */
+  readonly content?: ContentLocation;
 }
 
 export interface RegionView extends ReplicaState {
@@ -118,7 +124,7 @@ export interface RegionStatus extends RegionView {
   readonly needsKeyRotation?: boolean;
   /** The status of the other replicas. */
   readonly others: readonly RegionView[];
-  /** The progress of the large files that are being transferred. */
+  /** The progress of the files that are being transferred. */
   readonly moving: readonly TransferProgress[];
   /** The first few files that exist on replicas but have not been uploaded to the server yet. */
   readonly unstoredFiles: readonly Pick<PendingUpload, 'path' | 'size'>[];
@@ -141,9 +147,14 @@ export interface RegionStatus extends RegionView {
   readonly troubles: readonly FileProblem[];
 }
 
-export const trackProgress = ({ transfers }: Pick<ReplicaContext, 'transfers'>, progress: TransferProgress): void => {
-  if (progress.bytes < progress.of) transfers.set(progress.path, progress);
-  else transfers.delete(progress.path);
+/** Metadata key for the end of the newest version that this replica has evicted from the server, in Unix ms. */
+export const evictedUntilKey = 'evictedUntil';
+
+/** Returns until when the server has lost versions that would still be within the retention period. */
+const findEvictedUntilMs = ({ peers, replica }: StatusContext, nowMs: number): number | undefined => {
+  const peerTimes = [...(peers?.values() ?? [])].map(({ evictedUntilMs = 0 }) => evictedUntilMs);
+  const untilMs = Math.max(Number(replica.records.metadata(evictedUntilKey) ?? 0), ...peerTimes);
+  return untilMs > Math.max(0, nowMs - retentionMsOf(replica)) ? untilMs : undefined;
 };
 
 /** Whether a transfer is still active. It may have been abandoned for a newer version. */
@@ -159,6 +170,7 @@ const isTransferActive = (
 /** Metadata key for the reason why the sync group rejects this replica. It is shown while the replica is stopped. */
 export const lockoutKey = 'lockout';
 
+const transfersShownMax = 10;
 const problemsMax = 100;
 const pendingUploadsShownMax = 10;
 export const buildReplicaStatus = (context: StatusContext, nowMs: number): RegionStatus => {
@@ -167,6 +179,14 @@ export const buildReplicaStatus = (context: StatusContext, nowMs: number): Regio
   const lockout = replica.records.metadata(lockoutKey);
   const bytesMax = archiveBytesMax({ disk, replica });
   const pendingUploads = listLocalPendingUploads(replica);
+  const transfers = [...(context.transfers?.values() ?? [])]
+    .filter((transfer) => isTransferActive(replica, pendingUploads, transfer))
+    .sort((a, b) => b.of - a.of)
+    .slice(0, transfersShownMax);
+  const failures = new Set([
+    ...(context.failures?.values() ?? (typeof lockout === 'string' ? [lockout] : [])),
+    ...transfers.flatMap((transfer) => describeRepeatedFailure(transfer) ?? []),
+  ]);
   return {
     ...buildReplicaState(context, nowMs),
     isRunning: context.peers !== undefined,
@@ -181,12 +201,8 @@ export const buildReplicaStatus = (context: StatusContext, nowMs: number): Regio
       ...(bytesMax === undefined ? {} : { bytesMax }),
     },
     open: listOpenDocuments({ disk, replica }, peerViews, nowMs),
-    moving: [...(context.transfers?.values() ?? [])].filter((transfer) =>
-      isTransferActive(replica, pendingUploads, transfer),
-    ),
-    failures: [...new Set(context.failures?.values() ?? (typeof lockout === 'string' ? [lockout] : []))].map(
-      simplifyErrorText,
-    ),
+    moving: transfers,
+    failures: [...failures].map(simplifyErrorText),
     doubted: context.deletionGuard?.heldCount ?? 0,
     troubles: replica.records.rejections.list(problemsMax).map((rejection) => {
       const remedy = remedyFor(rejection);

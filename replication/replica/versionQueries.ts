@@ -3,6 +3,7 @@
  * `region` is the name of a replica.
  */
 
+import type { Clock } from '../../timing/clock.ts';
 import { type ChangeEvent, changeIdOf } from '../messages/change.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { tablesListSuffix } from '../messages/gitFiles.ts';
@@ -10,7 +11,8 @@ import { joinPath } from '../messages/paths.ts';
 import { losingVersions } from '../messages/versions.ts';
 import { describeReftableConflict } from './git/reftables.ts';
 import { describeBranchConflict } from './git/repositories.ts';
-import { loadContent, locateContent } from './history/oldContent.ts';
+import { findContentLocations } from './history/availability.ts';
+import { loadContent } from './history/oldContent.ts';
 import type { RestoreContext } from './history/restoreContext.ts';
 import { noLimit } from './pagination.ts';
 import type { FileRecord } from './records.ts';
@@ -123,9 +125,20 @@ export const resolveManually = (
     return winner;
   });
 
+/** How long a listing waits for the server. */
+const lookupTimeoutMs = 20_000;
+
 /** Returns the old versions below a path. With `name`, only paths that contain all its words are included. */
-export const listOldVersions = (replica: Replica, path: string, name = ''): readonly VersionView[] =>
-  replica.history.list(path, resultsMax, name).map(({ file, region, type, untilMs }) => ({
+export const listOldVersions = async (
+  context: RestoreContext,
+  clock: Clock,
+  path: string,
+  name = '',
+): Promise<readonly VersionView[]> => {
+  const versions = context.replica.history.list(path, resultsMax, name);
+  const files = versions.map(({ file }) => file);
+  const locations = await findContentLocations(context, files, { clock, timeoutMs: lookupTimeoutMs });
+  return versions.map(({ file, region, type, untilMs }, index) => ({
     path: file.path,
     untilMs,
     region,
@@ -133,8 +146,10 @@ export const listOldVersions = (replica: Replica, path: string, name = ''): read
     size: file.size,
     hash: file.hash,
     modifiedMs: file.modifiedMs,
-    isHere: Object.values(locateContent(replica, file)).some((source) => source !== undefined),
+    isHere: locations[index] === 'here',
+    content: locations[index] ?? 'unchecked',
   }));
+};
 
 /** Returns the text of an old version, or of the current file if `hash` is omitted. Binary content has no text. */
 export const loadVersionText = async (

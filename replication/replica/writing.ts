@@ -156,7 +156,7 @@ class FolderWriter {
 
   /** Stages the content of one batch concurrently, then writes its files in order and records them. */
   async #applyBatch(records: readonly FileRecord[]): Promise<void> {
-    const fetcher = new ContentFetcher(this.#world.clock, this.#context, () => this.#isOutOfTime(), this.#signal);
+    const fetcher = new ContentFetcher(this.#world, this.#context, () => this.#isOutOfTime(), this.#signal);
     const stagedNames = await Promise.all(
       records.map((record) => this.#catchFileError(record, () => this.#stageContent(record, fetcher))),
     );

@@ -18,6 +18,7 @@
  */
 
 import type { HostReply, HostRequest } from '../messages/hosting.ts';
+import type { BlobTransfer } from './partialTransfers.ts';
 import type { PeerSource, PeerTransferStatus } from './peerProtocol.ts';
 
 /** The identity and sequence range of the change stream. */
@@ -57,7 +58,7 @@ export type Announcement = Pick<StoredMessage, 'region' | 'data'>;
 
 /** The server-side storage of one sync group. Every method rejects while the server is unreachable. */
 export interface Coordinator {
-  /** The server's size limit for one message, in bytes, if it has one. */
+  /** The size limit for one message, in bytes, if the server or the link has one. */
   readonly maxPayload?: number | undefined;
   /** Creates the stream and buckets if they do not exist. */
   open(): Promise<StreamState>;
@@ -98,8 +99,15 @@ export interface Coordinator {
   blobRevision(hash: string): Promise<number | undefined>;
   /** Deletes a blob, unless its revision has changed. */
   removeBlob(hash: string, revision: number): Promise<void>;
-  /** Stores a blob. `deltaBase` names a stored blob whose identical parts are reused. */
-  storeBlob(hash: string, content: Uint8Array, deltaBase?: string): Promise<void>;
+  /**
+   * Stores a blob. `deltaBase` names a stored blob whose identical parts are reused. After a failure, the next call
+   * sends only the remaining parts.
+   */
+  storeBlob(hash: string, content: Uint8Array, deltaBase?: string, transfer?: BlobTransfer): Promise<void>;
+  /** Deletes the parts of this client's interrupted uploads, which then start from scratch. */
+  abandonUploads(): Promise<void>;
+  /** Whether the storage is close to a limit that this client can see. */
+  isNearlyFull(): Promise<boolean>;
   /** Returns the IDs of uploads that have parts but no metadata. They are in progress or were interrupted. */
   listOrphanedUploads(): Promise<readonly string[]>;
   /**
@@ -108,7 +116,7 @@ export interface Coordinator {
    */
   removeOrphanedUploads(ids: readonly string[]): Promise<void>;
   /** Downloads a blob, reusing identical parts from `deltaBase`. The caller must verify the hash. */
-  loadBlob(hash: string, deltaBase?: Uint8Array): Promise<Uint8Array | undefined>;
+  loadBlob(hash: string, deltaBase?: Uint8Array, transfer?: BlobTransfer): Promise<Uint8Array | undefined>;
   /** Sends a request to `isochron replicate serve`. Undefined for any other server. */
   readonly askHost?: RequestHost | undefined;
   /** For an encrypted sync group, returns the public keys of the replicas that hold or will receive the current key. */

@@ -20,6 +20,7 @@ import type {
   StreamState,
 } from './coordinator.ts';
 import type { Decrypted, Sealed, ShareKeyring } from './keyring.ts';
+import type { BlobTransfer } from './partialTransfers.ts';
 import type { PeerSource, PeerTransferStatus } from './peerProtocol.ts';
 
 /**
@@ -385,10 +386,23 @@ class EncryptedCoordinator implements Coordinator {
     for (const sealer of this.#keyring.sealers) await this.#inner.removeBlob(sealer.encryptName(hash), revision);
   }
 
-  storeBlob(hash: string, content: Uint8Array, deltaBase?: string): Promise<void> {
+  storeBlob(hash: string, content: Uint8Array, deltaBase?: string, transfer?: BlobTransfer): Promise<void> {
     const { currentSealer } = this.#keyring;
     const base = deltaBase === undefined ? undefined : currentSealer.encryptName(deltaBase);
-    return this.#inner.storeBlob(currentSealer.encryptName(hash), currentSealer.sealContent(hash, content), base);
+    return this.#inner.storeBlob(
+      currentSealer.encryptName(hash),
+      currentSealer.sealContent(hash, content),
+      base,
+      transfer,
+    );
+  }
+
+  abandonUploads(): Promise<void> {
+    return this.#inner.abandonUploads();
+  }
+
+  isNearlyFull(): Promise<boolean> {
+    return this.#inner.isNearlyFull();
   }
 
   listOrphanedUploads(): Promise<readonly string[]> {
@@ -399,12 +413,12 @@ class EncryptedCoordinator implements Coordinator {
     return this.#inner.removeOrphanedUploads(ids);
   }
 
-  loadBlob(hash: string, deltaBase?: Uint8Array): Promise<Uint8Array | undefined> {
+  loadBlob(hash: string, deltaBase?: Uint8Array, transfer?: BlobTransfer): Promise<Uint8Array | undefined> {
     return this.#withAnyKey(async (sealer) =>
       decryptContent(
         sealer,
         hash,
-        await this.#inner.loadBlob(sealer.encryptName(hash), sealedDeltaBase(sealer, hash, deltaBase)),
+        await this.#inner.loadBlob(sealer.encryptName(hash), sealedDeltaBase(sealer, hash, deltaBase), transfer),
       ),
     );
   }

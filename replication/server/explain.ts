@@ -20,6 +20,9 @@ const streamLimitAdvice = 'Nothing is lost: restart this command with a higher -
 const hostFullAdvice =
   'Nothing is lost: free some space on its disk, or raise the limit with isochron replicate serve --room; sending then resumes automatically';
 
+/** Distinguishes a storage limit from a failing disk, which shares an error code with it. */
+const limitPattern = /insufficient (?:storage )?resources|resource limits exceeded/;
+
 const noJetStreamMessage = 'JetStream is not enabled on this NATS server: start it with -js, or check --js-domain';
 /** JetStream is unavailable while nats-server reloads, and a reload waits for pending TLS handshakes. */
 const reloadingText = 'the server is briefly unavailable while a member joins or leaves';
@@ -68,11 +71,17 @@ export const rethrowWithAdvice = async (
   if (isDenied(error)) throw new BusDeniedError(messageWithRemedy(error), { cause: error });
   if (!isOutOfSpace(error)) throw error;
   if (isStreamFull(error))
-    throw new ReplicationError('STORE_FULL', `the sync group is full. ${streamLimitAdvice}`, { server: error.message });
+    throw new ReplicationError('STORE_FULL', `the sync group is full. ${streamLimitAdvice}`, {
+      server: error.message,
+      isAtLimit: true,
+    });
   const message = /no space left|quota exceeded/.test(error.message)
     ? `the server's disk is full. ${diskFullAdvice}`
     : `the server is full${isHosted ? `. ${hostFullAdvice}` : ` (${messageWithRemedy(error)}). ${storageLimitAdvice}`}`;
-  throw new ReplicationError('STORE_FULL', message, { server: error.message });
+  throw new ReplicationError('STORE_FULL', message, {
+    server: error.message,
+    isAtLimit: limitPattern.test(error.message),
+  });
 };
 
 const probeTimeoutMs = 2_000;

@@ -6,8 +6,8 @@
  * A blob is stored as one *object*: a message for each 128 kB *part*, and a metadata message. The stream sequence of
  * the metadata message is the blob's *revision*.
  */
+
 import {
-  JetStreamApiError,
   type JetStreamClient,
   type JetStreamManager,
   JsHeaders,
@@ -15,18 +15,18 @@ import {
   type StreamInfo,
 } from '@nats-io/jetstream';
 import type { KV } from '@nats-io/kv';
-import { headers, type NatsConnection, nuid, TimeoutError } from 'nats';
+import { headers, type NatsConnection, nuid } from 'nats';
+import { BusUnavailableError } from '../../bus/errors.ts';
 import { durableDeletionVersionMin, isAtLeast } from '../../bus/nats/versions.ts';
 import { concatBytes } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
 import { deleteMessages, ignoreMissing, isWriteConflict } from '../../storage/jetstream/jetStream.ts';
 import type { fetchLeaderInfo } from '../../storage/jetstream/leaderInfo.ts';
 import { acquirePieceBuffer, partBytes, pieceBytes } from '../messages/content.ts';
+import type { AdaptiveLink } from './adaptiveLink.ts';
+import { type BlobTransfer, PartialTransfers, PartProgress, TransferPausedError } from './partialTransfers.ts';
 
-/**
- * Maximum number of messages in flight. On a slow link, more could delay replies beyond the six-second limit after
- * which the connection is considered lost.
- */
+/** Maximum number of concurrent requests for one blob or listing. The link's windows may allow fewer. */
 const partConcurrency = 4;
 
 export interface BlobStoreHandles {
@@ -70,6 +70,18 @@ interface StoredObject {
   readonly exists: boolean;
 }
 
+interface PartialUpload {
+  readonly id: string;
+  readonly messageBytes: number;
+  /** The stream sequences of the acknowledged parts, by index. */
+  readonly parts: Map<number, number>;
+}
+
+interface PartialDownload {
+  /** The received messages, by index. */
+  readonly parts: Map<number, Pick<StoredMsg, 'data' | 'seq'>>;
+}
+
 /**
  * Maps items with bounded concurrency. After a failure it starts no more work, waits for the running tasks and rejects.
  */
@@ -87,7 +99,9 @@ export const mapConcurrently = async <T, R>(
     for (const [index, item] of remainingItems) results[index] = await work(item, index);
   };
   const outcomes = await Promise.allSettled(Array.from({ length: concurrency }, runWorker));
-  for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+  const errors = outcomes.flatMap((outcome): unknown[] => (outcome.status === 'rejected' ? [outcome.reason] : []));
+  // A pause must not hide a real failure.
+  if (errors.length > 0) throw errors.find((error) => !(error instanceof TransferPausedError)) ?? errors[0];
   return results;
 };
 
@@ -112,8 +126,14 @@ export abstract class NatsBlobStore {
   protected readonly stream: string;
   /** Deleted objects whose parts may still be used by others. */
   readonly #deletedObjects: ObjectInfo[] = [];
+  protected readonly link: AdaptiveLink;
+  /** Interrupted uploads, by blob name. */
+  readonly #uploads = new PartialTransfers<PartialUpload>();
+  /** Interrupted downloads, by the object's `nuid`. */
+  readonly #downloads = new PartialTransfers<PartialDownload>();
 
-  constructor(stream: string) {
+  constructor(stream: string, link: AdaptiveLink) {
+    this.link = link;
     this.stream = stream;
   }
 
@@ -170,7 +190,7 @@ export abstract class NatsBlobStore {
     const { manager } = await this.getHandles();
     const sequences: number[] = [];
     for (let seq = 1; ; seq = (sequences.at(-1) ?? 0) + 1) {
-      const nextPart = await this.#fetchNextPart(id, seq);
+      const nextPart = await this.link.receiving.run(partBytes, () => this.#fetchNextPart(id, seq));
       if (nextPart === null) break;
       sequences.push(nextPart.seq);
     }
@@ -228,51 +248,119 @@ export abstract class NatsBlobStore {
    * JavaScript and sends parts serially. It also deletes the parts of an identical object while other clients are
    * reading them, which makes their `get` hang.
    */
-  async storeBlob(hash: string, content: Uint8Array, deltaBase?: string): Promise<void> {
-    const existingObject = await this.#findObject(hash);
-    if (existingObject?.exists === true) return;
-    const { connection, js } = await this.getHandles();
-    // Parts can be shared only if they have the standard size. If that exceeds the server's `max_payload`, store a
-    // plain NATS object with smaller parts and without Isochron's extensions.
-    const size = Math.min(partBytes, connection.info?.max_payload ?? partBytes);
-    const isPlainObject = size < partBytes;
-    const base = deltaBase === undefined || isPlainObject ? undefined : await this.#markShared(deltaBase);
+  async storeBlob(hash: string, content: Uint8Array, deltaBase?: string, transfer: BlobTransfer = {}): Promise<void> {
+    const isComplete = await this.#uploads.attempt(hash, async (slot) => {
+      const existingObject = await this.#findObject(hash);
+      if (existingObject?.exists === true) return true;
+      const upload = await this.#resumeUpload(slot.state);
+      slot.state = upload;
+      const isPlainObject = upload.messageBytes < partBytes;
+      const base = deltaBase === undefined || isPlainObject ? undefined : await this.#markShared(deltaBase);
+      try {
+        const info = await this.#storeParts(hash, content, upload, base, new PartProgress(transfer));
+        await this.#writeMetadata(hash, JSON.stringify(info), existingObject?.revision ?? 0);
+      } catch (error) {
+        if (!isWriteConflict(error)) return this.rethrowExplained(error);
+        // A write conflict is not a failure, because it means that the same blob has been stored in the meantime.
+        await this.#discardUpload(hash, upload);
+        return true;
+      }
+      // A collector deletes an object before it looks for the users of its parts. If the base still exists, any
+      // collector will therefore see the new object.
+      return base === undefined || (await this.#findObject(base.name))?.info.nuid === base.nuid;
+    });
+    if (isComplete) return;
+    await this.removeBlob(hash, (await this.blobRevision(hash)) ?? 0);
+    await this.storeBlob(hash, content, undefined, transfer);
+  }
+
+  /** Continues an upload if the link can carry its parts and the server still has them. Otherwise starts a new one. */
+  async #resumeUpload(upload: PartialUpload | undefined): Promise<PartialUpload> {
+    const { connection } = await this.getHandles();
+    const messageBytes = Math.min(partBytes, this.link.messageBytesMax, connection.info?.max_payload ?? partBytes);
+    if (upload !== undefined && upload.messageBytes <= messageBytes) {
+      const subject = this.#partsSubjectOf(upload.id);
+      const { state } = await this.fetchStreamInfo(this.contentStream, { subjects_filter: subject });
+      const isIntact = (state.subjects?.[subject] ?? 0) >= upload.parts.size;
+      if (isIntact && state.last_seq >= Math.max(...upload.parts.values())) return upload;
+    }
+    return { id: nuid.next(), messageBytes, parts: new Map() };
+  }
+
+  /** Sends the parts that the server lacks, and returns the object's metadata. */
+  async #storeParts(
+    hash: string,
+    content: Uint8Array,
+    upload: PartialUpload,
+    base: ObjectInfo | undefined,
+    progress: PartProgress,
+  ): Promise<ObjectInfo> {
+    const { id, messageBytes } = upload;
+    // Parts can be shared only if they have the standard size. Smaller parts make a plain NATS object, without
+    // Isochron's extensions.
+    const isPlainObject = messageBytes < partBytes;
     const reusableParts = base === undefined ? new Map<string, string>() : partsByHash(base);
-    const id = nuid.next();
-    const offsets = partOffsets(content.length, size);
+    const offsets = partOffsets(content.length, messageBytes);
     const partHashes = isPlainObject ? [] : offsets.map((offset) => hashPart(content, offset));
     const baseIds = base === undefined ? '' : [...new Set([base.nuid, ...splitWords(base.metadata?.from)])].join(' ');
-    let isMetadataSent = false;
+    const storePart = async (offset: number, index: number): Promise<number | string> => {
+      const part = content.subarray(offset, offset + messageBytes);
+      const storedSeq = upload.parts.get(index) ?? reusableParts.get(partHashes[index] ?? '');
+      if (storedSeq !== undefined) {
+        progress.skip(part.length);
+        return storedSeq;
+      }
+      const publish = () => this.#publishPart(upload, index, part).catch(progress.fail);
+      const seq = await this.link.send(part.length, publish, progress.checkPause);
+      upload.parts.set(index, seq);
+      progress.finish(part.length);
+      return seq;
+    };
+    // Publish the parts of a plain object one at a time, because readers assemble them in stream order.
+    const parts = await mapConcurrently(offsets, storePart, isPlainObject ? 1 : partConcurrency);
+    return {
+      name: hash,
+      bucket: this.stream,
+      nuid: id,
+      size: content.length,
+      chunks: offsets.length,
+      digest: `SHA-256=${Buffer.from(hash, 'hex').toString('base64url')}=`,
+      options: { max_chunk_size: messageBytes },
+      ...(!isPlainObject && {
+        metadata: { parts: parts.join(' '), sums: partHashes.join(''), ...(baseIds === '' ? {} : { from: baseIds }) },
+      }),
+    };
+  }
+
+  async #publishPart({ id, messageBytes, parts }: PartialUpload, index: number, part: Uint8Array): Promise<number> {
+    const { js } = await this.getHandles();
+    const subject = this.#partsSubjectOf(id);
+    if (messageBytes === partBytes) return (await js.publish(subject, part)).seq;
+    // A duplicate would corrupt a plain object, so compare-and-set detects a part whose acknowledgement was lost.
+    const lastSubjectSequence = parts.get(index - 1) ?? 0;
     try {
-      const publish = async (offset: number): Promise<string> =>
-        String((await js.publish(this.#partsSubjectOf(id), content.subarray(offset, offset + size))).seq);
-      const storePart = async (offset: number, i: number) =>
-        reusableParts.get(partHashes[i] ?? '') ?? (await publish(offset));
-      // Publish the parts of a plain object one at a time, because readers assemble them in stream order.
-      const parts = await mapConcurrently(offsets, storePart, isPlainObject ? 1 : partConcurrency);
-      const info: ObjectInfo = {
-        name: hash,
-        bucket: this.stream,
-        nuid: id,
-        size: content.length,
-        chunks: offsets.length,
-        digest: `SHA-256=${Buffer.from(hash, 'hex').toString('base64url')}=`,
-        options: { max_chunk_size: size },
-        ...(!isPlainObject && {
-          metadata: { parts: parts.join(' '), sums: partHashes.join(''), ...(baseIds === '' ? {} : { from: baseIds }) },
-        }),
-      };
-      isMetadataSent = true;
-      await this.#writeMetadata(hash, JSON.stringify(info), existingObject?.revision ?? 0);
+      return (await js.publish(subject, part, { expect: { lastSubjectSequence } })).seq;
     } catch (error) {
-      // Delete the uploaded chunks only if the write definitely failed, because a lost reply may hide a successful
-      // write. After a timeout, leave the chunks to garbage collection, because a cleanup request would only delay the
-      // error.
-      if (error instanceof JetStreamApiError || !(isMetadataSent || error instanceof TimeoutError))
-        await this.#removeParts(id);
-      // A write conflict is not a failure, because it means that another replica has stored the same blob.
-      if (!isWriteConflict(error)) await this.rethrowExplained(error);
+      if (!isWriteConflict(error)) throw error;
+      const storedPart = await this.#fetchNextPart(id, lastSubjectSequence + 1);
+      if (storedPart === null) throw new BusUnavailableError('the NATS server has lost part of an upload');
+      return storedPart.seq;
     }
+  }
+
+  async abandonUploads(): Promise<void> {
+    for (const hash of this.#uploads.keys())
+      await this.#uploads.attempt(hash, async (slot) => {
+        const upload = slot.state;
+        slot.state = undefined;
+        if (upload !== undefined) await this.#discardUpload(hash, upload);
+      });
+  }
+
+  /** Parts are found by their subject, because a server that was restored from a backup reuses sequences. */
+  async #discardUpload(hash: string, { id }: PartialUpload): Promise<void> {
+    // A lost reply may have hidden that the upload succeeded.
+    if ((await this.#findObject(hash))?.info.nuid !== id) await this.#removeParts(id);
   }
 
   /**
@@ -324,14 +412,45 @@ export abstract class NatsBlobStore {
     await deleteMessages((await this.getHandles()).manager, this.contentStream, [...unusedParts].map(Number));
   }
 
-  async loadBlob(hash: string, deltaBase?: Uint8Array): Promise<Uint8Array | undefined> {
+  async loadBlob(hash: string, deltaBase?: Uint8Array, transfer: BlobTransfer = {}): Promise<Uint8Array | undefined> {
     const object = await this.#findObject(hash);
     if (object?.exists !== true) return undefined;
-    const { chunks, metadata, size } = object.info;
-    if (metadata?.parts === undefined) {
-      const parts = await this.#readPartsInOrder(object.info);
-      return parts.length < chunks ? undefined : concatBytes(...parts);
+    const { info } = object;
+    return this.#downloads.attempt(info.nuid, (slot) => {
+      slot.state ??= { parts: new Map() };
+      const progress = new PartProgress(transfer);
+      return info.metadata?.parts === undefined
+        ? this.#readPartsInOrder(info, slot.state, progress)
+        : this.#readListedParts(info, slot.state, progress, deltaBase);
+    });
+  }
+
+  /** Fetches one part, unless an earlier attempt has received it. */
+  async #receivePart(
+    { parts }: PartialDownload,
+    progress: PartProgress,
+    { bytes, index }: { readonly bytes: number; readonly index: number },
+    fetch: () => Promise<StoredMsg | null>,
+  ): Promise<Pick<StoredMsg, 'data' | 'seq'> | undefined> {
+    const receivedPart = parts.get(index);
+    if (receivedPart !== undefined) {
+      progress.skip(receivedPart.data.length);
+      return receivedPart;
     }
+    const message = await this.link.receiving.run(bytes, fetch, progress.checkPause);
+    if (message === null) return undefined;
+    const part = { data: message.data, seq: message.seq };
+    parts.set(index, part);
+    progress.finish(part.data.length);
+    return part;
+  }
+
+  async #readListedParts(
+    { metadata = {}, size }: ObjectInfo,
+    download: PartialDownload,
+    progress: PartProgress,
+    deltaBase: Uint8Array | undefined,
+  ): Promise<Uint8Array | undefined> {
     const content = size === pieceBytes ? acquirePieceBuffer() : new Uint8Array(size);
     const localPartOffsets = new Map(
       deltaBase === undefined
@@ -340,9 +459,11 @@ export abstract class NatsBlobStore {
     );
     const arePartsFound = await mapConcurrently(splitWords(metadata.parts), async (seq, i) => {
       const offset = localPartOffsets.get((metadata.sums ?? '').slice(i * partHashChars, (i + 1) * partHashChars));
+      const bytes = Math.min(partBytes, size - i * partBytes);
+      if (offset !== undefined) progress.skip(bytes);
       const part =
         offset === undefined
-          ? (await this.#fetchPart(Number(seq)))?.data
+          ? (await this.#receivePart(download, progress, { bytes, index: i }, () => this.#fetchPart(Number(seq))))?.data
           : deltaBase?.subarray(offset, offset + partBytes);
       if (part !== undefined) content.set(part, i * partBytes);
       return part !== undefined;
@@ -368,14 +489,19 @@ export abstract class NatsBlobStore {
   }
 
   /** Reads the parts of an object without Isochron's extensions. */
-  async #readPartsInOrder({ chunks, nuid }: ObjectInfo): Promise<readonly Uint8Array[]> {
+  async #readPartsInOrder(
+    { chunks, nuid, size }: ObjectInfo,
+    download: PartialDownload,
+    progress: PartProgress,
+  ): Promise<Uint8Array | undefined> {
     const parts: Uint8Array[] = [];
     for (let seq = 1; parts.length < chunks; seq++) {
-      const nextPart = await this.#fetchNextPart(nuid, seq);
-      if (nextPart === null) break;
+      const position = { bytes: Math.ceil(size / chunks), index: parts.length };
+      const nextPart = await this.#receivePart(download, progress, position, () => this.#fetchNextPart(nuid, seq));
+      if (nextPart === undefined) return undefined;
       parts.push(nextPart.data);
       seq = nextPart.seq;
     }
-    return parts;
+    return concatBytes(...parts);
   }
 }

@@ -31,6 +31,7 @@ import { bucketConfig, Provisioner, type StreamPlan } from '../../storage/jetstr
 import { QuorumWatch } from '../../storage/jetstream/quorumWatch.ts';
 import { hostDiskFullError, ReplicationError } from '../messages/errors.ts';
 import type { AccessLevel } from '../messages/hosting.ts';
+import { AdaptiveLink } from './adaptiveLink.ts';
 import type {
   Announcement,
   AnnouncementKind,
@@ -53,6 +54,7 @@ import {
 import { askHost } from './hostLink.ts';
 import { LanPeers, PeerListener } from './lanTransfer.ts';
 import { type BlobStoreHandles, type InfoOptions, mapConcurrently, NatsBlobStore } from './natsBlobStore.ts';
+import { attachLink, pausedWhileCongested } from './natsLink.ts';
 import {
   encodeStatusReport,
   type PeerSource,
@@ -61,6 +63,8 @@ import {
   requestFromPeer,
 } from './peerProtocol.ts';
 import { retryWhileReloading } from './reloadRetry.ts';
+import { isStorageNearlyFull } from './storageLimits.ts';
+import { TransferWindow } from './transferWindow.ts';
 
 /** Request timeout. The server may have to write to a slow disk. */
 const timeoutMs = 10_000;
@@ -84,13 +88,20 @@ const toStoredMessage = ({ data, seq, subject, time }: StoredMsg): StoredMessage
 /** The injected dependencies that direct LAN transfers need. */
 type CoordinatorWorld = Pick<World, 'clock' | 'random'>;
 
+export interface CoordinatorAccess extends JetStreamAccess {
+  /** Each server's storage limit, if the caller knows it. JetStream does not reveal it to clients. */
+  readonly serverBytesMax?: number | undefined;
+}
+
 class NatsCoordinator extends NatsBlobStore implements Coordinator {
   /** Sends a request to `isochron replicate serve`. Undefined if that command does not run the server. */
   readonly askHost: RequestHost | undefined;
-  readonly #access: JetStreamAccess;
+  readonly #access: CoordinatorAccess;
   readonly #share: string;
   readonly #world: CoordinatorWorld;
   readonly #lanPeers: LanPeers;
+  /** Peers have their own window, because their links may be slower than this one. */
+  readonly #peerWindow: TransferWindow;
   #connection: NatsConnection | undefined;
   #handlesPromise: Promise<BlobStoreHandles> | undefined;
   #provisioner: Provisioner | undefined;
@@ -100,17 +111,24 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
   /** When a reconnect was last noticed, on the monotonic clock. */
   #reconnectedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(access: JetStreamAccess, share: string, world: CoordinatorWorld, isHosted: boolean) {
-    super(`replication-${share}`);
+  constructor(access: CoordinatorAccess, share: string, world: CoordinatorWorld, isHosted: boolean) {
+    super(`replication-${share}`, new AdaptiveLink(world.clock));
     this.#access = access;
     this.#share = share;
     this.#world = world;
     this.#lanPeers = new LanPeers(world.clock);
+    this.#peerWindow = new TransferWindow(world.clock);
     if (isHosted) this.askHost = async (request) => askHost((await this.getHandles()).connection, request);
   }
 
   get maxPayload(): number | undefined {
-    return this.#connection?.info?.max_payload;
+    return Math.min(this.#connection?.info?.max_payload ?? Number.POSITIVE_INFINITY, this.link.messageBytesMax);
+  }
+
+  async isNearlyFull(): Promise<boolean> {
+    const { manager } = await this.getHandles();
+    const contents = await this.fetchStreamInfo(this.contentStream);
+    return isStorageNearlyFull(await manager.getAccountInfo(), contents, this.#access.serverBytesMax);
   }
 
   async open(): Promise<StreamState> {
@@ -137,7 +155,7 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
     const { manager } = await this.getHandles();
     const sequences = Array.from({ length: to - from + 1 }, (_, i) => from + i);
     const messages = await mapConcurrently(sequences, (seq) =>
-      this.#acrossReloads(() => manager.streams.getMessage(this.stream, { seq })),
+      this.link.receiveUnsized(() => this.#acrossReloads(() => manager.streams.getMessage(this.stream, { seq }))),
     );
     await this.#checkDeleted(sequences.filter((_, i) => messages[i] === null));
     return messages.filter((message) => message !== null).map(toStoredMessage);
@@ -158,9 +176,8 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
 
   async publish(region: string, id: string, data: Uint8Array): Promise<number> {
     const { js } = await this.getHandles();
-    return publishIdempotent(js, `replication.${this.#share}.${region}`, data, id).catch((error) =>
-      this.rethrowExplained(error),
-    );
+    const publish = () => publishIdempotent(js, `replication.${this.#share}.${region}`, data, id);
+    return this.link.send(data.length, publish).catch((error) => this.rethrowExplained(error));
   }
 
   async deleteMessages(sequences: readonly number[]): Promise<void> {
@@ -194,6 +211,7 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
       (await this.getHandles()).connection,
       this.#peerSubject(from),
       hash,
+      this.#peerWindow,
       deltaBase,
       this.#lanPeers,
     );
@@ -372,6 +390,7 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
   async #open(): Promise<BlobStoreHandles> {
     if (this.#connection?.isClosed() !== false) {
       this.#connection = await this.#connect();
+      attachLink(this.#connection, this.link);
       this.#provisioner = new Provisioner(this.#connection, this.#access, this.#world.clock, timeoutMs);
       this.#quorumWatch = this.#watchQuorum(this.#connection);
     }
@@ -399,7 +418,13 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
     const { clock, onQuorumChange: onChange } = this.#access;
     if (clock === undefined) return undefined;
     const manager = jetstreamManager(connection, jetStreamOptions(this.#access, timeoutMs));
-    const quorum = new QuorumWatch({ connection, manager, clock, onChange, tickMs: quorumTickMs });
+    const quorum = new QuorumWatch({
+      connection,
+      manager,
+      clock: pausedWhileCongested(clock, connection, this.link),
+      onChange,
+      tickMs: quorumTickMs,
+    });
     const probeAfterReconnects = async (): Promise<void> => {
       for await (const { type } of connection.status()) if (type === 'reconnect') quorum.reconnected();
     };
@@ -493,7 +518,7 @@ const watchMessagesAndStatus = (
  * @param isHosted whether `isochron replicate serve` runs the server
  */
 export const natsCoordinator = (
-  access: JetStreamAccess,
+  access: CoordinatorAccess,
   share: string,
   world: CoordinatorWorld,
   isHosted = false,

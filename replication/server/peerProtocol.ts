@@ -3,6 +3,7 @@
  * otherwise through NATS request/reply, which stores nothing. A blob is a small file, or one 4 MB piece or the piece
  * list of a large one. Over NATS it is transferred in 128 kB parts. A `region` is the name of a replica.
  */
+
 import { createInbox, errors, type Msg, type NatsConnection } from 'nats';
 import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
 import { inboxPrefixOf } from '../../storage/jetstream/connection.ts';
@@ -10,6 +11,7 @@ import { acquirePieceBuffer, blobBytesMax, partBytes, pieceBytes, releasePieceBu
 import { peerInbox } from '../messages/hosting.ts';
 import type { LanPeers, PeerListener } from './lanTransfer.ts';
 import { hashPart, mapConcurrently, partOffsets } from './natsBlobStore.ts';
+import type { TransferWindow } from './transferWindow.ts';
 
 /** The statuses that a peer reports while it downloads an offered file, with their spellings on the wire. */
 const statusCommands = { pieceReceived: 'works', completed: 'took', ignored: 'ignored', failed: 'left' } as const;
@@ -107,6 +109,7 @@ export const requestFromPeer = async (
   connection: NatsConnection,
   subject: string,
   name: string,
+  window: TransferWindow,
   deltaBase?: Uint8Array,
   lanPeers?: LanPeers,
 ): Promise<Uint8Array | undefined> => {
@@ -135,9 +138,10 @@ export const requestFromPeer = async (
     const partsPerPayload = Math.floor((connection.info?.max_payload ?? Number.POSITIVE_INFINITY) / partBytes);
     if (partsPerPayload === 0 && missingParts.length > 0) return undefined;
     await mapConcurrently(
-      groupIntoRanges(missingParts, Math.min(partsPerReply, partsPerPayload)),
+      groupIntoRanges(missingParts, Math.min(window.isNarrow ? 1 : partsPerReply, partsPerPayload)),
       async ({ from, to }) => {
-        content.set(await request('parts', name, from, to), from * partBytes);
+        const data = await window.run((to - from) * partBytes, () => request('parts', name, from, to));
+        content.set(data, from * partBytes);
       },
     );
     return content;

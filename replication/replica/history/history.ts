@@ -15,6 +15,7 @@ import { repositoryOf } from '../../messages/paths.ts';
 import { isDiskFull } from '../disk.ts';
 import { noLimit, pathRangeOf } from '../pagination.ts';
 import type { DiskRecord, ReplicaRecords } from '../records.ts';
+import { thinningIntervalMs } from './policy.ts';
 import { decodeVersion, Timeline } from './timeline.ts';
 
 export interface OldVersion {
@@ -75,7 +76,6 @@ const withinPathSql = '(path = ? OR (path > ? AND path < ?))';
 const retentionRefreshIntervalMs = 3_600_000;
 /** How long an archived file is assumed to be still open. Most applications close a file within this time. */
 const openFileGraceMs = 60_000;
-const hourMs = 3_600_000;
 
 export class VersionHistory {
   readonly timeline: Timeline;
@@ -287,10 +287,10 @@ export class VersionHistory {
    */
   thinBefore(timeMs: number): readonly { readonly name: string; readonly hash: string }[] {
     // Scanning all versions is slow, so it happens at most once an hour.
-    if (this.#lastThinnedMs > this.nowMs - hourMs) return [];
+    if (this.#lastThinnedMs > this.nowMs - thinningIntervalMs) return [];
     this.#lastThinnedMs = this.nowMs;
     if (!this.#writeNow(() => this.timeline.thinBefore(timeMs))) return [];
-    const condition = `needed < ? AND type <> '' AND ${undatedSql} AND EXISTS (SELECT 1 FROM version AS first WHERE first.path = version.path AND first.type = version.type AND first.until < version.until AND first.until >= version.until / ${hourMs} * ${hourMs})`;
+    const condition = `needed < ? AND type <> '' AND ${undatedSql} AND EXISTS (SELECT 1 FROM version AS first WHERE first.path = version.path AND first.type = version.type AND first.until < version.until AND first.until >= version.until / ${thinningIntervalMs} * ${thinningIntervalMs})`;
     const rows = this.#tables.rows(`SELECT name, hash FROM version WHERE name IS NOT NULL AND ${condition}`, timeMs);
     this.#writeNow(() => this.#tables.change(`DELETE FROM version WHERE name IS NULL AND ${condition}`, timeMs));
     return rows.map(([name, hash]) => ({ name: name as string, hash: hash as string }));

@@ -32,7 +32,7 @@ export const findLocalReaders = ({ disk, replica }: RestoreContext, file: FileMe
 };
 
 /** Whether a version's content must come from another machine. */
-export const isElsewhere = (context: RestoreContext, file: FileMetadata): boolean =>
+const isElsewhere = (context: RestoreContext, file: FileMetadata): boolean =>
   file.kind === 'file' && findLocalReaders(context, file).length === 0;
 
 /** Maximum size of a file that is displayed. */

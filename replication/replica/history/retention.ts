@@ -10,6 +10,7 @@
  * A *late write* is a write to a file after it was archived. It is detected by a changed *stamp* (size and mtime), and
  * the file is then moved back into the folder as a conflict copy.
  */
+
 import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { parentOf } from '../../messages/paths.ts';
 import { forkCopyPath, originalPathOf } from '../../messages/versions.ts';
@@ -19,20 +20,17 @@ import { noLimit, paginate } from '../pagination.ts';
 import type { Replica } from '../replica.ts';
 import { Yielder } from '../yielder.ts';
 import type { OldVersion } from './history.ts';
-
-const dayMs = 86_400_000;
-const retentionMsDefault = 30 * dayMs;
+import { dayMs, retentionMsDefault, thinAfterMs } from './policy.ts';
 
 /** Metadata key for the retention period in ms, if the user has set one. */
 export const retentionKey = 'keepMs';
-export const retentionMsOf = ({ records }: Replica): number =>
-  Number(records.metadata(retentionKey) ?? retentionMsDefault);
+export const customRetentionMsOf = ({ records }: Replica): number | undefined =>
+  records.metadata(retentionKey) as number | undefined;
+export const retentionMsOf = (replica: Replica): number => customRetentionMsOf(replica) ?? retentionMsDefault;
 
 /** Returns the size limit of the archive. There is no limit if the user has set a retention period. */
 export const archiveBytesMax = ({ disk, replica }: Pick<ReplicaContext, 'disk' | 'replica'>): number | undefined =>
-  replica.records.metadata(retentionKey) === undefined
-    ? disk?.archive.bytesMax(replica.history.totals().bytes)
-    : undefined;
+  customRetentionMsOf(replica) === undefined ? disk?.archive.bytesMax(replica.history.totals().bytes) : undefined;
 
 type ReportProblem = (path: string, reason: string) => void;
 
@@ -143,10 +141,10 @@ const expireVersions = async (context: FolderContext, yielder: Yielder): Promise
   const neededHashes = hashesInConflict(replica);
   const yesterdayMs = history.nowMs - dayMs;
   history.extendRetention(neededHashes);
-  const hasCustomRetention = records.metadata(retentionKey) !== undefined;
+  const hasCustomRetention = customRetentionMsOf(replica) !== undefined;
   const expiredVersions = [
     ...history.expireBefore(history.nowMs - retentionMsOf(replica)),
-    ...(hasCustomRetention ? [] : history.thinBefore(yesterdayMs)),
+    ...(hasCustomRetention ? [] : history.thinBefore(history.nowMs - thinAfterMs)),
   ];
   for (const { hash, name } of expiredVersions) {
     await yielder.yieldIfDue();

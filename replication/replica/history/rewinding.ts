@@ -11,9 +11,9 @@ import { paginate } from '../pagination.ts';
 import type { FileRecord } from '../records.ts';
 import type { Replica } from '../replica.ts';
 import { Yielder } from '../yielder.ts';
+import { type PlannedWrite, previewWrites } from './availability.ts';
 import { caughtUpAtKey } from './dating.ts';
 import { GapList, type HistoryGap } from './gaps.ts';
-import { isElsewhere } from './oldContent.ts';
 import { findLaterHistoryStart, type PastState, pastStateOf } from './pastState.ts';
 import type { OperationContext, RestoreContext } from './restoreContext.ts';
 
@@ -40,8 +40,15 @@ export interface RestorePreview {
   readonly same: number;
   /** Files created after the restore point. They are kept unless `removeLater` is set. */
   readonly later: readonly string[];
-  /** Number of files whose content must come from another machine. */
+  /** Number of files whose content must be downloaded from the server. */
   readonly elsewhere: number;
+  /**
+   * Files whose content is neither here nor on the server. This list and the next are not part of `missing` and
+   * `changed`, and are absent if a replica up to version 0.8 has replied.
+   */
+  readonly notFound?: readonly string[];
+  /** Files whose content is not here, if the server could not be asked. */
+  readonly unchecked?: readonly string[];
   /** Git repositories that are left untouched. */
   readonly repositories: readonly string[];
   /** Where the history is incomplete. Absent if a replica up to version 0.7 has replied. */
@@ -235,19 +242,16 @@ export const previewRestore = async (
 ): Promise<RestorePreview> => {
   const yielder = new Yielder(clock, signal);
   const { files, gaps, isPartial, later, repositories } = await buildPointInTimeView(context, request, yielder);
-  const preview = { missing: [] as string[], changed: [] as string[], same: 0, elsewhere: 0 };
+  const writes: PlannedWrite[] = [];
+  let same = 0;
   for (const file of files.filter(({ kind }) => kind !== 'folder')) {
     await yielder.yieldIfDue();
     const target = destinationPathOf(request, file);
-    if (await isAlreadyAt(context, target, file, yielder)) {
-      preview.same++;
-      continue;
-    }
-    (context.disk.stat(target) === undefined ? preview.missing : preview.changed).push(target);
-    if (isElsewhere(context, file)) preview.elsewhere++;
+    if (await isAlreadyAt(context, target, file, yielder)) same++;
+    else writes.push({ file, path: target, isNew: context.disk.stat(target) === undefined });
   }
   const laterPaths = later.filter(({ kind }) => kind !== 'folder').map(({ path }) => path);
-  return { ...preview, later: laterPaths, repositories, gaps, isPartial };
+  return { ...(await previewWrites(context, writes)), same, later: laterPaths, repositories, gaps, isPartial };
 };
 
 /** Whether the disk already has this version at `path`. */

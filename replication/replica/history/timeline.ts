@@ -6,12 +6,14 @@
  * A version was current after `since`, up to and including `until`. `proven` and `gap` hold its `Proof`. `region` and
  * `type` describe its successor. `listed` marks the versions that users see, and `data` is the content of a small file.
  */
+
 import { decodeCbor, encodeCbor } from '../../../bus/codec.ts';
 import type { Row, SqlValue, Tables } from '../../../storage/store.ts';
 import { type ChangeEvent, fromWire, isSameContent, startOf, toWire, type WireChange } from '../../messages/change.ts';
 import { supersedes } from '../../messages/versions.ts';
 import { pathRangeOf } from '../pagination.ts';
 import { type GapCause, type Proof, proofFrom } from './gaps.ts';
+import { thinningIntervalMs } from './policy.ts';
 
 /** Like the `version` table, this one is outside the versioned schema, so that earlier releases can open the file. */
 const tableSql = [
@@ -28,7 +30,6 @@ const tableSql = [
 const dataBytesMax = 67_108_864;
 /** The number of contents that are dropped together, because choosing them reads the whole table. */
 const evictionBatchSize = 2_000;
-const hourMs = 3_600_000;
 
 export interface PastVersion {
   readonly version: ChangeEvent;
@@ -68,20 +69,19 @@ export class Timeline {
   /**
    * Records the effect of a change on the history of its path. Call it inside `tables.write`.
    * @param currentVersions the path's versions before the change, winner first
-   * @param diskHash the content on disk, which is not copied because the archive will receive it
    */
-  record(change: ChangeEvent, currentVersions: readonly ChangeEvent[], diskHash: string | undefined): void {
+  record(change: ChangeEvent, currentVersions: readonly ChangeEvent[]): void {
     const isRepublished = (version: ChangeEvent): boolean =>
       startOf(version) === startOf(change) && isSameContent(version.file, change.file);
     if (currentVersions.some(isRepublished)) return;
     const successor = currentVersions.find((version) => supersedes(version, change));
     const replaced = currentVersions.filter((version) => supersedes(change, version));
-    if (successor === undefined) this.#add(replaced, change, diskHash);
-    else if (startOf(change) < startOf(successor)) this.#add([change], successor, diskHash);
+    if (successor === undefined) this.#add(replaced, change);
+    else if (startOf(change) < startOf(successor)) this.#add([change], successor);
     this.#shortenPredecessors(change, replaced.map(startOf));
   }
 
-  #add(replaced: readonly ChangeEvent[], successor: ChangeEvent, diskHash: string | undefined): void {
+  #add(replaced: readonly ChangeEvent[], successor: ChangeEvent): void {
     if (replaced.length === 0) return;
     const starts = replaced.map(startOf);
     const proof = proofFrom(successor, (sinceMs) => starts.includes(sinceMs) || this.has(successor.file.path, sinceMs));
@@ -89,7 +89,8 @@ export class Timeline {
       const { data, ...file } = version.file;
       const isDuplicate = [successor, ...replaced.slice(0, rank)].some((other) => isSameContent(other.file, file));
       const isListed = file.kind === 'file' && !isDuplicate;
-      const keptData = isListed && file.hash !== diskHash ? data : undefined;
+      // Even the content on disk is copied, because the user may overwrite it before the archive receives it.
+      const keptData = isListed ? data : undefined;
       if (keptData !== undefined) this.#reserve(keptData.length);
       this.ensureTable().change(
         'INSERT OR IGNORE INTO timeline VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)',
@@ -125,14 +126,18 @@ export class Timeline {
     if (startOf(correctedChange) < startOf(change)) this.#shortenPredecessors(correctedChange, []);
   }
 
-  /** Makes space for content. The shortest-lived versions go first, so that one busy file cannot displace the rest. */
+  /**
+   * Makes space for content. Archived content goes first, and then the shortest-lived versions, so that one busy file
+   * cannot displace the rest.
+   */
   #reserve(bytes: number): void {
     const tables = this.ensureTable();
     this.#dataBytes ??= Number(tables.row('SELECT sum(length(data)) FROM timeline')?.[0] ?? 0);
     this.#dataBytes += bytes;
     if (this.#dataBytes <= dataBytesMax) return;
-    const shortestLived = 'SELECT rowid FROM timeline WHERE data IS NOT NULL ORDER BY until - since LIMIT ?';
-    tables.change(`UPDATE timeline SET data = NULL WHERE rowid IN (${shortestLived})`, evictionBatchSize);
+    const isArchived = 'EXISTS (SELECT 1 FROM version WHERE version.hash = timeline.hash AND name IS NOT NULL)';
+    const expendable = `SELECT rowid FROM timeline WHERE data IS NOT NULL ORDER BY ${isArchived} DESC, until - since LIMIT ?`;
+    tables.change(`UPDATE timeline SET data = NULL WHERE rowid IN (${expendable})`, evictionBatchSize);
     this.#dataBytes = undefined;
   }
 
@@ -144,7 +149,7 @@ export class Timeline {
 
   /** Keeps the state at the start of each hour before `timeMs`, and the last content of a deleted file. */
   thinBefore(timeMs: number): void {
-    const firstPerHour = `SELECT rowid AS id, min(until) FROM timeline GROUP BY path, type, listed, until / ${hourMs}`;
+    const firstPerHour = `SELECT rowid AS id, min(until) FROM timeline GROUP BY path, type, listed, until / ${thinningIntervalMs}`;
     const sql = `DELETE FROM timeline WHERE until < ? AND rowid NOT IN (SELECT id FROM (${firstPerHour}))`;
     if (this.ensureTable().change(sql, timeMs) > 0) this.#dataBytes = undefined;
   }

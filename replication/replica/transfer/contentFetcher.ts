@@ -5,42 +5,17 @@
  * A *blob* is content stored under its hash. A large file consists of 4 MB *pieces*, and its own hash names the list of
  * their hashes. A *streamed* file is one that a peer serves while it is still hashing it.
  */
-import type { Clock } from '../../../timing/clock.ts';
+
 import type { FileMetadata } from '../../messages/change.ts';
 import { decodePieceList, hashOf, pieceBytes, releasePieceBuffer } from '../../messages/content.ts';
 import { ReplicationError } from '../../messages/errors.ts';
 import { isOnline } from '../../messages/regionState.ts';
-import type { Concurrency, FolderContext, IncomingFile, ReplicaContext } from '../context.ts';
+import { type BlobTransfer, TransferPausedError } from '../../server/partialTransfers.ts';
+import type { FolderContext, IncomingFile } from '../context.ts';
 import { copyToStaging, type ReadPart, readAndHash, tryRead } from '../disk.ts';
 import { Yielder } from '../yielder.ts';
+import { type PiecePosition, runTransfer, type TransferWorld, trackProgress } from './progress.ts';
 import { streamingTempName } from './streamingUpload.ts';
-
-const concurrencyMax = 6;
-/** If a piece transfer takes longer than this, concurrency drops to one to avoid timeouts on a slow link. */
-const slowTransferMs = 2_000;
-
-/**
- * Runs one transfer and adapts the concurrency. It grows by one after each fast full piece, and resets to one after a
- * slow or failed transfer.
- */
-export const runTransfer = async <T>(
-  { concurrency }: ReplicaContext,
-  clock: Clock,
-  direction: keyof Concurrency,
-  work: () => Promise<T>,
-  isFullPiece: (result: T) => boolean,
-): Promise<T> => {
-  const startMs = clock.elapsed();
-  let nextConcurrency = 1;
-  try {
-    const result = await work();
-    if (clock.elapsed() - startMs < slowTransferMs)
-      nextConcurrency = Math.min(concurrencyMax, concurrency[direction] + (isFullPiece(result) ? 1 : 0));
-    return result;
-  } finally {
-    concurrency[direction] = nextConcurrency;
-  }
-};
 
 interface MapInOrderOptions<T> {
   /** Returns the current concurrency limit, which may change during the run. */
@@ -54,7 +29,10 @@ interface MapInOrderOptions<T> {
   readonly onResult: (result: T, index: number) => Promise<void> | void;
 }
 
-/** Processes pieces concurrently and delivers the results in order. The first piece is always started. */
+/**
+ * Processes pieces concurrently and delivers the results in order. The first piece is always started, and a
+ * paused piece ends the run.
+ */
 export const mapInOrder = async <T>({
   concurrency,
   startIndex,
@@ -83,6 +61,8 @@ export const mapInOrder = async <T>({
       await onResult(await oldestResult, index);
       pendingResults.shift();
     }
+  } catch (error) {
+    if (!(error instanceof TransferPausedError)) throw error;
   } finally {
     await Promise.allSettled(pendingResults);
   }
@@ -90,21 +70,22 @@ export const mapInOrder = async <T>({
 
 /** Fetches the content for one batch of files. */
 export class ContentFetcher {
-  readonly #clock: Clock;
+  readonly #world: TransferWorld;
   readonly #context: FolderContext;
   readonly #yielder: Yielder;
   readonly #isOutOfTime: () => boolean;
   /** Downloads in flight, by hash, because several files may have the same content. */
   readonly #downloads = new Map<string, Promise<Uint8Array>>();
+  readonly #archiveLookups = new Set<string>();
   #smallFileCount = 0;
 
   /**
    * @param isOutOfTime returns true when the time slice has ended and the remaining work must wait for the next round
    */
-  constructor(clock: Clock, context: FolderContext, isOutOfTime: () => boolean, signal: AbortSignal) {
-    this.#clock = clock;
+  constructor(world: TransferWorld, context: FolderContext, isOutOfTime: () => boolean, signal: AbortSignal) {
+    this.#world = world;
     this.#context = context;
-    this.#yielder = new Yielder(clock, signal);
+    this.#yielder = new Yielder(world.clock, signal);
     this.#isOutOfTime = isOutOfTime;
   }
 
@@ -117,8 +98,11 @@ export class ContentFetcher {
       if (name === undefined) return undefined;
       this.#context.downloads.stagedPieces.delete(file.hash);
       this.#context.downloads.missingBlobs.delete(file.hash);
+      this.#context.transfers.delete(file.path);
       return name;
     } catch (error) {
+      if (error instanceof TransferPausedError) return undefined;
+      if (error instanceof ReplicationError) this.#context.transfers.delete(file.path);
       if (error instanceof ReplicationError && error.code === 'CONTENT_MISSING')
         this.#context.downloads.missingBlobs.set(file.hash, file.size);
       throw error;
@@ -131,13 +115,20 @@ export class ContentFetcher {
     const isLarge = size > pieceBytes;
     const name = isLarge ? hash : `small-${this.#smallFileCount++}`;
     if (data === undefined) {
-      if ((await this.#isArchiveIntact(hash, size)) && disk.stageFromArchive(hash, size)) return hash;
+      if (await this.#takeFromArchive(file)) return hash;
       if (await this.#copyDuplicate(file, name)) return name;
       if (isLarge) return (await this.#stagePieces(file)) ? name : undefined;
     }
     await disk.stage(name, 0, data ?? (await this.#loadOnce(file)));
     if (size === pieceBytes) await disk.flushStaged(name);
     return name;
+  }
+
+  /** Archived content is staged under its hash, so only one file of a batch can take it. */
+  async #takeFromArchive({ hash, size }: FileMetadata): Promise<boolean> {
+    if (this.#archiveLookups.has(hash)) return false;
+    this.#archiveLookups.add(hash);
+    return (await this.#isArchiveIntact(hash, size)) && this.#context.disk.stageFromArchive(hash, size);
   }
 
   /** Whether the archived version is intact. An application that had it open may have kept writing to it. */
@@ -161,18 +152,19 @@ export class ContentFetcher {
   }
 
   /** Downloads a file that fits in one piece. Files with the same content share one download. */
-  #loadOnce({ hash, path, size }: FileMetadata): Promise<Uint8Array> {
+  #loadOnce(file: FileMetadata): Promise<Uint8Array> {
+    const { hash, size } = file;
     this.#context.disk.checkFreeSpace(size);
-    const download = this.#downloads.get(hash) ?? this.#fetchPiece(hash, path, 0);
+    const download = this.#downloads.get(hash) ?? this.#fetchPiece(hash, { file, offset: 0 });
     this.#downloads.set(hash, download);
     return download;
   }
 
   /** Downloads a large file. Returns false if the time slice ended before it was complete. */
   async #stagePieces(file: FileMetadata): Promise<boolean> {
-    const { hash, path } = file;
+    const { hash } = file;
     const { disk, downloads } = this.#context;
-    const hashes = [...decodePieceList(await this.#loadVerified(hash, path))];
+    const hashes = [...decodePieceList(await this.#loadVerified(hash, { file }))];
     const peerOffer = [...downloads.incoming.values()].find(
       (transfer) => transfer.sourcePeer !== undefined && transfer.file.hash === hash,
     );
@@ -183,7 +175,7 @@ export class ContentFetcher {
 
   /** Downloads pieces until the time slice ends. Returns the number of pieces staged so far. */
   async downloadPieces(incomingFile: IncomingFile, isReplaced = () => false): Promise<number> {
-    const { concurrency, coordinator, disk, downloads, onProgress, replica } = this.#context;
+    const { concurrency, coordinator, disk, downloads, replica } = this.#context;
     const { file, sourcePeer, hashes, isStreaming } = incomingFile;
     const { hash, path, size } = file;
     const stagedHashes = isStreaming
@@ -199,8 +191,8 @@ export class ContentFetcher {
         disk.checkFreeSpace(pieceBytes);
         const pieceId = hashes[index] ?? '';
         const piece = await (isStreaming
-          ? this.#fetchStreamedPiece(pieceId, incomingFile)
-          : this.#fetchPiece(pieceId, path, index * pieceBytes, sourcePeer));
+          ? this.#fetchStreamedPiece(pieceId, index * pieceBytes, incomingFile)
+          : this.#fetchPiece(pieceId, { file, offset: index * pieceBytes }, sourcePeer));
         // A streamed piece is requested before its hash is known. Any other piece's ID is its hash.
         return { piece, pieceHash: isStreaming ? hashOf(piece) : pieceId };
       },
@@ -211,23 +203,32 @@ export class ContentFetcher {
         stagedHashes.push(pieceHash);
         if (sourcePeer !== undefined && !isStreaming)
           await coordinator.reportToPeer?.(sourcePeer, replica.region, hash, 'pieceReceived');
-        onProgress?.({ doing: 'receiving', path, bytes: Math.min(size, (index + 1) * pieceBytes), of: size });
+        trackProgress(this.#context, {
+          doing: 'receiving',
+          path,
+          bytes: Math.min(size, (index + 1) * pieceBytes),
+          of: size,
+        });
       },
     });
     return stagedHashes.length;
   }
 
-  async #fetchStreamedPiece(name: string, { file: { path }, sourcePeer = '' }: IncomingFile): Promise<Uint8Array> {
+  async #fetchStreamedPiece(
+    name: string,
+    offset: number,
+    { file, sourcePeer = '' }: IncomingFile,
+  ): Promise<Uint8Array> {
     const fetchFromPeer = async () => this.#context.coordinator.fetchFromPeer?.(sourcePeer, name);
     const piece = await runTransfer(
+      this.#world,
       this.#context,
-      this.#clock,
-      'receiving',
+      { direction: 'receiving', file, offset },
       fetchFromPeer,
       (result) => result?.length === pieceBytes,
     );
     if (piece === undefined)
-      throw new ReplicationError('CONTENT_MISSING', `${path}: ${sourcePeer} stopped sending the file`);
+      throw new ReplicationError('CONTENT_MISSING', `${file.path}: ${sourcePeer} stopped sending the file`);
     return piece;
   }
 
@@ -280,13 +281,16 @@ export class ContentFetcher {
   }
 
   /** Fetches a piece as a delta against the old version at `path`, which usually has most of the data. */
-  async #fetchPiece(hash: string, path: string, offset: number, sourcePeer?: string): Promise<Uint8Array> {
+  async #fetchPiece(hash: string, position: Required<PiecePosition>, sourcePeer?: string): Promise<Uint8Array> {
+    const { offset } = position;
+    const { path } = position.file;
     const { disk } = this.#context;
     // Read only regular files, because opening a pipe would block until it has a writer.
     const oldPiece = disk.stat(path)?.kind === 'file' ? tryRead(() => disk.read(path, offset, pieceBytes)) : undefined;
-    if (oldPiece === undefined || oldPiece.length === 0) return this.#loadVerified(hash, path, undefined, sourcePeer);
+    if (oldPiece === undefined || oldPiece.length === 0)
+      return this.#loadVerified(hash, position, undefined, sourcePeer);
     if (hashOf(oldPiece) === hash) return oldPiece;
-    const piece = await this.#loadVerified(hash, path, oldPiece, sourcePeer);
+    const piece = await this.#loadVerified(hash, position, oldPiece, sourcePeer);
     releasePieceBuffer(oldPiece);
     return piece;
   }
@@ -295,18 +299,30 @@ export class ContentFetcher {
    * Loads a blob from `sourcePeer`, the server or a read-only replica, in that order, and checks its hash. If a delta
    * yields the wrong content, the blob is loaded again in full.
    */
-  async #loadVerified(hash: string, path: string, deltaBase?: Uint8Array, sourcePeer?: string): Promise<Uint8Array> {
+  async #loadVerified(
+    hash: string,
+    position: PiecePosition,
+    deltaBase?: Uint8Array,
+    sourcePeer?: string,
+  ): Promise<Uint8Array> {
+    const { path } = position.file;
     const isFullPiece = (result: Uint8Array | undefined) => result?.length === pieceBytes && deltaBase === undefined;
     const { coordinator } = this.#context;
-    const load = async () =>
+    const load = async (transfer: BlobTransfer) =>
       (sourcePeer === undefined ? undefined : await coordinator.fetchFromPeer?.(sourcePeer, hash, deltaBase)) ??
-      (await coordinator.loadBlob(hash, deltaBase)) ??
+      (await coordinator.loadBlob(hash, deltaBase, transfer)) ??
       this.#fetchFromReadOnlyReplicas(hash, deltaBase);
-    const piece = await runTransfer(this.#context, this.#clock, 'receiving', load, isFullPiece);
+    const piece = await runTransfer(
+      this.#world,
+      this.#context,
+      { ...position, direction: 'receiving' },
+      load,
+      isFullPiece,
+    );
     if (piece === undefined)
       throw new ReplicationError('CONTENT_MISSING', `${path}: the server does not have its content yet`);
     if (hashOf(piece) === hash) return piece;
-    if (deltaBase !== undefined) return this.#loadVerified(hash, path, undefined, sourcePeer);
+    if (deltaBase !== undefined) return this.#loadVerified(hash, position, undefined, sourcePeer);
     throw new ReplicationError('HASH_MISMATCH', `${path}: the content on the server is damaged`);
   }
 
@@ -318,7 +334,7 @@ export class ContentFetcher {
     const { coordinator, host, peers } = this.#context;
     for (const { may: accessLevel, region } of host?.people ?? []) {
       const state = peers.get(region);
-      if (accessLevel !== 'read' || state === undefined || !isOnline(state, this.#clock.now())) continue;
+      if (accessLevel !== 'read' || state === undefined || !isOnline(state, this.#world.clock.now())) continue;
       const piece = await coordinator.fetchFromPeer?.(region, hash, deltaBase);
       // Keep trying other replicas if this one sends wrong data.
       if (piece !== undefined && hashOf(piece) === hash) return piece;

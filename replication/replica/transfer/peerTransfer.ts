@@ -3,6 +3,7 @@
  * replica and reports when it has them all. The server gets the piece list first and the pieces afterwards
  * (uploading.ts). If a replica is offline or cannot accept the file, it goes through the server like any other.
  */
+
 import { encodeCbor } from '../../../bus/codec.ts';
 import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { pollUntil } from '../../../timing/waiting.ts';
@@ -15,6 +16,7 @@ import { tryRead } from '../disk.ts';
 import { Yielder } from '../yielder.ts';
 import { inactiveAfterMsDefault } from './garbageCollection.ts';
 import { addPendingUploads } from './pendingUploads.ts';
+import { trackProgress } from './progress.ts';
 
 /**
  * Minimum size for a peer-to-peer transfer. Smaller files are just as fast through the server, and the sender does not
@@ -195,7 +197,7 @@ const readServedBlob = (context: FolderContext, name: string): Uint8Array | unde
 export const createPeerSource = ({ clock }: ActorWorld, context: ReplicaContext): PeerSource => ({
   readBlob: (name) => {
     if (!hasDisk(context)) return undefined;
-    const { disk, onProgress, replica, sending } = context;
+    const { disk, replica, sending } = context;
     const { streamingTransfer, peerTransfer } = sending;
     const transfer = [peerTransfer, streamingTransfer].find((candidate) => candidate?.offsets.has(name));
     const offset = transfer?.offsets.get(name);
@@ -208,7 +210,7 @@ export const createPeerSource = ({ clock }: ActorWorld, context: ReplicaContext)
     transfer.lastActiveMs = clock.elapsed();
     context.backgroundUploads.lastServedMs = transfer.lastActiveMs;
     const length = Math.min(pieceBytes, size - offset);
-    onProgress?.({ doing: 'sending', path, bytes: offset + length, of: size });
+    trackProgress(context, { doing: 'sending', path, bytes: offset + length, of: size });
     return tryRead(() => disk.read(sourcePath, offset, length));
   },
   onStatus: (region, hash, status) => {

@@ -20,9 +20,12 @@ import { clockConfirmedKey } from '../history/retention.ts';
 import { clockSkewMaxMs, type ReceivedChanges, type Replica, type StreamPosition } from '../replica.ts';
 import { checkHostDisk, exchangeState, refreshHostState } from '../stateExchange.ts';
 import { isReadOnlyReplica } from '../status.ts';
+import { setPlan } from './collectionPlan.ts';
 
 /** Number of messages fetched per round. Each can be up to 1 MB. */
 const messagesPerRound = 32;
+/** After a read that takes longer than this, fewer messages are read at once. */
+const slowReadMs = 10_000;
 
 /** Returns the key of the entry that holds a replica's public key. */
 export const replicaEntryKey = (region: string): string => registrationPrefix + region;
@@ -148,6 +151,23 @@ const checkClock = async ({ clock }: ActorWorld, context: ReplicaContext): Promi
 
 // ── Fetching
 
+/** Reads as many messages as the link can carry, because a failure loses the whole batch. `to` is the batch's end. */
+export const readMessageBatch = async (
+  { clock }: ActorWorld,
+  { coordinator, link }: ReplicaContext,
+  from: number,
+  lastSequence: number,
+): Promise<{ readonly messages: readonly StoredMessage[]; readonly to: number }> => {
+  const count = link.readCount ?? messagesPerRound;
+  const to = Math.min(lastSequence, from + count - 1);
+  if (from > to) return { messages: [], to };
+  const startMs = clock.elapsed();
+  link.readCount = 1;
+  const messages = await coordinator.read(from, to);
+  if (clock.elapsed() - startMs < slowReadMs) link.readCount = Math.min(messagesPerRound, 2 * count);
+  return { messages, to };
+};
+
 /** Fetches the next batch of unread messages. */
 export const fetchMessages = async (world: ActorWorld, context: ReplicaContext): Promise<StepResult> => {
   const { coordinator } = context;
@@ -155,8 +175,12 @@ export const fetchMessages = async (world: ActorWorld, context: ReplicaContext):
   const state = await coordinator.state();
   const position = await resolveStartPosition(world, context, state);
   const firstSequence = Math.max(position.sequence + 1, state.first);
-  const lastSequence = Math.min(state.last, firstSequence + messagesPerRound - 1);
-  const storedMessages = firstSequence > lastSequence ? [] : await coordinator.read(firstSequence, lastSequence);
+  const { messages: storedMessages, to: lastSequence } = await readMessageBatch(
+    world,
+    context,
+    firstSequence,
+    state.last,
+  );
   const messages: ReceivedChanges[] = [];
   for (const message of storedMessages) {
     const { isFromFormerMember, region, sequence } = message;
@@ -168,7 +192,11 @@ export const fetchMessages = async (world: ActorWorld, context: ReplicaContext):
   context.link.unmergedBatch = {
     messages,
     ...(lastSequence === state.last && { completeAtMs: startMs }),
-    position: { stream: state.id, sequence: Math.max(position.sequence, lastSequence) },
+    position: {
+      stream: state.id,
+      sequence: Math.max(position.sequence, lastSequence),
+      ...(lastSequence < state.last && { hasBacklog: true }),
+    },
   };
   // Record whether unread messages remain for the next round. The timestamp is used to report the replication lag.
   context.link.backlogSinceMs =
@@ -189,11 +217,13 @@ export const fetchMessages = async (world: ActorWorld, context: ReplicaContext):
  */
 const resolveStartPosition = async (
   { log }: ActorWorld,
-  { onDataLost, replica, share }: ReplicaContext,
+  context: ReplicaContext,
   state: StreamState,
 ): Promise<StreamPosition> => {
+  const { onDataLost, replica, share } = context;
   const { position } = replica;
   if (position !== undefined && position.stream === state.id && position.sequence <= state.last) return position;
+  await setPlan(context, undefined);
   if (position !== undefined) await replica.requeueOwnVersions();
   // An empty ID means that the stream does not exist. Report the server's data loss only once the stream is recreated.
   if (position !== undefined && state.id !== '') {
@@ -267,6 +297,7 @@ export const mergeFetchedChanges = async (
   const hasAdvanced =
     batch.messages.length > 0 ||
     replica.position?.sequence !== batch.position.sequence ||
+    replica.position.hasBacklog !== batch.position.hasBacklog ||
     replica.position.stream !== batch.position.stream;
   const outcome = hasAdvanced ? await replica.receive(batch.messages, batch.position) : { changes: [], refused: 0 };
   await recordCatchUp(replica, batch.completeAtMs);

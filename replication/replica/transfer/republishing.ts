@@ -9,7 +9,7 @@
 import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import type { ReplicaContext } from '../context.ts';
 import { serverDataLostAtKey } from '../replica.ts';
-import { fetchLiveVersions } from './garbageCollection.ts';
+import { fetchServerHistory } from './serverHistory.ts';
 
 /**
  * Delay before republishing other replicas' changes, which lets their authors resend them first. The active replica
@@ -53,12 +53,12 @@ export const republish = async (world: ActorWorld, context: ReplicaContext, sign
     clock.after(remainingMs, requestSyncRound);
     return;
   }
-  const liveVersions = await fetchLiveVersions(world, context, signal);
+  const serverHistory = await fetchServerHistory(world, context, signal);
   const recipients = (await context.coordinator.keyRecipients?.()) ?? [];
   const members = recipients.length === 0 ? undefined : await context.coordinator.members?.();
   const formerMembers = new Set<string>();
   await replica.queueForRepublishing((version) => {
-    if (liveVersions.hasVersionOrSuccessor(version)) return false;
+    if (serverHistory.hasVersionOrSuccessor(version)) return false;
     if (members?.has(version.region) === false && !recipients.includes(version.region))
       formerMembers.add(version.region);
     return true;

@@ -11,6 +11,7 @@
  *
  * Trade-off: a deletion may wait for an unrelated video that was copied 30 seconds earlier.
  */
+
 import { encodeCborArray } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
@@ -27,16 +28,18 @@ import {
   releasePieceBuffer,
   takeBatch,
 } from '../../messages/content.ts';
-import { ReplicationError } from '../../messages/errors.ts';
+import { isServerFull } from '../../messages/errors.ts';
 import type { StepResult } from '../../statecharts/replication.ts';
 import { hasDisk, type ReplicaContext } from '../context.ts';
 import { tryRead } from '../disk.ts';
 import { type QueuedChange, retryMaxMs } from '../outgoingQueue.ts';
 import { clockSkewMaxMs } from '../replica.ts';
 import { Yielder } from '../yielder.ts';
-import { mapInOrder, runTransfer } from './contentFetcher.ts';
-import { isGarbageCollectionPending } from './garbageCollection.ts';
-import { createPieceReader, peerTransferBytesMin, sendToPeers } from './peerTransfer.ts';
+import { mapInOrder } from './contentFetcher.ts';
+import { withServerSpace } from './eviction.ts';
+import { createPieceReader, sendToPeers } from './peerTransfer.ts';
+import { createPieceUploader } from './pieceUpload.ts';
+import { trackProgress } from './progress.ts';
 import { checkClockJump } from './receiving.ts';
 import { announcePiece } from './streamingDownload.ts';
 
@@ -147,9 +150,6 @@ export const uploadMissing = async (
 export const blobsMissingOnPeers = ({ peers }: ReplicaContext): ReadonlyMap<string, number> =>
   new Map([...peers.values()].flatMap(({ lacks: missingBlobs = {} }) => Object.entries(missingBlobs)));
 
-export const isServerFull = (error: unknown): boolean =>
-  error instanceof ReplicationError && error.code === 'STORE_FULL';
-
 /** Rolls back incomplete uploads by deleting their pieces from the server, except pieces that have been reused. */
 export const rollBackUploads = async (context: ReplicaContext): Promise<void> => {
   const { coordinator, sending } = context;
@@ -159,6 +159,7 @@ export const rollBackUploads = async (context: ReplicaContext): Promise<void> =>
   context.sending.peerTransfer = undefined;
   unfinishedPieces.clear();
   uploads.clear();
+  await coordinator.abandonUploads();
   for (const [pieceHash, revision] of pieces) await coordinator.removeBlob(pieceHash, revision);
 };
 
@@ -262,12 +263,16 @@ const postpone = async (
 };
 
 /** Whether the server has every piece of this content. Touching them also protects them from garbage collection. */
-const isStoredOnServer = async ({ coordinator }: ReplicaContext, hash: string, size: number): Promise<boolean> => {
+const isStoredOnServer = async (context: ReplicaContext, hash: string, size: number): Promise<boolean> => {
+  const { coordinator } = context;
   if (!(await coordinator.touchBlob(hash))) return false;
   if (size <= pieceBytes) return true;
   const pieceList = await coordinator.loadBlob(hash);
-  if (pieceList === undefined) return false;
-  const pieces = decodePieceList(pieceList);
+  return pieceList !== undefined && touchPieces(context, decodePieceList(pieceList));
+};
+
+/** Returns false if a piece is missing. */
+const touchPieces = async ({ coordinator }: ReplicaContext, pieces: readonly string[]): Promise<boolean> => {
   for (let index = 0; index < pieces.length; index += lookupConcurrency) {
     const arePresent = await Promise.all(
       pieces.slice(index, index + lookupConcurrency).map((piece) => coordinator.touchBlob(piece)),
@@ -305,28 +310,12 @@ export const fetchPieceList = async (
   return pieceList === undefined ? undefined : decodePieceList(pieceList);
 };
 
-/** Uploads one piece. `deltaBase` names a stored piece whose identical parts are reused. */
-export const storePiece = async (
-  { clock }: ActorWorld,
-  context: ReplicaContext,
-  pieceHash: string,
-  piece: Uint8Array,
-  deltaBase: string | undefined,
-): Promise<void> => {
-  const { coordinator, sending } = context;
-  const isFullPiece = piece.length === pieceBytes && deltaBase === undefined;
-  const store = () => coordinator.storeBlob(pieceHash, piece, deltaBase);
-  await runTransfer(context, clock, 'sending', store, () => isFullPiece);
-  const revision = await coordinator.blobRevision(pieceHash);
-  if (revision !== undefined) sending.unfinishedPieces.set(pieceHash, revision);
-};
-
 /** Like `uploadContent`, but rolls back all incomplete uploads if the server is full. */
 const uploadOrRollBack = async (
-  ...[world, context, ...args]: Parameters<typeof uploadContent>
+  ...[world, context, file, deadlineMs, signal]: Parameters<typeof uploadContent>
 ): ReturnType<typeof uploadContent> => {
   try {
-    return await uploadContent(world, context, ...args);
+    return await withServerSpace(world, context, signal, () => uploadContent(world, context, file, deadlineMs, signal));
   } catch (error) {
     if (isServerFull(error)) await rollBackUploads(context);
     throw error;
@@ -345,7 +334,7 @@ const uploadContent = async (
   deadlineMs: number,
   signal: AbortSignal,
 ): Promise<'stored' | 'changed' | 'inProgress'> => {
-  const { concurrency, coordinator, onProgress, replica, sending } = context;
+  const { concurrency, coordinator, replica, sending } = context;
   const { peerTransfer, unfinishedPieces, uploads } = sending;
   const { hash, path, size } = file;
   const hashes = uploads.get(hash) ?? [];
@@ -360,8 +349,8 @@ const uploadContent = async (
   if (peerOutcome !== 'refused') return peerOutcome === 'delivered' ? 'stored' : 'inProgress';
   const oldPieces =
     deltaBase?.previousContent === undefined ? [] : ((await fetchPieceList(context, deltaBase.previousContent)) ?? []);
-  // The old version's pieces are assumed to be on the server, unless a pending garbage collection may delete them.
-  const storedPieces = new Set(isGarbageCollectionPending(context) ? [] : oldPieces);
+  const storedPieces = new Set(oldPieces);
+  const storePiece = createPieceUploader(world, context, file, oldPieces, signal);
   const yielder = new Yielder(world.clock, signal);
   const pieceCount = Math.ceil(size / pieceBytes);
   uploads.set(hash, hashes);
@@ -373,20 +362,13 @@ const uploadContent = async (
     shouldStop: () => isChanged || world.clock.elapsed() >= deadlineMs,
     work: async (index) => {
       const scannedHash = deltaBase?.hashes[index] ?? '';
-      // Skip an unchanged piece. For a large file, ask the server first, because the old version may have been
-      // transferred only peer to peer.
-      if (storedPieces.has(scannedHash) && (size < peerTransferBytesMin || (await coordinator.touchBlob(scannedHash))))
-        return scannedHash;
+      // An unchanged piece need not be read, unless it was evicted or only transferred peer to peer.
+      if (storedPieces.has(scannedHash) && (await coordinator.touchBlob(scannedHash))) return scannedHash;
       await yielder.yieldIfDue();
       const piece = tryRead(() => read(index * pieceBytes));
       const pieceHash = piece === undefined ? '' : hashOf(piece);
       if (piece === undefined || (pieceCount === 1 && pieceHash !== hash)) isChanged = true;
-      else if (pieceCount === 1) {
-        const isFullPiece = piece.length === pieceBytes && oldPieces[index] === undefined;
-        const store = () => coordinator.storeBlob(pieceHash, piece, oldPieces[index]);
-        await runTransfer(context, world.clock, 'sending', store, () => isFullPiece);
-      } else if (!(await coordinator.touchBlob(pieceHash)))
-        await storePiece(world, context, pieceHash, piece, oldPieces[index]);
+      else if (pieceCount === 1 || !(await coordinator.touchBlob(pieceHash))) await storePiece(index, pieceHash, piece);
       if (piece !== undefined) releasePieceBuffer(piece);
       return pieceHash;
     },
@@ -394,12 +376,18 @@ const uploadContent = async (
       if (isChanged) return;
       hashes.push(pieceHash);
       if (pieceCount > 1) await announcePiece(world, context, file, hashes);
-      onProgress?.({ doing: 'sending', path, bytes: Math.min(size, (index + 1) * pieceBytes), of: size });
+      trackProgress(context, { doing: 'sending', path, bytes: Math.min(size, (index + 1) * pieceBytes), of: size });
     },
   });
   if (isChanged) return 'changed';
   if (hashes.length < pieceCount) return 'inProgress';
   if (contentHash(hashes) !== hash) return 'changed';
+  // A piece that was already on the server may have been evicted with an old version during the upload.
+  const reusedPieces = pieceCount > 1 ? hashes.filter((pieceHash) => !unfinishedPieces.has(pieceHash)) : [];
+  if (!(await touchPieces(context, reusedPieces))) {
+    uploads.delete(hash);
+    return 'inProgress';
+  }
   if (pieceCount > 1) await coordinator.storeBlob(hash, encodePieceList(hashes));
   for (const pieceHash of hashes) unfinishedPieces.delete(pieceHash);
   return 'stored';

@@ -129,7 +129,7 @@ export const prefetch = async (
   if (![...context.downloads.incoming.values()].some(hasNewPieces)) return false;
   context.downloads.hasNewChanges = false;
   const shouldStop = (): boolean => context.downloads.hasNewChanges || clock.elapsed() >= deadlineMs;
-  const fetcher = new ContentFetcher(clock, context, shouldStop, signal);
+  const fetcher = new ContentFetcher(world, context, shouldStop, signal);
   for (let lastProgressMs = clock.elapsed(); !shouldStop() && clock.elapsed() < lastProgressMs + idleTimeoutMs; ) {
     for (const [region, transfer] of context.downloads.incoming)
       if (await prefetchFile(world, context, fetcher, region, transfer)) lastProgressMs = clock.elapsed();

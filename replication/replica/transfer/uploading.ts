@@ -6,11 +6,13 @@
  * Concurrent uploads waste bandwidth but are harmless. These uploads have the lowest priority: they wait for
  * peer-to-peer transfers and yield to new changes.
  */
+
 import { errorText } from '../../../protocol/errors.ts';
 import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { backoffMs } from '../../../timing/backoff.ts';
 import { Timeout } from '../../../timing/timeout.ts';
 import { encodePieceList, hashOf, pieceBytes, releasePieceBuffer } from '../../messages/content.ts';
+import { isServerFull } from '../../messages/errors.ts';
 import { isOnline } from '../../messages/regionState.ts';
 import type { FolderContext, Upload } from '../context.ts';
 import { tryRead } from '../disk.ts';
@@ -20,6 +22,7 @@ import type { FileRecord } from '../records.ts';
 import { isReadOnlyReplica } from '../status.ts';
 import { Yielder } from '../yielder.ts';
 import { mapInOrder } from './contentFetcher.ts';
+import { withServerSpace } from './eviction.ts';
 import { computePieceHashes, peerTransferBytesMin } from './peerTransfer.ts';
 import {
   addPendingUploads,
@@ -28,7 +31,9 @@ import {
   type PendingUpload,
   removePendingUploads,
 } from './pendingUploads.ts';
-import { fetchPieceList, isServerFull, rollBackUploads, storePiece } from './sending.ts';
+import { createPieceUploader } from './pieceUpload.ts';
+import { trackProgress } from './progress.ts';
+import { fetchPieceList, rollBackUploads } from './sending.ts';
 
 /** Delay after a peer-to-peer transfer, so that the recipients can finish writing the file, in ms. */
 const uploadDelayMs = 3_000;
@@ -252,16 +257,18 @@ const uploadPieces = async (
   upload: Upload,
 ): Promise<UploadOutcome> => {
   const { deadlineMs, shouldStop, signal, context, world } = timeSlice;
-  const { concurrency, coordinator, disk, onProgress, sending } = context;
+  const { concurrency, coordinator, disk, sending } = context;
   const { hash, size } = file;
   const read = (offset: number): Uint8Array => disk.read(path, offset, Math.min(pieceBytes, size - offset));
   const storedPieceList = await fetchPieceList(context, file);
   const pieces = storedPieceList ?? (await computePieceHashes(world, context, file, read, deadlineMs, signal));
   if (pieces === undefined) return 'inProgress';
   if (pieces.length === 0) return 'unreadable';
-  if (storedPieceList === undefined) await coordinator.storeBlob(hash, encodePieceList(pieces));
+  if (storedPieceList === undefined)
+    await withServerSpace(world, context, signal, () => coordinator.storeBlob(hash, encodePieceList(pieces)));
   const oldVersion = await fetchOldPieces(context, file);
   const yielder = new Yielder(world.clock, signal);
+  const storePiece = createPieceUploader(world, context, { hash, path, size }, oldVersion.pieces, signal);
   let isReadable = true;
   await mapInOrder({
     concurrency: () => concurrency.sending,
@@ -275,12 +282,17 @@ const uploadPieces = async (
       const piece = tryRead(() => read(index * pieceBytes));
       // Verify the piece before storing it, because the file may have been edited since the last scan.
       if (piece === undefined || hashOf(piece) !== pieceHash) isReadable = false;
-      else await storePiece(world, context, pieceHash, piece, oldVersion.pieces[index]);
+      else await storePiece(index, pieceHash, piece);
       if (piece !== undefined) releasePieceBuffer(piece);
     },
     onResult: (_, index) => {
       upload.nextPiece = index + 1;
-      onProgress?.({ doing: 'sending', path, bytes: Math.min(size, upload.nextPiece * pieceBytes), of: size });
+      trackProgress(context, {
+        doing: 'sending',
+        path,
+        bytes: Math.min(size, upload.nextPiece * pieceBytes),
+        of: size,
+      });
     },
   });
   if (!isReadable) return 'unreadable';

@@ -32,6 +32,7 @@ const startHere = (region: string, share: string, awayMs: number): Promise<Runni
     share,
     strategy: 'lww',
     collectIntervalMs: 100,
+    keepMs: 1,
     inactiveAfterMs: awayMs,
     clock: createClock(),
     random: createRandom(),
@@ -44,7 +45,7 @@ test('unused data is collected once every replica has acknowledged the plan or t
   const server = natsCoordinator(access, share, realWorld);
   // A state entry from an older release, which has no read position.
   const silent = { region: 'old', atMs: 0, files: 0, queued: 0, due: 0, conflicts: 0, refused: 0, lagSeconds: 0 };
-  await server.setEntry('state.old', JSON.stringify(silent));
+  await server.setEntry('state.old', JSON.stringify({ ...silent, keepMs: 1 }));
   const clock = createClock();
   const silentFromMs = clock.elapsed();
   const regions = [await startHere('eu', share, awayMs), await startHere('us', share, awayMs)];

@@ -4,6 +4,7 @@
 import { expect, it } from 'vitest';
 import { simulate } from '../../support/replication/simulatedRegions.ts';
 import { simulateUsers } from '../../support/replication/simulatedUsers.ts';
+import { simulateWeeks } from '../../support/replication/simulatedWeeks.ts';
 
 /** Each test simulates an hour or more on real folders. */
 const timeout = 300_000;
@@ -48,4 +49,16 @@ it('nothing is lost, and every restore is exact or announced as incomplete', { t
   expect(Object.values(totals)).not.toContain(0);
   // Announcing a gap for every restore would satisfy the invariant too.
   expect(totals.exact).toBeGreaterThan(totals.announced / 2);
+});
+
+it('files cross slow links, and old versions last although the computers are never on together', {
+  timeout,
+}, async () => {
+  const totals = { restored: 0, notFound: 0, evicted: 0, breaks: 0, thinned: 0 };
+  for (const seed of [1, 2, 3, 4, 5, 6, 8, 12]) {
+    const result = await simulateWeeks(seed);
+    expect(result.violations, `seed ${seed}`).toEqual([]);
+    for (const name of Object.keys(totals) as (keyof typeof totals)[]) totals[name] += result[name];
+  }
+  expect(Object.values(totals)).not.toContain(0);
 });

@@ -1,9 +1,11 @@
 /** Tests the output of `isochron replicate status` for running and stopped replicas. */
+
 import { expect, it } from 'vitest';
 import { statusLines } from '../../../cli/replication/statusText.ts';
 import type { TransferProgress } from '../../../replication/replica/context.ts';
 import { openReplica } from '../../../replication/replica/replica.ts';
-import { buildReplicaStatus, trackProgress } from '../../../replication/replica/status.ts';
+import { buildReplicaStatus } from '../../../replication/replica/status.ts';
+import { trackProgress } from '../../../replication/replica/transfer/progress.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { tablesIn } from '../../support/replication/members.ts';
 import { unpainted } from '../../support/terminal.ts';

@@ -132,6 +132,8 @@ export class MemoryServer {
       storeBlob: (hash, content) =>
         handle(() => void this.#contents.set(hash, { content: content.slice(), revision: ++this.#revision })),
       // Uploads are atomic here, so there are no orphaned parts.
+      abandonUploads: async () => undefined,
+      isNearlyFull: async () => false,
       listOrphanedUploads: () => handle(() => []),
       removeOrphanedUploads: () => handle(() => undefined),
       loadBlob: (hash) => handle(() => this.#contents.get(hash)?.content.slice()),

@@ -2,6 +2,7 @@
  * A sync group in virtual time, on real folders and with the production actors. All faults come from one seed. The
  * scenarios are in simulatedRegions.ts and simulatedUsers.ts.
  */
+
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -21,6 +22,7 @@ import {
   type FolderContext,
 } from '../../../replication/replica/context.ts';
 import { isSystemError } from '../../../replication/replica/disk.ts';
+import { retentionKey } from '../../../replication/replica/history/retention.ts';
 import { replicaMigrations } from '../../../replication/replica/records.ts';
 import { openReplica } from '../../../replication/replica/replica.ts';
 import type { Coordinator } from '../../../replication/server/coordinator.ts';
@@ -46,6 +48,11 @@ export interface GroupOptions {
   readonly clockErrorMs: number;
   readonly rescanMinMs: number;
   readonly collectIntervalMs?: number;
+  /** The retention period of every replica. */
+  readonly keepMs?: number | undefined;
+  readonly inactiveAfterMs?: number;
+  /** Wraps the connection of a replica that is starting. */
+  readonly connect?: (link: Coordinator, isUp: () => boolean) => Coordinator;
 }
 
 export class SimulatedGroup {
@@ -177,6 +184,7 @@ export class SimulatedReplica {
       if (isAlive() && this.#group.hasRandomCrashes && random.fraction() < probability) void this.crash();
     };
     const replica = openReplica(name, () => this.tables, clock);
+    if (options.keepMs !== undefined) replica.records.setMetadata(retentionKey, options.keepMs);
     const recordRejection = replica.recordRejection.bind(replica);
     replica.recordRejection = (rejection) => {
       if (/^(E(?!NOSPC)|UNREADABLE)/.test(rejection.code)) violations.push(`${name} reported ${rejection.reason}`);
@@ -197,16 +205,18 @@ export class SimulatedReplica {
       mayCrash,
       isFull: () => this.isFull,
     });
+    const isUp = (): boolean => this.isOnline && !this.isRemoved && isAlive();
+    const link = server.link(isUp);
     const context = createReplicaContext({
       replica,
       disk,
-      coordinator: this.encrypt(server.link(() => this.isOnline && !this.isRemoved && isAlive())),
+      coordinator: this.encrypt(options.connect?.(link, isUp) ?? link),
       strategy: options.strategy,
       share: 'files',
       allowsManyDeletions: true,
       rescanMinMs: options.rescanMinMs,
       collectIntervalMs: options.collectIntervalMs ?? 5 * minuteMs,
-      inactiveAfterMs: 60 * minuteMs,
+      inactiveAfterMs: options.inactiveAfterMs ?? 60 * minuteMs,
       onDataLost: () => violations.push(`${name} was told that the server has lost data`),
       onFailure: (error) => isSystemError(error) && violations.push(`${name} stopped syncing: ${error}`),
     }) as FolderContext;

@@ -37,6 +37,8 @@ export const simulate = async ({ files, hours, regions, seed, shareKey, strategy
     strategy,
     clockErrorMs: 10 * minuteMs,
     rescanMinMs: minuteMs / 2,
+    // Versions expire quickly, so that the cleanup races with the faults.
+    keepMs: minuteMs,
   });
   const { clock, replicas, root, server } = group;
   const fraction = (): number => group.random.fraction();

@@ -4,12 +4,15 @@
  *
  * The model of the past comes from the folders alone. Below a top-level name that only one user has changed since the
  * replicas last agreed, the truth is that user's folder. Concurrent changes have no single truth, so the replicas must
- * only agree on them. Every restore must match the model, or announce a gap for each path that differs.
+ * only agree on them. Every restore must match the model, or announce a gap for each path that differs. No gap
+ * excuses the loss of a version that has reached the server.
  */
+
 import { utf8 } from '../../../protocol/bytes.ts';
 import { hashOf } from '../../../replication/messages/content.ts';
 import { isWithin, parentOf } from '../../../replication/messages/paths.ts';
 import type { FolderContext } from '../../../replication/replica/context.ts';
+import { findContentLocations } from '../../../replication/replica/history/availability.ts';
 import type { HistoryGap } from '../../../replication/replica/history/gaps.ts';
 import { restoreVersions } from '../../../replication/replica/history/restoring.ts';
 import { buildPointInTimeView, previewRestore } from '../../../replication/replica/history/rewinding.ts';
@@ -69,10 +72,28 @@ class UserSimulation {
       await this.#restoreInPlace(group.pick(group.replicas), group.pick(this.#snapshots));
       await this.#settle();
     }
-    // The newcomer finds a stream from which garbage collection has removed versions.
+    // The newcomer knows the past only from the server.
     await group.add();
     await this.#settle();
     for (let count = 0; count < 3; count++) await this.#checkViews(group.pick(this.#snapshots));
+    await this.#checkSentVersions();
+  }
+
+  /** A version that one replica has received from another must be restorable on all of them. */
+  async #checkSentVersions(): Promise<void> {
+    const contexts = this.#group.replicas.map(({ context }) => context as FolderContext);
+    const sentFiles = contexts.flatMap(({ replica: { history, region } }) =>
+      history.timeline
+        .pathsChangedSince('', 0)
+        .flatMap((path) => history.timeline.startedSince(path, 0))
+        .flatMap((version) => (version.region !== region && version.file.kind === 'file' ? [version.file] : [])),
+    );
+    for (const context of contexts) {
+      const locations = await findContentLocations(context, sentFiles);
+      for (const [index, { path }] of sentFiles.entries())
+        if (locations[index] === 'notFound')
+          this.#group.violations.push(`${context.replica.region} has lost a version of ${path}`);
+    }
   }
 
   async #injectFault(step: number): Promise<void> {

@@ -2,7 +2,14 @@
 /** The status card of one synced folder. */
 import type { RegionStatus } from '../../../replication/index.ts';
 import type { Router } from '../router.svelte.ts';
-import { countText, durationSummary, escapeControlChars, fileSizeText, formatNumber as numberText } from '../text.ts';
+import {
+  countText,
+  dateTimeText,
+  durationSummary,
+  escapeControlChars,
+  fileSizeText,
+  formatNumber as numberText,
+} from '../text.ts';
 import ComputerTable from './ComputerTable.svelte';
 import type { Folder } from './folders.svelte.ts';
 import OpenDocuments from './OpenDocuments.svelte';
@@ -100,6 +107,7 @@ const allowDeletions = async (): Promise<void> => {
     {#if !status.isRunning ||
       status.failures.length + status.conflicts + status.unstoredFiles.length > 0 ||
       status.server?.isNearlyFull ||
+      status.evictedUntilMs !== undefined ||
       status.may === 'read'}
       <ul class="needs" aria-label="Warnings">
         {#if !status.isRunning}
@@ -134,6 +142,12 @@ const allowDeletions = async (): Promise<void> => {
           <li>
             The server has only {fileSizeText(status.server.freeBytes)} of free space. Ask its administrator to free up
             disk space.
+          </li>
+        {/if}
+        {#if status.evictedUntilMs !== undefined}
+          <li>
+            The server ran low on space, so it no longer has the old versions that were replaced up to
+            {dateTimeText(status.evictedUntilMs)}.
           </li>
         {/if}
         {#if status.conflicts > 0}

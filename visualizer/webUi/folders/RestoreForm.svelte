@@ -93,6 +93,8 @@ const restore = (): void => {
   {/if}
   {#if preview !== undefined}
     {@const { changed: changedPaths, later: newerPaths, missing: missingPaths, repositories } = preview}
+    {@const { notFound = [], unchecked = [] } = preview}
+    {@const writeCount = changedPaths.length + missingPaths.length + notFound.length + unchecked.length}
     <div class="preview" role="status">
       <h2>{escapeControlChars(title)} on {dayText(preview.atMs)}</h2>
       {#each preview.gaps ?? [] as gap (gap.cause)}
@@ -103,7 +105,19 @@ const restore = (): void => {
           )}
         </div>
       {/each}
-      {#if changedPaths.length + missingPaths.length + newerPaths.length === 0 && !preview.gaps?.length}
+      {#if notFound.length + unchecked.length > 0}
+        <div class="bad">
+          {@render files(
+            `${countText(notFound.length, 'file')} not found here or on the server. Another running computer may have a copy.`,
+            notFound,
+          )}
+          {@render files(
+            `${countText(unchecked.length, 'file')} not found here, and the server could not be asked.`,
+            unchecked,
+          )}
+        </div>
+      {/if}
+      {#if writeCount + newerPaths.length === 0 && !preview.gaps?.length}
         <p>The folder has not changed since then.</p>
       {/if}
       {@render files(`${countText(missingPaths.length, 'file')} would be recovered`, missingPaths)}
@@ -124,21 +138,17 @@ const restore = (): void => {
       {#if preview.elsewhere > 0}
         <p class="dim">
           {countText(preview.elsewhere, 'file')}
-          must be downloaded from another computer, which may take a while.
+          must be downloaded from the server, which may take a while.
         </p>
       {/if}
       <div class="end">
-        {#if canEdit && changedPaths.length + missingPaths.length + newerPaths.length > 0}
-          <button
-            class="primary"
-            disabled={isBusy || (changedPaths.length + missingPaths.length === 0 && !removeLater)}
-            onclick={restore}
-          >
+        {#if canEdit && writeCount + newerPaths.length > 0}
+          <button class="primary" disabled={isBusy || (writeCount === 0 && !removeLater)} onclick={restore}>
             Restore folder
           </button>
         {/if}
         <button onclick={() => (preview = undefined)}>Close</button>
-        {#if changedPaths.length + missingPaths.length + newerPaths.length > 0}
+        {#if writeCount + newerPaths.length > 0}
           <span class="dim">The current files are kept as old versions, so you can undo this.</span>
         {/if}
       </div>

@@ -27,6 +27,12 @@ const groupWindowMs = 10_000;
 /** The number of file names shown for a group. */
 const namesMax = 3;
 const groupSizeMin = 10;
+const locationTexts = {
+  here: '',
+  server: ' · on the server',
+  notFound: ' · not found here or on the server',
+  unchecked: ' · not here, and the server could not be asked',
+};
 
 let searchText = $state('');
 let versions = $state.raw<readonly VersionView[]>();
@@ -189,7 +195,7 @@ const commonFolder = (batch: readonly VersionView[]): string =>
           {changeText(version)}
           <time datetime={new Date(version.untilMs).toISOString()}>{dateTimeText(version.untilMs)}</time>
           ·
-          {fileSizeText(version.size)}{version.isHere ? '' : ' · on other computers'}
+          {fileSizeText(version.size)}{locationTexts[version.content ?? (version.isHere ? 'here' : 'unchecked')]}
         </p>
       </div>
       <button

@@ -84,6 +84,11 @@ export const folderSyncEvents = {
   file_refused: warn('<path> is not synced: <reason>', { repeats: true }),
   file_not_written: warn('<path> could not be written: <reason>', { fields: ['code'], repeats: true }),
   upload_failed: warn('<path> could not be uploaded: <error>', { repeats: true }),
+  transfer_failing: warn('the transfer of <path> has failed <failures> times in a row: <error>', { repeats: true }),
+  group_not_kept: warn('<path> lost its group, because this user may not assign that group', { repeats: true }),
+  history_evicted: warn('<versions> old versions were deleted early, because the server is short of space', {
+    repeats: true,
+  }),
   no_room_made: warn('old versions could not be deleted to free disk space: <error>', { repeats: true }),
   watch_failed: warn('the folder cannot be watched, so only the periodic full scan finds changes: <error>'),
   questions_unanswered: warn('commands such as isochron replicate status cannot reach this replica: <error>'),

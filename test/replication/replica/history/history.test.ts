@@ -77,7 +77,7 @@ it('restoring a directory brings back deleted and replaced files, and archives t
   rmSync(join(here, 'letters'), { recursive: true });
   write(here, 'letters/plan.txt', 'three');
   await exchangeAll();
-  expect(listOldVersions(us.site.replica, 'letters/plan.txt')).toMatchObject([
+  expect(await listOldVersions(us.site as FolderContext, us.world.clock, 'letters/plan.txt')).toMatchObject([
     { region: 'eu', type: 'UPDATE', size: 3, isHere: true },
     { region: 'eu', type: 'UPDATE', size: 3, isHere: true },
   ]);
@@ -445,8 +445,9 @@ it('old versions of git-internal files are listed only for the git directory', a
     for (const path of ['site/.git/index', 'site/page']) write(here, path, text);
     for (let i = 0; i < 2; i++) await exchangeAll();
   }
-  const pathsIn = (path: string) => listOldVersions(us.site.replica, path).map((one) => one.path);
-  expect([pathsIn(''), pathsIn('site/.git')]).toEqual([['site/page'], ['site/.git/index']]);
+  const pathsIn = async (path: string) =>
+    (await listOldVersions(us.site as FolderContext, us.world.clock, path)).map((one) => one.path);
+  expect([await pathsIn(''), await pathsIn('site/.git')]).toEqual([['site/page'], ['site/.git/index']]);
 });
 
 it('a restore reverts the changes that were made while the replica was stopped, and keeps them as old versions', async () => {
@@ -472,7 +473,7 @@ it('a restore reverts the changes that were made while the replica was stopped, 
     expect({ ...result, restored: result.restored.toSorted() }).toMatchObject({ restored, removed: [], failed: [] });
   }
   expect(Object.values(treeOf(join(here, 'notes')))).toEqual(['old', 'old', 'before the restore point', 'old']);
-  const [edit] = listOldVersions(eu.site.replica, 'notes/edited');
+  const [edit] = await listOldVersions(eu.site as FolderContext, eu.world.clock, 'notes/edited');
   expect(edit).toMatchObject({ size: 'never scanned'.length, modifiedMs: editedMs, isHere: true });
   await restore(eu, { path: 'notes/edited', atMs: edit!.untilMs, to: 'recovered' });
   expect(readFileSync(join(here, 'recovered'), 'utf8')).toBe('never scanned');

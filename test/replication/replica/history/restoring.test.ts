@@ -54,7 +54,9 @@ it('a replica that was off restores a version that never reached its disk, and l
   expect(await gapsAt(us, atMs)).toEqual({ behind: [''] });
   await save('plan', 'spoiled');
   await exchange(eu, us);
-  expect(listOldVersions(us.site.replica, '')).toEqual(listOldVersions(eu.site.replica, ''));
+  expect(await listOldVersions(us.site as FolderContext, us.world.clock, '')).toEqual(
+    await listOldVersions(eu.site as FolderContext, eu.world.clock, ''),
+  );
   expect(await restore(us, { path: 'plan', atMs })).toMatchObject({ restored: ['plan'], gaps: [] });
   expect(treeOf(there)).toEqual({ plan: 'saturday' });
 });
@@ -175,7 +177,7 @@ it('every listed version can be restored by its time, including the loser of a c
   await exchangeAll();
   await save('plan', 'merged');
   const texts: unknown[] = [];
-  for (const { untilMs } of listOldVersions(eu.site.replica, 'plan')) {
+  for (const { untilMs } of await listOldVersions(eu.site as FolderContext, eu.world.clock, 'plan')) {
     await restore(eu, { path: 'plan', atMs: untilMs, to: 'copy' });
     texts.push(treeOf(here).copy);
   }

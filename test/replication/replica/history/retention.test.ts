@@ -163,7 +163,8 @@ it('every replica can read both versions of a conflict, and the loser becomes a 
   await exchange(us, eu, us, eu);
   expect(texts()).toEqual(['Plan.conflict-eu', ours, 'Plan.txt', theirs]);
   expect(treeOf(there)).toEqual(treeOf(here));
-  const named = (name: string) => listOldVersions(eu.site.replica, '', name).map(({ path }) => path);
-  expect(named('txt plan')).toContain('Plan.txt');
-  expect(named('plan nothing')).toEqual([]);
+  const named = async (name: string) =>
+    (await listOldVersions(eu.site as FolderContext, eu.world.clock, '', name)).map(({ path }) => path);
+  expect(await named('txt plan')).toContain('Plan.txt');
+  expect(await named('plan nothing')).toEqual([]);
 });

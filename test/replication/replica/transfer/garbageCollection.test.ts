@@ -1,8 +1,15 @@
 /** Garbage collection deletes nothing until every replica has acknowledged its plan. */
+
 import { expect, it } from 'vitest';
+import { parseReplicaState } from '../../../../replication/messages/regionState.ts';
+import { retentionKey } from '../../../../replication/replica/history/retention.ts';
+import { exchangeState } from '../../../../replication/replica/stateExchange.ts';
 import { collectGarbage } from '../../../../replication/replica/transfer/garbageCollection.ts';
 import { fileOf } from '../../../support/replication/changes.ts';
-import { createMember, createMemoryServer, exchange } from '../../../support/replication/members.ts';
+import { clock, createMember, createMemoryServer, exchange } from '../../../support/replication/members.ts';
+
+const dayMs = 86_400_000;
+const { signal } = new AbortController();
 
 it.each([
   ['has not seen the plan', { seen: {} }],
@@ -12,12 +19,13 @@ it.each([
   const server = createMemoryServer();
   const collector = createMember('asia', server);
   const { site, world } = collector;
-  await exchange(createMember('eu', server), createMember('us', server));
   for (const text of ['old', 'new']) {
     await site.replica.recordLocalChanges([{ file: fileOf(text), stamp: text }]);
     await exchange(collector);
   }
-  const collect = () => collectGarbage(world, { ...site, collectIntervalMs: 0 }, new AbortController().signal);
+  await clock.advance(31 * dayMs);
+  await exchange(createMember('eu', server), createMember('us', server), collector);
+  const collect = () => collectGarbage(world, { ...site, collectIntervalMs: 0 }, signal);
   await collect();
   const { id, sequence } = site.garbageCollection.plan!;
   const acknowledge = (name: string, fields = {}) =>
@@ -29,4 +37,53 @@ it.each([
   acknowledge('us');
   await collect();
   expect(server.forgotten).toBe(1);
+});
+
+/** Returns a collector whose server has a version that was replaced 31 days ago. */
+const withExpiredVersion = async () => {
+  const server = createMemoryServer();
+  const collector = createMember('eu', server);
+  const { site, world } = collector;
+  for (const text of ['old', 'new']) {
+    await site.replica.recordLocalChanges([{ file: fileOf(text), stamp: text }]);
+    await exchange(collector);
+  }
+  await clock.advance(31 * dayMs);
+  return { server, collector, site, collect: () => collectGarbage(world, { ...site, collectIntervalMs: 0 }, signal) };
+};
+
+it('the longest retention period in the group applies, even to a plan that is already pending', async () => {
+  const { collect, collector, server, site } = await withExpiredVersion();
+  await collect();
+  await clock.advance(10_000);
+  await exchangeState(collector.world, site);
+  const archivist = createMember('us', server);
+  archivist.site.replica.records.setMetadata(retentionKey, 90 * dayMs);
+  await exchange(archivist, collector);
+  expect(site.garbageCollection.plan).toBeDefined();
+  await collect();
+  await collect();
+  expect([server.forgotten, site.garbageCollection.plan]).toEqual([0, undefined]);
+});
+
+it('a stored plan is dropped if the server was restored to an earlier time', async () => {
+  const { collect, collector, server, site } = await withExpiredVersion();
+  const restoreServer = server.backup();
+  await collect();
+  await exchangeState(collector.world, site);
+  expect(site.garbageCollection.plan).toBeDefined();
+  restoreServer();
+  await exchange(collector);
+  expect(site.garbageCollection.plan).toBeUndefined();
+});
+
+it('a replica of version 0.8 gets no consent to its plan, and is not chosen as the collector', async () => {
+  const { collect, collector, site } = await withExpiredVersion();
+  const counts = { files: 0, queued: 0, due: 0, conflicts: 0, refused: 0, lagSeconds: 0 };
+  const released = { ...counts, region: 'asia', atMs: clock.now(), keepsShared: true, mark: 7 };
+  await site.coordinator.setEntry('state.asia', JSON.stringify(released));
+  await exchange(collector);
+  expect(parseReplicaState((await site.coordinator.getEntry('state.eu'))?.text)?.seen).toEqual({});
+  await collect();
+  expect(site.garbageCollection.plan?.messages).toEqual([1]);
 });

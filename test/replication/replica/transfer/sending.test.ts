@@ -1,4 +1,5 @@
 /** Tests what is transferred between replicas, and how transfers are split into time slices. */
+
 import { execFileSync } from 'node:child_process';
 import { closeSync, existsSync, openSync, statSync, truncateSync, writeFileSync, writeSync } from 'node:fs';
 import { join as pathOf } from 'node:path';
@@ -18,6 +19,7 @@ import { applyPendingWrites } from '../../../../replication/replica/writing.ts';
 import type { Coordinator } from '../../../../replication/server/coordinator.ts';
 import { mapConcurrently } from '../../../../replication/server/natsBlobStore.ts';
 import { peerRequestHandler, requestFromPeer } from '../../../../replication/server/peerProtocol.ts';
+import { TransferWindow } from '../../../../replication/server/transferWindow.ts';
 import { reportFreeBlocks } from '../../../support/replication/freeSpace.ts';
 import { clock, createMember, createMemoryServer, createPair, exchange } from '../../../support/replication/members.ts';
 import { treeOf } from '../../../support/trees.ts';
@@ -214,7 +216,7 @@ it('collection plans from replicas that do not know about shared parts are not a
   const publishState = (region: string, more: object) =>
     eu.site.coordinator.setEntry(`state.${region}`, JSON.stringify({ ...about, ...more, region }));
   await publishState('released', {});
-  await publishState('new', { keepsShared: true });
+  await publishState('new', { keepsShared: true, keepsHistory: true });
   await clock.advance(10_000);
   await exchangeState(eu.world, eu.site);
   const state = JSON.parse((await eu.site.coordinator.getEntry('state.eu'))?.text ?? '');
@@ -313,5 +315,5 @@ it('malformed requests and replies are harmless to both peers', async () => {
   for (const data of [Buffer.of(0xff), Buffer.from('toString'), Buffer.from('about a')]) answer({ data, respond });
   expect(respond.mock.calls).toEqual([[new Uint8Array()], [new Uint8Array()], [new Uint8Array()]]);
   const connection = { request: async () => ({ data: Buffer.from('99999999999') }) } as unknown as NatsConnection;
-  expect(await requestFromPeer(connection, 'subject', 'a')).toBe(undefined);
+  expect(await requestFromPeer(connection, 'subject', 'a', new TransferWindow(clock))).toBe(undefined);
 });

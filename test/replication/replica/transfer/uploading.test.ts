@@ -177,7 +177,7 @@ it('a replica reports content as missing until it has all of it', { tags: 'slow'
   const { missingBlobs } = us.site.downloads;
   missingBlobs.set(file.hash, file.size);
   const bring = (isOver: boolean) =>
-    new ContentFetcher(clock, us.site as FolderContext, () => isOver, signal).stage(file);
+    new ContentFetcher(us.world, us.site as FolderContext, () => isOver, signal).stage(file);
   expect([await bring(true), missingBlobs.size]).toEqual([undefined, 1]);
   expect([await bring(false), missingBlobs.size]).toEqual([file.hash, 0]);
 });
