@@ -362,8 +362,8 @@ const uploadContent = async (
     shouldStop: () => isChanged || world.clock.elapsed() >= deadlineMs,
     work: async (index) => {
       const scannedHash = deltaBase?.hashes[index] ?? '';
-      // An unchanged piece need not be read, unless it was evicted or only transferred peer to peer.
-      if (storedPieces.has(scannedHash) && (await coordinator.touchBlob(scannedHash))) return scannedHash;
+      // An unchanged piece is not read. The check below confirms that the server has it.
+      if (storedPieces.has(scannedHash)) return scannedHash;
       await yielder.yieldIfDue();
       const piece = tryRead(() => read(index * pieceBytes));
       const pieceHash = piece === undefined ? '' : hashOf(piece);
@@ -382,10 +382,13 @@ const uploadContent = async (
   if (isChanged) return 'changed';
   if (hashes.length < pieceCount) return 'inProgress';
   if (contentHash(hashes) !== hash) return 'changed';
-  // A piece that was already on the server may have been evicted with an old version during the upload.
-  const reusedPieces = pieceCount > 1 ? hashes.filter((pieceHash) => !unfinishedPieces.has(pieceHash)) : [];
+  // A reused piece may have been evicted with an old version, or have been transferred only peer to peer.
+  const reusedPieces = hashes.filter(
+    (piece) => storedPieces.has(piece) || (pieceCount > 1 && !unfinishedPieces.has(piece)),
+  );
   if (!(await touchPieces(context, reusedPieces))) {
     uploads.delete(hash);
+    sending.deltaBases.set(hash, { hashes });
     return 'inProgress';
   }
   if (pieceCount > 1) await coordinator.storeBlob(hash, encodePieceList(hashes));

@@ -72,7 +72,8 @@ it('only the changed piece of a file is transferred, as a delta against the old 
     [pieceBytes, true],
     [96, false],
   ]);
-  expect(has).toHaveBeenCalledTimes(2);
+  // The file and each of its three pieces are looked up once.
+  expect(has).toHaveBeenCalledTimes(4);
   expect(load.mock.calls.map(([, like]) => like?.length)).toEqual([undefined, pieceBytes]);
 });
 
