@@ -46,9 +46,12 @@ export class AdaptiveLink {
     this.#sending = new TransferWindow(clock);
   }
 
-  get messageBytesMax(): number {
+  /** Smaller messages restart an upload, so each of its finished parts is worth one more attempt. */
+  messageBytesMax(finishedParts = 0): number {
     const hasFailedRecently = this.#clock.elapsed() < this.#lastSlowFailureMs + smallMessagesMs;
-    return hasFailedRecently && this.#slowFailures >= slowFailuresMax ? smallMessageBytes : Number.POSITIVE_INFINITY;
+    return hasFailedRecently && this.#slowFailures >= slowFailuresMax + finishedParts
+      ? smallMessageBytes
+      : Number.POSITIVE_INFINITY;
   }
 
   /** Whether replies may be queued behind bulk data. */

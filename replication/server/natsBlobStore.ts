@@ -277,7 +277,8 @@ export abstract class NatsBlobStore {
   /** Continues an upload if the link can carry its parts and the server still has them. Otherwise starts a new one. */
   async #resumeUpload(upload: PartialUpload | undefined): Promise<PartialUpload> {
     const { connection } = await this.getHandles();
-    const messageBytes = Math.min(partBytes, this.link.messageBytesMax, connection.info?.max_payload ?? partBytes);
+    const linkBytesMax = this.link.messageBytesMax(upload?.parts.size);
+    const messageBytes = Math.min(partBytes, linkBytesMax, connection.info?.max_payload ?? partBytes);
     if (upload !== undefined && upload.messageBytes <= messageBytes) {
       const subject = this.#partsSubjectOf(upload.id);
       const { state } = await this.fetchStreamInfo(this.contentStream, { subjects_filter: subject });

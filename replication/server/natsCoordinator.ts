@@ -122,7 +122,7 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
   }
 
   get maxPayload(): number | undefined {
-    return Math.min(this.#connection?.info?.max_payload ?? Number.POSITIVE_INFINITY, this.link.messageBytesMax);
+    return Math.min(this.#connection?.info?.max_payload ?? Number.POSITIVE_INFINITY, this.link.messageBytesMax());
   }
 
   async isNearlyFull(): Promise<boolean> {
