@@ -53,6 +53,8 @@ interface ObjectInfo {
   readonly metadata?: {
     /** The stream sequences of the parts. */
     readonly parts?: string;
+    /** Replaces `parts` if the parts are smaller than the standard size. Deleting them then needs no download. */
+    readonly smallParts?: string;
     /** A truncated hash of each part. */
     readonly sums?: string;
     /** The `nuid` of each object whose parts this one reuses. */
@@ -177,9 +179,10 @@ export abstract class NatsBlobStore {
     // Keep the parts if a concurrent `touchBlob` has written a new revision, because the blob is then still in use.
     if (!isDeleted || (await this.#findObject(hash)) !== undefined) return;
     const { metadata, nuid } = object.info;
+    const sequences = metadata?.parts ?? metadata?.smallParts;
     if (metadata?.from !== undefined || metadata?.isShared !== undefined) this.#deletedObjects.push(object.info);
-    else if (metadata?.parts === undefined) await this.#removeParts(nuid);
-    else await deleteMessages(manager, this.contentStream, splitWords(metadata.parts).map(Number));
+    else if (sequences === undefined) await this.#removeParts(nuid);
+    else await deleteMessages(manager, this.contentStream, splitWords(sequences).map(Number));
   }
 
   /**
@@ -298,7 +301,7 @@ export abstract class NatsBlobStore {
   ): Promise<ObjectInfo> {
     const { id, messageBytes } = upload;
     // Parts can be shared only if they have the standard size. Smaller parts make a plain NATS object, without
-    // Isochron's extensions.
+    // part hashes.
     const isPlainObject = messageBytes < partBytes;
     const reusableParts = base === undefined ? new Map<string, string>() : partsByHash(base);
     const offsets = partOffsets(content.length, messageBytes);
@@ -319,6 +322,7 @@ export abstract class NatsBlobStore {
     };
     // Publish the parts of a plain object one at a time, because readers assemble them in stream order.
     const parts = await mapConcurrently(offsets, storePart, isPlainObject ? 1 : partConcurrency);
+    const sequences = parts.join(' ');
     return {
       name: hash,
       bucket: this.stream,
@@ -327,8 +331,10 @@ export abstract class NatsBlobStore {
       chunks: offsets.length,
       digest: `SHA-256=${Buffer.from(hash, 'hex').toString('base64url')}=`,
       options: { max_chunk_size: messageBytes },
+      // The metadata must fit in one message too.
+      ...(isPlainObject && sequences.length < messageBytes / 2 && { metadata: { smallParts: sequences } }),
       ...(!isPlainObject && {
-        metadata: { parts: parts.join(' '), sums: partHashes.join(''), ...(baseIds === '' ? {} : { from: baseIds }) },
+        metadata: { parts: sequences, sums: partHashes.join(''), ...(baseIds === '' ? {} : { from: baseIds }) },
       }),
     };
   }

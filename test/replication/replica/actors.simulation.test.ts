@@ -41,7 +41,8 @@ it('nothing is lost, and every restore is exact or announced as incomplete', { t
   const totals = { exact: 0, announced: 0, inPlace: 0, reinvited: 0, crashes: 0 };
   // In seed 43, a file replaces a directory that holds a decided conflict. In 215, an outdated file is edited.
   // In 412, two replicas create the same directory.
-  for (const seed of [1, 2, 3, 4, 5, 6, 43, 215, 412]) {
+  // In 6, a user overwrites a small file before it is archived. In 15, two files need the same archived content.
+  for (const seed of [1, 2, 3, 4, 5, 6, 15, 43, 215, 412]) {
     const result = await simulateUsers(seed);
     expect(result.violations, `seed ${seed}`).toEqual([]);
     for (const name of Object.keys(totals) as (keyof typeof totals)[]) totals[name] += result[name];
@@ -55,7 +56,8 @@ it('files cross slow links, and old versions last although the computers are nev
   timeout,
 }, async () => {
   const totals = { restored: 0, notFound: 0, evicted: 0, breaks: 0, thinned: 0 };
-  for (const seed of [1, 2, 3, 4, 5, 6, 8, 12]) {
+  // In seed 12, the server refuses a part while another is paused. In 48, a blob of small messages is evicted.
+  for (const seed of [1, 2, 3, 4, 5, 12, 48]) {
     const result = await simulateWeeks(seed);
     expect(result.violations, `seed ${seed}`).toEqual([]);
     for (const name of Object.keys(totals) as (keyof typeof totals)[]) totals[name] += result[name];

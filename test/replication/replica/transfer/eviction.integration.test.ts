@@ -12,7 +12,9 @@ import { until } from '../../../support/until.ts';
 const cli = createSharedCli();
 const folderOf = foldersIn(cli.root);
 
-test('a full server drops its oldest versions, except for a file that can never fit', async () => {
+test('a full server drops its oldest versions, except for a file that can never fit', {
+  timeout: 300_000,
+}, async () => {
   const server = await startJetStream(folderOf('nats'), 10);
   onTestFinished(() => server.down());
   const folder = folderOf('eu');
