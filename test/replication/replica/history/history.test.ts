@@ -244,6 +244,8 @@ it('a directory can be previewed and rewound, archiving later files and leaving 
     same: 0,
     later: ['work/new/deep'],
     elsewhere: 0,
+    notFound: [],
+    unchecked: [],
     repositories: ['work/site/.git'],
     gaps: [expect.objectContaining({ cause: 'unwatched' })],
     isPartial: false,
