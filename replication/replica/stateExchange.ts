@@ -13,7 +13,7 @@ import { parseReplicaState, type ReplicaState, stateKeyPrefix } from '../message
 import type { ReplicaContext } from './context.ts';
 import { customRetentionMsOf } from './history/retention.ts';
 import { announceStateChange, listLocalLocks } from './openDocuments.ts';
-import { buildReplicaState, findOutage, isReadOnlyReplica } from './status.ts';
+import { buildReplicaState, evictedUntilKey, findOutage, isReadOnlyReplica } from './status.ts';
 import { resumePlan } from './transfer/collectionPlan.ts';
 import { listLocalPendingUploads } from './transfer/pendingUploads.ts';
 
@@ -87,6 +87,9 @@ export const exchangeState = async (
     turn: serverUpdateCount + 1,
   };
   if (isReadOnlyReplica(context)) state.queued = 0;
+  // A stopped replica's status should report another replica's eviction too.
+  if ((state.evictedUntilMs ?? 0) > Number(replica.records.metadata(evictedUntilKey) ?? 0))
+    await replica.tables.write(() => replica.records.setMetadata(evictedUntilKey, state.evictedUntilMs));
   // A plan may list the parts of an interrupted upload as orphans, so that upload must not resume afterwards.
   for (const [region, id] of Object.entries(state.seen ?? {})) {
     if (context.acknowledgedPlans.get(region) !== id) await coordinator.abandonUploads();

@@ -147,7 +147,7 @@ export interface RegionStatus extends RegionView {
   readonly troubles: readonly FileProblem[];
 }
 
-/** Metadata key for the end of the newest version that this replica has evicted from the server, in Unix ms. */
+/** Metadata key for the end of the newest version that was evicted from the server, in Unix ms. */
 export const evictedUntilKey = 'evictedUntil';
 
 /** Returns until when the server has lost versions that would still be within the retention period. */

@@ -104,6 +104,8 @@ export interface Coordinator {
    * sends only the remaining parts.
    */
   storeBlob(hash: string, content: Uint8Array, deltaBase?: string, transfer?: BlobTransfer): Promise<void>;
+  /** Returns how many of a blob's bytes `storeBlob` could not share with `deltaBase`. */
+  countNewBytes(hash: string, content: Uint8Array, deltaBase: string): Promise<number>;
   /** Deletes the parts of this client's interrupted uploads, which then start from scratch. */
   abandonUploads(): Promise<void>;
   /** Whether the storage is close to a limit that this client can see. */

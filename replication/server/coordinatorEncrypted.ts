@@ -397,6 +397,15 @@ class EncryptedCoordinator implements Coordinator {
     );
   }
 
+  countNewBytes(hash: string, content: Uint8Array, deltaBase: string): Promise<number> {
+    const { currentSealer: sealer } = this.#keyring;
+    return this.#inner.countNewBytes(
+      sealer.encryptName(hash),
+      sealer.sealContent(hash, content),
+      sealer.encryptName(deltaBase),
+    );
+  }
+
   abandonUploads(): Promise<void> {
     return this.#inner.abandonUploads();
   }

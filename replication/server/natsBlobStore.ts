@@ -355,6 +355,15 @@ export abstract class NatsBlobStore {
     }
   }
 
+  async countNewBytes(_hash: string, content: Uint8Array, deltaBase: string): Promise<number> {
+    const base = await this.#findObject(deltaBase);
+    if (base?.exists !== true) return content.length;
+    const reusableParts = partsByHash(base.info);
+    return partOffsets(content.length)
+      .filter((offset) => !reusableParts.has(hashPart(content, offset)))
+      .reduce((sum, offset) => sum + Math.min(partBytes, content.length - offset), 0);
+  }
+
   async abandonUploads(): Promise<void> {
     for (const hash of this.#uploads.keys())
       await this.#uploads.attempt(hash, async (slot) => {

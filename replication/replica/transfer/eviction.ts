@@ -33,8 +33,8 @@ const spaceCheckIntervalMs = 120_000;
 /** The interval while current files alone nearly fill the server. */
 const fruitlessCheckIntervalMs = 3_600_000;
 
-/** Returns a lower bound of the bytes that a refused write still needs, given the blobs on the server. */
-export type CountNeededBytes = (storedHashes: ReadonlySet<string>) => Promise<number>;
+/** Returns a lower bound of the bytes that a refused write still needs. It may stop counting above `bytesMax`. */
+export type CountNeededBytes = (storedHashes: ReadonlySet<string>, bytesMax: number) => Promise<number>;
 
 /** The refusals that an eviction could not remedy. An enclosing `withServerSpace` passes them on. */
 const finalRefusals = new WeakSet<Error>();
@@ -133,10 +133,12 @@ const listCandidates = async (
   return candidates.reverse();
 };
 
+const totalBytesOf = (candidates: readonly Candidate[]): number =>
+  candidates.reduce((sum, { bytes }) => sum + bytes, 0);
+
 /** Returns the number of leading candidates that free enough space, or 0 if even all of them would not. */
 const countToEvict = (candidates: readonly Candidate[], neededBytes: number): number => {
-  const totalBytes = candidates.reduce((sum, { bytes }) => sum + bytes, 0);
-  let remainingBytes = Math.max(neededBytes, totalBytes * evictedFractionMin);
+  let remainingBytes = Math.max(neededBytes, totalBytesOf(candidates) * evictedFractionMin);
   for (const [index, { bytes }] of candidates.entries()) {
     remainingBytes -= bytes;
     if (remainingBytes <= 0) return index + 1;
@@ -157,7 +159,7 @@ const evict = async (
   const storedHashes = new Set(await coordinator.listBlobs());
   const candidates = await listCandidates(context, history, [...obsolete, ...retained], storedHashes);
   if (candidates.length === 0) return;
-  const neededBytes = (await countNeededBytes?.(storedHashes)) ?? 0;
+  const neededBytes = (await countNeededBytes?.(storedHashes, totalBytesOf(candidates))) ?? 0;
   // A message goes only with the last version that needs it, so the first candidates may free nothing.
   for (let count = countToEvict(candidates, neededBytes); count > 0 && count < 2 * candidates.length; count *= 2) {
     const evicted = candidates.slice(0, count);

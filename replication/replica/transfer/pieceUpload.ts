@@ -1,9 +1,11 @@
 /** Uploads one piece of a file, and makes space for the file if the server is full. */
+
 import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import type { FileMetadata } from '../../messages/change.ts';
 import { partBytes, pieceBytes } from '../../messages/content.ts';
 import type { BlobTransfer } from '../../server/partialTransfers.ts';
 import type { FolderContext } from '../context.ts';
+import { tryRead } from '../disk.ts';
 import { type CountNeededBytes, withServerSpace } from './eviction.ts';
 import { computePieceHashes, createPieceReader } from './peerTransfer.ts';
 import { runTransfer } from './progress.ts';
@@ -22,21 +24,30 @@ export const createPieceUploader = (
   const { coordinator, sending } = context;
   const { hash, size } = file;
   const storedBytes = new Map<string, number>();
+  const countNewBytes = async (index: number, pieceHash: string): Promise<number> => {
+    const offset = index * pieceBytes;
+    const deltaBase = oldPieces[index];
+    const piece = deltaBase === undefined ? undefined : tryRead(() => createPieceReader(context, hash, size)(offset));
+    if (deltaBase === undefined || piece === undefined) return Math.min(pieceBytes, size - offset);
+    return coordinator.countNewBytes(pieceHash, piece, deltaBase);
+  };
   // This keeps a file that can never fit from evicting the whole history.
-  const countNeededBytes: CountNeededBytes = async (storedHashes) => {
+  const countNeededBytes: CountNeededBytes = async (storedHashes, bytesMax) => {
     const read = createPieceReader(context, hash, size);
     const pieces =
       size <= pieceBytes
         ? [hash]
         : await computePieceHashes(world, context, file, read, Number.POSITIVE_INFINITY, signal);
-    const missingBytes = new Map<string, number>();
-    for (const [index, pieceHash] of (pieces ?? []).entries()) {
-      // A piece with a delta base may need almost no space.
-      if (storedHashes.has(pieceHash) || index < oldPieces.length) continue;
-      missingBytes.set(pieceHash, Math.min(pieceBytes, size - index * pieceBytes) - (storedBytes.get(pieceHash) ?? 0));
-    }
+    const countedHashes = new Set(storedHashes);
     // The server may have had space for all but one byte of the part that it refused.
-    return [...missingBytes.values()].reduce((sum, bytes) => sum + bytes, 0) - partBytes;
+    let neededBytes = -partBytes;
+    for (const [index, pieceHash] of (pieces ?? []).entries()) {
+      if (neededBytes > bytesMax) break;
+      if (countedHashes.has(pieceHash)) continue;
+      countedHashes.add(pieceHash);
+      neededBytes += Math.max(0, (await countNewBytes(index, pieceHash)) - (storedBytes.get(pieceHash) ?? 0));
+    }
+    return neededBytes;
   };
   return async (index, pieceHash, piece) => {
     const deltaBase = oldPieces[index];

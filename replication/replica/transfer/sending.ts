@@ -161,6 +161,8 @@ export const rollBackUploads = async (context: ReplicaContext): Promise<void> =>
   uploads.clear();
   await coordinator.abandonUploads();
   for (const [pieceHash, revision] of pieces) await coordinator.removeBlob(pieceHash, revision);
+  // The parts of pieces that have a delta base are freed only by this sweep.
+  await coordinator.removeOrphanedUploads([]);
 };
 
 /** Uploads content and then sends the changes. Returns false if the time slice ended before all content was stored. */

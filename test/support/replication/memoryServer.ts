@@ -132,6 +132,7 @@ export class MemoryServer {
       storeBlob: (hash, content) =>
         handle(() => void this.#contents.set(hash, { content: content.slice(), revision: ++this.#revision })),
       // Uploads are atomic here, so there are no orphaned parts.
+      countNewBytes: async (_hash, content) => content.length,
       abandonUploads: async () => undefined,
       isNearlyFull: async () => false,
       listOrphanedUploads: () => handle(() => []),

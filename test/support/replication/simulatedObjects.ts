@@ -127,6 +127,7 @@ export class SimulatedBlobStore extends NatsBlobStore {
       removeBlob: this.removeBlob.bind(this),
       storeBlob: this.storeBlob.bind(this),
       loadBlob: this.loadBlob.bind(this),
+      countNewBytes: this.countNewBytes.bind(this),
       abandonUploads: this.abandonUploads.bind(this),
       listOrphanedUploads: this.listOrphanedUploads.bind(this),
       removeOrphanedUploads: this.removeOrphanedUploads.bind(this),

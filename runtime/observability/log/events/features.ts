@@ -86,7 +86,7 @@ export const folderSyncEvents = {
   upload_failed: warn('<path> could not be uploaded: <error>', { repeats: true }),
   transfer_failing: warn('the transfer of <path> has failed <failures> times in a row: <error>', { repeats: true }),
   group_not_kept: warn('<path> lost its group, because this user may not assign that group', { repeats: true }),
-  history_evicted: warn('<versions> old versions were deleted early, because the server is short of space', {
+  history_evicted: warn('the server is short of space, so <versions> of its old versions had to be deleted early', {
     repeats: true,
   }),
   no_room_made: warn('old versions could not be deleted to free disk space: <error>', { repeats: true }),

@@ -49,3 +49,18 @@ test('a full server drops its oldest versions, except for a file that can never 
   expect(await preview(1)).toMatchObject({ code: 0, stdout: 'would revert  report\n' });
   expect(await preview(2)).toMatchObject({ code: 1, stdout: 'content not found  report\n' });
 });
+
+test('a replacement that cannot fit evicts nothing, and frees its space again', { timeout: 300_000 }, async () => {
+  const server = await startJetStream(folderOf('second-nats'), 15);
+  onTestFinished(() => server.down());
+  const folder = folderOf('us');
+  const save = (name: string, bytes: number) => {
+    writeFileSync(join(folder, name), createRandom().bytes(bytes));
+    return cli.run('replicate', folder, '--region', 'us', '--nats', server.url, '--once');
+  };
+  writeFileSync(join(folder, 'film'), createRandom().bytes(10_000_000));
+  for (let count = 0; count < 2; count++) expect(await save('report', 100_000)).toMatchObject({ code: 0 });
+  expect((await save('film', 10_000_000)).stderr).toContain('the server is full');
+  expect(await save('film', 4_000_000)).toMatchObject({ code: 0 });
+  expect((await cli.run('replicate', 'status', folder)).stdout).not.toContain('ran low on space');
+});

@@ -21,7 +21,9 @@ it('the oldest version goes first, current content stays, and every replica repo
   expect(versions.map(({ content }) => content)).toEqual(['server', 'notFound', 'here']);
   await exchange(eu, us);
   expect(treeOf(there)).toEqual(treeOf(here));
-  expect(buildReplicaStatus(us.site, clock.now()).evictedUntilMs).toBe(versions[1]?.untilMs);
+  expect(buildReplicaStatus({ replica: us.site.replica, share: 'files' }, clock.now()).evictedUntilMs).toBe(
+    versions[1]?.untilMs,
+  );
   expect(buildReplicaStatus(us.site, clock.now() + 31 * 86_400_000).evictedUntilMs).toBeUndefined();
 });
 
