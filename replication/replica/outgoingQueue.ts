@@ -145,6 +145,19 @@ export class OutgoingQueue {
     this.#tables.change(sql, Math.floor(untilMs), rowId);
   }
 
+  /**
+   * Stops the queued files from delaying deletions, except in git repositories. Returns false if there are no deletions,
+   * or if they have been released already.
+   */
+  releaseDeletions(): boolean {
+    const isDeletion = `priority = ${priorityOf('DELETE')}`;
+    const isDelaying = `NOT ${isDeletion} AND attempts < ${attemptsMax} AND path NOT LIKE '%.git/%'`;
+    for (const condition of [isDeletion, isDelaying])
+      if (this.#tables.rows(`SELECT 1 FROM queue WHERE ${condition} LIMIT 1`).length === 0) return false;
+    this.#tables.change(`UPDATE queue SET attempts = ? WHERE ${isDelaying}`, attemptsMax);
+    return true;
+  }
+
   get size(): number {
     return Number(this.#tables.rows('SELECT count(*) FROM queue')[0]?.[0] ?? 0);
   }

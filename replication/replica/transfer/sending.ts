@@ -28,7 +28,7 @@ import {
   releasePieceBuffer,
   takeBatch,
 } from '../../messages/content.ts';
-import { isServerFull } from '../../messages/errors.ts';
+import { isServerFull, isStorageLimitReached } from '../../messages/errors.ts';
 import type { StepResult } from '../../statecharts/replication.ts';
 import { hasDisk, type ReplicaContext } from '../context.ts';
 import { tryRead } from '../disk.ts';
@@ -165,7 +165,7 @@ export const rollBackUploads = async (context: ReplicaContext): Promise<void> =>
   await coordinator.removeOrphanedUploads([]);
 };
 
-/** Uploads content and then sends the changes. Returns false if the time slice ended before all content was stored. */
+/** Uploads content and then sends the changes. Returns false if some content has yet to be stored. */
 const sendWithContents = async (
   world: ActorWorld,
   context: ReplicaContext,
@@ -175,12 +175,19 @@ const sendWithContents = async (
 ): Promise<boolean> => {
   const uploads = queuedChanges.map(({ change }) => uploadOrRollBack(world, context, change.file, deadlineMs, signal));
   const outcomes = await Promise.all(uploads).catch(async (error: unknown) => {
+    // The deletions that wait for these files may be what makes space for them.
+    const { records, tables } = context.replica;
+    if (isStorageLimitReached(error) && (await tables.write(() => records.queue.releaseDeletions()))) {
+      await Promise.allSettled(uploads);
+      return undefined;
+    }
     // If the server is full, postpone only the large files, because smaller ones may still fit.
     const rejectedChanges = isServerFull(error) ? queuedChanges.filter(({ change }) => isLarge(change.file)) : [];
     for (const entry of rejectedChanges) await postpone(world, context, entry);
     if (rejectedChanges.length > 0) context.failures.set(rejectedFileStatusKey, errorText(error));
     throw error;
   });
+  if (outcomes === undefined) return false;
   const finishedChanges = queuedChanges.filter((_, i) => outcomes[i] !== 'inProgress');
   for (const { change } of finishedChanges)
     for (const cache of [context.sending.uploads, context.sending.deltaBases]) cache.delete(change.file.hash);

@@ -63,4 +63,7 @@ test('a replacement that cannot fit evicts nothing, and frees its space again', 
   expect((await save('film', 10_000_000)).stderr).toContain('the server is full');
   expect(await save('film', 4_000_000)).toMatchObject({ code: 0 });
   expect((await cli.run('replicate', 'status', folder)).stdout).not.toContain('ran low on space');
+  // This file fits only after the deletion, which would normally wait for it.
+  rmSync(join(folder, 'film'));
+  expect(await save('sequel', 13_000_000)).toMatchObject({ code: 0 });
 });
