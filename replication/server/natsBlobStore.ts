@@ -28,6 +28,8 @@ import { type BlobTransfer, PartialTransfers, PartProgress, TransferPausedError 
 
 /** Maximum number of concurrent requests for one blob or listing. The link's windows may allow fewer. */
 const partConcurrency = 4;
+/** Space for the compare-and-set header of a small part, which counts towards the server's `max_payload`. */
+const partHeaderBytes = 128;
 
 export interface BlobStoreHandles {
   readonly connection: NatsConnection;
@@ -281,7 +283,8 @@ export abstract class NatsBlobStore {
   async #resumeUpload(upload: PartialUpload | undefined): Promise<PartialUpload> {
     const { connection } = await this.getHandles();
     const linkBytesMax = this.link.messageBytesMax(upload?.parts.size);
-    const messageBytes = Math.min(partBytes, linkBytesMax, connection.info?.max_payload ?? partBytes);
+    const payloadBytes = Math.min(linkBytesMax, connection.info?.max_payload ?? partBytes);
+    const messageBytes = payloadBytes < partBytes ? payloadBytes - partHeaderBytes : partBytes;
     if (upload !== undefined && upload.messageBytes <= messageBytes) {
       const subject = this.#partsSubjectOf(upload.id);
       const { state } = await this.fetchStreamInfo(this.contentStream, { subjects_filter: subject });
