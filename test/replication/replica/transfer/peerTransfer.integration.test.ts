@@ -1,10 +1,12 @@
 /** Tests peer-to-peer transfers of files that do not fit on the server. */
 // @module-tag slow
+
 import { closeSync, existsSync, openSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { hashOf } from '../../../../replication/messages/content.ts';
 import { replicatedFolders } from '../../../support/replication/replicatedFolders.ts';
+import { startJetStream } from '../../../support/servers/jetStreamServer.ts';
 import { until } from '../../../support/until.ts';
 
 const roomMb = 30;
@@ -34,12 +36,14 @@ const equal = (...folders: readonly string[]): Promise<true> =>
 
 test('a file that does not fit on the server blocks nothing else, and reaches a replica that joins', async () => {
   const [here = '', there = ''] = ['here', 'there'].map(folderOf);
-  const about = ['--share', 'little', '--nats', server.url];
+  // The replicas may stop in the middle of an upload, which would leave the shared server full.
+  const ownServer = await startJetStream(folderOf('own-nats'), roomMb);
+  onTestFinished(() => ownServer.down());
+  const about = ['--share', 'little', '--nats', ownServer.url];
   writeFileSync(join(here, name), largeFile());
   const regions = [cli.start(['replicate', here, '--region', 'here', ...about])];
-  // Wait until most of the server's storage is used.
   await until('the server to be full', async () =>
-    /"bytes":2\d{7},/.test((await cli.call('replicate', 'status', here, '--json')).stdout) ? true : undefined,
+    /the server is full/.test((await cli.call('replicate', 'status', here, '--json')).stdout) ? true : undefined,
   );
   writeFileSync(join(here, 'plan.txt'), 'plan');
   regions.push(cli.start(['replicate', there, '--region', 'there', ...about]));
