@@ -130,18 +130,21 @@ describe('the real clock', () => {
 
   it('fires timers in order and never early', async () => {
     const clock = createClock();
-    const startMs = clock.elapsed();
-    const fired: number[] = [];
+    const fired: { earliestMs: number; latestMs: number; atMs: number }[] = [];
     await new Promise<void>((resolve) => {
       for (const delayMs of [20, 0, 3.9, 7.2, 1.5, 12]) {
+        // The process can be preempted between two calls, so the delays alone do not determine the order.
+        const earliestMs = clock.elapsed() + delayMs;
         clock.after(delayMs, () => {
-          expect(clock.elapsed() - startMs).toBeGreaterThanOrEqual(delayMs);
-          fired.push(delayMs);
-          if (fired.length === 6) resolve();
+          if (fired.push({ earliestMs, latestMs, atMs: clock.elapsed() }) === 6) resolve();
         });
+        const latestMs = clock.elapsed() + delayMs;
       }
     });
-    expect(fired).toEqual([0, 1.5, 3.9, 7.2, 12, 20]);
+    for (const [index, { earliestMs, atMs }] of fired.entries()) {
+      expect(atMs).toBeGreaterThanOrEqual(earliestMs);
+      for (const { latestMs } of fired.slice(index + 1)) expect(latestMs).toBeGreaterThanOrEqual(earliestMs);
+    }
   });
 
   it('runs `soon` callbacks in order, after the current code and before any timer', async () => {
