@@ -75,8 +75,10 @@ const syncFolders = async (cli: Cli, ...options: readonly string[]): Promise<voi
   for (const folder of [eu, us]) mkdirSync(folder);
   writeFileSync(join(eu, 'large'), content);
   for (let i = 0; i < 30; i++) writeFileSync(join(eu, `small-${i}`), randomBytes(4_000));
-  for (const region of ['eu', 'us'])
-    expect(await cli.run('replicate', region, '--region', region, '--once', ...options)).toMatchObject({ code: 0 });
+  for (const region of ['eu', 'us']) {
+    const { code, stderr } = await cli.run('replicate', region, '--region', region, '--once', ...options);
+    expect(code, stderr).toBe(0);
+  }
   expect(readFileSync(join(us, 'large')).equals(content)).toBe(true);
   expect(readFileSync(join(us, 'small-29'))).toEqual(readFileSync(join(eu, 'small-29')));
 };
