@@ -25,7 +25,8 @@ test.each([
   ['a timer without a policy', timer, {}, ['restore.delays']],
   ['a timer with a policy', timer, { delays: { '*': 'restart' } }, []],
   ['a task without onError', { invoke: { src: endlessTask } }, {}, ['restore.idempotent']],
-  ['a task with onError', { invoke: { src: endlessTask, onError: 'second' } }, {}, []],
+  ['a task with onError', { invoke: { src: endlessTask, onError: 'second' } }, {}, ['restore.idempotent']],
+  ['a task that is explicitly not idempotent', { invoke: { src: endlessTask, onError: {} } }, { idempotent: [] }, []],
   ['an idempotent task', { invoke: { src: endlessTask } }, { idempotent: true }, []],
   ['a callback', { invoke: { src: fromCallback(() => {}) } }, {}, []],
 ])('restoring %s', async (_, state, restore, expected) => {
