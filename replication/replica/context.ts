@@ -160,6 +160,8 @@ interface OutgoingTransfers {
    * Server revisions of the pieces stored for incomplete uploads, by piece hash. A rollback deletes these revisions.
    */
   readonly unfinishedPieces: Map<string, number>;
+  /** The pieces that each upload has stored or found on the server, by content hash. */
+  readonly claimedPieces: Map<string, Set<string>>;
   /** Piece hashes and previous content of large files, by content hash. */
   readonly deltaBases: Map<string, DeltaBase>;
   /** The content that a read-only replica serves because others are missing it, by hash (transfer/serving.ts). */
@@ -327,6 +329,7 @@ export const createSharedState = (allowsManyDeletions = false): Omit<ReplicaCont
   sending: {
     uploads: new Map(),
     unfinishedPieces: new Map(),
+    claimedPieces: new Map(),
     deltaBases: new Map(),
     servedBlobs: new Map(),
     peerTransfer: undefined,

@@ -22,7 +22,7 @@ const retransmissionMsMax = 15_000;
 
 /** The message size for a link or server that keeps dropping the connection during a full part. */
 const smallMessageBytes = 16_384;
-/** Small messages cannot be shared between versions, so full parts are tried again after this time. */
+/** Small messages cannot be shared between versions, so full parts are retried after this time. */
 const smallMessagesMs = 3_600_000;
 /** A message that fails sooner than this was not too large. */
 const slowFailureMs = 4_000;

@@ -96,7 +96,8 @@ export interface Coordinator {
   touchBlob(hash: string): Promise<boolean>;
   /** Returns the hashes of all blobs. */
   listBlobs(): Promise<readonly string[]>;
-  blobRevision(hash: string): Promise<number | undefined>;
+  /** With `writtenBeforeMs`, a blob that was stored or touched since that time on the server counts as missing. */
+  blobRevision(hash: string, writtenBeforeMs?: number): Promise<number | undefined>;
   /** Deletes a blob, unless its revision has changed. */
   removeBlob(hash: string, revision: number): Promise<void>;
   /**
@@ -110,8 +111,11 @@ export interface Coordinator {
   abandonUploads(): Promise<void>;
   /** Whether the storage is close to a limit that this client can see. */
   isNearlyFull(): Promise<boolean>;
-  /** Returns the IDs of uploads that have parts but no metadata. They are in progress or were interrupted. */
-  listOrphanedUploads(): Promise<readonly string[]>;
+  /**
+   * Returns the IDs of uploads that have parts but no metadata. They are in progress or were interrupted.
+   * `writtenBeforeMs` omits those that have stored a part since that time on the server.
+   */
+  listOrphanedUploads(writtenBeforeMs?: number): Promise<readonly string[]>;
   /**
    * Deletes the given uploads if they still have no metadata. Also deletes the parts of deleted blobs that no other
    * blob uses.

@@ -377,8 +377,8 @@ class EncryptedCoordinator implements Coordinator {
     return [...new Set(hashes)].filter((hash) => hash !== undefined);
   }
 
-  blobRevision(hash: string): Promise<number | undefined> {
-    return this.#withAnyKey((sealer) => this.#inner.blobRevision(sealer.encryptName(hash)));
+  blobRevision(hash: string, writtenBeforeMs?: number): Promise<number | undefined> {
+    return this.#withAnyKey((sealer) => this.#inner.blobRevision(sealer.encryptName(hash), writtenBeforeMs));
   }
 
   /** Each key gives the blob a different encrypted name, so all names are tried. Only one can match `revision`. */
@@ -414,8 +414,8 @@ class EncryptedCoordinator implements Coordinator {
     return this.#inner.isNearlyFull();
   }
 
-  listOrphanedUploads(): Promise<readonly string[]> {
-    return this.#inner.listOrphanedUploads();
+  listOrphanedUploads(writtenBeforeMs?: number): Promise<readonly string[]> {
+    return this.#inner.listOrphanedUploads(writtenBeforeMs);
   }
 
   removeOrphanedUploads(ids: readonly string[]): Promise<void> {

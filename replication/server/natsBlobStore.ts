@@ -71,6 +71,7 @@ interface StoredObject {
   /** The raw stored form of `info`. */
   readonly data: Uint8Array;
   readonly revision: number;
+  readonly writtenMs: number;
   readonly exists: boolean;
 }
 
@@ -117,6 +118,8 @@ const partHashBytes = 16;
 const partHashChars = 22;
 export const hashPart = (content: Uint8Array, offset: number): string =>
   Buffer.from(sha256(content.subarray(offset, offset + partBytes)).subarray(0, partHashBytes)).toString('base64url');
+
+const lostPartError = (): Error => new BusUnavailableError('the NATS server has lost part of an upload');
 
 const splitWords = (text = ''): readonly string[] => text.match(/[^ ]+/g) ?? [];
 
@@ -165,8 +168,9 @@ export abstract class NatsBlobStore {
     return names.map((name) => Buffer.from(name, 'base64url').toString());
   }
 
-  async blobRevision(hash: string): Promise<number | undefined> {
-    return (await this.#findObject(hash))?.revision;
+  async blobRevision(hash: string, writtenBeforeMs = Number.POSITIVE_INFINITY): Promise<number | undefined> {
+    const object = await this.#findObject(hash);
+    return object !== undefined && object.writtenMs < writtenBeforeMs ? object.revision : undefined;
   }
 
   async removeBlob(hash: string, revision: number): Promise<void> {
@@ -234,7 +238,8 @@ export abstract class NatsBlobStore {
     });
     if (message === null) return undefined;
     const info = message.json<ObjectInfo>();
-    return { info, data: message.data, revision: message.seq, exists: info.deleted !== true };
+    const { data, seq: revision, time } = message;
+    return { info, data, revision, writtenMs: time.getTime(), exists: info.deleted !== true };
   }
 
   /** Writes a blob's metadata, with compare-and-set on `revision`. */
@@ -258,11 +263,14 @@ export abstract class NatsBlobStore {
       const existingObject = await this.#findObject(hash);
       if (existingObject?.exists === true) return true;
       const upload = await this.#resumeUpload(slot.state);
+      const isResumed = upload === slot.state;
       slot.state = upload;
       const isPlainObject = upload.messageBytes < partBytes;
       const base = deltaBase === undefined || isPlainObject ? undefined : await this.#markShared(deltaBase);
       try {
         const info = await this.#storeParts(hash, content, upload, base, new PartProgress(transfer));
+        // Another replica may have taken the interrupted upload for an abandoned one.
+        if (isResumed && !(await this.#isIntact(upload))) throw lostPartError();
         await this.#writeMetadata(hash, JSON.stringify(info), existingObject?.revision ?? 0);
       } catch (error) {
         if (!isWriteConflict(error)) return this.rethrowExplained(error);
@@ -285,13 +293,14 @@ export abstract class NatsBlobStore {
     const linkBytesMax = this.link.messageBytesMax(upload?.parts.size);
     const payloadBytes = Math.min(linkBytesMax, connection.info?.max_payload ?? partBytes);
     const messageBytes = payloadBytes < partBytes ? payloadBytes - partHeaderBytes : partBytes;
-    if (upload !== undefined && upload.messageBytes <= messageBytes) {
-      const subject = this.#partsSubjectOf(upload.id);
-      const { state } = await this.fetchStreamInfo(this.contentStream, { subjects_filter: subject });
-      const isIntact = (state.subjects?.[subject] ?? 0) >= upload.parts.size;
-      if (isIntact && state.last_seq >= Math.max(...upload.parts.values())) return upload;
-    }
+    if (upload !== undefined && upload.messageBytes <= messageBytes && (await this.#isIntact(upload))) return upload;
     return { id: nuid.next(), messageBytes, parts: new Map() };
+  }
+
+  async #isIntact({ id, parts }: PartialUpload): Promise<boolean> {
+    const subject = this.#partsSubjectOf(id);
+    const { state } = await this.fetchStreamInfo(this.contentStream, { subjects_filter: subject });
+    return (state.subjects?.[subject] ?? 0) >= parts.size && state.last_seq >= Math.max(...parts.values());
   }
 
   /** Sends the parts that the server lacks, and returns the object's metadata. */
@@ -353,7 +362,7 @@ export abstract class NatsBlobStore {
     } catch (error) {
       if (!isWriteConflict(error)) throw error;
       const storedPart = await this.#fetchNextPart(id, lastSubjectSequence + 1);
-      if (storedPart === null) throw new BusUnavailableError('the NATS server has lost part of an upload');
+      if (storedPart === null) throw lostPartError();
       return storedPart.seq;
     }
   }
@@ -399,7 +408,7 @@ export abstract class NatsBlobStore {
     }
   }
 
-  async listOrphanedUploads(): Promise<readonly string[]> {
+  async listOrphanedUploads(writtenBeforeMs?: number): Promise<readonly string[]> {
     const ids = await this.listSubjectSuffixes(this.contentStream, this.#partsSubjectOf(''));
     // If there are no more uploads than blobs, assume that none is orphaned, and avoid reading the metadata of every
     // blob.
@@ -407,7 +416,17 @@ export abstract class NatsBlobStore {
     const referencedIds = new Set(
       (await this.#listObjectInfos()).flatMap((info) => [info.nuid, ...splitWords(info.metadata?.from)]),
     );
-    return ids.filter((id) => !referencedIds.has(id));
+    const orphanedIds = ids.filter((id) => !referencedIds.has(id));
+    if (writtenBeforeMs === undefined) return orphanedIds;
+    const { manager } = await this.getHandles();
+    const areOld = await mapConcurrently(orphanedIds, async (id) => {
+      const query = { last_by_subj: this.#partsSubjectOf(id) };
+      const part = await this.link.receiving.run(partBytes, () =>
+        manager.streams.getMessage(this.contentStream, query),
+      );
+      return part !== null && part.time.getTime() < writtenBeforeMs;
+    });
+    return orphanedIds.filter((_, index) => areOld[index]);
   }
 
   async #listObjectInfos(): Promise<readonly ObjectInfo[]> {

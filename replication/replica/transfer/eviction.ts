@@ -13,6 +13,7 @@ import { isStorageLimitReached } from '../../messages/errors.ts';
 import { isOnline } from '../../messages/regionState.ts';
 import type { ReplicaContext } from '../context.ts';
 import { evictedUntilKey, isReadOnlyReplica } from '../status.ts';
+import { removeAbandonedUploads } from './incompleteUploads.ts';
 import {
   blobsOf,
   fetchHashesUsedAfter,
@@ -66,7 +67,7 @@ export const withServerSpace = async <T>(
       if (!isStorageLimitReached(error) || finalRefusals.has(error) || isReadOnlyReplica(context)) throw error;
       if (isPeerUploading(world, context) && !isUploading(context)) throw error;
       // Concurrent writes share one eviction.
-      if (eviction.count === earlierCount) await evictOnce(world, context, signal, countNeededBytes);
+      if (eviction.count === earlierCount) await evictOnce(world, context, signal, { countNeededBytes });
       if (eviction.count > earlierCount) continue;
       finalRefusals.add(error);
       throw error;
@@ -150,16 +151,22 @@ const evict = async (
   world: ActorWorld,
   context: ReplicaContext,
   signal: AbortSignal,
-  countNeededBytes?: CountNeededBytes,
+  refusal?: { readonly countNeededBytes: CountNeededBytes | undefined },
 ): Promise<void> => {
   const { coordinator, link } = context;
-  const history = await fetchServerHistory(world, context, signal);
   const serverNowMs = world.clock.now() - link.clockOffsets.aheadMs;
+  const history = await fetchServerHistory(world, context, signal);
+  const situation = { isPeerUploading: isPeerUploading(world, context), serverNowMs };
+  // Until a write is refused, an interrupted upload keeps its pieces, so that it can continue on another day.
+  if (refusal !== undefined && (await removeAbandonedUploads(context, history, situation))) {
+    context.eviction.count++;
+    return;
+  }
   const { obsolete, retained } = history.partition(groupRetentionOf(context), serverNowMs);
   const storedHashes = new Set(await coordinator.listBlobs());
   const candidates = await listCandidates(context, history, [...obsolete, ...retained], storedHashes);
   if (candidates.length === 0) return;
-  const neededBytes = (await countNeededBytes?.(storedHashes, totalBytesOf(candidates))) ?? 0;
+  const neededBytes = (await refusal?.countNeededBytes?.(storedHashes, totalBytesOf(candidates))) ?? 0;
   // A message goes only with the last version that needs it, so the first candidates may free nothing.
   for (let count = countToEvict(candidates, neededBytes); count > 0 && count < 2 * candidates.length; count *= 2) {
     const evicted = candidates.slice(0, count);

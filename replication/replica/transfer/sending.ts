@@ -37,6 +37,7 @@ import { clockSkewMaxMs } from '../replica.ts';
 import { Yielder } from '../yielder.ts';
 import { mapInOrder } from './contentFetcher.ts';
 import { withServerSpace } from './eviction.ts';
+import { claimPiece, rollBackUploads } from './incompleteUploads.ts';
 import { createPieceReader, sendToPeers } from './peerTransfer.ts';
 import { createPieceUploader } from './pieceUpload.ts';
 import { trackProgress } from './progress.ts';
@@ -150,21 +151,6 @@ export const uploadMissing = async (
 export const blobsMissingOnPeers = ({ peers }: ReplicaContext): ReadonlyMap<string, number> =>
   new Map([...peers.values()].flatMap(({ lacks: missingBlobs = {} }) => Object.entries(missingBlobs)));
 
-/** Rolls back incomplete uploads by deleting their pieces from the server, except pieces that have been reused. */
-export const rollBackUploads = async (context: ReplicaContext): Promise<void> => {
-  const { coordinator, sending } = context;
-  const { unfinishedPieces, uploads } = sending;
-  const pieces = [...unfinishedPieces];
-  // Reset the peer-to-peer transfer, so that the next attempt can offer the file to peers that have come online.
-  context.sending.peerTransfer = undefined;
-  unfinishedPieces.clear();
-  uploads.clear();
-  await coordinator.abandonUploads();
-  for (const [pieceHash, revision] of pieces) await coordinator.removeBlob(pieceHash, revision);
-  // The parts of pieces that have a delta base are freed only by this sweep.
-  await coordinator.removeOrphanedUploads([]);
-};
-
 /** Uploads content and then sends the changes. Returns false if some content has yet to be stored. */
 const sendWithContents = async (
   world: ActorWorld,
@@ -277,15 +263,21 @@ const isStoredOnServer = async (context: ReplicaContext, hash: string, size: num
   if (!(await coordinator.touchBlob(hash))) return false;
   if (size <= pieceBytes) return true;
   const pieceList = await coordinator.loadBlob(hash);
-  return pieceList !== undefined && touchPieces(context, decodePieceList(pieceList));
+  return pieceList !== undefined && confirmPieces(context, decodePieceList(pieceList));
 };
 
-/** Returns false if a piece is missing. */
-const touchPieces = async ({ coordinator }: ReplicaContext, pieces: readonly string[]): Promise<boolean> => {
+/** Returns false if a piece is missing. It touches all but `ownPieces`, whose revisions a rollback still needs. */
+const confirmPieces = async (
+  { coordinator }: ReplicaContext,
+  pieces: readonly string[],
+  ownPieces?: ReadonlyMap<string, number>,
+): Promise<boolean> => {
+  const confirm = async (piece: string): Promise<boolean> =>
+    ownPieces?.has(piece) === true
+      ? (await coordinator.blobRevision(piece)) !== undefined
+      : coordinator.touchBlob(piece);
   for (let index = 0; index < pieces.length; index += lookupConcurrency) {
-    const arePresent = await Promise.all(
-      pieces.slice(index, index + lookupConcurrency).map((piece) => coordinator.touchBlob(piece)),
-    );
+    const arePresent = await Promise.all(pieces.slice(index, index + lookupConcurrency).map(confirm));
     if (arePresent.includes(false)) return false;
   }
   return true;
@@ -326,7 +318,7 @@ const uploadOrRollBack = async (
   try {
     return await withServerSpace(world, context, signal, () => uploadContent(world, context, file, deadlineMs, signal));
   } catch (error) {
-    if (isServerFull(error)) await rollBackUploads(context);
+    if (isServerFull(error)) await rollBackUploads(world, context, signal);
     throw error;
   }
 };
@@ -376,6 +368,7 @@ const uploadContent = async (
       await yielder.yieldIfDue();
       const piece = tryRead(() => read(index * pieceBytes));
       const pieceHash = piece === undefined ? '' : hashOf(piece);
+      if (piece !== undefined && pieceCount > 1) claimPiece(context, hash, pieceHash);
       if (piece === undefined || (pieceCount === 1 && pieceHash !== hash)) isChanged = true;
       else if (pieceCount === 1 || !(await coordinator.touchBlob(pieceHash))) await storePiece(index, pieceHash, piece);
       if (piece !== undefined) releasePieceBuffer(piece);
@@ -391,11 +384,9 @@ const uploadContent = async (
   if (isChanged) return 'changed';
   if (hashes.length < pieceCount) return 'inProgress';
   if (contentHash(hashes) !== hash) return 'changed';
-  // A reused piece may have been evicted with an old version, or have been transferred only peer to peer.
-  const reusedPieces = hashes.filter(
-    (piece) => storedPieces.has(piece) || (pieceCount > 1 && !unfinishedPieces.has(piece)),
-  );
-  if (!(await touchPieces(context, reusedPieces))) {
+  // A full server may have dropped a piece meanwhile, and a reused one may have been transferred only peer to peer.
+  const uncertainPieces = hashes.filter((piece) => pieceCount > 1 || storedPieces.has(piece));
+  if (!(await confirmPieces(context, uncertainPieces, unfinishedPieces))) {
     uploads.delete(hash);
     sending.deltaBases.set(hash, { hashes });
     return 'inProgress';

@@ -130,6 +130,11 @@ export class ServerHistory {
     for (const versions of this.#live.values()) yield* versions.flatMap(blobsOf);
   }
 
+  *allBlobs(): Iterable<BlobRef> {
+    yield* this.liveBlobs();
+    for (const versions of this.#superseded.values()) yield* versions.flatMap(({ version }) => blobsOf(version));
+  }
+
   /**
    * Splits the superseded versions by the retention rule. Both lists are ordered oldest first.
    * @param nowMs the time on the server's clock

@@ -23,6 +23,7 @@ import { isReadOnlyReplica } from '../status.ts';
 import { Yielder } from '../yielder.ts';
 import { mapInOrder } from './contentFetcher.ts';
 import { withServerSpace } from './eviction.ts';
+import { claimPiece, rollBackUploads } from './incompleteUploads.ts';
 import { computePieceHashes, peerTransferBytesMin } from './peerTransfer.ts';
 import {
   addPendingUploads,
@@ -33,7 +34,7 @@ import {
 } from './pendingUploads.ts';
 import { createPieceUploader } from './pieceUpload.ts';
 import { trackProgress } from './progress.ts';
-import { fetchPieceList, rollBackUploads } from './sending.ts';
+import { fetchPieceList } from './sending.ts';
 
 /** Delay after a peer-to-peer transfer, so that the recipients can finish writing the file, in ms. */
 const uploadDelayMs = 3_000;
@@ -245,7 +246,7 @@ const tryUpload = async (
     world.metrics.count('sync_failures_total', { region: context.replica.region });
     world.log.warn('upload_failed', { path: localCopy.path, error: errorText(error) });
     upload.nextPiece = 0;
-    await rollBackUploads(context);
+    await rollBackUploads(world, context, timeSlice.signal);
     return 'refused';
   }
 };
@@ -277,7 +278,9 @@ const uploadPieces = async (
     shouldStop: () => !isReadable || shouldStop(),
     work: async (index) => {
       const pieceHash = pieces[index] ?? '';
-      if (oldVersion.storedPieces.has(pieceHash) || (await coordinator.touchBlob(pieceHash))) return;
+      if (oldVersion.storedPieces.has(pieceHash)) return;
+      claimPiece(context, hash, pieceHash);
+      if (await coordinator.touchBlob(pieceHash)) return;
       await yielder.yieldIfDue();
       const piece = tryRead(() => read(index * pieceBytes));
       // Verify the piece before storing it, because the file may have been edited since the last scan.

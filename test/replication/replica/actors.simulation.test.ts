@@ -55,7 +55,7 @@ it('nothing is lost, and every restore is exact or announced as incomplete', { t
 it('files cross slow links, and old versions last although the computers are never on together', {
   timeout,
 }, async () => {
-  const totals = { restored: 0, notFound: 0, evicted: 0, breaks: 0, thinned: 0 };
+  const totals = { restored: 0, notFound: 0, evicted: 0, breaks: 0, thinned: 0, abandoned: 0 };
   // In seed 12, the server refuses a part while another is paused. In 48, a blob of small messages is evicted.
   for (const seed of [1, 2, 3, 4, 5, 12, 48]) {
     const result = await simulateWeeks(seed);

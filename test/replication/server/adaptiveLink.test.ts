@@ -72,6 +72,18 @@ describe('an upload', () => {
     expect(hashOf((await finish(store.loadBlob(hash)))!)).toBe(hash);
   });
 
+  it('does not succeed if another replica removes its parts while it resumes', async () => {
+    const objects = new ObjectStream();
+    const store = open(objects, 64);
+    await expect(finish(store.storeBlob(hash, content, undefined, { shouldPause: () => true }))).rejects.toThrow(
+      TransferPausedError,
+    );
+    const resumed = store.storeBlob(hash, content, undefined, { onProgress: () => objects.delete(1) });
+    await expect(finish(resumed)).rejects.toThrow('lost part of an upload');
+    await finish(store.storeBlob(hash, content));
+    expect(hashOf((await finish(store.loadBlob(hash)))!)).toBe(hash);
+  });
+
   it('is complete even if its delta base is evicted meanwhile', async () => {
     const objects = new ObjectStream();
     const [slow, fast] = [open(objects, 64), open(objects, 100_000)];

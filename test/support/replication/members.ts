@@ -72,8 +72,9 @@ export const createMember = (
     share: 'files',
   });
   const world = createWorld({ name, clock, random, bus, store: createMemoryStore() });
+  const nobody = { id: 'nobody', send: () => false };
   // The sync steps use only these parts of a World.
-  return { site, world: { ...world, actor: () => ({ id: 'nobody', send: () => false }) } as unknown as ActorWorld };
+  return { site, world: { ...world, actor: () => nobody, self: nobody } as unknown as ActorWorld };
 };
 
 export const createMemoryServer = (): MemoryServer => {

@@ -20,7 +20,7 @@ export class MemoryServer {
   readonly #options: MemoryServerOptions;
   #messages: StoredMessage[] = [];
   #entries = new Map<string, ShareEntry>();
-  #contents = new Map<string, { readonly content: Uint8Array; revision: number }>();
+  #contents = new Map<string, { readonly content: Uint8Array; revision: number; writtenMs: number }>();
   #tombstones = new Map<string, number>();
   #revision = 0;
   #deletedSequences = new Set<number>();
@@ -61,6 +61,11 @@ export class MemoryServer {
       this.#deletedSequences = new Set(forgotten);
       for (const listener of this.#listeners) listener('disconnected');
     };
+  }
+
+  #revisionOf(hash: string, writtenBeforeMs = Number.POSITIVE_INFINITY): number | undefined {
+    const blob = this.#contents.get(hash);
+    return blob !== undefined && blob.writtenMs < writtenBeforeMs ? blob.revision : undefined;
   }
 
   #removeEntry(key: string, revision: number): boolean {
@@ -120,17 +125,20 @@ export class MemoryServer {
       touchBlob: (hash) =>
         handle(() => {
           const blob = this.#contents.get(hash);
-          if (blob !== undefined) blob.revision = ++this.#revision;
+          if (blob !== undefined) Object.assign(blob, { revision: ++this.#revision, writtenMs: now() });
           return blob !== undefined;
         }),
       listBlobs: () => handle(() => [...this.#contents.keys()]),
-      blobRevision: (hash) => handle(() => this.#contents.get(hash)?.revision),
+      blobRevision: (hash, writtenBeforeMs) => handle(() => this.#revisionOf(hash, writtenBeforeMs)),
       removeBlob: (hash, revision) =>
         handle(() => {
           if (this.#contents.get(hash)?.revision === revision) this.#contents.delete(hash);
         }),
       storeBlob: (hash, content) =>
-        handle(() => void this.#contents.set(hash, { content: content.slice(), revision: ++this.#revision })),
+        handle(
+          () =>
+            void this.#contents.set(hash, { content: content.slice(), revision: ++this.#revision, writtenMs: now() }),
+        ),
       // Uploads are atomic here, so there are no orphaned parts.
       countNewBytes: async (_hash, content) => content.length,
       abandonUploads: async () => undefined,

@@ -15,6 +15,7 @@ interface Message {
   readonly seq: number;
   readonly subject: string;
   readonly data: Uint8Array;
+  readonly time: Date;
   json(): unknown;
 }
 
@@ -28,6 +29,9 @@ const insufficientResourcesCode = 10_023;
 
 export class ObjectStream {
   bytesMax = Number.POSITIVE_INFINITY;
+  now = (): number => 0;
+  /** Called before a write is refused for lack of space. */
+  onFull: (() => void) | undefined;
   #messages: Message[] = [];
   #lastSeq = 0;
 
@@ -37,12 +41,14 @@ export class ObjectStream {
 
   publish(subject: string, data: Uint8Array, { expect, headers }: Partial<JetStreamPublishOptions> = {}) {
     const previousSeq = this.get({ last_by_subj: subject })?.seq ?? 0;
-    if (this.bytes + data.length > this.bytesMax)
+    if (this.bytes + data.length > this.bytesMax) {
+      this.onFull?.();
       throw new JetStreamApiError({
         code: 503,
         err_code: insufficientResourcesCode,
         description: 'insufficient resources',
       });
+    }
     if ((expect?.lastSubjectSequence ?? previousSeq) !== previousSeq)
       throw new JetStreamApiError({
         code: 400,
@@ -51,7 +57,7 @@ export class ObjectStream {
       });
     if (headers?.has('Nats-Rollup')) this.delete(previousSeq);
     const seq = ++this.#lastSeq;
-    this.#messages.push({ seq, subject, data, json: () => JSON.parse(fromUtf8(data)) });
+    this.#messages.push({ seq, subject, data, time: new Date(this.now()), json: () => JSON.parse(fromUtf8(data)) });
     return { seq };
   }
 

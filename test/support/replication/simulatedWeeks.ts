@@ -49,7 +49,7 @@ interface Version {
 const hourOf = (atMs: number): number => Math.floor(atMs / hourMs);
 
 class WeeksSimulation {
-  readonly counts = { restored: 0, notFound: 0, evicted: 0, breaks: 0, thinned: 0 };
+  readonly counts = { restored: 0, notFound: 0, evicted: 0, breaks: 0, thinned: 0, abandoned: 0 };
   readonly group: SimulatedGroup;
   readonly #objects = new ObjectStream();
   readonly #sizes: Readonly<Record<string, number>>;
@@ -57,6 +57,8 @@ class WeeksSimulation {
   readonly #current = new Map<string, Version>();
   /** The connection of the computer that is on. */
   #wire: SimulatedWire;
+  /** The traffic that abandoned uploads may still cause, because their parts are read once to be deleted. */
+  #abandonedBytes = 0;
 
   constructor(seed: number) {
     this.group = new SimulatedGroup({
@@ -69,6 +71,7 @@ class WeeksSimulation {
       inactiveAfterMs: 30 * dayMs,
       connect: (link, isUp) => new SimulatedBlobStore(this.#objects, this.#wire, isUp).attachTo(link),
     });
+    this.#objects.now = () => this.group.clock.now();
     this.group.hasRandomCrashes = false;
     this.group.server.isReliable = true;
     this.#wire = new SimulatedWire(this.group.clock, fastLink);
@@ -86,6 +89,7 @@ class WeeksSimulation {
       await this.#session(group.pick(group.replicas), group.pick(links), async (replica) => {
         for (let edits = 1 + group.below(4); edits > 0; edits--) await this.#edit(replica);
       });
+      if (Number.isFinite(this.#objects.bytesMax) && group.below(3) === 0) await this.#abandonUpload();
     }
     await this.#cleanUp(2);
     for (const replica of [group.pick(group.replicas), undefined])
@@ -96,6 +100,26 @@ class WeeksSimulation {
     // A part whose acknowledgement was lost stays as long as its blob does.
     if (this.#objects.bytes > currentBytes + 10_000 + Math.min(1, this.counts.breaks) * 2 * partBytes)
       group.violations.push(`the server still stores ${this.#objects.bytes} bytes for files of ${currentBytes} bytes`);
+  }
+
+  /** A computer is switched off just as a file that is too large has filled the server. The user deletes the file. */
+  async #abandonUpload(): Promise<void> {
+    const { group } = this;
+    const replica = group.pick(group.replicas);
+    const film = join(replica.folder, 'film.mkv');
+    await this.#session(replica, fastLink, async () => {
+      writeFileSync(film, this.#randomBytes(this.#objects.bytesMax + 1));
+      replica.notify('film.mkv');
+      await group.finish(
+        new Promise((resolve) => {
+          this.#objects.onFull = () => resolve(replica.stop());
+        }),
+      );
+    });
+    this.#objects.onFull = undefined;
+    this.counts.abandoned++;
+    this.#abandonedBytes += this.#objects.bytesMax;
+    rmSync(film);
   }
 
   async #cleanUp(rounds: number): Promise<void> {
@@ -172,8 +196,10 @@ class WeeksSimulation {
     const sentBytes = this.#wire.bytes - bytes;
     // A broken connection loses one part. A full server refuses all parts in flight, which are few on a slow link.
     const refusedParts = (eviction.count - earlierEvictions) * (this.#wire.settings.kbit < 500 ? 1 : 8);
-    if (sentBytes > 1.1 * size + (2 + this.#wire.breaks - breaks + refusedParts) * partBytes)
+    const excessBytes = sentBytes - 1.1 * size - (2 + this.#wire.breaks - breaks + refusedParts) * partBytes;
+    if (excessBytes > (eviction.count > earlierEvictions ? this.#abandonedBytes : 0))
       group.violations.push(`${path} cost ${sentBytes} bytes on ${JSON.stringify(this.#wire.settings)}`);
+    else this.#abandonedBytes -= Math.max(0, excessBytes);
     await group.clock.advance(marginMs);
   }
 
