@@ -31,7 +31,7 @@ const slowFailuresMax = 2;
 export class AdaptiveLink {
   readonly receiving: TransferWindow;
   readonly #sending: TransferWindow;
-  readonly #clock: Clock;
+  readonly clock: Clock;
   readonly #pendingRequests = new Set<() => void>();
   #unsizedReadCount = 0;
   #receivedBytes = 0;
@@ -41,14 +41,14 @@ export class AdaptiveLink {
   #lastSlowFailureMs = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Clock) {
-    this.#clock = clock;
+    this.clock = clock;
     this.receiving = new TransferWindow(clock);
     this.#sending = new TransferWindow(clock);
   }
 
   /** Smaller messages restart an upload, so each of its finished parts is worth one more attempt. */
   messageBytesMax(finishedParts = 0): number {
-    const hasFailedRecently = this.#clock.elapsed() < this.#lastSlowFailureMs + smallMessagesMs;
+    const hasFailedRecently = this.clock.elapsed() < this.#lastSlowFailureMs + smallMessagesMs;
     return hasFailedRecently && this.#slowFailures >= slowFailuresMax + finishedParts
       ? smallMessageBytes
       : Number.POSITIVE_INFINITY;
@@ -65,13 +65,13 @@ export class AdaptiveLink {
   }
 
   async #sendLarge<T>(publish: () => Promise<T>): Promise<T> {
-    const startMs = this.#clock.elapsed();
+    const startMs = this.clock.elapsed();
     try {
       const result = await publish();
       this.#slowFailures = 0;
       return result;
     } catch (error) {
-      const nowMs = this.#clock.elapsed();
+      const nowMs = this.clock.elapsed();
       // Messages that were in flight together count as one failure.
       if (isTimeout(error) && nowMs >= startMs + slowFailureMs && startMs >= this.#lastSlowFailureMs) {
         this.#slowFailures++;
@@ -98,7 +98,7 @@ export class AdaptiveLink {
    */
   awaitReply<T>(reply: Promise<T>, timeoutMs: number, ping: () => Promise<void>): Promise<T> {
     return new Promise((resolve, reject) => {
-      const timer = new Timeout(this.#clock);
+      const timer = new Timeout(this.clock);
       const release = (): void => {
         timer.cancel();
         this.#pendingRequests.delete(fail);

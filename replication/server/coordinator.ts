@@ -113,7 +113,7 @@ export interface Coordinator {
   isNearlyFull(): Promise<boolean>;
   /**
    * Returns the IDs of uploads that have parts but no metadata. They are in progress or were interrupted.
-   * `writtenBeforeMs` omits those that have stored a part since that time on the server.
+   * With `writtenBeforeMs`, returns at most one, which is not this client's and has stored no part since that time.
    */
   listOrphanedUploads(writtenBeforeMs?: number): Promise<readonly string[]>;
   /**

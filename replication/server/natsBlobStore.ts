@@ -24,7 +24,13 @@ import { deleteMessages, ignoreMissing, isWriteConflict } from '../../storage/je
 import type { fetchLeaderInfo } from '../../storage/jetstream/leaderInfo.ts';
 import { acquirePieceBuffer, partBytes, pieceBytes } from '../messages/content.ts';
 import type { AdaptiveLink } from './adaptiveLink.ts';
-import { type BlobTransfer, PartialTransfers, PartProgress, TransferPausedError } from './partialTransfers.ts';
+import {
+  abandonedAfterMs,
+  type BlobTransfer,
+  PartialTransfers,
+  PartProgress,
+  TransferPausedError,
+} from './partialTransfers.ts';
 
 /** Maximum number of concurrent requests for one blob or listing. The link's windows may allow fewer. */
 const partConcurrency = 4;
@@ -78,6 +84,8 @@ interface StoredObject {
 interface PartialUpload {
   readonly id: string;
   readonly messageBytes: number;
+  /** Wall-clock time, because the monotonic clock may stop while the computer sleeps. */
+  readonly startedMs: number;
   /** The stream sequences of the acknowledged parts, by index. */
   readonly parts: Map<number, number>;
 }
@@ -133,6 +141,8 @@ export abstract class NatsBlobStore {
   protected readonly stream: string;
   /** Deleted objects whose parts may still be used by others. */
   readonly #deletedObjects: ObjectInfo[] = [];
+  /** The abandoned upload that was found last, whose deletion may take several attempts. */
+  #abandonedId: string | undefined;
   protected readonly link: AdaptiveLink;
   /** Interrupted uploads, by blob name. */
   readonly #uploads = new PartialTransfers<PartialUpload>();
@@ -197,13 +207,13 @@ export abstract class NatsBlobStore {
    */
   async #removeParts(id: string): Promise<void> {
     const { manager } = await this.getHandles();
-    const sequences: number[] = [];
-    for (let seq = 1; ; seq = (sequences.at(-1) ?? 0) + 1) {
+    for (let seq = 1; ; seq++) {
       const nextPart = await this.link.receiving.run(partBytes, () => this.#fetchNextPart(id, seq));
       if (nextPart === null) break;
-      sequences.push(nextPart.seq);
+      seq = nextPart.seq;
+      // Each part is deleted at once, so that a link which keeps breaking still makes progress.
+      await deleteMessages(manager, this.contentStream, [seq]);
     }
-    await deleteMessages(manager, this.contentStream, sequences);
   }
 
   /**
@@ -263,14 +273,15 @@ export abstract class NatsBlobStore {
       const existingObject = await this.#findObject(hash);
       if (existingObject?.exists === true) return true;
       const upload = await this.#resumeUpload(slot.state);
-      const isResumed = upload === slot.state;
       slot.state = upload;
       const isPlainObject = upload.messageBytes < partBytes;
       const base = deltaBase === undefined || isPlainObject ? undefined : await this.#markShared(deltaBase);
       try {
         const info = await this.#storeParts(hash, content, upload, base, new PartProgress(transfer));
-        // Another replica may have taken the interrupted upload for an abandoned one.
-        if (isResumed && !(await this.#isIntact(upload))) throw lostPartError();
+        if (await this.#wasRemovedAsAbandoned(upload)) {
+          slot.state = undefined;
+          throw lostPartError();
+        }
         await this.#writeMetadata(hash, JSON.stringify(info), existingObject?.revision ?? 0);
       } catch (error) {
         if (!isWriteConflict(error)) return this.rethrowExplained(error);
@@ -294,7 +305,13 @@ export abstract class NatsBlobStore {
     const payloadBytes = Math.min(linkBytesMax, connection.info?.max_payload ?? partBytes);
     const messageBytes = payloadBytes < partBytes ? payloadBytes - partHeaderBytes : partBytes;
     if (upload !== undefined && upload.messageBytes <= messageBytes && (await this.#isIntact(upload))) return upload;
-    return { id: nuid.next(), messageBytes, parts: new Map() };
+    return { id: nuid.next(), messageBytes, startedMs: this.link.clock.now(), parts: new Map() };
+  }
+
+  /** Parts are deleted in stream order. Counting them would prove nothing, because retries leave duplicates. */
+  async #wasRemovedAsAbandoned({ parts, startedMs }: PartialUpload): Promise<boolean> {
+    if (parts.size === 0 || this.link.clock.now() < startedMs + abandonedAfterMs) return false;
+    return (await this.link.receiving.run(partBytes, () => this.#fetchPart(Math.min(...parts.values())))) === null;
   }
 
   async #isIntact({ id, parts }: PartialUpload): Promise<boolean> {
@@ -417,16 +434,23 @@ export abstract class NatsBlobStore {
       (await this.#listObjectInfos()).flatMap((info) => [info.nuid, ...splitWords(info.metadata?.from)]),
     );
     const orphanedIds = ids.filter((id) => !referencedIds.has(id));
-    if (writtenBeforeMs === undefined) return orphanedIds;
+    return writtenBeforeMs === undefined ? orphanedIds : this.#selectAbandoned(orphanedIds, writtenBeforeMs);
+  }
+
+  /** An upload's age costs the download of a part, so the search ends at the first old one. */
+  async #selectAbandoned(ids: readonly string[], writtenBeforeMs: number): Promise<readonly string[]> {
+    if (this.#abandonedId !== undefined && ids.includes(this.#abandonedId)) return [this.#abandonedId];
     const { manager } = await this.getHandles();
-    const areOld = await mapConcurrently(orphanedIds, async (id) => {
+    for (const id of ids) {
+      if (this.#uploads.states().some((upload) => upload.id === id)) continue;
       const query = { last_by_subj: this.#partsSubjectOf(id) };
-      const part = await this.link.receiving.run(partBytes, () =>
-        manager.streams.getMessage(this.contentStream, query),
-      );
-      return part !== null && part.time.getTime() < writtenBeforeMs;
-    });
-    return orphanedIds.filter((_, index) => areOld[index]);
+      const fetchLastPart = () => manager.streams.getMessage(this.contentStream, query);
+      const part = await this.link.receiving.run(partBytes, fetchLastPart);
+      if (part === null || part.time.getTime() >= writtenBeforeMs) continue;
+      this.#abandonedId = id;
+      return [id];
+    }
+    return [];
   }
 
   async #listObjectInfos(): Promise<readonly ObjectInfo[]> {

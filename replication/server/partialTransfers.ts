@@ -11,28 +11,39 @@ export interface BlobTransfer {
 /** A transfer has made way for other work. The next call for the same blob continues it. */
 export class TransferPausedError extends Error {}
 
+/** A running upload stores a part, and announces itself in its replica's state, well within this time. */
+export const abandonedAfterMs = 300_000;
+
 /** A download holds up to 4 MB, and its file may never be requested again. */
 const keptTransfersMax = 12;
 
+interface Slot<State> {
+  state: State | undefined;
+}
+
 export class PartialTransfers<State extends { readonly parts: ReadonlyMap<number, unknown> }> {
   readonly #states = new Map<string, State>();
-  readonly #attempts = new Map<string, Promise<unknown>>();
+  readonly #attempts = new Map<string, { readonly result: Promise<unknown>; readonly slot: Slot<State> }>();
 
   /** Returns the keys of the interrupted and running transfers. */
   keys(): readonly string[] {
     return [...new Set([...this.#states.keys(), ...this.#attempts.keys()])];
   }
 
+  states(): readonly State[] {
+    return [...this.#states.values(), ...[...this.#attempts.values()].flatMap(({ slot }) => slot.state ?? [])];
+  }
+
   /**
    * Runs one attempt. If it rejects, the next one receives the state that it has left in the slot. Attempts with one
    * key take turns, because a sync round that was aborted by a lost connection may still be running.
    */
-  async attempt<T>(key: string, work: (slot: { state: State | undefined }) => Promise<T>): Promise<T> {
-    while (this.#attempts.has(key)) await Promise.allSettled([this.#attempts.get(key)]);
+  async attempt<T>(key: string, work: (slot: Slot<State>) => Promise<T>): Promise<T> {
+    while (this.#attempts.has(key)) await Promise.allSettled([this.#attempts.get(key)?.result]);
     const slot = { state: this.#states.get(key) };
     this.#states.delete(key);
     const result = work(slot);
-    this.#attempts.set(key, result);
+    this.#attempts.set(key, { result, slot });
     try {
       return await result;
     } catch (error) {

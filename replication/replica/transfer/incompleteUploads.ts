@@ -5,11 +5,9 @@
  * Deleting too much only costs a retry, because an upload confirms all its pieces before it counts as stored.
  */
 import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
+import { abandonedAfterMs } from '../../server/partialTransfers.ts';
 import type { ReplicaContext } from '../context.ts';
 import { blobsOf, fetchServerHistory, listBlobAndPieceHashes, type ServerHistory } from './serverHistory.ts';
-
-/** A running upload stores a part, and announces itself in its replica's state, well within this time. */
-const abandonedAfterMs = 300_000;
 
 /** Records that a file's upload relies on a piece, which an earlier process may have stored. */
 export const claimPiece = ({ backgroundUploads, sending }: ReplicaContext, fileHash: string, piece: string): void => {

@@ -56,8 +56,8 @@ it('files cross slow links, and old versions last although the computers are nev
   timeout,
 }, async () => {
   const totals = { restored: 0, notFound: 0, evicted: 0, breaks: 0, thinned: 0, abandoned: 0 };
-  // In seed 12, the server refuses a part while another is paused. In 48, a blob of small messages is evicted.
-  for (const seed of [1, 2, 3, 4, 5, 12, 48]) {
+  // Every fourth seed has a small server. In 64 and 100, an abandoned upload must be deleted, once over a breaking link.
+  for (const seed of [1, 2, 3, 4, 5, 12, 48, 64, 100]) {
     const result = await simulateWeeks(seed);
     expect(result.violations, `seed ${seed}`).toEqual([]);
     for (const name of Object.keys(totals) as (keyof typeof totals)[]) totals[name] += result[name];

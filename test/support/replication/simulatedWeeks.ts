@@ -118,7 +118,8 @@ class WeeksSimulation {
     });
     this.#objects.onFull = undefined;
     this.counts.abandoned++;
-    this.#abandonedBytes += this.#objects.bytesMax;
+    // On a breaking link, every attempt to delete a part begins with a refused one.
+    this.#abandonedBytes += 2 * this.#objects.bytesMax;
     rmSync(film);
   }
 
@@ -197,7 +198,7 @@ class WeeksSimulation {
     // A broken connection loses one part. A full server refuses all parts in flight, which are few on a slow link.
     const refusedParts = (eviction.count - earlierEvictions) * (this.#wire.settings.kbit < 500 ? 1 : 8);
     const excessBytes = sentBytes - 1.1 * size - (2 + this.#wire.breaks - breaks + refusedParts) * partBytes;
-    if (excessBytes > (eviction.count > earlierEvictions ? this.#abandonedBytes : 0))
+    if (excessBytes > this.#abandonedBytes)
       group.violations.push(`${path} cost ${sentBytes} bytes on ${JSON.stringify(this.#wire.settings)}`);
     else this.#abandonedBytes -= Math.max(0, excessBytes);
     await group.clock.advance(marginMs);
