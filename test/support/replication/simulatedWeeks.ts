@@ -118,8 +118,8 @@ class WeeksSimulation {
     });
     this.#objects.onFull = undefined;
     this.counts.abandoned++;
-    // On a breaking link, every attempt to delete a part begins with a refused one.
-    this.#abandonedBytes += 2 * this.#objects.bytesMax;
+    // On a breaking link, deleting a part takes two attempts, each of which begins with a refused write.
+    this.#abandonedBytes += 3 * this.#objects.bytesMax;
     rmSync(film);
   }
 
