@@ -9,6 +9,7 @@ import type { RequestError } from '../core/definition/replies.ts';
 import { UnitStateError } from '../core/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
+import { isHandled, type ReportListener } from '../core/messaging/envelope.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { defaultMailbox, type SendResult } from '../core/messaging/mailbox.ts';
 import type { StoredEvent } from '../core/messaging/recipient.ts';
@@ -59,10 +60,10 @@ class KeyedDestination implements Destination {
   /** Sends an event, and resolves with the state that it produced. @throws if the event was not handled */
   async sendAndRead(event: AnyEventObject): Promise<MachineView | undefined> {
     const { actors, token, key } = this.keyed;
-    const result = await actors.call(token, key, event);
+    const result = await actors.postForReply(token, key, event);
     const { outcome, view, isViewLost } = result;
-    if (outcome !== true) {
-      const reason = (decodeCallReply(result) as RequestError | undefined)?.code ?? outcome;
+    if (!isHandled(outcome)) {
+      const reason = (decodeCallReply(result) as RequestError | undefined)?.code ?? outcome.reason;
       throw new UnitStateError(this.#id, `did not take the event${reason ? `: ${reason}` : ''}`);
     }
     if (isViewLost === true)
@@ -100,12 +101,12 @@ class CommitDestination extends ChildDestination {
   /** The senders that are waiting, oldest first. There can be several, because one object can be sent repeatedly. */
   readonly #receipts = new Map<AnyEventObject, Receipt[]>();
 
-  override send(event: AnyEventObject): SendResult {
+  override send(event: AnyEventObject, onReport?: ReportListener): SendResult {
     const receipt: Receipt = {};
     const receipts = this.#receipts.get(event) ?? [];
     receipts.push(receipt);
     this.#receipts.set(event, receipts);
-    const result = super.send(event);
+    const result = super.send(event, onReport);
     if (receipt.isSettled) return result;
     return new Promise((resolve) => {
       receipt.resolve = resolve;
@@ -138,15 +139,15 @@ interface Receipt {
 class InboxDestination extends ChildDestination {
   #waitingCount = 0;
 
-  override send(event: AnyEventObject): SendResult {
+  override send(event: AnyEventObject, onReport?: ReportListener): SendResult {
     const { child } = this;
-    if (!this.#mustWait) return super.send(event);
+    if (!this.#mustWait) return super.send(event, onReport);
     if (this.#waitingCount >= defaultMailbox.capacity) return this.#refuse(event, 'overflow');
     this.#waitingCount++;
     return new Promise((resolve) =>
       child.wait(() => {
         this.#waitingCount--;
-        resolve(this.unit?.entrust?.(event) ?? this.#refuse(event, 'stopped'));
+        resolve(this.unit === undefined ? this.#refuse(event, 'stopped') : super.send(event, onReport));
       }),
     );
   }

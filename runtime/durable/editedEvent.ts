@@ -1,6 +1,6 @@
 /**
- * Applies `accepts` to the edit of an internal dead letter, such as a deferred event. The actor does not validate such a
- * letter, because its event has already been parsed once, or did not come from outside.
+ * Applies `accepts` to the edit of an internal dead letter, which the actor does not validate. Its event either came
+ * from the actor itself, or was deferred by a release up to 0.8, which stored only the parsed form.
  *
  * Parsing an event twice is safe only if the schema is idempotent. One that converts euros to cents would multiply every
  * amount again, including those that the operator did not touch.

@@ -10,11 +10,10 @@ import type {
   DeadLetterSource,
   DeadLettersPage,
   DeadLettersQuery,
-  EventOutcome,
   StoredDeadLetter,
 } from '../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../core/messaging/deadLetters.ts';
-import { reportListenerOf, requestReport } from '../core/messaging/eventReports.ts';
+import type { EventOutcome, ReportListener } from '../core/messaging/envelope.ts';
 import type { CallResult, KeyedActors, KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { checkEvent } from '../core/messaging/mailbox.ts';
 import { withoutSecrets } from '../observability/log/redact.ts';
@@ -31,11 +30,11 @@ export type ResendOutcome =
   | { readonly outcome: 'handled' | 'refused' | 'unknown'; readonly reason?: undefined }
   | { readonly outcome: 'failed'; readonly reason: DeadLetterReason };
 
-/** Internally, true means handled, false means ignored, and `away` means that no acknowledgement arrived in time. */
-export const toPublicOutcome = (eventOutcome: EventOutcome): ResendOutcome => {
-  if (eventOutcome === true) return { outcome: 'handled' };
-  if (eventOutcome === false || eventOutcome === 'stopped') return { outcome: 'refused' };
-  return eventOutcome === 'away' ? { outcome: 'unknown' } : { outcome: 'failed', reason: eventOutcome };
+/** The reason `away` means that no acknowledgement arrived in time. */
+export const toPublicOutcome = ({ type, reason }: EventOutcome): ResendOutcome => {
+  if (type === 'handled') return { outcome: 'handled' };
+  if (reason === undefined || reason === 'stopped') return { outcome: 'refused' };
+  return reason === 'away' ? { outcome: 'unknown' } : { outcome: 'failed', reason };
 };
 
 const requestIdReusedError: RequestError = {
@@ -63,7 +62,7 @@ export const requestKeyedActor = async (
   scope?: string,
 ): Promise<RequestOutcome> => {
   const { actors, token, key } = actor;
-  const result = await actors.call(token, key, exposeCaller(event), {
+  const result = await actors.postForReply(token, key, exposeCaller(event), {
     sender: id && syntheticSenderId('request', id),
     input,
     scope,
@@ -151,6 +150,29 @@ export interface ResendAllOptions extends Pick<DeadLettersQuery, 'key'> {
 type EventTransform = (event: AnyEventObject) => AnyEventObject;
 const identityTransform: EventTransform = (event) => event;
 
+/** Resends a dead letter as `mend` returns it, and removes the letter if the event is handled. */
+export const resendLetter = async (
+  source: DeadLetterSource,
+  letter: StoredDeadLetter,
+  mend: EventTransform,
+  onReport?: ReportListener,
+): Promise<ResendOutcome> => {
+  const { number, key, resent } = letter;
+  const { letters, definition } = source;
+  // The event is copied, because `mend` may change it in place.
+  const original = letter.isInternal === true ? (deepCopy(letter.event) as AnyEventObject) : undefined;
+  const edited = mend(letter.event);
+  checkEvent(edited);
+  const reportInvalid = (error: unknown): void =>
+    onReport?.({ effect: 'failed', reason: 'invalid', error: withoutSecrets(errorText(error)) });
+  const event = original === undefined ? edited : parseEditedEvent(definition, original, edited, reportInvalid);
+  if (event === undefined) return { outcome: 'failed', reason: 'invalid' };
+  const sender = deadLetterSenderId(letter);
+  const outcome = await source.post(tokenOf(definition.name, key), key, event, { sender, resent, onReport });
+  if (outcome.type === 'handled') await letters.remove(number);
+  return toPublicOutcome(outcome);
+};
+
 /**
  * The stored dead letters of a keyed actor definition, a singleton or a pool of durable jobs. Up to 10,000 dead letters
  * or 64 MB are retained, and at most 1,000 for one actor. A full queue evicts only events that were ignored, or whose
@@ -185,28 +207,7 @@ export class DeadLetterQueue {
     const { letters, definition } = this.#getSource();
     const letter = await letters.find(number);
     if (letter === undefined) throw new LetterNotFoundError(definition.name, number);
-    return this.#resend(letter, mend);
-  }
-
-  async #resend(letter: StoredDeadLetter, mend: EventTransform): Promise<ResendOutcome> {
-    const { number, key } = letter;
-    const actors = this.#getSource();
-    const { letters, definition } = actors;
-    // The event is copied, because `mend` may change it in place.
-    const original = letter.isInternal === true ? (deepCopy(letter.event) as AnyEventObject) : undefined;
-    const edited = mend(letter.event);
-    checkEvent(edited);
-    const listener = reportListenerOf(edited);
-    const reportInvalid = (error: unknown): void =>
-      listener?.({ effect: 'failed', reason: 'invalid', error: withoutSecrets(errorText(error)) });
-    const event = original === undefined ? edited : parseEditedEvent(definition, original, edited, reportInvalid);
-    if (event === undefined) return toPublicOutcome('invalid');
-    const release = listener && requestReport(event, listener);
-    const id = deadLetterSenderId(letter);
-    const result = actors.request(tokenOf(definition.name, key), key, event, id, letter.resent);
-    const summary = toPublicOutcome(await result.finally(release));
-    if (summary.outcome === 'handled') await letters.remove(number);
-    return summary;
+    return resendLetter(this.#getSource(), letter, mend);
   }
 
   /** Resends all dead letters in order. It stops early if an outcome is `unknown`. */
@@ -223,7 +224,7 @@ export class DeadLetterQueue {
       const letters = (await this.list({ key, after })).letters.slice(0, remainingCount);
       remainingCount -= letters.length;
       for (const letter of letters) {
-        const { outcome } = await this.#resend(letter, mend);
+        const { outcome } = await resendLetter(this.#getSource(), letter, mend);
         if (outcome === 'handled') handledCount++;
         if (outcome === 'unknown') return { handled: handledCount, left: (await this.list({ key, limit: 1 })).total };
         after = letter.number;

@@ -6,7 +6,6 @@
 
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
-import type { EventReport } from '../../protocol/supervisor/verbs.ts';
 import { every } from '../../timing/waiting.ts';
 import { guestChild, guestMarkerArgument, registeredDefinitions, withLoadingFlag } from '../base/builtModule.ts';
 import type { ChildHooks } from '../core/child/child.ts';
@@ -17,7 +16,7 @@ import { Instance } from '../core/instance/instance.ts';
 import { installCrashHandlers } from '../core/instance/strayErrors.ts';
 import type { SingletonTransaction } from '../core/instance/transaction.ts';
 import type { PersistedState } from '../core/machine/persistedState.ts';
-import { requestReport } from '../core/messaging/eventReports.ts';
+import { type Envelope, type EventFailure, externalEnvelope, type ReportListener } from '../core/messaging/envelope.ts';
 import type { ActorRouter } from '../core/messaging/recipient.ts';
 import { isStorable } from '../core/state/values.ts';
 import { StepCopier } from '../inspect/flightRecorder.ts';
@@ -179,11 +178,11 @@ class Guest {
       started: () => port.send({ type: 'started' }),
       exited: (reason) => this.#onInstanceExited(reason),
       ignored: () => this.#exit(() => port.send({ type: 'ignored' })),
-      undelivered: (event, reason, cause, stack) => this.#sendUndelivered(event, reason, cause, stack),
+      eventFailed: (envelope, failure) => this.#sendUndelivered(envelope, failure),
       applied: () => {
         if (this.#isHandlingEvent) port.send({ type: 'applied' });
       },
-      returned: (events) => port.send({ type: 'returned', events }),
+      envelopesReturned: (envelopes) => port.send({ type: 'returned', envelopes }),
       transitioned: (state, event, view) =>
         port.send({ type: 'state', state, step: copier.copy(this.#guestWorld.world.clock.now(), state, event, view) }),
       ...(this.#spec.keep ? { kept: (state) => this.#sendState(state) } : {}),
@@ -194,9 +193,9 @@ class Guest {
    * Reports a dead letter to the host. The result of a failed task may not be cloneable, in which case it is converted
    * to plain data.
    */
-  #sendUndelivered(event: AnyEventObject, reason: string, cause?: string, stack?: string): void {
-    const cloneableEvent = cause === undefined || isStorable(event) ? event : (toPlainData(event) as AnyEventObject);
-    this.#port.send({ type: 'undelivered', event: cloneableEvent, reason, cause, stack });
+  #sendUndelivered({ event: sent, onReport: _, ...fields }: Envelope, failure: EventFailure): void {
+    const event = failure.error === undefined || isStorable(sent) ? sent : (toPlainData(sent) as AnyEventObject);
+    this.#port.send({ type: 'undelivered', envelope: { ...fields, event }, failure });
   }
 
   /**
@@ -264,7 +263,7 @@ class Guest {
     board.recordProgress();
     // Overdue timers fire before the event begins, so that the host keeps the event if one of them ends the actor.
     if (this.#spec.isTransactional) this.#instance?.fireOverdue();
-    else this.#instance?.catchUp(message.event);
+    else this.#instance?.catchUp(externalEnvelope(message.event));
     if (this.#hasExited) return;
     this.#isHandlingEvent = true;
     const acknowledgement = this.#handle(message);
@@ -275,22 +274,15 @@ class Guest {
   /** Returns the event's acknowledgement. Only a singleton's host waits for an outcome. */
   #handle({ event, dispatch, wantsReport }: EventMessage): MessageToHost {
     if (this.#instance !== undefined && dispatch !== undefined) {
-      const { outcome, report } = this.#instance.dispatch(event, dispatch);
+      const { outcome, report } = this.#instance.dispatch({ ...dispatch, event });
       return { type: 'handled', outcome, report };
     }
-    if (wantsReport) return { type: 'handled', report: this.#deliverAndReport(event) };
-    this.#instance?.deliver(event);
-    return { type: 'handled' };
-  }
-
-  #deliverAndReport(event: AnyEventObject): EventReport | undefined {
-    let report: EventReport | undefined;
-    const release = requestReport(event, (received) => {
-      report = received;
-    });
-    this.#instance?.deliver(event);
-    release();
-    return report;
+    let acknowledgement: MessageToHost = { type: 'handled' };
+    const onReport: ReportListener = (report) => {
+      acknowledgement = { type: 'handled', report };
+    };
+    this.#instance?.deliverEnvelope(externalEnvelope(event, wantsReport && onReport));
+    return acknowledgement;
   }
 
   #updateObserver(): void {

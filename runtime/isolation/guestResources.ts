@@ -2,15 +2,15 @@
  * Tracks what an isolated actor's thread or process (the guest) leaves behind when it exits: unhandled events and
  * running subprocesses.
  */
-import type { AnyEventObject } from 'xstate';
 import { Fifo } from '../base/fifo.ts';
+import type { Envelope } from '../core/messaging/envelope.ts';
 import { sendSignal } from './childProcess.ts';
 import { getTransferList } from './transfer.ts';
 
 /** The events that were sent to a guest and have not been acknowledged yet. */
 export class InFlightEvents {
   /** The events, oldest first. */
-  readonly #events = new Fifo<AnyEventObject>();
+  readonly #events = new Fifo<Envelope>();
   /** How many of the newest events never reached the guest. */
   #unsentCount = 0;
   /** Whether the guest exited while handling the oldest event. Undefined until the guest reports it. */
@@ -20,11 +20,11 @@ export class InFlightEvents {
     return this.#events.size;
   }
 
-  put(event: AnyEventObject): void {
+  put(event: Envelope): void {
     this.#events.put(event);
   }
 
-  acknowledgeOldest(): AnyEventObject | undefined {
+  acknowledgeOldest(): Envelope | undefined {
     return this.#events.take();
   }
 
@@ -42,13 +42,13 @@ export class InFlightEvents {
    * redelivered. The others go to the restarted actor.
    */
   takeAll(isolation: 'thread' | 'process'): {
-    readonly lostEvents: AnyEventObject[];
-    readonly unstartedEvents: AnyEventObject[];
+    readonly lostEvents: Envelope[];
+    readonly unstartedEvents: Envelope[];
   } {
     const events = this.#events.takeAll();
     const startedCount = this.#countStarted(isolation, events.length);
     // Buffers that were transferred to the thread are lost with it.
-    const isLost = (event: AnyEventObject, index: number): boolean =>
+    const isLost = ({ event }: Envelope, index: number): boolean =>
       index < startedCount || (isolation === 'thread' && getTransferList(event).length > 0);
     return {
       lostEvents: events.filter(isLost),

@@ -30,26 +30,27 @@ import {
   startedOnImportMessage,
 } from '../base/builtModule.ts';
 import { clockOriginOf } from '../clock/clock.ts';
-import type { ChildHandle, ChildHooks, ChildView, Isolation, ProgramContext } from '../core/child/child.ts';
+import {
+  type ChildHandle,
+  type ChildHooks,
+  type ChildView,
+  type Isolation,
+  type ProgramContext,
+  reportFailedEvent,
+  returnEnvelopes,
+} from '../core/child/child.ts';
 import { type ExitReason, isAbnormal, stackOf } from '../core/child/exitReason.ts';
 import { type AnyDefinition, factsPublishedBy } from '../core/definition/define.ts';
 import { withLazyStack } from '../core/errorStack.ts';
 import { UnitStateError } from '../core/errors.ts';
-import {
-  type DispatchOptions,
-  type DispatchResult,
-  toCrashResult,
-  toDispatchResult,
-  toReport,
-} from '../core/instance/dispatch.ts';
+import { type DispatchResult, toCrashResult, toReport } from '../core/instance/dispatch.ts';
 import { Instance } from '../core/instance/instance.ts';
 import type { StartOptions } from '../core/instance/instanceParts.ts';
 import type { SingletonTransaction } from '../core/instance/transaction.ts';
 import type { PersistedState } from '../core/machine/persistedState.ts';
 import type { EventPreview } from '../core/machine/preview.ts';
 import type { MachineView } from '../core/machine/view.ts';
-import type { EventOutcome } from '../core/messaging/deadLetterQueue.ts';
-import { reportListenerOf } from '../core/messaging/eventReports.ts';
+import { type Envelope, type EventOutcome, externalEnvelope, failed, handled } from '../core/messaging/envelope.ts';
 import { type ActorRouter, nullRouter, recordEventSource } from '../core/messaging/recipient.ts';
 import type { Observer, RuntimeWorld } from '../core/runtimeWorld.ts';
 import { applyCompletionPolicy } from '../core/state/finished.ts';
@@ -233,11 +234,11 @@ export class IsolatedChild implements ChildHandle {
   /** The timeout of the current phase. */
   readonly #phaseTimer: Timeout;
   /** The events that the guest had deferred. They are older than those in flight. */
-  #deferredEvents: readonly AnyEventObject[] = [];
+  #deferredEvents: readonly Envelope[] = [];
   /** Whether the oldest unacknowledged event was already handled, so that a crash must not make it a dead letter. */
   #isApplied = false;
   /** The outcome of the last event that the guest has acknowledged. */
-  #acknowledgedOutcome: EventOutcome = true;
+  #acknowledgedOutcome: EventOutcome = handled;
   /** Settles the call of `dispatch` that is in progress. */
   #resolveDispatch: ((result: DispatchResult | undefined) => void) | undefined;
   /**
@@ -301,25 +302,28 @@ export class IsolatedChild implements ChildHandle {
 
   // ── Events and queries ────────────────────────────────────────────────────
 
-  /** Sends an event to the guest. If the guest is exiting, the event goes to `hooks.undelivered`. */
   deliver(event: AnyEventObject): void {
-    const { hooks, incarnation } = this.#options;
-    if (this.#phase !== 'running') hooks.undelivered?.(event, 'stopped');
-    else if (reportListenerOf(event) === undefined) this.#sendEvent({ type: 'event', incarnation, event });
-    else this.#sendEvent({ type: 'event', incarnation, event, wantsReport: true });
+    this.deliverEnvelope(externalEnvelope(event));
+  }
+
+  /** Sends an event to the guest. If the guest is exiting, the event becomes a dead letter. */
+  deliverEnvelope(envelope: Envelope): void {
+    if (this.#phase !== 'running') reportFailedEvent(this.#options.hooks, envelope, { reason: 'stopped' });
+    else this.#sendEvent(envelope, envelope.wantsReport ? { wantsReport: true } : {});
   }
 
   /**
    * Like `Instance.dispatch`, for a singleton, which dispatches one event at a time. Resolves with undefined if the guest
    * exited before it began the event.
    */
-  dispatch(event: AnyEventObject, dispatch: DispatchOptions): DispatchResult | Promise<DispatchResult | undefined> {
-    if (this.#phase !== 'running') return { outcome: 'stopped' };
+  dispatch(envelope: Envelope): DispatchResult | Promise<DispatchResult | undefined> {
+    const { event: _, ...dispatch } = envelope;
+    if (this.#phase !== 'running') return { outcome: failed('stopped') };
     try {
-      this.#sendEvent({ type: 'event', incarnation: this.#options.incarnation, event, dispatch });
+      this.#sendEvent(envelope, { dispatch });
     } catch {
       // The event cannot be copied to another thread or process, which the dead letter's reason reports.
-      return { outcome: 'unsendable' };
+      return { outcome: failed('unsendable') };
     }
     return new Promise((resolve) => {
       this.#resolveDispatch = resolve;
@@ -327,9 +331,9 @@ export class IsolatedChild implements ChildHandle {
   }
 
   /** @throws if the event cannot be cloned, in which case it does not count as delivered */
-  #sendEvent(message: Extract<MessageToGuest, { readonly type: 'event' }>): void {
-    this.#send(message);
-    this.#inFlightEvents.put(message.event);
+  #sendEvent(envelope: Envelope, fields: Partial<Extract<MessageToGuest, { readonly type: 'event' }>>): void {
+    this.#send({ type: 'event', incarnation: this.#options.incarnation, event: envelope.event, ...fields });
+    this.#inFlightEvents.put(envelope);
   }
 
   #finishDispatch(result: DispatchResult | undefined): void {
@@ -414,15 +418,13 @@ export class IsolatedChild implements ChildHandle {
   }
 
   /** Handles the guest's acknowledgement of the oldest event in flight. */
-  #onHandled(outcome: EventOutcome = true, report?: EventReport): void {
+  #onHandled(outcome: EventOutcome = handled, report?: EventReport): void {
     this.#isApplied = false;
-    const event = this.#inFlightEvents.acknowledgeOldest();
-    // A singleton passes the report on itself, after its commit.
-    if (event !== undefined && this.#options.transaction === undefined) reportListenerOf(event)?.(report);
+    this.#inFlightEvents.acknowledgeOldest()?.onReport?.(report);
     this.#acknowledgedOutcome = outcome;
     if (this.#isExiting) return;
     this.#options.hooks.handled?.();
-    this.#finishDispatch(report === undefined ? toDispatchResult(outcome) : { outcome, report });
+    this.#finishDispatch({ outcome, report });
   }
 
   #handle(message: Exclude<MessageToHost, { readonly type: 'spawned' | 'reaped' | 'handled' }>): void {
@@ -451,10 +453,10 @@ export class IsolatedChild implements ChildHandle {
         hooks.applied?.();
         break;
       case 'returned':
-        this.#deferredEvents = message.events;
+        this.#deferredEvents = message.envelopes;
         break;
       case 'undelivered':
-        hooks.undelivered?.(message.event, message.reason, message.cause, message.stack);
+        reportFailedEvent(hooks, message.envelope, message.failure);
         break;
       case 'state':
         this.#onStateChanged(message.state);
@@ -637,10 +639,10 @@ export class IsolatedChild implements ChildHandle {
   #takeInterruptedDispatch(crash: ExitReason | undefined): DispatchResult | undefined {
     const { lostEvents, unstartedEvents } = this.#inFlightEvents.takeAll(this.#options.isolation);
     if (unstartedEvents.length > 0) return undefined;
-    if (this.#isApplied) return toDispatchResult(true);
+    if (this.#isApplied) return { outcome: handled };
     if (crash !== undefined) return toCrashResult(crash);
     // An event that is no longer in flight was acknowledged while the guest was exiting.
-    return toDispatchResult(lostEvents.length === 0 ? this.#acknowledgedOutcome : 'stopped');
+    return { outcome: lostEvents.length === 0 ? this.#acknowledgedOutcome : failed('stopped') };
   }
 
   /** Hands back the events that the guest never began. Those that it may have begun become dead letters. */
@@ -648,13 +650,11 @@ export class IsolatedChild implements ChildHandle {
     const { hooks, isolation } = this.#options;
     const { lostEvents, unstartedEvents } = this.#inFlightEvents.takeAll(isolation);
     const reason = crash === undefined ? 'stopped' : 'crashed';
-    for (const event of lostEvents.splice(0, this.#isApplied ? 1 : 0)) reportListenerOf(event)?.(undefined);
-    for (const event of lostEvents) {
-      reportListenerOf(event)?.(toReport(reason, toCrashResult(crash)));
-      hooks.undelivered?.(event, reason, undefined, stackOf(crash));
+    if (this.#isApplied) lostEvents.shift()?.onReport?.(undefined);
+    for (const envelope of lostEvents) {
+      envelope.onReport?.(toReport(failed(reason), toCrashResult(crash)));
+      reportFailedEvent(hooks, envelope, { reason, stack: stackOf(crash) });
     }
-    const unprocessedEvents = [...this.#deferredEvents, ...unstartedEvents];
-    if (hooks.returned !== undefined) hooks.returned(unprocessedEvents);
-    else for (const event of unprocessedEvents) hooks.undelivered?.(event, 'stopped');
+    returnEnvelopes(hooks, [...this.#deferredEvents, ...unstartedEvents]);
   }
 }

@@ -11,10 +11,9 @@ import type { BusStatus } from '../../bus/bus.ts';
 import type { EventReport } from '../../protocol/supervisor/verbs.ts';
 import type { ExitReason } from '../core/child/exitReason.ts';
 import type { RecordedStep } from '../core/child/recordedStep.ts';
-import type { DispatchOptions } from '../core/instance/dispatch.ts';
 import type { PersistedState } from '../core/machine/persistedState.ts';
 import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
-import type { EventOutcome } from '../core/messaging/deadLetterQueue.ts';
+import type { Envelope, EventFailure, EventOutcome } from '../core/messaging/envelope.ts';
 
 /** A serialised error. The receiver identifies it by its code. */
 export interface SerializedError {
@@ -78,8 +77,8 @@ export type MessageToGuest =
       readonly type: 'event';
       readonly incarnation: number;
       readonly event: AnyEventObject;
-      /** Set for a singleton. */
-      readonly dispatch?: DispatchOptions;
+      /** The rest of the envelope, which is set for a singleton. */
+      readonly dispatch?: Omit<Envelope, 'event'>;
       /** Whether the sender of an event from the mailbox wants to know what it did. */
       readonly wantsReport?: true;
     }
@@ -132,19 +131,13 @@ export type MessageToHost =
     }
   /** The actor's code called `process.exit()`. */
   | { readonly type: 'leaves'; readonly began: boolean }
-  /** Acknowledges the oldest delivered event. A singleton adds the event's outcome, which is true by default. */
+  /** Acknowledges the oldest delivered event. A singleton adds the event's outcome, which is `handled` by default. */
   | { readonly type: 'handled'; readonly outcome?: EventOutcome; readonly report?: EventReport | undefined }
   /** The oldest delivered event was handled, and the actor is now replaying deferred events. */
   | { readonly type: 'applied' }
   /** The events that were still deferred when the actor exited. */
-  | { readonly type: 'returned'; readonly events: readonly AnyEventObject[] }
-  | {
-      readonly type: 'undelivered';
-      readonly cause?: string | undefined;
-      readonly stack?: string | undefined;
-      readonly event: AnyEventObject;
-      readonly reason: string;
-    }
+  | { readonly type: 'returned'; readonly envelopes: readonly Envelope[] }
+  | { readonly type: 'undelivered'; readonly envelope: Envelope; readonly failure: EventFailure }
   /** The machine's state as text, with the entry for the host's flight recorder. */
   | { readonly type: 'state'; readonly state: string; readonly step?: RecordedStep }
   /** The state after a successful dispatch, from which the next incarnation may resume. */

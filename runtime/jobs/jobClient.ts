@@ -17,6 +17,7 @@ import {
 import { UnitStateError } from '../core/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { ActorRef } from '../core/messaging/actorRef.ts';
+import { isHandled } from '../core/messaging/envelope.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { decodeValue } from '../core/state/values.ts';
 import { syntheticSenderId } from '../durable/activation/outcomes.ts';
@@ -91,9 +92,10 @@ export class JobClient {
   async cancel(): Promise<boolean> {
     const { id, actors, token, key } = this.#job;
     if ((await this.#readAfterSubmission()).value !== 'working') return false;
-    const outcome = await actors.request(token, key, { type: 'cancel' });
-    if (outcome === 'away') throw new UnitStateError(id, 'has not confirmed its cancellation, and may still run');
-    return outcome === true;
+    const outcome = await actors.post(token, key, { type: 'cancel' });
+    if (outcome.reason === 'away')
+      throw new UnitStateError(id, 'has not confirmed its cancellation, and may still run');
+    return isHandled(outcome);
   }
 
   /** Cancels and deletes the job. Returns false if it did not exist. */
@@ -232,8 +234,8 @@ export class JobClient {
     const atMs = clock.now();
     // Only a resent dead letter can restart a finished actor.
     const sender = syntheticSenderId('letter', `${key}/${atMs}`);
-    const outcome = await actors.request(token, key, submitEvent(input, atMs), sender);
-    if (outcome === true) for (const { number } of letters) await actors.letters.remove(number);
+    const outcome = await actors.post(token, key, submitEvent(input, atMs), { sender });
+    if (isHandled(outcome)) for (const { number } of letters) await actors.letters.remove(number);
   }
 }
 

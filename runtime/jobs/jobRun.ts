@@ -1,17 +1,13 @@
-/**
- * One durable job while its actor is in memory. It implements the statechart in jobChart.ts without XState, which would
- * take half of a short job's CPU time. The activation loop of keyed actors loads and commits its record.
- */
-import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import type { ExitReason } from '../core/child/exitReason.ts';
 import { legacyKeepLetter, submitEvent } from '../core/definition/job.ts';
 import { errorStack } from '../core/errorStack.ts';
 import type { StateEntry } from '../core/evolution/matchStored.ts';
-import { type DispatchResult, toDispatchResult } from '../core/instance/dispatch.ts';
+import type { DispatchResult } from '../core/instance/dispatch.ts';
 import type { DelayedEvent } from '../core/machine/persistedState.ts';
 import type { MachineView } from '../core/machine/view.ts';
+import { type Envelope, failed, handled, ignored } from '../core/messaging/envelope.ts';
 import { StateUnreadableError } from '../core/state/durable.ts';
 import { storeWithFallbacks } from '../core/state/finished.ts';
 import { restoredDelayMs } from '../core/state/restore.ts';
@@ -135,13 +131,13 @@ export class JobRun implements MachineRun {
     if (entry?.submission === undefined && this.isQueued) this.#save(this.#context);
   }
 
-  dispatch(event: AnyEventObject): DispatchResult {
+  dispatch({ event }: Envelope): DispatchResult {
     const isUnknown = this.#phase === 'unknown';
     if (event.type === 'submit' && isUnknown)
       return this.#submit(event.input, Number.isFinite(event.delayMs) ? event.delayMs : 0);
-    if (event.type !== 'cancel' || isUnknown) return toDispatchResult(event.type === 'submit');
+    if (event.type !== 'cancel' || isUnknown) return { outcome: event.type === 'submit' ? handled : ignored };
     this.#finish('cancelled', this.#context);
-    return toDispatchResult(true);
+    return { outcome: handled };
   }
 
   #submit(input: unknown, delayMs: number): DispatchResult {
@@ -153,11 +149,11 @@ export class JobRun implements MachineRun {
     try {
       this.#save({ input }, delayMs);
     } catch (error) {
-      return { outcome: 'crashed', error: errorText(error) };
+      return { outcome: failed('crashed'), error: errorText(error) };
     }
     this.#enqueueAfter(delayMs);
     if (this.#phase !== 'running') this.#attempts.reset();
-    return toDispatchResult(true);
+    return { outcome: handled };
   }
 
   /**

@@ -10,6 +10,7 @@ import { whenStalled } from '../clock/virtualClock.ts';
 import { legacyKeepLetter, submitEvent } from '../core/definition/job.ts';
 import { UnitStateError } from '../core/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
+import { isHandled } from '../core/messaging/envelope.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import type { RuntimeWorld } from '../core/runtimeWorld.ts';
 import { stalledClockTimeoutMs } from '../durable/keyed/draining.ts';
@@ -111,12 +112,12 @@ export class Submissions {
       const view = await tryReadJob(job);
       if (view !== undefined && view.value !== 'unknown') return view;
       const event = { ...submitEvent(input, clock.now(), delayMs), ...legacyKeepLetter };
-      const outcome = view && (await actors.request(token, key, event));
-      if (outcome === true) return undefined;
-      if (outcome === 'crashed' || outcome === 'unsendable')
+      const outcome = view && (await actors.post(token, key, event));
+      if (isHandled(outcome)) return undefined;
+      if (outcome?.reason === 'crashed' || outcome?.reason === 'unsendable')
         throw new UnitStateError(`${this.#poolId}/${token}`, 'cannot be stored: its input is too large for the server');
       // The job has been submitted and has finished since it was read.
-      if (outcome !== 'stopped' && clock.elapsed() < retryAtMs) await this.pause(retryAtMs - clock.elapsed());
+      if (outcome?.reason !== 'stopped' && clock.elapsed() < retryAtMs) await this.pause(retryAtMs - clock.elapsed());
       if (this.#isClosed) throw new PoolStoppedError(this.#poolId, undefined, { isSubmissionUnconfirmed: true });
       if (callers.count === 0 && clock.elapsed() - callers.leftAtMs > abandonedRetryMs)
         throw new UnitStateError(`${this.#poolId}/${token}`, 'could not be stored within ten minutes');

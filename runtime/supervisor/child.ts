@@ -19,6 +19,7 @@ import { Instance } from '../core/instance/instance.ts';
 import type { CompletionPolicy, PersistedState } from '../core/machine/persistedState.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
+import { type Envelope, externalEnvelope } from '../core/messaging/envelope.ts';
 import {
   defaultMailbox,
   Mailbox,
@@ -573,9 +574,13 @@ export class Incarnation implements ChildHooks, AttributionTarget {
 
   /** Takes back the events that the child received but never began to handle. */
   returned(events: readonly AnyEventObject[]): void {
-    if (this.#isCurrent) this.child.mailbox.requeue(events);
+    this.envelopesReturned(events.map((event) => externalEnvelope(event)));
+  }
+
+  envelopesReturned(envelopes: readonly Envelope[]): void {
+    if (this.#isCurrent) this.child.mailbox.requeue(envelopes);
     else
-      for (const event of events) {
+      for (const { event } of envelopes) {
         this.undelivered(event, 'stopped');
         this.settled(event, false);
       }

@@ -9,6 +9,7 @@ import type { AnyDefinition } from '../core/definition/define.ts';
 import { UnitNotFoundError, UnitStateError } from '../core/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import { type DeadLetterSource, toStoppedDeadLetter } from '../core/messaging/deadLetterQueue.ts';
+import { externalEnvelope, type ReportListener } from '../core/messaging/envelope.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import type { Mailbox, SendResult } from '../core/messaging/mailbox.ts';
 import type { StoredEvent } from '../core/messaging/recipient.ts';
@@ -22,7 +23,7 @@ export interface Destination {
   readonly deadLetters: DeadLetterSource | undefined;
   /** The target for requests, which only keyed actors accept. */
   readonly keyed?: KeyedActorTarget;
-  send(event: AnyEventObject): SendResult;
+  send(event: AnyEventObject, onReport?: ReportListener): SendResult;
   /** Tells a waiting sender that its event's effect is stored, or that the event has become a dead letter. */
   settle?(event: AnyEventObject, isCommitted: boolean): void;
   /**
@@ -97,7 +98,7 @@ export class ChildDestination implements Destination {
     return this.unit?.deadLetters ?? this.unit?.byKey ?? this.child.finalDeadLetters;
   }
 
-  send(event: AnyEventObject): SendResult {
+  send(event: AnyEventObject, onReport?: ReportListener): SendResult {
     const { child } = this;
     if (child.hasKeys)
       warnOnce(
@@ -105,8 +106,9 @@ export class ChildDestination implements Destination {
         child.id,
         "has keyed actors, but an event was sent without a key and is a dead letter. Pass the key, as in actor(order, 'A 7')",
       );
+    const envelope = externalEnvelope(event, onReport);
     // A child with an external queue, such as a singleton, bypasses the mailbox.
-    return this.unit?.entrust?.(event) ?? child.mailbox.post(event);
+    return this.unit?.entrustEnvelope?.(envelope) ?? this.unit?.entrust?.(event) ?? child.mailbox.post(envelope);
   }
 
   async sendFromOutbox(events: readonly StoredEvent[]): Promise<readonly (boolean | undefined)[]> {

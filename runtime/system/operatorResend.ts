@@ -10,12 +10,12 @@ import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
 import { pollUntil } from '../../timing/waiting.ts';
 import { callerOf, withCaller } from '../core/messaging/caller.ts';
 import type { DeadLetterSource, StoredDeadLetter } from '../core/messaging/deadLetterQueue.ts';
-import { requestReport } from '../core/messaging/eventReports.ts';
+import type { ReportListener } from '../core/messaging/envelope.ts';
 import { validateCopy } from '../core/messaging/validateEvent.ts';
 import { restartableTag } from '../durable/activation/deadLetters.ts';
 import { parseEditedEvent } from '../durable/editedEvent.ts';
 import { tokenOf } from '../durable/record.ts';
-import { DeadLetterQueue, LetterNotFoundError } from '../durable/requests.ts';
+import { DeadLetterQueue, LetterNotFoundError, resendLetter } from '../durable/requests.ts';
 import { withoutSecrets } from '../observability/log/redact.ts';
 import type { RunningTree } from './runningTree.ts';
 
@@ -46,10 +46,10 @@ export const resendAsOperator = async (
   const event = withEdits(letter.event, edits);
   const ignoredFields = findIgnoredFields(definition, letter, edits);
   let report: EventReport | undefined;
-  const release = requestReport(event, (received) => {
+  const onReport: ReportListener = (received) => {
     report = received;
-  });
-  const outcome = await queue.resend(number, () => event).finally(release);
+  };
+  const outcome = await resendLetter(tree.deadLettersOf(id), letter, () => event, onReport);
   const reply = { ...outcome, ...(report && { report }), ...(ignoredFields.length > 0 && { ignoredFields }) };
   if (outcome.outcome !== 'handled' || !(isJob || report?.effect === 'rerun')) return reply;
   if (after === undefined) return { ...reply, rerun: stillRunning };

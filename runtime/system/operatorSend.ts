@@ -6,7 +6,7 @@ import { deferred } from '../../timing/promises.ts';
 import type { RequestError } from '../core/definition/replies.ts';
 import { UnitStateError } from '../core/errors.ts';
 import { withCaller } from '../core/messaging/caller.ts';
-import { requestReport } from '../core/messaging/eventReports.ts';
+import { isHandled, type ReportListener } from '../core/messaging/envelope.ts';
 import type { CallResult } from '../core/messaging/keyedActors.ts';
 import { findRejectionAtStart } from '../durable/keyed/queries/initialView.ts';
 import { tokenOf } from '../durable/record.ts';
@@ -53,7 +53,6 @@ const sendToChild = async (
   const { current, baseDefinition } = tree.child(id);
   if (current?.unit?.byKey !== undefined) throw new UnitStateError(id, 'hosts keyed actors: specify a key');
   const reported = deferred<EventReport | undefined>();
-  const release = requestReport(event, reported.resolve);
   // An event that never reaches the machine gets no report. A crash does, and that report includes the error.
   const unsubscribe = tree.notices.hear(id, (notice) => {
     if (notice.type === 'deadLetter' && notice.event === event && notice.reason !== 'crashed')
@@ -62,7 +61,7 @@ const sendToChild = async (
   const timedOut = deferred<EventReport>();
   const timer = tree.clock.after(waitMs, () => timedOut.resolve({ effect: 'queued' }));
   try {
-    const result = tree.destination(id).send(event);
+    const result = tree.destination(id).send(event, reported.resolve);
     // Wait until a singleton has stored the event or its effect, so that a successful reply means the event is durable.
     const isSingleton = baseDefinition.kind === 'program' && baseDefinition.definition.isSingleton;
     const isRefused = isSingleton && result instanceof Promise && !(await result);
@@ -73,7 +72,6 @@ const sendToChild = async (
   } finally {
     tree.clock.cancel(timer);
     unsubscribe();
-    release();
   }
 };
 
@@ -88,19 +86,15 @@ const sendToKeyedActor = async (
   const { name, errors = {} } = actors.definition;
   const token = tokenOf(name, key);
   let report: EventReport | undefined;
-  const release = requestReport(event, (received) => {
+  const onReport: ReportListener = (received) => {
     report = received;
-  });
-  try {
-    // An `errors` entry makes failed guards a refusal, but only a request evaluates it.
-    const result: CallResult = Object.hasOwn(errors, event.type)
-      ? await actors.call(token, key, event)
-      : { outcome: await actors.request(token, key, event) };
-    if (result.outcome === true) return report;
-    throw new UnitStateError(id, describeFailure(`the event ${event.type} for the key '${key}'`, result, report));
-  } finally {
-    release();
-  }
+  };
+  // An `errors` entry makes failed guards a refusal, but only a request evaluates it.
+  const result: CallResult = Object.hasOwn(errors, event.type)
+    ? await actors.postForReply(token, key, event, { onReport })
+    : { outcome: await actors.post(token, key, event, { onReport }) };
+  if (isHandled(result.outcome)) return report;
+  throw new UnitStateError(id, describeFailure(`the event ${event.type} for the key '${key}'`, result, report));
 };
 
 /** Only a rejected event is safe to send again: a failed one can be resent as a dead letter, and a late one may arrive. */

@@ -8,6 +8,7 @@ import type { AnyEventObject } from 'xstate';
 import type { CompletionPolicy, PersistedState } from '../machine/persistedState.ts';
 import type { MachineView } from '../machine/view.ts';
 import type { DeadLetterSource } from '../messaging/deadLetterQueue.ts';
+import type { Envelope, EventFailure } from '../messaging/envelope.ts';
 import type { KeyedActors } from '../messaging/keyedActors.ts';
 import type { ActorRouter, StoredEvent } from '../messaging/recipient.ts';
 import type { Observer, RuntimeWorld } from '../runtimeWorld.ts';
@@ -61,6 +62,8 @@ export interface ChildHandle extends LegacyChildHandle {
    * `ChildHooks.undelivered`. If the child crashes during this call, the mailbox records the dead letter itself.
    */
   deliver?(event: AnyEventObject): unknown;
+  /** @internal The runtime's own children receive the whole envelope instead. */
+  deliverEnvelope?(envelope: Envelope): unknown;
   /**
    * The number of events that were passed to another thread or process and not handled yet. See `ChildHooks.handled`.
    */
@@ -69,6 +72,8 @@ export interface ChildHandle extends LegacyChildHandle {
   entrust?(event: AnyEventObject): Promise<boolean>;
   /** Queues an outbox event exactly once. Resolves with undefined if the event must be resent. */
   entrust?(event: AnyEventObject, stored: StoredEvent): Promise<boolean | undefined>;
+  /** @internal Like `entrust`, with the whole envelope. */
+  entrustEnvelope?(envelope: Envelope): Promise<boolean>;
   /** @internal Accepts an outbox event exactly once. Resolves with undefined if the event must be resent. */
   receive?(stored: StoredEvent): Promise<boolean | undefined>;
   /** @internal Queues an event in external storage, and resolves with the state that the event produced. */
@@ -124,6 +129,8 @@ export interface ChildHooks extends LegacyChildHooks {
    * `key` identifies a keyed actor.
    */
   undelivered?(event: AnyEventObject, reason: string, cause?: string, stack?: string, key?: string): void;
+  /** @internal Replaces `undelivered` for an owner that stores dead letters. */
+  eventFailed?(envelope: Envelope, failure: EventFailure): void;
   /** Reports that another thread or process has handled one more event. */
   handled?(): void;
   /** @internal Reports that the effect of an event from the mailbox is stored, or else that its dead letter is. */
@@ -132,6 +139,8 @@ export interface ChildHooks extends LegacyChildHooks {
   ending?(): void;
   /** Returns unprocessed events, oldest first, so that the next incarnation receives them. Default: `undelivered`. */
   returned?(events: readonly AnyEventObject[]): void;
+  /** @internal Replaces `returned` for an owner that needs the envelopes. */
+  envelopesReturned?(envelopes: readonly Envelope[]): void;
   /** Reports a state change, with the new state as text. */
   changed?(state: string): void;
   /** @internal An inline machine has entered a new state. This feeds the flight recorder. */
@@ -149,6 +158,20 @@ export interface ChildHooks extends LegacyChildHooks {
    */
   applied?(): void;
 }
+
+/** Reports a dead letter through whichever hook the child's owner has. */
+export const reportFailedEvent = (hooks: ChildHooks, envelope: Envelope, failure: EventFailure): void => {
+  if (hooks.eventFailed !== undefined) hooks.eventFailed(envelope, failure);
+  else hooks.undelivered?.(envelope.event, failure.reason, failure.error, failure.stack);
+};
+
+/** Hands back unprocessed events through whichever hook the child's owner has. */
+export const returnEnvelopes = (hooks: ChildHooks, envelopes: readonly Envelope[]): void => {
+  if (envelopes.length === 0) return;
+  if (hooks.envelopesReturned !== undefined) hooks.envelopesReturned(envelopes);
+  else if (hooks.returned !== undefined) hooks.returned(envelopes.map(({ event }) => event));
+  else for (const { event } of envelopes) hooks.undelivered?.(event, 'stopped');
+};
 
 /** Where a child runs: on its supervisor's event loop (`inline`), in a worker thread, or in a child process. */
 export type Isolation = 'inline' | 'thread' | 'process';

@@ -27,13 +27,6 @@ const attributionStorage = new AsyncLocalStorage<AttributionTarget>();
 
 export const runAttributedTo = <T>(target: AttributionTarget, run: () => T): T => attributionStorage.run(target, run);
 
-/** Like `runAttributedTo`, but passes arguments through, so that a dispatch allocates no closure. */
-export const dispatchAttributedTo = <U extends AttributionTarget, A>(
-  target: U,
-  run: (target: U, argument: A) => void,
-  argument: A,
-): void => attributionStorage.run(target, run, target, argument);
-
 /**
  * Runs `run` outside any actor's context. Attribution slows codecs, signature checks and bus loops by a factor of 2 to
  * 3.

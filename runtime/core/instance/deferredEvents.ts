@@ -2,6 +2,7 @@
  * Holds events that the current state cannot handle until a later state can (`defers`; Akka calls this a stash). A durable
  * actor stores them with its state, because their senders have been told that they were accepted.
  */
+import { isDeepStrictEqual } from 'node:util';
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import type { StoreValue } from '../../../storage/store.ts';
 import { warnOnce } from '../../options/warnings.ts';
@@ -9,35 +10,24 @@ import type { AnyDefinition } from '../definition/define.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import { isEventHandled } from '../machine/xstatePrivate.ts';
 import { exposeCaller, hideCaller } from '../messaging/caller.ts';
+import { type Envelope, externalEnvelope, internalEnvelope } from '../messaging/envelope.ts';
 import type { DurableState } from '../state/durable.ts';
 import { decodeState, encodeState, isStorable } from '../state/values.ts';
-import type { DispatchOptions } from './dispatch.ts';
 
 /** Maximum number of deferred events per actor. */
 const deferredEventsMax = 1_024;
-/**
- * A restored event is quarantined once this many delivery attempts are recorded in the store. The very first attempt is
- * not recorded, so the event has crashed its thread or process three times by then.
- */
-const recordedAttemptsMax = 2;
 
-/** The options of an event's first delivery that also apply to its replay. Releases up to 0.7 do not store them. */
-type Origin = Partial<Pick<DispatchOptions, 'eventId' | 'needsTransition'>>;
-
-export interface DeferredEvent extends Origin {
+export interface DeferredEvent {
+  readonly envelope: Envelope;
+  /** The event as `accepts` parsed it when it arrived. */
   readonly event: AnyEventObject;
-  /** The encoded event, or undefined if it exists only in memory. */
+  /** The encoded entry, or undefined if the event exists only in memory. */
   readonly stored: StoreValue | undefined;
-  /**
-   * The number of earlier deliveries that were recorded in the store but never completed. Undefined for an event that
-   * was deferred since the actor last started, because first deliveries are not recorded.
-   */
-  readonly attempts?: number;
 }
 
 export class DeferredEvents {
   /** The deferred event that is currently being replayed. */
-  replaying: DeferredEvent | undefined;
+  replaying: Envelope | undefined;
   readonly #definition: AnyDefinition;
   readonly #durable: DurableState | undefined;
   readonly #isTransactional: boolean;
@@ -82,17 +72,17 @@ export class DeferredEvents {
     return this.#definition.defers?.includes(type) === true;
   }
 
-  /** Returns false if there is no space for the event. */
-  add(event: AnyEventObject, { eventId, needsTransition }: Origin = {}): boolean {
-    if (this.size >= deferredEventsMax) return false;
-    const entry = { event, ...(eventId && { eventId }), ...(needsTransition && { needsTransition }) };
+  /** Defers an unhandled event if the definition says so and there is space. */
+  offer(event: AnyEventObject, arrival = internalEnvelope(event)): 'deferred' | 'overflow' | 'unhandled' {
+    if (!this.defers(event)) return 'unhandled';
+    if (this.size >= deferredEventsMax) return 'overflow';
+    const base = arrival.source === 'external' ? externalEnvelope(arrival.event) : internalEnvelope(event);
+    const entry = { event, envelope: { ...base, id: arrival.id, isResent: arrival.isResent } };
     const stored = this.#durable !== undefined && isStorable(event) ? encodeEntry(entry) : undefined;
     const entries = [...this.#entries, { ...entry, stored }];
-    if (stored !== undefined && this.#durable?.saveDeferred(encodedEvents(entries))) {
-      this.#entries = entries;
-      return true;
-    }
-    if (stored !== undefined && this.#isTransactional) return false;
+    // The sent forms give way to an event that needs their space.
+    if (stored !== undefined && (this.#save(entries) || this.#save(entries.map(withoutSentForm)))) return 'deferred';
+    if (stored !== undefined && this.#isTransactional) return 'overflow';
     if (this.#durable !== undefined)
       warnOnce(
         'ISOCHRON_EVENT_NOT_STORED',
@@ -100,7 +90,13 @@ export class DeferredEvents {
         'is too large or is not plain data, so it is lost if the process exits',
       );
     this.#entries = [...this.#entries, { ...entry, stored: undefined }];
-    return true;
+    return 'deferred';
+  }
+
+  #save(entries: readonly DeferredEvent[]): boolean {
+    const isSaved = this.#durable?.saveDeferred(encodedEvents(entries)) === true;
+    if (isSaved) this.#entries = entries;
+    return isSaved;
   }
 
   /** Delivers the events that the actor can now handle, oldest first. */
@@ -108,12 +104,11 @@ export class DeferredEvents {
     while (this.replaying === undefined) {
       const nextEntry = this.#entries.find(({ event }) => canHandle(event.type));
       if (nextEntry === undefined) return;
-      this.#recordAttempt(nextEntry);
       this.#entries = this.#entries.filter((entry) => entry !== nextEntry);
       this.#durable?.stageDeferred(encodedEvents(this.#entries));
       // Without a transaction, the event is removed first, so that its actions run at most once.
       if (!this.#isTransactional) this.#durable?.flushDeferred();
-      this.replaying = nextEntry;
+      this.replaying = nextEntry.envelope;
       deliver(nextEntry);
       this.replaying = undefined;
       this.#durable?.flushDeferred();
@@ -121,51 +116,57 @@ export class DeferredEvents {
   }
 
   /**
-   * Records a delivery attempt in the store before the event is delivered, so that the attempt is still counted if the
-   * handler kills the thread or process.
-   */
-  #recordAttempt(entry: DeferredEvent): void {
-    if (!this.#isTransactional || entry.attempts === undefined) return;
-    const { stored: _, ...fields } = entry;
-    const updatedEntry = { ...entry, stored: encodeEntry({ ...fields, attempts: entry.attempts + 1 }) };
-    this.#durable?.saveDeferred(
-      encodedEvents(this.#entries.map((candidate) => (candidate === entry ? updatedEntry : candidate))),
-    );
-  }
-
-  /** Removes and returns the events whose handlers have repeatedly ended their thread or process. */
-  takePoisonMessages(): readonly AnyEventObject[] {
-    const poisonEntries = this.#entries.filter(({ attempts = 0 }) => attempts >= recordedAttemptsMax);
-    if (poisonEntries.length === 0) return [];
-    this.#entries = this.#entries.filter((entry) => !poisonEntries.includes(entry));
-    this.#durable?.saveDeferred(encodedEvents(this.#entries));
-    return poisonEntries.map(deadLetterOf);
-  }
-
-  /**
    * Empties the queue when the actor exits. Returns the events that are not left in the store, which the caller must
    * requeue or report as dead letters.
    * @param keepsStored whether stored events remain in the store for the actor's next start
    */
-  close(keepsStored: boolean): readonly AnyEventObject[] {
+  close(keepsStored: boolean): readonly Envelope[] {
     const unstoredEntries = this.#entries.filter(({ stored }) => !keepsStored || stored === undefined);
     this.#entries = [];
     if (keepsStored) this.#durable?.flushDeferred();
     else this.#durable?.forgetDeferred();
-    return unstoredEntries.map(({ event }) => event);
+    return unstoredEntries.map(({ envelope }) => envelope);
   }
 }
 
 const encodedEvents = (entries: readonly DeferredEvent[]): readonly StoreValue[] =>
   entries.map(({ stored }) => stored).filter((stored) => stored !== undefined);
 
-const encodeEntry = (entry: Omit<DeferredEvent, 'stored'>): StoreValue =>
-  encodeState({ ...entry, event: exposeCaller(entry.event) });
+interface StoredEntry {
+  readonly event: AnyEventObject;
+  /** The sent values of the fields that parsing changed, and the fields that it added. Releases up to 0.8 omit it. */
+  readonly sent?: { readonly changed: object; readonly added: readonly string[] };
+  readonly eventId?: string;
+  readonly needsTransition?: boolean;
+}
+
+const pickFields = (event: AnyEventObject, isPicked: (name: string) => boolean) =>
+  Object.fromEntries(Object.entries(event).filter(([name]) => isPicked(name))) as AnyEventObject;
+
+const withoutSentForm = (entry: DeferredEvent): DeferredEvent => ({
+  ...entry,
+  stored: entry.stored && encodeEntry({ ...entry, envelope: { ...entry.envelope, source: 'internal' } }),
+});
+
+const encodeEntry = ({ envelope, event: parsed }: Omit<DeferredEvent, 'stored'>): StoreValue => {
+  const event = exposeCaller(parsed);
+  const sent = exposeCaller(envelope.event);
+  const changed = pickFields(sent, (name) => !(name in event && isDeepStrictEqual(sent[name], event[name])));
+  const added = Object.keys(event).filter((name) => !(name in sent));
+  return encodeState({
+    event,
+    ...(envelope.source === 'external' && isStorable(sent) && { sent: { changed, added } }),
+    ...(envelope.id && { eventId: envelope.id }),
+    ...(envelope.isResent && { needsTransition: true }),
+  } satisfies StoredEntry);
+};
 
 /** Decodes a copy, because `decodeState` mutates its argument and the original will be stored again. */
 const decodeEntry = (stored: StoreValue): DeferredEvent => {
-  const { event, attempts = 0, ...origin } = decodeState(structuredClone(stored)) as unknown as DeferredEvent;
-  return { ...origin, event: hideCaller(event), stored, attempts };
+  const { event, sent, eventId, needsTransition } = decodeState(structuredClone(stored)) as unknown as StoredEntry;
+  const sentEvent = sent && { ...pickFields(event, (name) => !sent.added.includes(name)), ...sent.changed };
+  const base = sentEvent === undefined ? internalEnvelope(event) : externalEnvelope(sentEvent);
+  return { envelope: { ...base, id: eventId, isResent: needsTransition }, event: hideCaller(event), stored };
 };
 
 /** Returns the oldest of the stored events that a stored state handles. */
@@ -176,17 +177,4 @@ export const findReleasedEvent = (
 ): DeferredEvent | undefined => {
   const snapshot = machine.resolveState({ value, context } as never);
   return stored.map(decodeEntry).find(({ event }) => isEventHandled(snapshot, event.type));
-};
-
-/** The id travels as a field of the event, because an isolated singleton reports its dead letters in messages. */
-const originalIdField = 'isochron.originalId';
-
-/** Returns the event to report as a dead letter. It includes its id, so that a resend has the same idempotency keys. */
-export const deadLetterOf = ({ event, eventId }: Pick<DeferredEvent, 'event' | 'eventId'>): AnyEventObject =>
-  eventId === undefined ? event : { ...exposeCaller(event), [originalIdField]: eventId };
-
-/** Reverses `deadLetterOf`. */
-export const splitOriginalId = (reported: AnyEventObject): { event: AnyEventObject; originalId?: string } => {
-  const { [originalIdField]: originalId, ...event } = reported;
-  return typeof originalId === 'string' ? { event, originalId } : { event: reported };
 };

@@ -7,7 +7,7 @@ import type { EventReport } from '../../../protocol/supervisor/verbs.ts';
 import { withoutSecrets } from '../../observability/log/redact.ts';
 import { type ExitReason, stackOf } from '../child/exitReason.ts';
 import type { MachineView } from '../machine/view.ts';
-import type { EventOutcome } from '../messaging/deadLetterQueue.ts';
+import { type EventOutcome, failed } from '../messaging/envelope.ts';
 
 export interface DispatchResult {
   readonly outcome: EventOutcome;
@@ -19,37 +19,19 @@ export interface DispatchResult {
   readonly report?: EventReport | undefined;
 }
 
-export interface DispatchOptions {
-  /** Identifies the event across retries and resends. The idempotency keys of its actions are derived from it. */
-  readonly eventId: string;
-  /** Whether the event is the resent dead letter of a task or a timer. */
-  readonly isResent: boolean;
-  /** Whether an event that every guard rejects counts as ignored. A resent dead letter would otherwise be deleted. */
-  readonly needsTransition: boolean;
-  readonly wantsReport: boolean;
-}
-
-/** The options for an event from a mailbox whose sender wants a report. Such an event has no idempotency keys. */
-export const reportOnly: DispatchOptions = { eventId: '', isResent: false, needsTransition: false, wantsReport: true };
-
 const reportedErrorLengthMax = 500;
 
 /** Returns the report for a sender. `outcome` is the final one, because an event can still fail after its dispatch. */
 export const toReport = (outcome: EventOutcome, dispatch: DispatchResult | undefined): EventReport | undefined => {
   const error = dispatch?.error && withoutSecrets(dispatch.error).slice(0, reportedErrorLengthMax);
-  if (typeof outcome === 'string') return { effect: 'failed', reason: outcome, ...(error && { error }) };
+  if (outcome.type === 'failed') return { effect: 'failed', reason: outcome.reason, ...(error && { error }) };
   // An action that throws a business error refuses the event.
   return error ? { effect: 'failed', reason: 'refused', error } : dispatch?.report;
 };
 
-const handled: DispatchResult = { outcome: true };
-
-/** The usual result is shared, so that it costs no allocation. */
-export const toDispatchResult = (outcome: EventOutcome): DispatchResult => (outcome === true ? handled : { outcome });
-
 /** Returns the result of an event during which the actor exited abnormally. */
 export const toCrashResult = (reason: ExitReason | undefined): DispatchResult => ({
-  outcome: 'crashed',
+  outcome: failed('crashed'),
   error: reason?.type === 'error' ? reason.message : undefined,
   get stack() {
     return stackOf(reason);

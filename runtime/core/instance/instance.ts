@@ -9,6 +9,9 @@
  *
  * A dispatch is one synchronous run of the actor's code, for an event, a timer or a task result. An error during a
  * dispatch crashes the instance, and the state is saved after each successful dispatch.
+ *
+ * To follow an event, start at `dispatch`. It parses the envelope's event, `#send` passes that to the engine, and
+ * `#endDispatch` saves the state and replays deferred events. An error leads to `crash` instead.
  */
 import type { AnyActorRef, AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
@@ -16,27 +19,40 @@ import type { EventReport } from '../../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { redactedErrorText } from '../../observability/log/redact.ts';
-import type { ChildHandle, ChildHooks, ChildView } from '../child/child.ts';
+import {
+  type ChildHandle,
+  type ChildHooks,
+  type ChildView,
+  reportFailedEvent,
+  returnEnvelopes,
+} from '../child/child.ts';
 import { type ExitReason, isAbnormal } from '../child/exitReason.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import { errorStack } from '../errorStack.ts';
 import { crashFields, PreviewError, toExitReason, UnitStateError } from '../errors.ts';
-import type { Effects, EngineHost } from '../machine/engine.ts';
+import type { Effects } from '../machine/effects.ts';
+import type { EngineHost } from '../machine/engine.ts';
 import { continueJobWait, findAwaitedJob } from '../machine/jobWaits.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { EventPreview } from '../machine/preview.ts';
 import type { MachineView } from '../machine/view.ts';
-import { awaitSelection, type Selection } from '../machine/xstatePrivate.ts';
 import { exposeCaller } from '../messaging/caller.ts';
 import { copyEvent } from '../messaging/copyEvent.ts';
-import type { EventOutcome } from '../messaging/deadLetterQueue.ts';
-import type { DeadLetterReason } from '../messaging/deadLetters.ts';
-import { type ReportListener, reportListenerOf } from '../messaging/eventReports.ts';
-import { isScheduled, markScheduled, validateCopy, validateEvent } from '../messaging/validateEvent.ts';
+import {
+  type Envelope,
+  type EventFailure,
+  type EventOutcome,
+  externalEnvelope,
+  failed,
+  handled,
+  ignored,
+  internalEnvelope,
+  isHandled,
+} from '../messaging/envelope.ts';
+import { validateCopy, validateEvent } from '../messaging/validateEvent.ts';
 import type { Observer, RuntimeWorld } from '../runtimeWorld.ts';
 import { hasActiveSchedules } from '../schedules/pending.ts';
 import { ScheduleRunner } from '../schedules.ts';
-import type { Repair } from '../state/failedTasks.ts';
 import { finalStateOf, lostOutputEvent, storeWithFallbacks, withoutOutput } from '../state/finished.ts';
 import { IdempotencyKeys } from '../state/idempotencyKeys.ts';
 import type { StateToRestore } from '../state/restoration.ts';
@@ -44,17 +60,10 @@ import { UnrestorableError } from '../state/restore.ts';
 import type { StateSaver } from '../state/stateSaver.ts';
 import { findTaskSlots, type TaskSlots } from '../state/taskSlots.ts';
 import { ActorStatus } from './actorStatus.ts';
-import { dispatchAttributedTo, runAttributedTo } from './attribution.ts';
-import { type DeferredEvent, DeferredEvents, deadLetterOf } from './deferredEvents.ts';
-import {
-  type DeliveryListener,
-  type DispatchOptions,
-  type DispatchResult,
-  reportOnly,
-  toCrashResult,
-  toDispatchResult,
-  toReport,
-} from './dispatch.ts';
+import { runAttributedTo } from './attribution.ts';
+import { type DeferredEvent, DeferredEvents } from './deferredEvents.ts';
+import { Delivery } from './delivery.ts';
+import { type DeliveryListener, type DispatchResult, toCrashResult, toReport } from './dispatch.ts';
 import {
   createParts,
   createSaver,
@@ -85,47 +94,11 @@ type InstancePhase =
   | 'ended'
   | 'crashed';
 
-/** A call of `dispatch` that is in progress. */
-interface Delivery extends Selection {
-  /** Is called before and after the event is handled, for example to compute a reply. */
-  listener: DeliveryListener | undefined;
-  readonly options: DispatchOptions;
-  /** What the machine has done with the event so far, if the options ask for that. */
-  report: EventReport | undefined;
-  /** How many idempotency keys the event's actions have requested. */
-  keyCount: number;
-  /** The event as the machine receives it, which `accepts` may have transformed. */
-  event: AnyEventObject | undefined;
-  /** Set if the current state defers the event. `overflow` means that the buffer was full. */
-  deferral: 'deferred' | 'overflow' | undefined;
-  /** Whether the event has taken effect, so that it is not to blame if a deferred event crashes the actor next. */
-  isApplied: boolean;
-}
-
-const createDelivery = (options: DispatchOptions, listener?: DeliveryListener): Delivery => ({
-  listener,
-  options,
-  report: undefined,
-  hasTransition: undefined,
-  keyCount: 0,
-  event: undefined,
-  deferral: undefined,
-  isApplied: false,
-});
-
-const needsEffect = ({ listener, options }: Delivery): boolean =>
-  listener !== undefined || options.needsTransition || options.wantsReport;
-
 export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner {
   readonly id: string;
   readonly definition: AnyDefinition;
   /** When this definition took over a stored actor. New and edited schedules start then. */
   readonly deployedAtMs: number | undefined;
-  /** The event being handled, for crash reports. */
-  currentEvent: AnyEventObject | undefined;
-  /** The effect that is running synchronously: a task's path, or `''` for an action. */
-  effect: string | undefined;
-  effectActor: object | undefined;
   /** What the last crash threw. The exit reason holds only its text. */
   crashError: unknown;
   readonly #environment: InstanceEnvironment;
@@ -146,11 +119,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /** Nesting depth of dispatches. The state is saved after the outermost dispatch. */
   #dispatchDepth = 0;
   #dispatchStartMs = 0;
-  /** The last event that no state handled. */
-  #lastUnhandledEvent: AnyEventObject | undefined;
-  #delivery: Delivery | undefined;
-  /** The delivery of the deferred event that is being replayed, which may happen inside `#delivery`. */
-  #replay: Delivery | undefined;
+  /** The events being handled, innermost last. A deferred event is replayed inside the delivery that released it. */
+  readonly #deliveries: Delivery[] = [];
   #exitReason: ExitReason | undefined;
   /** Set while the actor is being drained. See `holdTasks`. */
   #isHoldingTasks: (() => boolean) | undefined;
@@ -191,7 +161,6 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Starts the machine and its subscriptions, and then tells the supervisor, unless the instance has exited. */
   start(): void {
-    for (const event of this.#deferredEvents?.takePoisonMessages() ?? []) this.#reportDeadLetter(event, 'deadly');
     this.#startMachine();
     // Restart the machine while restored tasks keep crashing it. Each crash drops or postpones the failing task, so the
     // loop terminates.
@@ -276,7 +245,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     const durable = this.#stateSaver?.durable;
     // A definition without schedules still has to record that it has removed the stored ones.
     const every = durable && (this.definition.every ?? (hasActiveSchedules(store, this.id) ? {} : undefined));
-    const send = (event: AnyEventObject): void => this.accept(markScheduled(event));
+    const send = (event: AnyEventObject): void => this.accept(event, 'schedule');
     return durable && every && new ScheduleRunner(every, this, { clock: this.#parts.scope, store, durable }, send);
   }
 
@@ -295,15 +264,15 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       this.#mustCatchUp = false;
       this.#parts.engine.resumeWork();
     }
-    if (this.#deferredEvents !== undefined) this.#replayDeferred();
+    this.#replayDeferred();
   }
 
   /**
-   * Fires the restored timers that must precede `event`. A caller that blames a crash on the current event calls this
+   * Fires the restored timers that must precede an event. A caller that blames a crash on the current event calls this
    * first, and keeps the event for the next incarnation if a timer ends this one.
    */
-  catchUp(event: AnyEventObject): void {
-    if (this.#mustCatchUp && !isScheduled(event)) this.fireOverdue();
+  catchUp({ source }: Envelope): void {
+    if (this.#mustCatchUp && source !== 'schedule') this.fireOverdue();
   }
 
   /** Sends the scheduled events that are at least `lateMs` late, each in a dispatch of its own. */
@@ -315,177 +284,117 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   // ── Delivering events ────────────────────────────────────────────────────
 
-  /**
-   * Delivers an event synchronously. Returns false if the event was not handled and never will be. Events sent after
-   * the exit become dead letters.
-   */
-  deliver(event: AnyEventObject, activity?: AnyActorRef): boolean {
-    const onReport = reportListenerOf(event);
-    if (onReport !== undefined && this.#delivery === undefined) return this.#deliverAndReport(event, onReport);
-    const outcome = this.#deliver(event, activity);
-    return typeof outcome === 'boolean' ? outcome : this.#reportDeadLetter(event, outcome);
+  deliver(event: AnyEventObject): boolean {
+    return this.deliverEnvelope(externalEnvelope(event));
   }
 
-  #deliverAndReport(event: AnyEventObject, onReport: ReportListener): boolean {
-    const result = this.dispatch(event, reportOnly);
+  /** Dispatches an event from the mailbox or an activity, and reports its dead letter. Returns whether it was accepted. */
+  deliverEnvelope(envelope: Envelope, activity?: AnyActorRef): boolean {
+    this.catchUp(envelope);
+    const result = this.dispatch(envelope, undefined, activity);
     const { outcome } = result;
-    onReport(toReport(outcome, result));
+    envelope.onReport?.(toReport(outcome, result));
     // The mailbox records the dead letter of a crash itself.
-    if (outcome === 'crashed') return true;
-    return typeof outcome === 'boolean' ? outcome : this.#reportDeadLetter(event, outcome);
+    if (outcome.reason === 'crashed') return true;
+    if (outcome.type === 'failed') this.reportDeadLetter(envelope, { reason: outcome.reason });
+    return isHandled(outcome);
+  }
+
+  /** Handles an event synchronously, and returns what became of it. The caller is responsible for its dead letter. */
+  dispatch(envelope: Envelope, listener?: DeliveryListener, activity?: AnyActorRef): DispatchResult {
+    if (!this.#isOpen) return { outcome: failed('stopped') };
+    this.catchUp(envelope);
+    if (!this.#isOpen) return this.#crashResult ?? { outcome: failed('stopped') };
+    const event = this.#parse(envelope, listener);
+    if (event === undefined) return { outcome: failed('invalid') };
+    const delivery = new Delivery(envelope, event, listener);
+    this.#deliveries.push(delivery);
+    const isRepair = envelope.source === 'internal' || this.#isTaskRetryRequest(delivery);
+    const outcome = isRepair ? this.#repair(delivery) : this.#send(delivery, activity);
+    this.#deliveries.pop();
+    return (delivery.isApplied ? undefined : this.#crashResult) ?? { outcome, report: delivery.report };
+  }
+
+  get #crashResult(): DispatchResult | undefined {
+    return this.#exitReason !== undefined && isAbnormal(this.#exitReason) ? toCrashResult(this.#exitReason) : undefined;
+  }
+
+  /** Returns the event for the machine, or undefined if it is invalid. An event that may be stored later is copied. */
+  #parse({ event, source }: Envelope, listener: DeliveryListener | undefined): AnyEventObject | undefined {
+    if (source === 'internal') return copyEvent(event);
+    if (source === 'schedule') return validateEvent(this.definition, event) ?? event;
+    const validate = this.storesDeadLetters && source === 'external' ? validateCopy : validateEvent;
+    const parsed = validate(this.definition, event, this.#environment.log, listener);
+    if (parsed === undefined)
+      this.#environment.world.tracing?.fail?.('the event does not match the schema in `accepts`');
+    return parsed;
+  }
+
+  /** Sends an event to the root machine in a dispatch of its own. */
+  #send(delivery: Delivery, activity?: AnyActorRef): EventOutcome {
+    const { envelope, event, isTracked } = delivery;
+    const { engine } = this.#parts;
+    this.guard(() => {
+      if (isTracked) {
+        engine.noteEvent(event);
+        delivery.begin(this.look());
+      }
+      engine.send(event, envelope.source, activity);
+      if (isTracked) delivery.end(this.look(), this.#isOpen);
+      // The first dead letter of a resent event was removed when the event was deferred.
+      if (delivery.effect === 'rejected' && envelope === this.#deferredEvents?.replaying && this.#isOpen)
+        this.reportDeadLetter(envelope, { reason: 'failed', error: 'every guard rejected this resent event' });
+    });
+    return delivery.outcome;
+  }
+
+  /** An actor without stored dead letters cannot resend one, so it retries a failed task on receiving its error event. */
+  #isTaskRetryRequest(delivery: Delivery): boolean {
+    if (!this.isSaved || this.storesDeadLetters || !String(delivery.event.type).startsWith('xstate.error.'))
+      return false;
+    return 'rerun' in (this.#parts.engine.planRepair(delivery.event, undefined) ?? {});
+  }
+
+  /** Applies the resent dead letter of a task or a timer. It is ignored if the machine is no longer waiting for it. */
+  #repair(delivery: Delivery): EventOutcome {
+    const { event, envelope } = delivery;
+    const { engine } = this.#parts;
+    const repair = engine.planRepair(event, envelope.receiver);
+    if (!this.#isOpen) return ignored;
+    if (repair === undefined && !envelope.receiver?.length && this.#deferredEvents?.defers(event))
+      return this.#send(delivery);
+    delivery.begin(this.look());
+    const effect = repair === undefined ? 'unhandled' : engine.repair(repair);
+    delivery.end(this.look(), this.#isOpen, effect);
+    return effect === 'transition' || effect === 'rerun' ? handled : ignored;
   }
 
   /** The report of the event that is being dispatched, for a caller that must reply as soon as the machine finishes. */
   get currentReport(): EventReport | undefined {
-    const report = this.#delivery?.report;
+    const report = this.#deliveries[0]?.report;
     return report && { to: this.look().value, ...report };
   }
 
-  /** Like `deliver`, but returns what became of the event instead of reporting its dead letter. */
-  dispatch(event: AnyEventObject, options: DispatchOptions, listener?: DeliveryListener): DispatchResult {
-    const delivery = createDelivery(options, listener);
-    const wasOpen = this.#isOpen;
-    this.#delivery = delivery;
-    const outcome = options.isResent
-      ? this.#redeliver(copyEvent(event), delivery)
-      : this.#deliver(event, undefined, delivery);
-    this.#delivery = undefined;
-    const exitReason = this.#exitReason;
-    if (wasOpen && exitReason !== undefined && isAbnormal(exitReason) && !delivery.isApplied)
-      return toCrashResult(exitReason);
-    if (delivery.deferral === 'overflow') return toDispatchResult('overflow');
-    return options.wantsReport ? { outcome, report: delivery.report } : toDispatchResult(outcome);
-  }
-
-  /** Validates and dispatches an event. Returns whether it was handled, or the reason for its dead letter. */
-  #deliver(rawEvent: AnyEventObject, activity?: AnyActorRef, delivery?: Delivery): EventOutcome {
-    this.catchUp(rawEvent);
-    if (!this.#isOpen) return 'stopped';
-    const validate = this.storesDeadLetters && activity === undefined ? validateCopy : validateEvent;
-    const event = validate(this.definition, rawEvent, this.#environment.log, delivery?.listener);
-    if (event !== undefined)
-      return this.#isTaskRetryRequest(event)
-        ? this.#redeliver(event, delivery)
-        : this.#runDispatch(event, activity, delivery);
-    this.#environment.world.tracing?.fail?.('the event does not match the schema in `accepts`');
-    return 'invalid';
-  }
-
-  /** Whether this is a keyed actor or a singleton, whose dead letters are stored and are marked when resent. */
+  /** Whether this is a keyed actor or a singleton, whose dead letters are stored and can be resent. */
   get storesDeadLetters(): boolean {
     return this.#environment.transaction !== undefined;
   }
 
-  /**
-   * Returns whether an event is a failed task's dead letter that was resent in order to retry the task. Only actors
-   * without a persistent dead-letter queue need this check, because they receive resent events through `deliver`.
-   */
-  #isTaskRetryRequest(event: AnyEventObject): boolean {
-    if (!this.isSaved || this.storesDeadLetters || !String(event.type).startsWith('xstate.error.')) return false;
-    return 'rerun' in (this.#planRedelivery(event) ?? {});
-  }
-
-  /**
-   * Delivers a resent dead letter that came from a task or a timer, skipping schema validation (`accepts`). Returns
-   * false if the machine is no longer waiting for that task or timer.
-   */
-  #redeliver(event: AnyEventObject, delivery?: Delivery): EventOutcome {
-    if (this.#mustCatchUp) this.fireOverdue();
-    if (!this.#isOpen) return 'stopped';
-    const repair = this.#planRedelivery(event);
-    if (!this.#isOpen) return false;
-    if (repair === undefined && this.#deferredEvents?.defers(event) === true)
-      return this.#runDispatch(event, undefined, delivery);
-    this.#beginReport(delivery);
-    const isRepaired = repair !== undefined && this.#parts.engine.repair(repair);
-    if (repair !== undefined && 'target' in repair) this.#endReport(delivery, isRepaired ? 'transition' : 'rejected');
-    else this.#endReport(delivery, isRepaired ? 'rerun' : 'unhandled');
-    return isRepaired;
-  }
-
-  #beginReport(delivery: Delivery | undefined): void {
-    if (delivery?.options.wantsReport) delivery.report = { effect: 'transition', from: this.look().value };
-  }
-
-  #endReport(delivery: Delivery | undefined, effect: EventReport['effect']): void {
-    if (delivery?.report !== undefined) delivery.report = { ...delivery.report, effect, to: this.look().value };
-  }
-
-  /**
-   * Determines how to apply a resent dead letter, for example by rerunning its task. This runs as a dispatch, because
-   * it evaluates `onError` guards, which may throw.
-   */
-  #planRedelivery(event: AnyEventObject): Repair | undefined {
-    let repair: Repair | undefined;
-    this.guard(() => {
-      const matchesById = !this.storesDeadLetters;
-      repair = this.#parts.engine.planRepair(event, matchesById, this.definition.restore?.idempotent);
+  /** Reports a dead letter to the instance's owner. Without an owner, dead letters are only counted. */
+  reportDeadLetter(envelope: Envelope, failure: EventFailure): void {
+    reportFailedEvent(this.#hooks, { ...envelope, event: exposeCaller(envelope.event) }, failure);
+    if ((this.#hooks.eventFailed ?? this.#hooks.undelivered) !== undefined) return;
+    this.#environment.world.metrics.count('dead_letters_total', {
+      actor: this.definition.name,
+      reason: failure.reason,
     });
-    return repair;
   }
 
-  /** Sends an event to the machine in a dispatch of its own. Returns whether a state handled or deferred it. */
-  #runDispatch(event: AnyEventObject, activity?: AnyActorRef, delivery?: Delivery): boolean {
-    if (delivery !== undefined) delivery.event = event;
-    this.#lastUnhandledEvent = undefined;
-    this.#beginDispatch();
-    try {
-      if (delivery !== undefined && needsEffect(delivery))
-        runAttributedTo(this, () => this.#sendAndClassify(event, delivery));
-      else if (activity === undefined) dispatchAttributedTo(this, Instance.#send, event);
-      else runAttributedTo(this, () => this.#parts.engine.send(event, activity));
-    } catch (error) {
-      this.crash(error);
-    }
-    const isHandled = this.#lastUnhandledEvent !== event;
-    this.#endDispatch();
-    return isHandled;
-  }
-
-  /** Sends an event whose sender needs to know whether it takes a transition. */
-  #sendAndClassify(event: AnyEventObject, delivery: Delivery): void {
-    const { listener, options } = delivery;
-    this.currentEvent = event;
-    listener?.before(event, this.look());
-    this.#beginReport(delivery);
-    awaitSelection(delivery);
-    this.#parts.engine.send(event);
-    awaitSelection(undefined);
-    const effect = this.#effectOf(delivery);
-    this.#endReport(delivery, effect);
-    if (effect === 'rejected' && options.needsTransition) this.#lastUnhandledEvent = event;
-    if (effect === 'rejected' && delivery === this.#replay && this.#isOpen)
-      this.#reportDeadLetter(deadLetterOf({ event, ...options }), 'failed', 'every guard rejected this resent event');
-    if (effect === 'deferred') listener?.deferred();
-    else if (this.#isOpen && delivery.deferral === undefined)
-      listener?.after(this.look(), this.#lastUnhandledEvent !== event, effect === 'transition');
-  }
-
-  #effectOf({ event, deferral, hasTransition }: Delivery): EventReport['effect'] {
-    if (deferral === 'deferred') return 'deferred';
-    if (this.#lastUnhandledEvent === event) return 'unhandled';
-    return hasTransition === false ? 'rejected' : 'transition';
-  }
-
-  /** Reports a dead letter to the supervisor. Without a supervisor, dead letters are only counted. */
-  #reportDeadLetter(event: AnyEventObject, reason: DeadLetterReason, cause?: string, stack?: string): false {
-    if (this.#hooks.undelivered !== undefined) this.#hooks.undelivered(exposeCaller(event), reason, cause, stack);
-    else this.#environment.world.metrics.count('dead_letters_total', { actor: this.definition.name, reason });
-    return false;
-  }
-
-  /**
-   * Accepts an event from one of the instance's own subscriptions. It goes through the mailbox like any other event.
-   */
-  accept(event: AnyEventObject): void {
+  /** Accepts an event from the instance's own subscriptions or schedules. It goes through the mailbox, if there is one. */
+  accept(event: AnyEventObject, source: Envelope['source'] = 'external'): void {
     const { inbox } = this.#environment;
-    if (inbox === undefined) this.guard(() => this.#parts.engine.send(event));
-    else inbox.post(event);
-  }
-
-  /** Sends an event to the machine. The method is static, so that a dispatch does not need to allocate a closure. */
-  static #send(instance: Instance, event: AnyEventObject): void {
-    instance.#parts.engine.send(event);
+    if (inbox === undefined) this.guard(() => this.#parts.engine.send(event, source));
+    else inbox.post({ event, source });
   }
 
   // ── Inspecting and pausing ───────────────────────────────────────────────
@@ -583,7 +492,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /** Leaves new tasks to the actor's next process, whenever `isHolding` returns true. */
   holdTasks(isHolding: () => boolean): void {
     this.#isHoldingTasks = isHolding;
-    this.#parts.engine.openLauncher().isHolding = isHolding;
+    this.#parts.engine.openLauncher().holdWhile(isHolding);
   }
 
   startHeldTasks(): void {
@@ -638,8 +547,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       return;
     }
     this.crashError = error;
-    const crashLocation = { state: this.#status.state, event: this.currentEvent?.type ?? '' };
-    if (this.#delivery?.listener?.recordError(error) !== true) {
+    const crashLocation = { state: this.#status.state, event: this.#parts?.engine.currentEvent?.type ?? '' };
+    if (this.#deliveries.at(-1)?.listener?.recordError(error) !== true) {
       log.error('actor_crashed', { ...fields, ...crashLocation, ...(isRejection && { unhandled: 'rejection' }) });
       world.tracing?.fail?.(redactedErrorText(error));
     }
@@ -659,16 +568,12 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   #removeCrashCause(error: unknown): boolean {
     const { engine } = this.#parts;
     try {
-      if (engine.cause?.event !== undefined && isScheduled(engine.cause.event))
-        this.#scheduleRunner?.stageForLastGoodState();
+      if (engine.cause?.isScheduled) this.#scheduleRunner?.stageForLastGoodState();
       const hasSpaceForDeadLetter = this.#environment.transaction?.hasSpaceForDeadLetter() ?? true;
-      const verdict = this.#stateSaver?.onCrashed(engine, {
-        error,
-        handling: this.currentEvent,
-        hasSpaceForDeadLetter,
-      });
-      if (verdict?.deadLetter !== undefined)
-        this.#reportDeadLetter(verdict.deadLetter, 'crashed', redactedErrorText(error), errorStack(error));
+      const verdict = this.#stateSaver?.onCrashed(engine, { error, hasSpaceForDeadLetter });
+      const letter = verdict?.deadLetter;
+      if (letter !== undefined)
+        this.reportDeadLetter(letter, { reason: 'crashed', error: redactedErrorText(error), stack: errorStack(error) });
       return verdict !== undefined;
     } catch (failure) {
       this.#stateSaver?.durable?.discardStaged();
@@ -715,11 +620,12 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /** Called for an interrupted task that cannot be retried and has no `onError` handler. */
   onTaskAbandoned(event: AnyEventObject): void {
     this.#environment.log.error('work_abandoned', { child: String(event.actorId) });
-    this.#reportDeadLetter(event, 'crashed', errorText(event.error));
+    this.reportDeadLetter(internalEnvelope(event), { reason: 'crashed', error: errorText(event.error) });
   }
 
-  onOrphanedTimer(event: AnyEventObject): void {
-    this.#reportDeadLetter(event, 'crashed', 'the machine no longer has the `after` of this timer');
+  /** The effect that is running synchronously: a task's path, or `''` for an action. */
+  get effect(): string | undefined {
+    return this.#parts.engine.effectRunner.running?.path;
   }
 
   get isObserved(): boolean {
@@ -754,14 +660,12 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Defers or counts an unhandled event. This is not an error, because a statechart may ignore events. */
   unhandled(event: AnyEventObject): void {
-    if (this.#deferredEvents?.defers(event)) {
-      const delivery = this.#delivery?.event === event ? this.#delivery : undefined;
-      const isDeferred = this.#deferredEvents.add(event, delivery?.options);
-      if (delivery !== undefined) delivery.deferral = isDeferred ? 'deferred' : 'overflow';
-      else if (!isDeferred) this.#reportDeadLetter(event, 'overflow');
-      if (isDeferred) return;
-    }
-    this.#lastUnhandledEvent = event;
+    // An event from a timer, a task or a child machine has no delivery.
+    const delivery = this.#deliveries.findLast((candidate) => candidate.event === event);
+    const fallback = this.#deferredEvents?.offer(event, delivery?.envelope) ?? 'unhandled';
+    if (delivery !== undefined) delivery.fallback = fallback;
+    else if (fallback === 'overflow') this.reportDeadLetter(internalEnvelope(event), { reason: 'overflow' });
+    if (fallback === 'deferred') return;
     this.#environment.world.metrics.count('events_unhandled_total', { actor: this.definition.name });
     this.#environment.log.debug('event_unhandled', { event: event.type, state: this.#status.state });
   }
@@ -783,11 +687,11 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     // Results of XState's own logic, such as `fromPromise`, arrive outside a dispatch if the actor does not save its
     // state. Open a dispatch for them, so that errors are attributed to this instance.
     if (this.#dispatchDepth === 0) {
-      this.guard(() => this.#status.publishTransition(snapshot, this.currentEvent));
+      this.guard(() => this.#status.publishTransition(snapshot, this.#parts.engine.currentEvent));
       return;
     }
     try {
-      this.#status.publishTransition(snapshot, this.currentEvent);
+      this.#status.publishTransition(snapshot, this.#parts.engine.currentEvent);
     } catch (error) {
       // Crash here, because XState would rethrow the error as an uncaught exception.
       this.crash(error);
@@ -804,7 +708,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     if (!this.#isOpen) return;
     const { storesResult, keyed } = this.#environment;
     try {
-      this.#delivery?.listener?.after(this.look(), true, true);
+      this.#deliveries.at(-1)?.listener?.after(this.look(), true, true);
       if (keyed !== undefined) keyed.storeResult(this.look());
       else if (storesResult === true) this.#storeResult();
       this.#reportCancelledRetries(this.#stateSaver?.findCancelledRetries(this.#parts.engine, []) ?? []);
@@ -825,7 +729,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     );
     if (error === undefined) return;
     this.#environment.log.error('output_not_stored', { why: errorText(error) });
-    this.#reportDeadLetter(lostOutputEvent(error), 'crashed', errorText(error));
+    this.reportDeadLetter(internalEnvelope(lostOutputEvent(error)), { reason: 'crashed', error: errorText(error) });
   }
 
   /** Returns how long the machine has been in its current state. */
@@ -838,12 +742,10 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.#environment.log.warn('release_failed', { error: errorText(error) });
   }
 
-  /**
-   * Returns the idempotency key of the running effect. An action runs again only if its event does, so its key is
-   * derived from the event's id.
-   */
+  /** Returns the idempotency key of the running effect. */
   async getIdempotencyKey(): Promise<string> {
-    const { id, effect, effectActor = this } = this;
+    const { id } = this;
+    const effect = this.#parts?.engine.effectRunner.running;
     const keys = this.#openIdempotencyKeys();
     if (keys === undefined)
       throw new UnitStateError(id, 'has no idempotency keys: only keyed actors and singletons do');
@@ -852,10 +754,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
         id,
         'requested an idempotency key too late: an effect must request it before its first `await`',
       );
-    if (effect !== '')
-      return keys.get({ path: effect, identity: effectActor, isResumed: this.#parts.engine.isResuming });
-    const delivery = this.#replay ?? this.#delivery;
-    return delivery?.options.eventId ? `${delivery.options.eventId}.${++delivery.keyCount}` : keys.get(undefined);
+    if (effect.actor === undefined) return this.#deliveries.at(-1)?.nextIdempotencyKey() ?? keys.get(undefined);
+    return keys.get({ path: effect.path, identity: effect.actor, isResumed: this.#parts.engine.isResuming });
   }
 
   findTaskSlots(task: AnyActorRef): TaskSlots | undefined {
@@ -891,12 +791,12 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   #endDispatch(): void {
     this.#status.endDispatch();
     if (--this.#dispatchDepth > 0) return;
-    this.#environment.world.holders?.ends(this.#dispatchStartMs, this.id, this.#status.state, this.currentEvent);
+    const { engine } = this.#parts;
+    this.#environment.world.holders?.ends(this.#dispatchStartMs, this.id, this.#status.state, engine.currentEvent);
     if (this.#stateSaver !== undefined && this.#isHealthy) this.#save(this.#stateSaver);
     if (this.#isHealthy) this.#environment.transaction?.acceptDispatch();
-    this.#parts.engine.cause = undefined;
-    this.currentEvent = undefined;
-    if (this.#deferredEvents !== undefined) this.#replayDeferred();
+    engine.endDispatch();
+    this.#replayDeferred();
   }
 
   /**
@@ -910,25 +810,24 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     );
   }
 
-  #replayEvent({ event, eventId = '', needsTransition = false }: DeferredEvent): void {
-    // The reply to the delivered event is complete, and must not describe what a deferred event does.
-    if (this.#delivery !== undefined) Object.assign(this.#delivery, { isApplied: true, listener: undefined });
+  #replayEvent({ envelope, event }: DeferredEvent): void {
+    for (const delivery of this.#deliveries) delivery.isApplied = true;
     this.#hooks.applied?.();
-    this.#replay = createDelivery({ eventId, needsTransition, isResent: false, wantsReport: false });
-    this.#runDispatch(this.storesDeadLetters ? copyEvent(event) : event, undefined, this.#replay);
-    this.#replay = undefined;
+    const delivery = new Delivery(envelope, this.storesDeadLetters ? copyEvent(event) : event);
+    this.#deliveries.push(delivery);
+    this.#send(delivery);
+    this.#deliveries.pop();
   }
 
   /** Decides what becomes of the deferred events at the exit. One that crashed the actor becomes a dead letter. */
   #closeDeferred(deferred: DeferredEvents, reason: ExitReason): void {
     if (reason.type === 'error' && deferred.replaying !== undefined)
-      this.#reportDeadLetter(deadLetterOf(deferred.replaying), 'crashed', reason.message, reason.stack);
+      this.reportDeadLetter(deferred.replaying, { reason: 'crashed', error: reason.message, stack: reason.stack });
     // Stored events are kept if the actor will run again: after a stop or a crash, or if it is a singleton that
     // restarts after its final state. All other events are handed back.
     const restartsWhenDone = this.#isSingleton && !this.#environment.storesResult;
     const keepsStored = reason.type !== 'normal' || restartsWhenDone;
-    const unprocessedEvents = deferred.close(keepsStored);
-    if (unprocessedEvents.length > 0) this.#hooks.returned?.(unprocessedEvents);
+    returnEnvelopes(this.#hooks, deferred.close(keepsStored));
   }
 
   #save(saver: StateSaver): void {
@@ -947,9 +846,9 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   }
 
   /** A failing timer does not block later events, so one of them can cancel it. Its deadline must not vanish silently. */
-  #reportCancelledRetries(events: readonly AnyEventObject[]): void {
-    for (const event of events)
-      this.#reportDeadLetter(event, 'crashed', 'the timer had failed, and a later event cancelled it before its retry');
+  #reportCancelledRetries(timers: readonly Envelope[]): void {
+    const error = 'the timer had failed, and a later event cancelled it before its retry';
+    for (const timer of timers) this.reportDeadLetter(timer, { reason: 'crashed', error });
   }
 
   /** Stops the machine and frees its resources. The promise, if any, resolves when running effects have settled. */
@@ -958,7 +857,6 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     const pendingWork = this.#parts.scope.close();
     this.#observer = undefined;
     this.#parts.engine.stop();
-    this.currentEvent = undefined;
     this.#status.publishExitFacts();
     return pendingWork;
   }

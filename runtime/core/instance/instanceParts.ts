@@ -1,15 +1,12 @@
-/**
- * Creates the parts of one incarnation (one run of an actor): the scope that owns its resources, its World (the
- * injected environment), its effects, the engine that runs its machine, and the saver of its state.
- */
-import type { AnyEventObject } from 'xstate';
 import type { Log } from '../../world/world.ts';
 import type { ChildHooks } from '../child/child.ts';
 import { type AnyDefinition, checkEffects } from '../definition/define.ts';
 import { type RunOptions, withRetryOfFailedJob } from '../definition/job.ts';
-import { type Effects, Engine, type EngineHost, withBoundEffects } from '../machine/engine.ts';
+import type { Effects } from '../machine/effects.ts';
+import { Engine, type EngineHost, withBoundEffects } from '../machine/engine.ts';
 import { withJobWaits } from '../machine/jobWaits.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
+import type { Envelope } from '../messaging/envelope.ts';
 import { type ActorRouter, createRecipients, nullRouter, type PoolFinder } from '../messaging/recipient.ts';
 import type { RuntimeWorld } from '../runtimeWorld.ts';
 import { type StateToRestore, withRenewedContext } from '../state/restoration.ts';
@@ -34,9 +31,9 @@ export interface StartOptions {
   /** Whether a durable actor stores its final state, for `applyCompletionPolicy`. A keyed actor always does. */
   readonly storesResult?: boolean | undefined;
   /**
-   * The child's mailbox. Events from the incarnation's subscriptions are posted there and come back through `deliver`.
+   * The child's mailbox. Events from the incarnation's subscriptions are posted there and come back to the instance.
    */
-  readonly inbox?: { post(event: AnyEventObject): unknown } | undefined;
+  readonly inbox?: { post(envelope: Envelope): unknown } | undefined;
   /** Routes events to the other actors in the tree. Without it, all sends fail. */
   readonly router?: ActorRouter | undefined;
   /** Set for a singleton or a keyed actor, whose dispatches are committed atomically. */

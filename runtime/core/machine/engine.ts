@@ -5,44 +5,34 @@
  * instance through the XState actor system. The engine notifies observers itself, because XState's `inspect` adds 40 %
  * to each dispatch.
  *
- * Trade-off: which actions are placeholders is known only at run time, so `checkEffects` checks them instead of the
- * compiler.
- *
  * The engine's host is the actor instance that owns it. A dispatch is one synchronous run of the machine, with all the
- * consequences of one event. An effect implements a placeholder of the machine: an action, a task (which completes with
- * a result) or an activity (which runs while its state is active).
+ * consequences of one event. The engine passes events to XState, and remembers what caused the dispatch, so that a
+ * crash can be blamed on the right timer or task. effects.ts runs the definition's actions, tasks and activities.
  */
-import type {
-  ActorScope,
-  AnyActor,
-  AnyActorRef,
-  AnyEventObject,
-  AnyStateMachine,
-  Snapshot,
-  Subscription,
-} from 'xstate';
+import type { AnyActor, AnyActorRef, AnyEventObject, AnyStateMachine, Snapshot, Subscription } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
+import type { EventReport } from '../../../protocol/supervisor/verbs.ts';
 import type { Clock } from '../../../timing/clock.ts';
-import { isPromiseLike } from '../../../timing/promises.ts';
 import { board } from '../../watchdog/activityBoard.ts';
-import { type AnyDefinition, placeholdersOf } from '../definition/define.ts';
+import type { AnyDefinition } from '../definition/define.ts';
 import { hasEventType, isMachine } from '../definition/machineNames.ts';
-import { brandPlaceholder } from '../definition/placeholder.ts';
 import type { Scope } from '../instance/scope.ts';
 import { copyEvent, prepareReset } from '../messaging/copyEvent.ts';
-import { isScheduled } from '../messaging/validateEvent.ts';
+import { type Envelope, type EventFailure, internalEnvelope } from '../messaging/envelope.ts';
+import { type ActorPath, pathOf } from '../state/actorRefs.ts';
 import type { DispatchCause } from '../state/crashRecovery.ts';
 import { applyRepair, planRepair, type Repair } from '../state/failedTasks.ts';
 import { MachineState } from '../state/machineState.ts';
 import { Restoration, type RestorationHost, rootSnapshotOf, type StateToRestore } from '../state/restoration.ts';
-import { type IdempotentTasks, UnrestorableError } from '../state/restore.ts';
+import { UnrestorableError } from '../state/restore.ts';
 import type { TaskSlots } from '../state/taskSlots.ts';
 import { warnAboutFailedTask, warnAboutInterruptedTask } from '../state/taskWarnings.ts';
+import { createEffectBinder, type EffectHost, EffectRunner, type TransitionScope } from './effects.ts';
 import { copyWithSafetyChecks } from './guardedMachine.ts';
-import { findAwaitedJob, noteTaskResult } from './jobWaits.ts';
+import { findAwaitedJob } from './jobWaits.ts';
 import { type EventPreview, previewEvent } from './preview.ts';
 import { TaskLauncher } from './taskLauncher.ts';
-import { effectFailedType, isTaskLogic } from './taskLogic.ts';
+import { isTaskLogic } from './taskLogic.ts';
 import type { MachineView } from './view.ts';
 import { createActor } from './xstate.ts';
 import {
@@ -53,27 +43,17 @@ import {
   isEventHandled,
   logicOf,
   onActorStart,
-  parentActorOf,
   type Relay,
   reportSelections,
   runningActorsOf,
-  sendToParent,
   stopDescendants,
   type TakenTransition,
   trackActors,
 } from './xstatePrivate.ts';
 
-export type Effects = Readonly<Record<string, (...args: readonly unknown[]) => unknown>>;
-
 /** What the engine needs from the instance whose machine it runs. */
-export interface EngineHost {
+export interface EngineHost extends EffectHost {
   readonly definition: AnyDefinition;
-  /** The event being handled, for crash reports. The engine sets it and the host clears it. */
-  currentEvent: AnyEventObject | undefined;
-  /** The effect that is running synchronously, before its first `await`: the task's path, or `''` for an action. */
-  effect: string | undefined;
-  /** The actor of the task or activity that `effect` names. */
-  effectActor: object | undefined;
   /** An XState inspector, which also sees events inside child actors. */
   readonly inspect: ((event: object) => void) | undefined;
   /** Whether an observer is attached. Observations are built only when there is an observer. */
@@ -83,33 +63,21 @@ export interface EngineHost {
   /** Whether an event that crashes the machine is stored as a dead letter. */
   readonly storesDeadLetters: boolean;
   readonly isDispatching: boolean;
-  readonly effects: Effects;
-  /** Tracks the running effects. */
-  readonly scope: Scope;
   observe(
     event: AnyEventObject,
     snapshot: MachineView,
     takenTransitions: readonly TakenTransition[],
     isEmitted?: boolean,
   ): void;
-  /** Delivers an event that an activity has sent to its machine. */
-  deliver(event: AnyEventObject, activity?: AnyActorRef): unknown;
   /** Returns the slots that limit a task's concurrency, if there is a limit. */
   findTaskSlots(task: AnyActorRef): TaskSlots | undefined;
   /** See `IdempotencyKeys.forget`. */
   forgetIdempotencyKey(taskPath: string): void;
-  /** Returns the result of the job that a restored task awaits. Returns undefined if the task must run instead. */
-  resumeJobWait(task: AnyActorRef, signal: AbortSignal): Promise<unknown> | undefined;
   /** Reports an interrupted task that cannot be retried and has no `onError` handler. */
   onTaskAbandoned(event: AnyEventObject): void;
-  /** Reports a restored timer whose `after` is no longer in the machine. */
-  onOrphanedTimer(event: AnyEventObject): void;
-  /** Reports a result or event from an effect that has already been aborted. */
-  onLateResult(): void;
+  reportDeadLetter(envelope: Envelope, failure: EventFailure): void;
   /** Reports an event for which no active state has a transition. */
   unhandled(event: AnyEventObject): void;
-  /** Runs `run` and attributes its errors to the host. */
-  guard(run: () => void): void;
   /** Called after every transition. */
   next(snapshot: MachineView): void;
   /** Called when the machine fails. */
@@ -118,8 +86,6 @@ export interface EngineHost {
   complete(): void;
   /** Reports that a child actor could not be stopped. */
   releaseFailed(error: unknown): void;
-  /** Reports that an asynchronous action has rejected. */
-  crash(error: unknown): void;
 }
 
 /** The values that `#runStep` assigns to `Engine.cause` and `Engine.isResuming` while its callback runs. */
@@ -140,10 +106,9 @@ export class Engine {
   readonly #clock: Clock;
   /** The restore in progress, or undefined once it is complete. */
   #restoration: Restoration | undefined;
-  /**
-   * The event that started the current dispatch. It is tracked only for actors that save their state. The owning
-   * instance clears it.
-   */
+  /** The last event that the root machine began to handle in this dispatch, for crash reports. */
+  currentEvent: AnyEventObject | undefined;
+  /** What started the current dispatch. It is tracked only for actors that save their state. */
   cause: DispatchCause | undefined;
   /**
    * Whether a task that starts now is the retry of a task from the saved state, and so must reuse its idempotency key.
@@ -154,6 +119,7 @@ export class Engine {
   /** XState's original function for passing events between actors. It is set once events are intercepted. */
   #relay: Relay | undefined;
   #state: MachineState | undefined;
+  #effectRunner: EffectRunner | undefined;
   #launcher: TaskLauncher | undefined;
   #emitSubscription: Subscription | undefined;
   #retriedTasks: readonly RetriedTask[] | undefined;
@@ -173,7 +139,7 @@ export class Engine {
       ...(host.inspect !== undefined && { inspect: host.inspect }),
       ...(savedState !== undefined && { snapshot: rootSnapshotOf(machine, savedState.state) }),
     });
-    (this.#actor.system as SystemWithHost)[hostSymbol] = host;
+    (this.#actor.system as HostedSystem)[engineSymbol] = this;
     trackActors(this.#actor);
     if (host.isSaved) this.#installInterceptor();
     if (savedState === undefined) {
@@ -199,13 +165,13 @@ export class Engine {
     if (this.#pausedEvents !== undefined) this.#pausedEvents.push(relayArgs);
     else if (!this.#host.isDispatching) this.#host.guard(() => this.#onInterceptedEvent(...relayArgs));
     else {
-      this.cause ??= {
-        source,
-        target,
-        event,
-        resetEvent: isTimerEvent(...relayArgs) ? prepareReset(event) : undefined,
-      };
-      if (source === target && isOrphanedTimer(target, event)) this.#host.onOrphanedTimer(event);
+      const isTimer = source === target && isMachine(logicOf(target));
+      this.cause ??= { source, target, event, resetEvent: isTimer ? prepareReset(event) : undefined };
+      if (isTimer && isOrphanedTimer(target, event))
+        this.#host.reportDeadLetter(internalEnvelope(event, pathOf(target)), {
+          reason: 'crashed',
+          error: orphanedText,
+        });
       if (source !== undefined && source !== target && event.type === `xstate.error.actor.${source.id}`)
         warnAboutFailedTask(this.#host.definition, this.state, source, event);
       this.#relay?.(source, target, event);
@@ -216,7 +182,7 @@ export class Engine {
   start(): void {
     const { concurrency, retriesErrors } = this.#host.definition.restore ?? {};
     if (concurrency !== undefined || retriesErrors === true) this.openLauncher();
-    this.#host.currentEvent = initEvent;
+    this.noteEvent(initEvent);
     this.#actor.start();
     if (this.#restoration === undefined) return;
     this.#restoration.resumeState(this.state, this.#clock.now());
@@ -273,7 +239,7 @@ export class Engine {
       findSlots: (task) => host.findTaskSlots(task),
       isResuming: () => this.isResuming,
       runStepAfter: (delayMs, isResuming, run) => this.#runStepAfter(delayMs, { isResuming }, run),
-      onPostponed: (task) => host.forgetIdempotencyKey(taskPathOf(task)),
+      onPostponed: (task) => host.forgetIdempotencyKey(pathOf(task).join('/')),
     });
     onActorStart(this.#actor, (actor) => launcher.intercept(actor));
     this.#launcher = launcher;
@@ -298,22 +264,27 @@ export class Engine {
 
   /**
    * Plans how to apply the resent dead letter of a task or a timer. Returns undefined if resending would have no
-   * effect.
-   * @param matchesById whether any failed task may be found by the id in the event's type
+   * effect. This is a dispatch, because it evaluates `onError` guards, which may throw.
    */
-  planRepair(event: AnyEventObject, matchesById: boolean, idempotent: IdempotentTasks = []): Repair | undefined {
-    return planRepair(event, { root: this.#actor, state: this.state, idempotent, matchesById });
+  planRepair(event: AnyEventObject, receiver: ActorPath | undefined): Repair | undefined {
+    const { definition, storesDeadLetters } = this.#host;
+    const options = { root: this.#actor, state: this.state, receiver, matchesById: !storesDeadLetters };
+    let repair: Repair | undefined;
+    this.#host.guard(() => {
+      repair = planRepair(event, { ...options, idempotent: definition.restore?.idempotent ?? [] });
+    });
+    return repair;
   }
 
-  /** Applies a plan from `planRepair`. Returns false if it had no effect on the machine. */
-  repair(repair: Repair): boolean {
-    let isRepaired = true;
+  /** Applies a plan from `planRepair`, and returns what it did. */
+  repair(repair: Repair): EventReport['effect'] {
+    let effect: EventReport['effect'] = 'transition';
     this.#runStep({ isResuming: 'rerun' in repair }, () => {
-      isRepaired = applyRepair(repair, (task) => {
+      effect = applyRepair(repair, (task) => {
         this.#retriedTasks = [...this.#runningRetriedTasks, { task, jobs: new Set() }];
       });
     });
-    return isRepaired;
+    return effect;
   }
 
   get #runningRetriedTasks(): readonly RetriedTask[] {
@@ -330,10 +301,41 @@ export class Engine {
     return retriedTask !== undefined;
   }
 
-  /** Sends an event to the root machine. @param source the activity that sent the event */
-  send(event: AnyEventObject, source?: AnyActorRef): void {
-    if (source !== undefined) this.cause ??= { source, target: this.#actor, event };
-    this.#actor.send(event);
+  /** Sends a parsed event to the root machine. XState then calls `transition`, and afterwards runs the effects. */
+  send(event: AnyEventObject, source: Envelope['source'], activity?: AnyActorRef): void {
+    const target = this.#actor;
+    if (source === 'activity') this.cause ??= { source: activity, target, event };
+    if (source === 'schedule') this.cause ??= { target, event, isScheduled: true, resetEvent: prepareReset(event) };
+    target.send(event);
+  }
+
+  /** Computes the root machine's next state, and tells the host about the event and whether it was handled. */
+  transition(machine: AnyStateMachine, snapshot: Snapshot<unknown>, event: AnyEventObject, scope: TransitionScope) {
+    const host = this.#host;
+    // The machine gets a task's original output, because it may compare that with its context by identity.
+    this.noteEvent(host.storesDeadLetters && event.output !== undefined ? copyEvent(event) : event);
+    board.setCurrentEvent(event.type);
+    const run = () => machine.transition(snapshot as never, event, scope as never);
+    const observed = host.isObserved ? collectMicrosteps(scope, run) : undefined;
+    const nextSnapshot = observed?.next ?? run();
+    if (observed !== undefined) host.observe(event, nextSnapshot as MachineView, observed.taken);
+    if (nextSnapshot === snapshot && !isEventHandled(snapshot, event.type)) host.unhandled(event);
+    return nextSnapshot;
+  }
+
+  /** Names the event that a crash from now on is reported for. */
+  noteEvent(event: AnyEventObject): void {
+    this.currentEvent = event;
+  }
+
+  endDispatch(): void {
+    this.cause = undefined;
+    this.currentEvent = undefined;
+  }
+
+  get effectRunner(): EffectRunner {
+    this.#effectRunner ??= new EffectRunner(this.#host);
+    return this.#effectRunner;
   }
 
   /** Enables or disables the forwarding of emitted events to the host. */
@@ -412,15 +414,14 @@ export class Engine {
   stop(): void {
     this.#actor.stop();
     stopDescendants(this.#actor, (error) => this.#host.releaseFailed(error));
+    this.currentEvent = undefined;
   }
 }
 
 /** How often a postponed step checks whether the engine is still paused. */
 const pausedPollMs = 100;
 
-/** Whether an event that starts a dispatch comes from a schedule, or from a timer of the receiving machine. */
-const isTimerEvent = (...[source, target, event]: Parameters<Relay>): boolean =>
-  source === target ? isMachine(logicOf(target)) : isScheduled(event);
+const orphanedText = 'the machine no longer has the `after` of this timer';
 
 const isOrphanedTimer = (target: AnyActorRef, { type }: AnyEventObject): boolean => {
   if (!type.startsWith(afterEventPrefix)) return false;
@@ -433,16 +434,18 @@ const initEvent: AnyEventObject = { type: 'xstate.init' };
 
 // ── Providing effects to a machine ──────────────────────────────────────────
 
-const hostSymbol: unique symbol = Symbol('host');
+const engineSymbol: unique symbol = Symbol('engine');
 
-/** An XState actor system, tagged with the instance whose effects it uses. */
-type SystemWithHost = object & { [hostSymbol]?: EngineHost };
+/** An XState actor system, tagged with the engine that runs it. */
+type HostedSystem = object & { [engineSymbol]?: Engine };
 
-const requireHost = (system: SystemWithHost): EngineHost => {
-  const host = system[hostSymbol];
-  if (host === undefined) throw new Error('an effect ran in an XState actor system that Isochron does not host');
-  return host;
+const engineOf = (system: HostedSystem): Engine => {
+  const engine = system[engineSymbol];
+  if (engine === undefined) throw new Error('an effect ran in an XState actor system that Isochron does not host');
+  return engine;
 };
+
+const bindPlaceholders = createEffectBinder((system) => engineOf(system).effectRunner);
 
 /**
  * Caches the results of `withBoundEffects`, by machine and then by `durable.except` list, because that list changes how
@@ -462,183 +465,9 @@ export const withBoundEffects = ({ machine, durable }: AnyDefinition): AnyStateM
   if (cachedMachine !== undefined) return cachedMachine;
   const machineCopy = copyWithSafetyChecks(machine, unstoredFields, bindPlaceholders);
   reportSelections(machineCopy);
-  const boundMachine = withEventReporting(machineCopy);
+  const transition = (snapshot: Snapshot<unknown>, event: AnyEventObject, scope: TransitionScope) =>
+    engineOf(scope.system).transition(machineCopy, snapshot, event, scope);
+  const boundMachine: AnyStateMachine = Object.create(machineCopy, { transition: { value: transition } });
   boundMachineCache.set(machine, copies.set(cacheKey, boundMachine));
   return boundMachine;
-};
-
-const bindPlaceholders = (machine: AnyStateMachine) => {
-  const { actions, actors, tasks } = placeholdersOf(machine);
-  return {
-    actions: Object.fromEntries(
-      actions.map((name) => [
-        name,
-        ({ system }: { system: object }, params: unknown) => runAction(system, name, params),
-      ]),
-    ),
-    actors: Object.fromEntries(
-      actors.map((name) => {
-        const isTask = tasks.includes(name);
-        return [name, brandPlaceholder(isTask ? 'task' : 'activity', createEffectLogic(name, isTask))];
-      }),
-    ),
-  };
-};
-
-type AnySystem = AnyActorRef['system'];
-type TransitionScope = ActorScope<Snapshot<unknown>, AnyEventObject, AnySystem>;
-
-/** Returns a copy of the machine that tells the owning instance about each event and whether it was handled. */
-const withEventReporting = (machine: AnyStateMachine): AnyStateMachine =>
-  Object.create(machine, {
-    transition: {
-      value: (snapshot: Snapshot<unknown>, event: AnyEventObject, scope: TransitionScope) => {
-        const host = requireHost(scope.system);
-        // The machine gets a task's original output, because it may compare that with its context by identity.
-        host.currentEvent = host.storesDeadLetters && event.output !== undefined ? copyEvent(event) : event;
-        board.setCurrentEvent(event.type);
-        const nextSnapshot = host.isObserved
-          ? observedTransition(machine, snapshot, event, scope)
-          : machine.transition(snapshot as never, event, scope as never);
-        if (nextSnapshot === snapshot && !isEventHandled(snapshot, event.type)) host.unhandled(event);
-        return nextSnapshot;
-      },
-    },
-  }) as AnyStateMachine;
-
-const observedTransition = (
-  machine: AnyStateMachine,
-  snapshot: Snapshot<unknown>,
-  event: AnyEventObject,
-  scope: TransitionScope,
-) => {
-  const { next: nextSnapshot, taken: takenTransitions } = collectMicrosteps(scope, () =>
-    machine.transition(snapshot as never, event, scope as never),
-  );
-  requireHost(scope.system).observe(event, nextSnapshot as MachineView, takenTransitions);
-  return nextSnapshot;
-};
-
-// ── Effects ─────────────────────────────────────────────────────────────────
-
-/**
- * Runs an action. If the action returns a promise, a graceful stop waits for it and a rejection crashes the instance.
- */
-const runAction = (system: object, name: string, params: unknown): void => {
-  const host = requireHost(system);
-  const outerEffect = host.effect;
-  host.effect = '';
-  try {
-    const result: unknown = requireEffect(host, name).call(host.effects, params);
-    if (isPromiseLike(result)) host.scope.awaitOnStop(result.then(undefined, (error: unknown) => host.crash(error)));
-  } finally {
-    host.effect = outerEffect;
-  }
-};
-
-type EffectSnapshot = Snapshot<unknown> & { readonly input: unknown };
-const effectDoneType = 'effect.done';
-
-const controllers = new WeakMap<object, AbortController>();
-
-/**
- * Creates the actor logic for an invoked effect. A task completes when its promise settles. An activity runs until its
- * state is exited; if it returns a promise, only a rejection matters.
- */
-const createEffectLogic = (name: string, isTask: boolean) => ({
-  getInitialSnapshot: (_scope: unknown, input: unknown): EffectSnapshot => ({
-    status: 'active',
-    output: undefined,
-    error: undefined,
-    input,
-  }),
-  start: (snapshot: EffectSnapshot, { self, system }: TransitionScope): void => {
-    const host = requireHost(system);
-    const controller = new AbortController();
-    controllers.set(self, controller);
-    const result = startEffect(host, name, snapshot.input, controller, self);
-    const report = (event: AnyEventObject) => {
-      if (!controller.signal.aborted) host.guard(() => self.send(event));
-    };
-    const onDone = (output: unknown) => {
-      if (controller.signal.aborted) host.onLateResult();
-      else report({ type: effectDoneType, output });
-    };
-    const onFailed = (error: unknown) => report({ type: effectFailedType, error });
-    if (isTask) Promise.resolve(result).then(onDone, onFailed);
-    else if (isPromiseLike(result)) result.then(undefined, onFailed);
-  },
-  transition: (snapshot: EffectSnapshot, event: AnyEventObject, { self, system }: TransitionScope): EffectSnapshot => {
-    switch (event.type) {
-      case effectDoneType:
-        endEffect(self, system);
-        return { ...snapshot, status: 'done', output: event.output, error: undefined };
-      case effectFailedType:
-        endEffect(self, system);
-        return { ...snapshot, status: 'error', error: event.error, output: undefined };
-      case 'xstate.stop':
-        endEffect(self, system);
-        return { ...snapshot, status: 'stopped', output: undefined, error: undefined };
-      default:
-        return snapshot;
-    }
-  },
-  getPersistedSnapshot: (snapshot: EffectSnapshot) => snapshot,
-});
-
-/**
- * Runs a task or an activity until `controller` aborts. If the effect throws, the machine handles the error or crashes.
- */
-const startEffect = (
-  host: EngineHost,
-  name: string,
-  input: unknown,
-  controller: AbortController,
-  self: AnyActorRef,
-): unknown => {
-  const { scope } = host;
-  const { signal } = controller;
-  scope.beginEffect(controller);
-  const path = taskPathOf(self);
-  const send = (event: AnyEventObject): void => {
-    if (signal.aborted) host.onLateResult();
-    else if (path === self.id) host.deliver(event, self);
-    else host.guard(() => sendToParent(self, event));
-  };
-  const { effect: outerEffect, effectActor: outerActor } = host;
-  host.effect = path;
-  host.effectActor = self;
-  try {
-    const result =
-      host.resumeJobWait(self, signal) ?? requireEffect(host, name).call(host.effects, input, signal, send);
-    if (isPromiseLike(result) && !noteTaskResult(self, result, signal)) scope.awaitOnStop(result);
-    return result;
-  } catch (error) {
-    scope.endEffect(controller);
-    throw error;
-  } finally {
-    host.effect = outerEffect;
-    host.effectActor = outerActor;
-  }
-};
-
-/**
- * Looks up an effect. It can be missing for a child machine, because `checkEffects` requires only the root machine's
- * effects.
- */
-const requireEffect = ({ effects }: EngineHost, name: string): Effects[string] => {
-  const effect = effects[name];
-  if (effect === undefined) throw new Error(`unprovided effect: add '${name}' to \`effects\`, for a child machine`);
-  return effect;
-};
-
-/** The ids that lead from the root machine to a task, joined with slashes. */
-const taskPathOf = (task: AnyActorRef): string => {
-  const owner = parentActorOf(task);
-  return owner === undefined || parentActorOf(owner) === undefined ? task.id : `${taskPathOf(owner)}/${task.id}`;
-};
-
-const endEffect = (self: AnyActorRef, system: AnySystem): void => {
-  const controller = controllers.get(self);
-  if (controller !== undefined) requireHost(system).scope.endEffect(controller);
 };

@@ -36,14 +36,18 @@ interface Launch {
 }
 
 export class TaskLauncher {
-  /** Returns whether a task that would start now must be held. */
-  isHolding = (): boolean => false;
+  #isHolding = (): boolean => false;
   readonly #options: TaskLauncherOptions;
   readonly #waitingTasks = new WeakSet<AnyActorRef>();
   readonly #heldLaunches: Launch[] = [];
 
   constructor(options: TaskLauncherOptions) {
     this.#options = options;
+  }
+
+  /** Holds each task that would start while `isHolding` returns true. */
+  holdWhile(isHolding: () => boolean): void {
+    this.#isHolding = isHolding;
   }
 
   /** Whether XState has started this task, but none of its code is running. */
@@ -92,7 +96,7 @@ export class TaskLauncher {
   #hold(launch: Launch): boolean {
     const { state } = this.#options;
     const { task } = launch;
-    if (!this.isHolding() || typeof state.resumptionOf(task) === 'object') return false;
+    if (!this.#isHolding() || typeof state.resumptionOf(task) === 'object') return false;
     if (sourceOfTask(task) === unnamedSource || !isStorable(task.getSnapshot().input)) return false;
     state.setResumption(task, 'start');
     this.#heldLaunches.push(launch);

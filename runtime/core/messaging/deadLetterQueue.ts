@@ -6,13 +6,8 @@ import type { AnyEventObject } from 'xstate';
 import type { Eviction } from '../../../storage/deadLetterEviction.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import type { DeadLetterReason } from './deadLetters.ts';
+import type { Envelope, EventOutcome } from './envelope.ts';
 import type { StoredEvent } from './recipient.ts';
-
-/**
- * True if the event was handled, false if the current state ignores it, and otherwise the reason why it is a dead
- * letter.
- */
-export type EventOutcome = boolean | DeadLetterReason;
 
 /** A stored dead letter. */
 export interface StoredDeadLetter {
@@ -22,7 +17,7 @@ export interface StoredDeadLetter {
   readonly atMs: number;
   /** The actor's key, the job's id, or the singleton's name. */
   readonly key: string;
-  /** The event that was not handled. */
+  /** The event that was not handled, as it was sent. */
   readonly event: AnyEventObject;
   /** Why the event was not handled. */
   readonly reason: DeadLetterReason;
@@ -42,6 +37,8 @@ export interface StoredDeadLetter {
 export interface ResentEvent {
   /** The id of the event's first delivery, from which its idempotency keys and its request id are derived. */
   readonly originalId?: string | undefined;
+  /** The ids that lead from the root machine to the machine that receives an internal event. */
+  readonly receiver?: readonly string[] | undefined;
   /** The encoded input of the request that would have created the actor. */
   readonly input?: unknown;
   /** Whether the event became a dead letter only because its receiver ignored it. */
@@ -72,15 +69,13 @@ export interface DeadLettersQuery {
   readonly limit?: number | undefined;
 }
 
-export interface FailedEvent extends Pick<StoredDeadLetter, 'event' | 'reason' | 'error' | 'stack' | 'isInternal'> {
+export interface FailedEvent
+  extends Pick<StoredDeadLetter, 'event' | 'reason' | 'error' | 'stack' | 'isInternal'>,
+    Omit<ResentEvent, 'wasIgnored'> {
   /** Deduplicates the dead letter if its event is retried. */
   readonly id: string;
   /** @internal Whether a full queue may discard the dead letter. By default, it may not. */
   readonly eviction?: Eviction | undefined;
-  /** @internal The id of the event's first delivery, if that differs from `id`. */
-  readonly originalId?: string | undefined;
-  /** @internal See `ResentEvent`. */
-  readonly input?: unknown;
 }
 
 export interface StoredDeadLetters {
@@ -99,11 +94,11 @@ export interface StoredDeadLetters {
 export interface DeadLetterSource {
   readonly definition: Pick<AnyDefinition, 'accepts' | 'name'>;
   readonly letters: StoredDeadLetters;
-  request(
-    token: string,
-    key: string,
-    event: AnyEventObject,
-    sender?: string,
-    resent?: ResentEvent,
-  ): Promise<EventOutcome>;
+  post(token: string, key: string, event: AnyEventObject, options?: PostOptions): Promise<EventOutcome>;
+}
+
+export interface PostOptions extends Pick<Envelope, 'onReport'> {
+  /** The sender id under which retries are deduplicated. Only requests with an `id` and dead letters have one. */
+  readonly sender?: string | undefined;
+  readonly resent?: ResentEvent | undefined;
 }

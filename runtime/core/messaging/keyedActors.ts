@@ -6,7 +6,8 @@ import type { Clock } from '../../../timing/clock.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import type { MachineView, Projection } from '../machine/view.ts';
 import type { Observer } from '../runtimeWorld.ts';
-import type { EventOutcome, ResentEvent, StoredDeadLetters } from './deadLetterQueue.ts';
+import type { DeadLetterSource, PostOptions, ResentEvent, StoredDeadLetters } from './deadLetterQueue.ts';
+import type { CompactOutcome, EventOutcome } from './envelope.ts';
 import type { StoredEvent } from './recipient.ts';
 
 /**
@@ -20,19 +21,19 @@ export interface KeyedActors {
   readonly storageId?: string | undefined;
   /** Sends an event. Resolves with true once the resulting state is stored. */
   send(token: string, key: string, event: AnyEventObject): Promise<boolean>;
-  /**
-   * Sends an event and resolves with its outcome.
-   * @param request the request id, for deduplicating retries
-   */
+  /** @internal Sends an event and resolves with its outcome. */
+  readonly post: DeadLetterSource['post'];
+  /** @internal Like `post`, but also resolves with the reply and the resulting state. */
+  postForReply(token: string, key: string, event: AnyEventObject, options?: CallOptions): Promise<CallResult>;
+  /** The released forms of `post` and `postForReply`, which the runtime itself does not use. */
   request(
     token: string,
     key: string,
     event: AnyEventObject,
-    request?: string,
+    id?: string,
     resent?: ResentEvent,
-  ): Promise<EventOutcome>;
-  /** Like `request`, but also resolves with the reply and the resulting state. */
-  call(token: string, key: string, event: AnyEventObject, options?: CallOptions): Promise<CallResult>;
+  ): Promise<CompactOutcome>;
+  call(token: string, key: string, event: AnyEventObject, options?: CallOptions): Promise<CallResult<CompactOutcome>>;
   /**
    * The stored dead letters.
    * @throws UnitStateError before the child has started
@@ -77,9 +78,7 @@ interface LivenessAliases {
   isLiving(holder: string): boolean;
 }
 
-export interface CallOptions {
-  /** The sender id under which retries are deduplicated. It is set only if the request has an `id`. */
-  readonly sender?: string | undefined;
+export interface CallOptions extends Omit<PostOptions, 'resent'> {
   /**
    * Identifies the caller, whose request ids are tracked separately (durable/activation/requestScopes.ts). Default: the
    * application itself.
@@ -89,8 +88,8 @@ export interface CallOptions {
 }
 
 /** The result of a request. If the actor's process is running version 0.4 or earlier, only `outcome` is set. */
-export interface CallResult extends EventResult {
-  readonly outcome: EventOutcome;
+export interface CallResult<Outcome = EventOutcome> extends EventResult {
+  readonly outcome: Outcome;
   /** Whether the request's id was first used for another event. */
   readonly isReused?: boolean | undefined;
   /** Whether `view` is missing because the actor's process no longer has the state that the event produced. */

@@ -20,6 +20,7 @@ import type { TraceContext, Tracing } from '../../world/world.ts';
 import { runUnattributed } from '../instance/attribution.ts';
 import { isInWatchedDispatch } from '../instance/watchedDispatch.ts';
 import type { DeadLetterReason } from './deadLetters.ts';
+import type { Envelope } from './envelope.ts';
 
 export interface MailboxOptions {
   /** Maximum number of queued messages. With `backpressure`, it also limits the number of blocked senders. */
@@ -56,8 +57,9 @@ export const checkEvent = (event: AnyEventObject): void => {
 interface EventHandler {
   /** Returns false if no active state handles the event. */
   deliver(event: AnyEventObject): unknown;
+  deliverEnvelope?(envelope: Envelope): unknown;
   /** Fires the overdue timers that precede the event, which may end the incarnation. */
-  catchUp?(event: AnyEventObject): void;
+  catchUp?(envelope: Envelope): void;
   /** The number of messages that were passed to another thread or process and have not been handled yet. */
   readonly inFlight?: number;
 }
@@ -79,14 +81,14 @@ export interface MailboxHost {
   settle?(event: AnyEventObject, isCommitted: false): void;
 }
 
-interface Envelope {
-  readonly event: AnyEventObject;
+interface Message {
+  readonly envelope: Envelope;
   readonly atMs: number;
   readonly trace: TraceContext | undefined;
 }
 
 interface BlockedSender {
-  readonly envelope: Envelope;
+  readonly message: Message;
   readonly resolveSend: (isQueued: boolean) => void;
 }
 
@@ -98,9 +100,9 @@ export class Mailbox {
   #receiver: EventHandler | undefined;
   /** The reason given to dead letters once the mailbox is closed, because its child will not restart. */
   #closedReason: DeadLetterReason | undefined;
-  #currentEvent: AnyEventObject | undefined;
+  #currentEnvelope: Envelope | undefined;
   /** The queues are created lazily, because most mailboxes are always empty. */
-  #queue: Fifo<Envelope> | undefined;
+  #queue: Fifo<Message> | undefined;
   #blockedSenders: Fifo<BlockedSender> | undefined;
   /** The number of messages delivered to incarnations so far. */
   deliveredCount = 0;
@@ -129,14 +131,14 @@ export class Mailbox {
   }
 
   /** Handles a message at once if the system is idle and the child is up, and otherwise queues it. */
-  post(event: AnyEventObject): SendResult {
+  post(envelope: Envelope): SendResult {
     const { scheduler } = this.#host;
     this.#meters?.recordEnqueue(this.depth);
     if (scheduler.busy || this.#receiver === undefined || this.depth > 0 || this.#isAtCapacity(this.#receiver))
-      return this.#enqueue(event);
+      return this.#enqueue(envelope);
     scheduler.begin();
     try {
-      return this.#handle(this.#receiver, event, 0, undefined);
+      return this.#handle(this.#receiver, envelope, 0, undefined);
     } finally {
       scheduler.end();
     }
@@ -159,34 +161,34 @@ export class Mailbox {
   /** Handles the exit of an incarnation. If it crashed, the message that it was handling becomes a dead letter. */
   onReceiverExited(hasCrashed: boolean, stack?: string): void {
     this.#receiver = undefined;
-    const currentEvent = this.#currentEvent;
-    this.#currentEvent = undefined;
-    if (hasCrashed && currentEvent !== undefined) this.#deadLetter(currentEvent, 'crashed', stack);
+    const currentEnvelope = this.#currentEnvelope;
+    this.#currentEnvelope = undefined;
+    if (hasCrashed && currentEnvelope !== undefined) this.#deadLetter(currentEnvelope, 'crashed', stack);
   }
 
   /** Records that the message being handled has taken effect, so that a later crash does not make it a dead letter. */
   markApplied(): void {
-    this.#currentEvent = undefined;
+    this.#currentEnvelope = undefined;
   }
 
   /** Requeues, at the front, messages that an incarnation received but did not start to handle. */
-  requeue(events: readonly AnyEventObject[]): void {
-    if (events.length === 0) return;
+  requeue(envelopes: readonly Envelope[]): void {
+    if (envelopes.length === 0) return;
     if (this.#closedReason !== undefined) {
-      for (const event of events) this.#deadLetter(event, this.#closedReason);
+      for (const envelope of envelopes) this.#deadLetter(envelope, this.#closedReason);
       return;
     }
     const atMs = this.#host.clock.elapsed();
     this.#queue ??= new Fifo();
-    this.#queue.putBack(events.map((event) => ({ event, atMs, trace: undefined })));
+    this.#queue.putBack(envelopes.map((envelope) => ({ envelope, atMs, trace: undefined })));
   }
 
   /** Closes the mailbox of a child that will not restart. Queued and new messages become dead letters. */
   close(reason: DeadLetterReason = 'stopped'): void {
     this.#closedReason = reason;
     this.#receiver = undefined;
-    for (let envelope = this.#queue?.take(); envelope !== undefined; envelope = this.#queue?.take())
-      this.#deadLetter(envelope.event, reason);
+    for (let message = this.#queue?.take(); message !== undefined; message = this.#queue?.take())
+      this.#deadLetter(message.envelope, reason);
     for (let sender = this.#blockedSenders?.take(); sender !== undefined; sender = this.#blockedSenders?.take())
       this.#rejectSender(sender, reason);
   }
@@ -212,47 +214,47 @@ export class Mailbox {
 
   // ── Queueing ──────────────────────────────────────────────────────────────
 
-  #enqueue(event: AnyEventObject): SendResult {
-    if (this.#closedReason !== undefined) return this.#deadLetter(event, this.#closedReason);
+  #enqueue(envelope: Envelope): SendResult {
+    if (this.#closedReason !== undefined) return this.#deadLetter(envelope, this.#closedReason);
     const { clock, tracing } = this.#host;
-    const envelope: Envelope = { event, atMs: clock.elapsed(), trace: tracing?.here() };
+    const message: Message = { envelope, atMs: clock.elapsed(), trace: tracing?.here() };
     const { capacity, overflow } = this.#options;
-    if ((this.#queue?.size ?? 0) < capacity) return this.#append(envelope);
+    if ((this.#queue?.size ?? 0) < capacity) return this.#append(message);
     switch (overflow) {
       case 'reject':
-        return this.#deadLetter(event, 'overflow');
+        return this.#deadLetter(envelope, 'overflow');
       case 'dropOldest': {
         const oldest = this.#queue?.take();
-        if (oldest !== undefined) this.#deadLetter(oldest.event, 'overflow');
-        return this.#append(envelope);
+        if (oldest !== undefined) this.#deadLetter(oldest.envelope, 'overflow');
+        return this.#append(message);
       }
       case 'backpressure':
-        return this.#blockSender(envelope);
+        return this.#blockSender(message);
     }
   }
 
-  #append(envelope: Envelope): true {
+  #append(message: Message): true {
     this.#queue ??= new Fifo();
-    this.#queue.put(envelope);
+    this.#queue.put(message);
     this.#schedule();
     return true;
   }
 
-  #blockSender(envelope: Envelope): SendResult {
+  #blockSender(message: Message): SendResult {
     if ((this.#blockedSenders?.size ?? 0) >= this.#options.capacity)
-      return this.#deadLetter(envelope.event, 'overflow');
+      return this.#deadLetter(message.envelope, 'overflow');
     this.#blockedSenders ??= new Fifo();
     const senders = this.#blockedSenders;
-    return new Promise((resolveSend) => senders.put({ envelope, resolveSend }));
+    return new Promise((resolveSend) => senders.put({ message, resolveSend }));
   }
 
-  #rejectSender({ envelope, resolveSend }: BlockedSender, reason: DeadLetterReason): void {
-    this.#deadLetter(envelope.event, reason);
+  #rejectSender({ message, resolveSend }: BlockedSender, reason: DeadLetterReason): void {
+    this.#deadLetter(message.envelope, reason);
     resolveSend(false);
   }
 
   /** Reports a dead letter, and returns false as the result of its `send`. */
-  #deadLetter(event: AnyEventObject, reason: DeadLetterReason, stack?: string): false {
+  #deadLetter({ event }: Envelope, reason: DeadLetterReason, stack?: string): false {
     this.#host.undelivered(event, reason, stack);
     this.#host.settle?.(event, false);
     return false;
@@ -271,11 +273,11 @@ export class Mailbox {
     this.#isScheduled = false;
     const receiver = this.#receiver;
     if (receiver === undefined || this.#isAtCapacity(receiver)) return;
-    const envelope = this.#queue?.take();
-    if (envelope === undefined) return;
+    const message = this.#queue?.take();
+    if (message === undefined) return;
     this.#admitBlockedSender();
-    const waitedMs = this.#meters === undefined ? 0 : this.#host.clock.elapsed() - envelope.atMs;
-    this.#handle(receiver, envelope.event, waitedMs, envelope.trace);
+    const waitedMs = this.#meters === undefined ? 0 : this.#host.clock.elapsed() - message.atMs;
+    this.#handle(receiver, message.envelope, waitedMs, message.trace);
     this.#schedule();
   }
 
@@ -283,44 +285,48 @@ export class Mailbox {
   #admitBlockedSender(): void {
     const sender = this.#blockedSenders?.take();
     if (sender === undefined) return;
-    this.#queue?.put(sender.envelope);
+    this.#queue?.put(sender.message);
     sender.resolveSend(true);
   }
 
   /** Returns false if the message could not be delivered or was not handled. */
-  #handle(receiver: EventHandler, event: AnyEventObject, waitedMs: number, trace: TraceContext | undefined): boolean {
-    receiver.catchUp?.(event);
+  #handle(receiver: EventHandler, envelope: Envelope, waitedMs: number, trace: TraceContext | undefined): boolean {
+    receiver.catchUp?.(envelope);
     // If an overdue timer has ended the incarnation, keep the message for the next one.
     if (this.#receiver !== receiver) {
-      this.requeue([event]);
+      this.requeue([envelope]);
       this.#schedule();
       return !this.isClosed;
     }
     const meters = this.#meters;
     const { tracing } = this.#host;
-    this.#currentEvent = event;
+    this.#currentEnvelope = envelope;
     this.deliveredCount++;
     meters?.recordDequeue(waitedMs);
     const startMs = meters?.begin() ?? 0;
     let isDelivered = true;
     try {
-      const result = tracing === undefined ? receiver.deliver(event) : this.#trace(tracing, receiver, event, trace);
+      const result =
+        tracing === undefined ? deliver(receiver, envelope) : this.#trace(tracing, receiver, envelope, trace);
       isDelivered = result !== false;
     } catch (error) {
       // Actors report their own errors, so this only catches messages that cannot be copied to a thread or process.
       isDelivered = false;
-      this.#host.unsendable?.(event, error);
-      this.#deadLetter(event, 'unsendable');
+      this.#host.unsendable?.(envelope.event, error);
+      this.#deadLetter(envelope, 'unsendable');
     }
     meters?.end(startMs);
-    this.#currentEvent = undefined;
+    this.#currentEnvelope = undefined;
     return isDelivered;
   }
 
-  #trace(tracing: Tracing, receiver: EventHandler, event: AnyEventObject, trace: TraceContext | undefined): unknown {
-    return tracing.dispatch(this.#host.actor, event.type, () => receiver.deliver(event), trace);
+  #trace(tracing: Tracing, receiver: EventHandler, envelope: Envelope, trace: TraceContext | undefined): unknown {
+    return tracing.dispatch(this.#host.actor, envelope.event.type, () => deliver(receiver, envelope), trace);
   }
 }
+
+const deliver = (receiver: EventHandler, envelope: Envelope): unknown =>
+  receiver.deliverEnvelope === undefined ? receiver.deliver(envelope.event) : receiver.deliverEnvelope(envelope);
 
 /** Runs mailboxes round-robin, one message at a time, so that a flooded actor does not starve the others. */
 export class Scheduler {

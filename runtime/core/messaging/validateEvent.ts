@@ -8,19 +8,6 @@ import { callerOf, hideCaller, withCaller } from './caller.ts';
 import { copyEvent } from './copyEvent.ts';
 import { validateBySchema } from './userVerbs.ts';
 
-const scheduledEvents = new WeakSet<AnyEventObject>();
-
-/**
- * Marks an event as coming from the actor's own schedule (`every`), so that it is accepted even if the schema rejects
- * it, and is retried if its handler fails.
- */
-export const markScheduled = (event: AnyEventObject): AnyEventObject => {
-  scheduledEvents.add(event);
-  return event;
-};
-
-export const isScheduled = (event: AnyEventObject): boolean => scheduledEvents.has(event);
-
 /**
  * Returns the event as the machine receives it: parsed by the schema, and with its caller hidden. The result is undefined
  * if the event is invalid. A mismatch with the schema is also logged.
@@ -43,10 +30,8 @@ export const validateEvent = (
     const caller = callerOf(event);
     const parsedEvent = validateBySchema(accepts, withCaller(event, undefined));
     if (isPromiseLike(parsedEvent)) throw new TypeError('the schema in `accepts` must validate synchronously');
-    const acceptedEvent = hideCaller(withCaller(parsedEvent as AnyEventObject, caller));
-    return isScheduled(event) ? markScheduled(acceptedEvent) : acceptedEvent;
+    return hideCaller(withCaller(parsedEvent as AnyEventObject, caller));
   } catch (error) {
-    if (isScheduled(event)) return event;
     log?.warn('event_refused', { event: event.type, error: errorText(error) });
     listener?.invalid(error);
     return undefined;
@@ -55,4 +40,4 @@ export const validateEvent = (
 
 /** Like `validateEvent`, but neither the schema nor a user of the result can change the original event. */
 export const validateCopy: typeof validateEvent = (definition, event, log, listener) =>
-  validateEvent(definition, isScheduled(event) ? markScheduled(copyEvent(event)) : copyEvent(event), log, listener);
+  validateEvent(definition, copyEvent(event), log, listener);

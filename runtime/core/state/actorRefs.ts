@@ -3,11 +3,16 @@
  * in addition, so that refs to a parent or a sibling survive too.
  */
 import type { AnyActorRef } from 'xstate';
-import { isActorRef } from '../machine/xstatePrivate.ts';
+import { isActorRef, parentActorOf } from '../machine/xstatePrivate.ts';
 import { isPlainObject, mapChildren } from './values.ts';
 
 /** The ids of the children that lead from the root machine to an actor. The path of the root is empty. */
 export type ActorPath = readonly string[];
+
+export const pathOf = (actor: AnyActorRef): ActorPath => {
+  const parent = parentActorOf(actor);
+  return parent === undefined ? [] : [...pathOf(parent), actor.id];
+};
 
 export const pathKey = (path: ActorPath): string => JSON.stringify(path);
 

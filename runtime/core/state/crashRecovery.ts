@@ -7,7 +7,8 @@ import type { AnyActorRef, AnyEventObject } from 'xstate';
 import { isMachine } from '../definition/machineNames.ts';
 import { placeholderKind } from '../definition/placeholder.ts';
 import { createErrorEvent, isPromiseResult, logicOf } from '../machine/xstatePrivate.ts';
-import { isScheduled } from '../messaging/validateEvent.ts';
+import { type Envelope, internalEnvelope } from '../messaging/envelope.ts';
+import { pathOf } from './actorRefs.ts';
 import { type CapturedChild, type CapturedDelay, type CapturedState, isActive, isIdempotent } from './capturedState.ts';
 import type { MachineState } from './machineState.ts';
 import { nextRetry, nextTaskRetry, type RestoreOptions } from './restore.ts';
@@ -17,6 +18,7 @@ export interface DispatchCause {
   readonly source?: AnyActorRef | undefined;
   readonly target: AnyActorRef;
   readonly event?: AnyEventObject;
+  readonly isScheduled?: boolean;
   readonly step?: 'interrupt' | 'restart';
   /** Undoes the changes that a handler has made to a timer's event. */
   readonly resetEvent?: (() => void) | undefined;
@@ -37,7 +39,7 @@ export interface Crash {
 export interface CrashRecoveryPlan {
   /** The last good state, without a timer that has become a dead letter. */
   readonly captured: CapturedState;
-  readonly deadLetter?: AnyEventObject;
+  readonly deadLetter?: Envelope;
 }
 
 /**
@@ -74,9 +76,9 @@ export const planCrashRecovery = (
   const taskRetry = nextTaskRetry(lastRetry, nowMs, backoff);
   const mayRetry = isIdempotent(child, captured, idempotent) && taskRetry.failures < attempts;
   const recovery = chooseRecovery(child, crash, mayRetry);
-  const deadLetter = deadLetterEventOf(child, crash);
+  const deadLetter = deadLetterOf(child, crash);
   if (recovery === 'report' || recovery === 'drop') {
-    state.markFailed(captured, child, recovery, deadLetter.type);
+    state.markFailed(captured, child, recovery, deadLetter.event.type);
     return { captured, deadLetter };
   }
   const retry = recovery === 'retry' ? taskRetry : nextRetry(lastRetry, nowMs);
@@ -89,9 +91,9 @@ export const planCrashRecovery = (
 const findFailedTimer = (
   state: MachineState,
   { delayed }: CapturedState,
-  { event, source }: DispatchCause,
+  { event, source, isScheduled }: DispatchCause,
 ): CapturedDelay | undefined =>
-  event !== undefined && isScheduled(event)
+  event !== undefined && isScheduled
     ? state.createDueTimer(`every.${event.type}.${event.atMs}`, event)
     : delayed.find(({ send }) => send.event === event && send.source === source);
 
@@ -101,27 +103,29 @@ const planTimerRetry = (
   timer: CapturedDelay,
   { isUnstorable, hasSpaceForDeadLetter, nowMs }: Crash,
 ): CrashRecoveryPlan => {
-  const { event } = timer.send;
+  const { event, target } = timer.send;
+  const deadLetter = internalEnvelope(event, pathOf(target));
   const { delayed } = captured;
   const retry = nextRetry(state.retries.get(event), nowMs);
   state.retries.set(event, retry);
   if (hasSpaceForDeadLetter && (isUnstorable || retry.failures >= timerAttemptsMax))
-    return { captured: { ...captured, delayed: delayed.filter((delay) => delay !== timer) }, deadLetter: event };
+    return { captured: { ...captured, delayed: delayed.filter((delay) => delay !== timer) }, deadLetter };
   return { captured: delayed.includes(timer) ? captured : { ...captured, delayed: [...delayed, timer] } };
 };
 
 /** Returns the event to store for a task that has crashed its actor, so that an operator can resend it. */
-const deadLetterEventOf = (
-  { actor, path }: CapturedChild,
-  { error, handling, isUnstorable }: Crash,
-): AnyEventObject => {
+const deadLetterOf = ({ actor, path }: CapturedChild, { error, cause, handling, isUnstorable }: Crash): Envelope => {
   const failure = createErrorEvent(path[0] ?? actor.id, error);
-  if (isUnstorable) return failure;
+  if (isUnstorable) return internalEnvelope(failure);
+  // The root machine never sees the event that a subscription sends to a child machine.
+  if (path.length > 1 && cause.source === actor && cause.event?.type.startsWith('xstate.') === false)
+    return internalEnvelope(cause.event, pathOf(cause.target));
   const { status, output } = actor.getSnapshot();
   // If a nested task succeeded and its child machine then crashed, the root sees only the child's error. Store the
   // task's result as the dead letter instead, so that resending it continues the workflow.
   const isResultLost = status === 'done' && path.length > 1 && handling?.type === failure.type;
-  return isResultLost ? { type: `xstate.done.actor.${path.join('/')}`, output } : (handling ?? failure);
+  if (isResultLost) return internalEnvelope({ type: `xstate.done.actor.${path.join('/')}`, output }, path.slice(0, -1));
+  return internalEnvelope(handling ?? failure);
 };
 
 const isRunningTask = (child: CapturedChild): boolean => isActive(child) && !isMachine(logicOf(child.actor));

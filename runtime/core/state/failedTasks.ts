@@ -3,16 +3,21 @@
  * either the failed task runs again, or the event is delivered to the machine that is still waiting for it.
  */
 import type { AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
+import type { EventReport } from '../../../protocol/supervisor/verbs.ts';
 import { isMachine } from '../definition/machineNames.ts';
 import {
   afterEventPrefix,
   handlesErrorEvent,
   hasActiveTransition,
+  hasStateId,
   isEventHandled,
+  isInvokedChild,
   logicOf,
+  parentActorOf,
   selectsTransition,
   stopChildSilently,
 } from '../machine/xstatePrivate.ts';
+import type { ActorPath } from './actorRefs.ts';
 import { sourceOfChild } from './actorSources.ts';
 import { type CapturedChild, type CapturedState, isActive, isIdempotent } from './capturedState.ts';
 import type { MachineState } from './machineState.ts';
@@ -32,18 +37,20 @@ export type Repair =
 export interface RepairOptions {
   readonly root: AnyActorRef;
   readonly state: MachineState;
+  /** See `Envelope.receiver`. */
+  readonly receiver: ActorPath | undefined;
   readonly idempotent: IdempotentTasks;
   /** Whether to find the task by the id in the event type. True for an event that is not a stored dead letter. */
   readonly matchesById: boolean;
 }
 
-/** Carries out a repair, and returns false if it had no effect. */
-export const applyRepair = (repair: Repair, onRerun: RerunListener): boolean => {
-  if ('rerun' in repair) return repair.rerun(onRerun);
-  if (!selectsTransition(repair.target.getSnapshot(), repair.event)) return false;
+/** Carries out a repair, and returns what it did. */
+export const applyRepair = (repair: Repair, onRerun: RerunListener): EventReport['effect'] => {
+  if ('rerun' in repair) return repair.rerun(onRerun) ? 'rerun' : 'unhandled';
+  if (!selectsTransition(repair.target.getSnapshot(), repair.event)) return 'rejected';
   if (repair.completedTask !== undefined) stopChildSilently(repair.completedTask, { status: 'done' });
   repair.target.send(repair.event);
-  return true;
+  return 'transition';
 };
 
 /** Splits the event type of a child's result into `done` or `error`, and the child's id. */
@@ -61,7 +68,7 @@ export const planRepair = (event: AnyEventObject, options: RepairOptions): Repai
   if (event.type.startsWith(taskEventPrefix) && !isEventHandled(captured.snapshot, event.type))
     return planRerun(tasksForDeadLetter, captured, options);
   const [, outcome, storedId = ''] = resultPattern.exec(event.type) ?? [];
-  if (outcome === undefined) return planDelivery(event, captured, root);
+  if (outcome === undefined) return planDelivery(event, captured, options);
   const tasks =
     tasksForDeadLetter.length > 0
       ? tasksForDeadLetter
@@ -83,18 +90,33 @@ export const planRepair = (event: AnyEventObject, options: RepairOptions): Repai
 };
 
 /**
- * Chooses the receiver of a resent timer event, because the dead letter does not record it. The root machine is
- * preferred. Otherwise, exactly one child machine must handle the event.
+ * Plans to deliver an event to its receiver, if that is still waiting for it. For an old dead letter without a receiver,
+ * the root machine is preferred. Otherwise, exactly one child machine must handle the event.
  */
-const planDelivery = (event: AnyEventObject, captured: CapturedState, root: AnyActorRef): Repair | undefined => {
+const planDelivery = (event: AnyEventObject, captured: CapturedState, options: RepairOptions): Repair | undefined => {
+  const { root, receiver } = options;
   const hasPendingTimer = (actor: AnyActorRef): boolean =>
     event.type.startsWith(afterEventPrefix) &&
     captured.delayed.some(({ send }) => send.source === actor && send.event.type === event.type);
   const machines = captured.children.filter((child) => isActive(child) && isMachine(logicOf(child.actor)));
-  const [target, secondTarget] = [root, ...machines.map(({ actor }) => actor)].filter(
-    (actor) => hasActiveTransition(actor.getSnapshot(), event.type) && !hasPendingTimer(actor),
-  );
+  const [target, secondTarget] = [root, ...machines.map(({ actor }) => actor)]
+    .filter((actor) => receiver === undefined || hasPath(actor, receiver))
+    .filter((actor) => hasActiveTransition(actor.getSnapshot(), event.type) && !hasPendingTimer(actor));
   return target === root || (target !== undefined && secondTarget === undefined) ? { target, event } : undefined;
+};
+
+/** The default id of an invoked child, `<index>.<state id>`, changes when a later version renames that state. */
+const hasPath = (actor: AnyActorRef, path: ActorPath): boolean => {
+  const parent = parentActorOf(actor);
+  const id = path.at(-1);
+  if (parent === undefined || id === undefined) return parent === id;
+  const { machine } = parent.getSnapshot() as AnyMachineSnapshot;
+  const [, index = '', stateId = ''] = /^(\d+\.)(.+)$/s.exec(id) ?? [];
+  const isRenamed = index !== '' && !hasStateId(machine, stateId) && actor.id.startsWith(index);
+  return (
+    (actor.id === id || (isRenamed && isInvokedChild(parent.getSnapshot(), actor.id))) &&
+    hasPath(parent, path.slice(0, -1))
+  );
 };
 
 /** Plans to start at most `limit` of the failed tasks again. Returns undefined if none may run. */

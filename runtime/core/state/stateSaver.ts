@@ -1,15 +1,11 @@
-/**
- * Saves an actor's state so that it survives a restart. A durable actor saves it to the store, and an actor with the
- * supervision directive `resume` passes it to its supervisor. An actor may do both.
- */
-import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import { DefinitionError } from '../../options/definitionError.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import { errorCode } from '../errors.ts';
 import type { Engine } from '../machine/engine.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
-import type { ActorPath } from './actorRefs.ts';
+import { type Envelope, internalEnvelope } from '../messaging/envelope.ts';
+import { type ActorPath, pathOf } from './actorRefs.ts';
 import { type CapturedDelay, type CapturedState, differOnlyIn } from './capturedState.ts';
 import { type Crash, type CrashRecoveryPlan, planCrashRecovery } from './crashRecovery.ts';
 import { DurableState, type DurableWorld } from './durable.ts';
@@ -21,7 +17,7 @@ import { isStorable } from './values.ts';
 /** How much object nesting each generation of child actors adds to a stored state. */
 const nestingDepthPerChild = 3;
 const noFields: readonly string[] = [];
-const noEvents: readonly AnyEventObject[] = [];
+const noEvents: readonly Envelope[] = [];
 
 export class StateSaver {
   readonly durable: DurableState | undefined;
@@ -81,7 +77,7 @@ export class StateSaver {
    * Saves a changed state after a dispatch, and returns the result of `findCancelledRetries`.
    * @throws DefinitionError when the state cannot be stored
    */
-  dispatched(engine: Engine): readonly AnyEventObject[] {
+  dispatched(engine: Engine): readonly Envelope[] {
     const captured = engine.state.capture(this.#lastGoodState);
     if (captured === undefined || captured === this.#lastGoodState) return noEvents;
     const cancelledEvents = this.findCancelledRetries(engine, captured.delayed);
@@ -94,15 +90,14 @@ export class StateSaver {
   }
 
   /** Returns the events of the timers that had failed, and that the current dispatch cancelled before their retry. */
-  findCancelledRetries(engine: Engine, remainingTimers: readonly CapturedDelay[]): readonly AnyEventObject[] {
+  findCancelledRetries(engine: Engine, remainingTimers: readonly CapturedDelay[]): readonly Envelope[] {
     const timers = this.#lastGoodState?.delayed;
     if (timers === undefined || timers.length === 0 || !engine.state.hasRetries) return noEvents;
     const remainingEvents = new Set(remainingTimers.map(({ send }) => send.event));
     return timers
-      .map(({ send }) => send.event)
-      .filter(
-        (event) => engine.state.retries.has(event) && !remainingEvents.has(event) && event !== engine.cause?.event,
-      );
+      .map(({ send }) => internalEnvelope(send.event, pathOf(send.target)))
+      .filter(({ event }) => engine.state.retries.has(event) && !remainingEvents.has(event))
+      .filter(({ event }) => event !== engine.cause?.event);
   }
 
   /** Records the error with which the caller failed to store the final state. */
@@ -114,15 +109,12 @@ export class StateSaver {
    * Amends the last good state after a crash, so that the restarted actor does not simply repeat what caused it. It
    * returns undefined if there is nothing to amend.
    */
-  onCrashed(
-    engine: Engine,
-    details: Pick<Crash, 'error' | 'handling' | 'hasSpaceForDeadLetter'>,
-  ): CrashRecoveryPlan | undefined {
-    const { cause } = engine;
+  onCrashed(engine: Engine, details: Pick<Crash, 'error' | 'hasSpaceForDeadLetter'>): CrashRecoveryPlan | undefined {
+    const { cause, currentEvent: handling } = engine;
     const { error } = details;
     if (cause === undefined || this.#lastGoodState === undefined) return undefined;
     const isUnstorable = error !== undefined && error === this.#unstorableError;
-    const crash = { ...details, cause, isUnstorable, nowMs: this.#world.clock.now() };
+    const crash = { ...details, cause, handling, isUnstorable, nowMs: this.#world.clock.now() };
     const verdict = planCrashRecovery(engine.state, this.#lastGoodState, crash, this.#definition.restore);
     if (verdict === undefined) return undefined;
     this.#lastGoodState = verdict.captured;

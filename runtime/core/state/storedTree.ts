@@ -113,15 +113,18 @@ export const withTasksMarkedFailed = (
  * Removes the matching timers and records them as completed (`spent`), so that the next restore does not mistake them
  * for newly declared timers.
  */
-export const withoutTimers = (state: PersistedState, predicate: (timer: DelayedEvent) => boolean): PersistedState => {
-  const removedTimers = collectTimers(state).filter(predicate);
+export const withoutTimers = (
+  state: PersistedState,
+  predicate: (timer: DelayedEvent, from: readonly string[]) => boolean,
+): PersistedState => {
+  const removedTimers = collectTimers(state).filter((timer) => predicate(timer, timer.from));
   const markTimersCompleted = <T extends Pick<PersistedState, 'spent'>>(machine: T, path: string): T => {
     const ownTimers = removedTimers.flatMap(({ id, origin, from }) =>
       origin && from.join('/') === path ? { id, origin } : [],
     );
     return ownTimers.length === 0 ? machine : { ...machine, spent: [...(machine.spent ?? []), ...ownTimers] };
   };
-  const remaining = mapTimers(state, (timer) => (predicate(timer) ? undefined : timer));
+  const remaining = mapTimers(state, (timer, from) => (predicate(timer, from) ? undefined : timer));
   return mapDescendants(markTimersCompleted(remaining, ''), (child, path) => {
     const machine = machineSnapshotOf(child);
     return machine === undefined ? child : { ...child, snapshot: markTimersCompleted(machine, path) };

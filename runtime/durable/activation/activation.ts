@@ -10,7 +10,10 @@
  * loop's queue, such as a batch of events, and a *round* is the group of operations that share one commit. *Crash
  * marks* identify events that may be killing the process (quarantine.ts). A *remnant* is the record of a deleted actor,
  * which stays until its outbox is empty and no retry can arrive. The deduplication entries that recognise such retries
- * are called *evidence*. An event's *outcome* is true (handled), false (ignored) or the reason for its dead letter.
+ * are called *evidence*.
+ *
+ * To follow an event, start at `handle`, which queues its batch. `#loop` calls `#handleBatch`, which recognises retries,
+ * and `#dispatchAll`, which passes each envelope to the runner. `#beginCommit` then stores the result.
  */
 import type { AnyEventObject } from 'xstate';
 import { randomId } from '../../../protocol/bytes.ts';
@@ -19,10 +22,18 @@ import type { CommitWaiter, Ownership } from '../../../storage/actorStorage.ts';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { crashFields, UnitStateError } from '../../core/errors.ts';
-import { splitOriginalId } from '../../core/instance/deferredEvents.ts';
-import type { DispatchOptions, DispatchResult } from '../../core/instance/dispatch.ts';
+import type { DispatchResult } from '../../core/instance/dispatch.ts';
 import { exposeCaller } from '../../core/messaging/caller.ts';
-import type { EventOutcome, FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
+import type { FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
+import {
+  type Envelope,
+  type EventFailure,
+  type EventOutcome,
+  failed,
+  handled,
+  ignored,
+  isHandled,
+} from '../../core/messaging/envelope.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import type { ActorRouter } from '../../core/messaging/recipient.ts';
 import type { World } from '../../world/world.ts';
@@ -30,13 +41,14 @@ import { hasBroker } from '../openStorage.ts';
 import { type RecordSnapshot, RecordTooLargeError } from '../record.ts';
 import type { ActorRecord, PendingRecord, RecordOptions } from './actorRecord.ts';
 import { type Awaitable, andThen, forEachSequentially } from './awaitable.ts';
-import { type Batch, eventIdOf, originalRequestOf } from './batch.ts';
+import { type Batch, envelopeOf, eventIdOf, originalRequestOf, resendsStoredLetter, toOwnLetter } from './batch.ts';
 import { type DeadLetterStore, internalTypePattern } from './deadLetters.ts';
 import { DelayedCommit, isRefusedWrite } from './delayedCommit.ts';
 import { type Failure, failureOf, isStoredReason } from './failedEvents.ts';
 import { commitWaiterOf, type Operation, runOperation, settleOperation } from './operation.ts';
-import { isRequestSender, isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
-import { type PoisonMessageIsolator, recordedCrashesMax } from './quarantine.ts';
+import { isRequestSender } from './outcomes.ts';
+import { PoisonGuard } from './poisonGuard.ts';
+import type { PoisonMessageIsolator } from './quarantine.ts';
 import type { SenderSweep } from './senderSweep.ts';
 import type { TimeSlices } from './timeSlices.ts';
 import type { WaitMonitor } from './waitMonitor.ts';
@@ -55,10 +67,10 @@ export interface Runner {
   /** Starts the machine if necessary, so that a failure of the start is not blamed on the first event. */
   prepare(batch: Batch): Awaitable<void>;
   /**
-   * Dispatches one event to the machine. `id` identifies this delivery, even if it is a resent dead letter.
+   * Dispatches one event to the machine. `deliveryId` differs from the envelope's id only for a resent dead letter.
    * @throws if the machine did not start handling the event, in which case the sender must retry it
    */
-  dispatch(event: AnyEventObject, id: string, options: DispatchOptions, wantsResult: boolean): Awaitable<RunnerResult>;
+  dispatch(envelope: Envelope, deliveryId: string, wantsResult: boolean): Awaitable<RunnerResult>;
   pause?(): void;
   resume?(): void;
   stop(): void;
@@ -118,6 +130,7 @@ export interface HandleOptions<R, T> {
 export class Activation<R extends Runner> {
   /** Runs the actor's machine. Undefined until the record has been loaded. */
   runner: R | undefined;
+  readonly poisonGuard: PoisonGuard;
   readonly #options: ActivationOptions<R>;
   readonly #operations: Operation<R>[] = [];
   /** The operations that share the commit in progress. */
@@ -127,15 +140,6 @@ export class Activation<R extends Runner> {
   #pauseEnded: Deferred<void> | undefined;
   /** Whether the activation has ended with everything committed. */
   #isPassivated = false;
-  /**
-   * Whether this activation has completed a batch. After a crash, every event counts as a possible poison message until
-   * this is true.
-   */
-  #hasCompletedBatch = false;
-  /** The outboxes that have delivered a new event since a crash. */
-  #outboxesSinceCrash: Set<string> | undefined;
-  /** Releases the process-wide lock under which suspected poison messages run one at a time. */
-  #releaseSuspectLock: (() => void) | undefined;
   #delayedCommit: DelayedCommit | undefined;
   #isDraining = false;
   /** The actor's key, which is known once the record has been loaded. */
@@ -143,6 +147,7 @@ export class Activation<R extends Runner> {
 
   constructor(options: ActivationOptions<R>) {
     this.#options = options;
+    this.poisonGuard = new PoisonGuard(options);
   }
 
   get hasEnded(): boolean {
@@ -257,20 +262,20 @@ export class Activation<R extends Runner> {
     error: RecordTooLargeError,
   ): Promise<readonly EventOutcome[]> {
     const { host, id, token } = this.#options;
-    const tooLarge = { outcome: 'crashed', error: error.message } as const;
+    const tooLarge = { outcome: failed('crashed'), error: error.message };
     const letters = batch.events.flatMap(
       (_, index) =>
         dispatchFailures.find((letter) => letter.id === eventIdOf(batch, index)) ??
         failureOf(host.definition, batch, index, tooLarge) ??
         [],
     );
-    const outcomes = letters.map(({ reason }) => reason);
+    const outcomes = letters.map(({ reason }) => failed(reason));
     if (dispatchFailures.length === 0) {
       host.world.log.error('actor_crashed', { unit: id, ...crashFields(error) });
       host.world.log.warn('actor_not_stored', { unit: id, reason: error.message });
       for (const letter of letters) host.reportUndelivered(letter, this.#key);
     }
-    if (isResentDeadLetter(batch.sender)) return outcomes;
+    if (resendsStoredLetter(batch)) return outcomes;
     const key = this.#key;
     await this.#executeIfSpace(({ record }) => {
       for (const letter of letters) record.heldFailures.commit(letter);
@@ -330,12 +335,12 @@ export class Activation<R extends Runner> {
           this.#reloadIfTooLarge(round, error);
         }
         this.#round = [];
-        this.#releaseSuspectLockIfHeld();
+        this.poisonGuard.releaseLock();
       }
     } catch (error) {
       for (const { reject } of this.#round) reject(error);
       // An activation that ended while it waited for the lock has acquired it since, and `abort` would not release it.
-      this.#releaseSuspectLockIfHeld();
+      this.poisonGuard.releaseLock();
       // The queued operations did not cause the record to be too large, so give them the default error, which makes
       // their senders retry.
       this.abort(error instanceof RecordTooLargeError ? undefined : error);
@@ -437,15 +442,11 @@ export class Activation<R extends Runner> {
     const storedOutcomes = record.findOutcomes(batch);
     if (storedOutcomes !== undefined) {
       const isReused = batch.fingerprint !== undefined && record.isRequestIdReused(sender, batch.fingerprint);
-      if (sequence !== undefined)
-        record.batches.addRequest(
-          sequence,
-          isReused ? 'invalid' : (storedOutcomes[0] ?? false),
-          record.findResults(batch)[0]?.reply,
-        );
+      const outcome = isReused ? failed('invalid') : (storedOutcomes[0] ?? ignored);
+      if (sequence !== undefined) record.batches.addRequest(sequence, outcome, record.findResults(batch)[0]?.reply);
       return storedOutcomes;
     }
-    if (isResentDeadLetter(sender)) record.letters.retrySoon();
+    if (resendsStoredLetter(batch)) record.letters.retrySoon();
     const { tracing } = this.#options.host.world;
     const { traces } = batch;
     // The loop inherits the trace context of whichever sender started it. Switch to this batch's context, so that
@@ -456,79 +457,65 @@ export class Activation<R extends Runner> {
   }
 
   /** Dispatches one event of a batch, inside a trace span if the batch is traced. */
-  #dispatchTraced(runner: R, event: AnyEventObject, id: string, batch: Batch, index: number): Awaitable<RunnerResult> {
+  #dispatchTraced(runner: R, envelope: Envelope, id: string, batch: Batch, index: number): Awaitable<RunnerResult> {
     const { name, world } = this.#options.host;
     const { tracing } = world;
-    const { traces, resent } = batch;
-    const options = {
-      eventId: resent?.originalId ?? id,
-      isResent: isResentInternalEvent(id),
-      needsTransition: isResentDeadLetter(id),
-      wantsReport: batch.onDispatched !== undefined,
-    };
-    if (tracing === undefined || traces === undefined) return runner.dispatch(event, id, options, needsResults(batch));
+    const { traces } = batch;
+    if (tracing === undefined || traces === undefined) return runner.dispatch(envelope, id, needsResults(batch));
     const run = () =>
-      andThen(runner.dispatch(event, id, options, needsResults(batch)), (result) => {
-        if (typeof result.outcome === 'string' && result.outcome !== 'stopped') tracing.fail?.(result.outcome);
+      andThen(runner.dispatch(envelope, id, needsResults(batch)), (result) => {
+        const { reason } = result.outcome;
+        if (reason !== undefined && reason !== 'stopped') tracing.fail?.(reason);
         return result;
       });
-    return tracing.within(traces[index], () => tracing.dispatch(name, event.type, run));
+    return tracing.within(traces[index], () => tracing.dispatch(name, envelope.event.type, run));
   }
 
   /** Dispatches the batch's events, except duplicates from an outbox, and records their outcomes and dead letters. */
   #dispatchAll(runner: R, batch: Batch, failures: Failure[]): Awaitable<readonly EventOutcome[]> {
-    const { ownership } = this.#options;
     const { record } = runner;
     // Only a batch from an outbox has `origins`, which identify its events. `fences` holds the senders' fencing tokens.
     const { events, origins = [], fences = {} } = batch;
     const deduplication = origins.length === 0 ? undefined : record.origins;
     deduplication?.checkFences(fences);
     const isNew = deduplication?.checkWhichAreNew(origins) ?? [];
-    const mayBePoisonMessage =
-      batch.isRepeated === true || (ownership.followsCrash && this.#isFirstSinceCrash(batch, isNew));
-    const checkpoint = mayBePoisonMessage ? this.checkpoint(runner) : undefined;
-    const outcomes = events.map((): EventOutcome => true);
+    const checkpoint = this.poisonGuard.suspects(batch, isNew) ? this.checkpoint(runner) : undefined;
+    const commitMarks = checkpoint && (() => this.commitCrashMarks(runner.record, checkpoint));
+    const outcomes = events.map(() => handled);
     const results = needsResults(batch) ? events.map((): EventResult => ({})) : undefined;
     /** The index of the event that has to stay with its sender, together with all later ones. */
     let heldIndex: number | undefined;
     const allDispatched = forEachSequentially(events, (event, index) => {
       if (isNew[index] === false || heldIndex !== undefined) return;
       const id = eventIdOf(batch, index);
-      const run = () => this.#dispatchTraced(runner, event, id, batch, index);
+      const envelope = envelopeOf(batch, index, id);
+      const run = () => this.#dispatchTraced(runner, envelope, id, batch, index);
       const attempt: Awaitable<RunnerResult> =
         record.heldFailures.find(id) ??
-        (checkpoint === undefined ? run() : this.#dispatchSuspectedPoison(runner, event, id, checkpoint, run));
+        (commitMarks === undefined ? run() : this.poisonGuard.dispatch(record, event, id, commitMarks, run));
       return andThen(attempt, (dispatch) => {
         // If the activation was aborted during the dispatch, the event is not to blame for the killed machine. Fail the
         // batch, so that the sender retries it with the next activation.
         if (this.hasEnded) throw this.#actorMovedError;
         batch.onDispatched?.(dispatch);
-        if (dispatch.outcome === true && isResentDeadLetter(id)) record.letters.discardResent(id);
+        if (isHandled(dispatch.outcome) && envelope.isResent) record.letters.discardResent(id);
         if (results !== undefined && dispatch.result !== undefined) results[index] = dispatch.result;
-        const outcome = dispatch.outcome === true || this.#recordFailure(record, batch, index, dispatch, failures);
+        if (isHandled(dispatch.outcome)) return;
+        const outcome = this.#recordFailure(record, batch, index, dispatch, failures);
         if (outcome === undefined) heldIndex = index;
         else outcomes[index] = outcome;
       });
     });
     return andThen(allDispatched, () => {
-      this.#hasCompletedBatch = true;
+      this.poisonGuard.onBatchCompleted();
       if (heldIndex === undefined) return this.#recordOutcomes(record, batch, outcomes, results);
       if (isNew.slice(0, heldIndex).includes(true)) {
         deduplication?.recordHandled(origins.slice(0, heldIndex), [], fences);
-        record.exists ||= outcomes.slice(0, heldIndex).includes(true);
+        record.exists ||= outcomes.slice(0, heldIndex).some(isHandled);
         record.keepEvidenceOf(batch);
       }
       throw new UnitStateError(this.#options.id, 'cannot store its dead letters');
     });
-  }
-
-  /** An outbox repeats a poison message after every restart, so it is suspected even if another sender came first. */
-  #isFirstSinceCrash({ origins = [] }: Batch, isNew: readonly boolean[]): boolean {
-    if (origins.length === 0) return !this.#hasCompletedBatch;
-    this.#outboxesSinceCrash ??= new Set();
-    const knownCount = this.#outboxesSinceCrash.size;
-    for (const [index, { from }] of origins.entries()) if (isNew[index] !== false) this.#outboxesSinceCrash.add(from);
-    return this.#outboxesSinceCrash.size > knownCount || !this.#hasCompletedBatch;
   }
 
   /**
@@ -548,16 +535,15 @@ export class Activation<R extends Runner> {
       record.heldFailures.hold(failure);
       return undefined;
     }
-    const outcome = failure?.reason ?? result.outcome;
-    // A boolean outcome means handled or ignored, and a string is the reason for a dead letter.
-    if (typeof outcome === 'string' && failure?.isExpected !== true)
-      host.reportUndelivered(failure ?? { event: batch.events[index] as AnyEventObject, reason: outcome }, record.key);
+    const outcome = failure === undefined ? result.outcome : failed(failure.reason);
+    const event = batch.events[index] as AnyEventObject;
+    if (outcome.type === 'failed' && failure?.isExpected !== true)
+      host.reportUndelivered(failure ?? { event, reason: outcome.reason }, record.key);
     if (failure === undefined) return outcome;
     failures.push(failure);
     record.heldFailures.release(failure.id);
     record.keepEvidenceOf(batch);
-    // A dead letter that is resent directly stays in the queue until it is handled.
-    if (!isResentDeadLetter(batch.sender))
+    if (!resendsStoredLetter(batch))
       for (const letter of host.deadLetters.encode(record.key, [failure])) record.letters.add(letter);
     return outcome;
   }
@@ -571,59 +557,13 @@ export class Activation<R extends Runner> {
   ): readonly EventOutcome[] {
     const { host, id } = this.#options;
     // `settled` lists earlier outbox events that will never be resent.
-    const { sender, sequence, origins = [], settled = [], fences } = batch;
+    const { sequence, origins = [], settled = [], fences } = batch;
     if (origins.length > 0)
       record.origins.recordHandled(origins, settled.concat(host.senderSweep.takeSettled(id, record.origins)), fences);
-    if (sequence !== undefined) record.batches.addRequest(sequence, outcomes[0] ?? false, results?.[0]?.reply);
+    if (sequence !== undefined) record.batches.addRequest(sequence, outcomes[0] ?? ignored, results?.[0]?.reply);
     // Do not record a resent dead letter that failed again, or the next resend would be dropped as a duplicate.
-    if (!isResentDeadLetter(sender) || outcomes[0] === true) record.recordBatch(batch, outcomes, results);
+    if (!resendsStoredLetter(batch) || isHandled(outcomes[0])) record.recordBatch(batch, outcomes, results);
     return outcomes;
-  }
-
-  /**
-   * Commits a crash mark for a suspected poison message and then dispatches it. An event that has already hung a
-   * process or killed too many is quarantined instead (quarantine.ts).
-   */
-  async #dispatchSuspectedPoison(
-    runner: R,
-    event: AnyEventObject,
-    id: string,
-    checkpoint: Checkpoint,
-    run: () => Awaitable<RunnerResult>,
-  ): Promise<RunnerResult> {
-    const { host, ownership, token } = this.#options;
-    const { crashMarks, finalState } = runner.record;
-    const { crashes } = crashMarks.crashHistoryOf(event);
-    const isHung = ownership.hungDispatch?.token === token && ownership.hungDispatch.eventId === id;
-    if (isHung || crashes >= recordedCrashesMax) {
-      crashMarks.remove(event);
-      return this.reportQuarantined(runner.record, event, isHung ? 'hung' : 'deadly');
-    }
-    // A finished actor runs no code and cannot crash the process, so its events need no mark.
-    if (finalState === undefined) {
-      const mustRunInIsolation = crashes > 0;
-      if (mustRunInIsolation) this.#releaseSuspectLock ??= await host.poisonIsolator.acquireLock();
-      crashMarks.add(event, mustRunInIsolation);
-      await this.commitCrashMarks(runner.record, checkpoint);
-    }
-    try {
-      return await run();
-    } finally {
-      crashMarks.remove(event);
-    }
-  }
-
-  /**
-   * Reports a quarantined poison message, which has either blocked a process (`hung`) or crashed several (`deadly`).
-   */
-  reportQuarantined(record: ActorRecord, event: AnyEventObject, reason: 'hung' | 'deadly'): RunnerResult {
-    const { host, id } = this.#options;
-    const fields = { unit: id, event: event.type, reason };
-    if (reason === 'hung') host.world.log.error('event_hung', fields);
-    else host.world.log.error('event_given_up', fields);
-    host.world.metrics.count('events_quarantined_total', { actor: host.name, reason });
-    record.history?.recordFailure(event, reason);
-    return { outcome: reason };
   }
 
   /**
@@ -686,16 +626,15 @@ export class Activation<R extends Runner> {
   }
 
   /** Reports work of the actor itself that has failed, such as a task or a timer, and stores its dead letter. */
-  addOwnDeadLetter(record: ActorRecord, reported: Omit<FailedEvent, 'id'>): void {
-    const failure = { ...reported, ...splitOriginalId(reported.event) };
-    const { reason } = failure;
-    this.#options.host.reportUndelivered(failure, record.key);
-    if (isStoredReason(reason)) this.addDeadLetter(record, { ...failure, isInternal: reason !== 'invalid' });
+  addOwnDeadLetter(record: ActorRecord, envelope: Envelope, failure: EventFailure): void {
+    const letter = toOwnLetter(envelope, failure);
+    this.#options.host.reportUndelivered(letter, record.key);
+    if (isStoredReason(failure.reason)) this.addDeadLetter(record, letter);
   }
 
   /** Stores the dead letters of the events that were still deferred when the actor finished. */
-  addUnhandledEvents(record: ActorRecord, events: readonly AnyEventObject[]): void {
-    for (const event of events) {
+  addUnhandledEvents(record: ActorRecord, envelopes: readonly Envelope[]): void {
+    for (const { event } of envelopes) {
       this.#options.host.reportUndelivered({ event, reason: 'stopped' }, record.key);
       this.addDeadLetter(record, { event: exposeCaller(event), reason: 'stopped', eviction: 'first' });
     }
@@ -760,18 +699,13 @@ export class Activation<R extends Runner> {
     this.#phase = 'ended';
     this.#delayedCommit?.cancel();
     this.#pauseEnded?.resolve();
-    this.#releaseSuspectLockIfHeld();
+    this.poisonGuard.releaseLock();
     return true;
   }
 
   #discard(runner: R): void {
     runner.kill();
     runner.record.close();
-  }
-
-  #releaseSuspectLockIfHeld(): void {
-    this.#releaseSuspectLock?.();
-    this.#releaseSuspectLock = undefined;
   }
 
   get #actorMovedError(): Error {

@@ -12,7 +12,7 @@ import type { Ownership, PageChanges } from '../../../storage/actorStorage.ts';
 import { decodeEntry, encodeValidEntry } from '../../../storage/entries.ts';
 import { shortLivedSlabs } from '../../../storage/slabs.ts';
 import type { StoreValue } from '../../../storage/store.ts';
-import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
+import { type EventOutcome, handled, ignored, isHandled } from '../../core/messaging/envelope.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import { deferredEventsSuffix } from '../../core/state/durable.ts';
 import type { KeyedRecord, RecordSnapshot } from '../record.ts';
@@ -24,7 +24,7 @@ import { isStoredReason } from './failedEvents.ts';
 import { committedFailuresSuffix, HeldFailures } from './heldFailures.ts';
 import { type ActorHistory, historySuffix } from './history.ts';
 import { Outbox, type OutboxOptions } from './outbox.ts';
-import { isRequestSender } from './outcomes.ts';
+import { compactOutcome, expandOutcome, isRequestSender } from './outcomes.ts';
 import { CrashMarks, crashMarksSuffix } from './quarantine.ts';
 import { RecentBatches, type SenderStatus } from './recentBatches.ts';
 import { isIgnoredRequest } from './requests/ignoredRequests.ts';
@@ -249,8 +249,11 @@ export class ActorRecord {
     const outcomes = this.batches.findOutcomes(sender, number);
     if (outcomes !== undefined || !isRequestSender(sender)) return outcomes;
     const originalRequest = batch.resent && originalRequestOf(batch);
-    if (originalRequest !== undefined && this.requests.table?.outcomeOf(originalRequest) === true) return [true];
-    const outcome = this.requests.table?.outcomeOf(sender) ?? (sequence && this.batches.findRequest(sequence)?.outcome);
+    const { table } = this.requests;
+    if (originalRequest !== undefined && table?.outcomeOf(originalRequest) === true) return [handled];
+    const stored = table?.outcomeOf(sender);
+    const outcome =
+      stored === undefined ? sequence && this.batches.findRequest(sequence)?.outcome : expandOutcome(stored);
     return outcome === undefined ? undefined : [outcome];
   }
 
@@ -299,19 +302,19 @@ export class ActorRecord {
     const { sender, number } = batch;
     if (batch.sequence === undefined) this.batches.add(sender, number, outcomes, results);
     else this.batches.cacheRequestResults(sender, results);
-    if (this.#options.isPermanent || outcomes.includes(true)) {
+    if (this.#options.isPermanent || outcomes.some(isHandled)) {
       this.exists = true;
       this.#isChanged = true;
     }
     if (!isRequestSender(sender)) return;
     this.requests.table ??= new RequestTable();
     const { table } = this.requests;
-    const [outcome = false] = outcomes;
+    const [outcome = ignored] = outcomes;
     // A resent request is recorded under its own id, so that a retry by its caller gets this outcome and reply.
     const originalRequest = batch.resent && originalRequestOf(batch);
     const { fingerprint } = originalRequest === undefined ? batch : table.detailsOf(originalRequest);
-    table.add(originalRequest ?? sender, outcome, { fingerprint, reply: results?.[0]?.reply });
-    const hasFailed = typeof outcome === 'string' && isStoredReason(outcome);
+    table.add(originalRequest ?? sender, compactOutcome(outcome), { fingerprint, reply: results?.[0]?.reply });
+    const hasFailed = outcome.type === 'failed' && isStoredReason(outcome.reason);
     this.#hasEvidence ||= hasFailed;
     // Commit even a refused request, so that its retry gets the same outcome.
     if (this.exists || hasFailed) this.#isChanged = true;

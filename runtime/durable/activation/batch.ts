@@ -1,10 +1,12 @@
 /** A batch is a numbered list of events from one sender to one actor. It is delivered and retried as a whole. */
 import type { AnyEventObject } from 'xstate';
 import type { DispatchResult } from '../../core/instance/dispatch.ts';
+import { exposeCaller } from '../../core/messaging/caller.ts';
 import type { ResentEvent } from '../../core/messaging/deadLetterQueue.ts';
+import type { Envelope, EventFailure } from '../../core/messaging/envelope.ts';
 import type { EventOrigin } from '../../core/messaging/recipient.ts';
 import type { Fences } from './deduplication.ts';
-import { isResentInternalEvent } from './outcomes.ts';
+import { isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
 import { stripUnknownScopeMarker } from './requestScopes.ts';
 
 /**
@@ -86,9 +88,33 @@ export const eventIdOf = ({ sender, number, first, origins }: Batch, index: numb
   return first === undefined ? `${sender}.${number}.${index}` : `${stripUnknownScopeMarker(sender)}-${first + index}`;
 };
 
-/**
- * If a batch is the resent dead letter of a request with an id, returns that request's sender id. A deferred event does
- * not count, because its request was recorded as handled before the event failed.
- */
+/** Matches the event id of a request with an id, and captures its sender id. */
+const requestEventPattern = /^(#.+)-1$/;
+/** A request is recorded as handled when its event is deferred. This suffix keeps a resend from counting as its retry. */
+const deferredSuffix = '.deferred';
+
+/** Converts one event of a batch from its wire form. @param deliveryId the result of `eventIdOf` */
+export const envelopeOf = (batch: Batch, index: number, deliveryId = eventIdOf(batch, index)): Envelope => ({
+  event: batch.events[index] as AnyEventObject,
+  source: isResentInternalEvent(deliveryId) ? 'internal' : 'external',
+  id: batch.resent?.originalId?.replace(deferredSuffix, '') ?? deliveryId,
+  receiver: batch.resent?.receiver,
+  isResent: isResentDeadLetter(deliveryId),
+  wantsReport: batch.onDispatched !== undefined,
+});
+
+/** Converts an event that its actor has produced or deferred to a dead letter, whose resend `envelopeOf` converts back. */
+export const toOwnLetter = ({ event, source, id, receiver }: Envelope, failure: EventFailure) => ({
+  ...failure,
+  event: exposeCaller(event),
+  receiver,
+  isInternal: source !== 'external' && failure.reason !== 'invalid',
+  originalId: source === 'external' && requestEventPattern.test(id ?? '') ? id + deferredSuffix : id,
+});
+
+/** Whether a batch resends a dead letter that stays in the queue until its event is handled. */
+export const resendsStoredLetter = ({ sender }: Batch): boolean => isResentDeadLetter(sender);
+
+/** If a batch is the resent dead letter of a request with an id, returns that request's sender id. */
 export const originalRequestOf = ({ resent, sender }: Batch): string | undefined =>
-  isResentInternalEvent(sender) ? undefined : /^(#.+)-1$/.exec(resent?.originalId ?? '')?.[1];
+  isResentInternalEvent(sender) ? undefined : requestEventPattern.exec(resent?.originalId ?? '')?.[1];

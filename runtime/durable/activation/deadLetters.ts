@@ -62,6 +62,7 @@ const deadLetterSchema = z.object({
   isInternal: z.boolean().optional(),
   eventId: z.string().optional(),
   originalId: z.string().optional(),
+  receiver: z.array(z.string()).optional(),
   input: z.unknown().optional(),
   eviction: z.string().optional(),
 });
@@ -125,7 +126,8 @@ export class DeadLetterStore implements StoredDeadLetters {
   encode(key: string, letters: readonly FailedEvent[]): readonly NewDeadLetter[] {
     const { clock, jetStream } = this.#world;
     const limit = Math.min(recordBytesMax, (jetStream?.maxPayload ?? Number.POSITIVE_INFINITY) - envelopeBytesMax);
-    return letters.map(({ id, event, reason, error, stack, isInternal = false, eviction, originalId, input }) => {
+    return letters.map(({ id, event, reason, error, stack, isInternal = false, eviction, ...resent }) => {
+      const { originalId, receiver, input } = resent;
       const letter = {
         atMs: clock.now(),
         key,
@@ -134,6 +136,7 @@ export class DeadLetterStore implements StoredDeadLetters {
         eventId: id,
         ...(eviction !== undefined && { eviction }),
         ...(originalId !== undefined && { originalId }),
+        ...(receiver !== undefined && { receiver }),
         event: encodeEvent(event, limit),
         ...(error !== undefined && { error: error.slice(0, errorLengthMax) }),
       };
@@ -226,13 +229,13 @@ const decodeDeadLetter = ({
   readonly data: Uint8Array;
 }): StoredDeadLetter => {
   const stored = deadLetterSchema.parse(decodeCborKeepingBigints(data));
-  const { event, isInternal: storedIsInternal, eventId, originalId = eventId, input, eviction, ...rest } = stored;
+  const { event, isInternal: wasInternal, eventId, originalId = eventId, receiver, input, eviction, ...rest } = stored;
   const letter = rest as Omit<StoredDeadLetter, 'number' | 'event'>;
   // Releases up to 0.5 did not store `isInternal`, so infer it from the event type. An invalid event always came from
   // outside, whatever its type.
-  const isInternal = storedIsInternal ?? (letter.reason !== 'invalid' && internalTypePattern.test(event.type));
+  const isInternal = wasInternal ?? (letter.reason !== 'invalid' && internalTypePattern.test(event.type));
   const decoded = { number, ...letter, ...(isInternal && { isInternal }), event: decodeValue(event) as AnyEventObject };
-  const resent = { originalId, input, wasIgnored: eviction === 'first' };
+  const resent = { originalId, receiver, input, wasIgnored: eviction === 'first' };
   // These two fields are internal, so they are not enumerable.
   return Object.defineProperties(decoded, { eventId: { value: eventId }, resent: { value: resent } });
 };

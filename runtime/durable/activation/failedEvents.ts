@@ -14,9 +14,9 @@ import { hasEventType } from '../../core/definition/machineNames.ts';
 import type { DispatchResult } from '../../core/instance/dispatch.ts';
 import type { FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
+import { isHandled } from '../../core/messaging/envelope.ts';
 import { warnOnce } from '../../options/warnings.ts';
-import { type Batch, eventIdOf } from './batch.ts';
-import { isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
+import { type Batch, envelopeOf, eventIdOf } from './batch.ts';
 
 const reasonsOfReceivedEvents: ReadonlySet<DeadLetterReason> = new Set([
   'crashed',
@@ -65,19 +65,19 @@ export const failureOf = (
 ): Failure | undefined => {
   const { outcome } = result;
   const { origins, resent, input } = batch;
-  const event = batch.events[index];
-  if (outcome === true || event === undefined) return undefined;
-  const isReceived = outcome !== false && isStoredReason(outcome);
+  if (isHandled(outcome)) return undefined;
+  const isReceived = outcome.type === 'failed' && isStoredReason(outcome.reason);
   if (!isReceived && (origins === undefined || dropsLateEvents(definition.machine))) return undefined;
   const id = eventIdOf(batch, index);
-  const letter = { event, id, originalId: resent?.originalId, isInternal: isResentInternalEvent(id) };
-  if (outcome !== false) {
-    const failure = { ...letter, reason: outcome, error: result.error, stack: result.stack };
+  const { event, source, receiver, isResent } = envelopeOf(batch, index);
+  const letter = { event, id, receiver, originalId: resent?.originalId, isInternal: source === 'internal' };
+  if (outcome.type === 'failed') {
+    const failure = { ...letter, reason: outcome.reason, error: result.error, stack: result.stack };
     if (origins === undefined) return { ...failure, input, eviction: 'allowed' };
-    return outcome === 'stopped' ? { ...failure, eviction: 'first' } : failure;
+    return outcome.reason === 'stopped' ? { ...failure, eviction: 'first' } : failure;
   }
   // A dead letter that was moved into a singleton's inbox has been deleted, so it has to be stored again.
-  if (isResentDeadLetter(id))
+  if (isResent)
     return resent?.wasIgnored === true
       ? { ...letter, ...ignoredEventOf(definition, event, id) }
       : { ...letter, reason: 'invalid', error: 'the actor ignored this event when it was resent' };

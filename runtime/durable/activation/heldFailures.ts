@@ -6,6 +6,7 @@ import type { Store } from '../../../storage/store.ts';
 import type { DispatchResult } from '../../core/instance/dispatch.ts';
 import type { FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
+import { failed } from '../../core/messaging/envelope.ts';
 
 export const committedFailuresSuffix = '.failed';
 /** An entry is left behind only if its caller gives up, so a few entries are enough. */
@@ -24,7 +25,9 @@ export class HeldFailures {
     this.#store = store;
     this.#key = stateKey + committedFailuresSuffix;
     if (hasCommittedFailures)
-      this.#resultsById = new Map(this.#committed.map(([id, outcome]) => [id, { outcome, error: lostErrorText }]));
+      this.#resultsById = new Map(
+        this.#committed.map(([id, reason]) => [id, { outcome: failed(reason), error: lostErrorText }]),
+      );
   }
 
   get isEmpty(): boolean {
@@ -36,9 +39,9 @@ export class HeldFailures {
   }
 
   /** Remembers a failure in memory only, so that the next deployment runs the event again. */
-  hold({ id, reason: outcome, error, stack }: FailedEvent): void {
+  hold({ id, reason, error, stack }: FailedEvent): void {
     this.#resultsById ??= new Map();
-    this.#resultsById.set(id, { outcome, error, stack });
+    this.#resultsById.set(id, { outcome: failed(reason), error, stack });
   }
 
   /** Remembers a failure in the next commit, so that no later process runs an event whose dead letter may be stored. */

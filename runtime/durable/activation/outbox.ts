@@ -120,7 +120,7 @@ export class Outbox {
 
   /**
    * Returns the router for the actor's own code, which diverts events for durable actors into this outbox.
-   * @param effect tells which code is sending, like `EngineHost.effect`: an empty string stands for an action, and
+   * @param effect tells which code is sending, like `Instance.effect`: an empty string stands for an action, and
    * undefined for code outside a dispatch
    */
   createRouter(effect: () => string | undefined): ActorRouter {

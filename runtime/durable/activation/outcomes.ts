@@ -1,13 +1,21 @@
 /**
  * Encodes what a record stores about handled events: their outcomes, the sender ids of requests, and event
- * fingerprints. An *outcome* is true (handled), false (ignored) or the reason why the event is a dead letter.
+ * fingerprints.
  *
  * A request with an id, or a resent dead letter, counts as a sender of its own. Its sender id consists of a prefix, the
  * hash of its id and an optional suffix, such as the caller's scope (requestScopes.ts).
  */
 import { sha256Hex } from '../../../protocol/crypto.ts';
-import type { EventOutcome, StoredDeadLetter } from '../../core/messaging/deadLetterQueue.ts';
+import type { StoredDeadLetter } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
+import {
+  type CompactOutcome,
+  type EventOutcome,
+  failed,
+  handled,
+  ignored,
+  isHandled,
+} from '../../core/messaging/envelope.ts';
 import { decodeValue, isExactTypeWrapper } from '../../core/state/values.ts';
 import { parseScopeTag } from './requestScopes.ts';
 import { fingerprintBytes, hashBytes } from './requests/requestRow.ts';
@@ -20,18 +28,21 @@ export interface EncodedOutcomes {
   readonly why?: Readonly<Record<string, string>> | undefined;
 }
 
+export const compactOutcome = (outcome: EventOutcome): CompactOutcome => outcome.reason ?? isHandled(outcome);
+
+export const expandOutcome = (outcome: CompactOutcome): EventOutcome => {
+  if (typeof outcome === 'string') return failed(outcome);
+  return outcome ? handled : ignored;
+};
+
 export const encodeOutcomes = (outcomes: readonly EventOutcome[]): EncodedOutcomes => {
-  if (outcomes.every((outcome) => typeof outcome === 'boolean')) return { answer: outcomes };
-  const reasons = outcomes.flatMap((outcome, i) =>
-    typeof outcome === 'string' ? [[String(i), outcome] as const] : [],
-  );
-  return { answer: outcomes.map((outcome) => outcome === true), why: Object.fromEntries(reasons) };
+  const answer = outcomes.map(isHandled);
+  if (outcomes.every(({ type }) => type !== 'failed')) return { answer };
+  return { answer, why: Object.fromEntries(outcomes.flatMap(({ reason }, i) => (reason ? [[i, reason]] : []))) };
 };
 
 export const decodeOutcomes = ({ answer, why: reasons }: EncodedOutcomes): readonly EventOutcome[] =>
-  reasons === undefined
-    ? answer
-    : answer.map((isHandled, i) => (reasons[i] as DeadLetterReason | undefined) ?? isHandled);
+  answer.map((wasHandled, i) => expandOutcome((reasons?.[i] as DeadLetterReason | undefined) ?? wasHandled));
 
 /** The first character of a sender id marks it as a request or as a resent dead letter. */
 const senderPrefixes = { request: '#', letter: '!' } as const;

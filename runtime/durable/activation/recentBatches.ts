@@ -2,7 +2,7 @@
  * Lets a durable actor recognise a retried batch of events. It remembers the number and the outcomes of each sender's
  * last batch, for longer than that sender may retry (retryWindow.ts).
  *
- * An event's *outcome* is true (handled), false (ignored) or the reason why it is a dead letter. Its *result* is what a
+ * An event's *outcome* says whether it was handled, was ignored or has failed. Its *result* is what a
  * sender may want in addition: the actor's reply, which is stored, and the new state, which is only cached in memory.
  *
  * A *request* is a single event with an id that its caller has chosen. Its sender id is derived from that id
@@ -11,7 +11,8 @@
  * requests that a process sends together form a *group*, which is stored like one batch. Releases up to 0.6 do not name
  * the process, so each of their requests is recorded as a batch, under the request's own sender id.
  */
-import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
+
+import { type EventOutcome, failed, isHandled } from '../../core/messaging/envelope.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import type { HandledBatch } from '../record.ts';
 import type { RequestSequence } from './batch.ts';
@@ -104,7 +105,7 @@ export class RecentBatches {
     const lastBatch = this.senders.get(sender);
     if (lastBatch === undefined || lastBatch.number < number) return undefined;
     const index = lastBatch.answer.length - 1 - (lastBatch.number - number);
-    return { outcome: decodeOutcomes(lastBatch)[index] ?? 'away', reply: lastBatch.replies?.[index] };
+    return { outcome: decodeOutcomes(lastBatch)[index] ?? failed('away'), reply: lastBatch.replies?.[index] };
   }
 
   /** Whether the request that must precede this one has been handled. */
@@ -129,7 +130,7 @@ export class RecentBatches {
     if (lastBatch !== undefined && lastBatch.number >= number) return;
     const group = this.#toMutableGroup(lastBatch !== undefined && lastBatch.number >= first ? lastBatch : undefined);
     // The outcome of a request that never arrived is unknown (`away`).
-    while (first + group.answer.length < number) appendOutcome(group, 'away');
+    while (first + group.answer.length < number) appendOutcome(group, failed('away'));
     appendOutcome(group, outcome);
     group.number = number;
     group.atMs = this.#clock.now();
@@ -223,8 +224,8 @@ export class RecentBatches {
 }
 
 const appendOutcome = (group: RequestGroup, outcome: EventOutcome): void => {
-  if (typeof outcome === 'string') group.why = Object.assign(group.why ?? {}, { [group.answer.length]: outcome });
-  group.answer.push(outcome === true);
+  if (outcome.type === 'failed') group.why = Object.assign(group.why ?? {}, { [group.answer.length]: outcome.reason });
+  group.answer.push(isHandled(outcome));
 };
 
 /** Adds the replies to a batch. Those beyond the size limit are replaced by the empty sentinel `expiredReply`. */

@@ -5,13 +5,13 @@
 import type { AnyEventObject } from 'xstate';
 import { withCaller } from '../../core/messaging/caller.ts';
 import { decodeValue } from '../../core/state/values.ts';
-import type { Batch } from '../activation/batch.ts';
-import { isRequestSender, isResentDeadLetter } from '../activation/outcomes.ts';
+import { type Batch, resendsStoredLetter } from '../activation/batch.ts';
+import { isRequestSender } from '../activation/outcomes.ts';
 import { callerOfScope, localScope, scopedSender } from '../activation/requestScopes.ts';
 
 export const decodeBatch = (batch: Batch, name: string, token: string): Pick<Batch, 'sender' | 'events'> => {
   const { sender, wantsResults } = batch;
-  const scope = isResentDeadLetter(sender) ? localScope : batch.scope;
+  const scope = resendsStoredLetter(batch) ? localScope : batch.scope;
   const events = batch.events.map((event) => decodeValue(event) as AnyEventObject);
   // Remote callers always ask for results, in every release. Any other batch has no caller to attach to its events.
   if (wantsResults !== true && scope === undefined) return { sender, events };

@@ -5,6 +5,7 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
+import { isHandled } from '../../core/messaging/envelope.ts';
 import { decodeValue } from '../../core/state/values.ts';
 import { eventIdOf, mismatchedSignature } from '../activation/batch.ts';
 import type { DeadLetterStore } from '../activation/deadLetters.ts';
@@ -34,9 +35,9 @@ export const withDeadLettersForIgnoredEvents =
       await receiver.letters.addOrThrow(token, key, [letter]);
       throw error;
     });
-    if (!result.outcomes.includes(false) || dropsLateEvents(receiver.definition.machine)) return result;
+    if (result.outcomes.every(isHandled) || dropsLateEvents(receiver.definition.machine)) return result;
     const letters = result.outcomes.flatMap((outcome, index) =>
-      outcome === false ? ignoredEventOf(receiver.definition, eventAt(index), eventIdOf(batch, index)) : [],
+      outcome.type === 'ignored' ? ignoredEventOf(receiver.definition, eventAt(index), eventIdOf(batch, index)) : [],
     );
     await receiver.letters.addOrThrow(token, key, letters);
     return result;

@@ -15,7 +15,7 @@ import { canHavePages, pageToken } from '../../../storage/tokens.ts';
 import { Timeout } from '../../../timing/timeout.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import { type DispatchResult, toReport } from '../../core/instance/dispatch.ts';
-import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
+import { type EventOutcome, handled, ignored, isHandled } from '../../core/messaging/envelope.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import { warnOnce } from '../../options/warnings.ts';
 import { Activation, type CommitDetails } from '../activation/activation.ts';
@@ -197,7 +197,7 @@ export class KeyedActor implements DrainableActor {
     };
     const reply: typeof toBatchResult = (outcomes, machine, error) => ({
       ...toBatchResult(outcomes, machine, error),
-      report: toReport(outcomes[0] ?? false, dispatch),
+      report: toReport(outcomes[0] ?? ignored, dispatch),
     });
     return this.activation.handle({ ...batch, onDispatched }, { reply, waiter });
   }
@@ -214,12 +214,12 @@ export class KeyedActor implements DrainableActor {
     if (lastResult === undefined || lastResult.view !== undefined) return results;
     if (!record.exists) {
       // The actor has been deleted since. Starting its machine to get a view could create it again.
-      const initialView = outcomes.includes(true) ? initialViewOf(definition, record.key, world) : undefined;
+      const initialView = outcomes.some(isHandled) ? initialViewOf(definition, record.key, world) : undefined;
       const view = initialView && encodeView(initialView, definition, record.version);
-      return results.map((result, index) => (outcomes[index] === true ? { ...result, view } : result));
+      return results.map((result, index) => (isHandled(outcomes[index]) ? { ...result, view } : result));
     }
     const isCurrent = !isRequestSender(batch.sender) && [...record.batches.senders.keys()].at(-1) === batch.sender;
-    return isCurrent && outcomes.at(-1) === true
+    return isCurrent && isHandled(outcomes.at(-1))
       ? results.with(-1, { ...lastResult, view: machine.encodedView() })
       : results;
   }
@@ -303,14 +303,14 @@ export class KeyedActor implements DrainableActor {
     let history: ActorHistory | undefined;
     const existed = await this.activation.execute(async (machine) => {
       const earlierOutcomes = sender === undefined ? undefined : machine.record.batches.findOutcomes(sender, 1);
-      if (earlierOutcomes !== undefined) return earlierOutcomes[0] === true;
+      if (earlierOutcomes !== undefined) return isHandled(earlierOutcomes[0]);
       const storedSlots = await machine.record.requests.findStoredSlots();
       const { exists } = machine.record;
       history = machine.record.history;
       machine.delete({ erases: true });
       machine.record.requests.deletePages(storedSlots);
       if (sender === undefined) return exists;
-      machine.record.batches.add(sender, 1, [exists]);
+      machine.record.batches.add(sender, 1, [exists ? handled : ignored]);
       machine.record.keepEvidenceOf({ sender });
       return exists;
     });

@@ -16,12 +16,19 @@ import type { ChildHooks } from '../../core/child/child.ts';
 import { type CrashSeries, isLoop, withCrash } from '../../core/child/crashSeries.ts';
 import { describeExit, type ExitReason, isAbnormal } from '../../core/child/exitReason.ts';
 import { crashFields, MachineStartError, toExitReason } from '../../core/errors.ts';
-import { type DispatchOptions, type DispatchResult, toCrashResult } from '../../core/instance/dispatch.ts';
+import { type DispatchResult, toCrashResult } from '../../core/instance/dispatch.ts';
 import { Instance } from '../../core/instance/instance.ts';
 import { deepCopy } from '../../core/machine/deepCopy.ts';
 import type { MachineView, VisibleState } from '../../core/machine/view.ts';
 import type { FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
-import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
+import {
+  type Envelope,
+  type EventFailure,
+  failed,
+  ignored,
+  internalEnvelope,
+  isHandled,
+} from '../../core/messaging/envelope.ts';
 import type { RuntimeWorld } from '../../core/runtimeWorld.ts';
 import { StateUnreadableError } from '../../core/state/durable.ts';
 import {
@@ -37,10 +44,9 @@ import { withoutSecrets } from '../../observability/log/redact.ts';
 import type { Activation, ActivationHost, Runner, RunnerResult } from '../activation/activation.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
 import type { Awaitable } from '../activation/awaitable.ts';
-import type { Batch } from '../activation/batch.ts';
+import { type Batch, resendsStoredLetter } from '../activation/batch.ts';
 import { restartableTag } from '../activation/deadLetters.ts';
 import { isStoredReason } from '../activation/failedEvents.ts';
-import { isResentDeadLetter } from '../activation/outcomes.ts';
 import { withIgnoredRequest } from '../activation/requests/ignoredRequests.ts';
 import { catchUpRestartsMax, Restarts } from '../activation/restarts.ts';
 import { RecordTooLargeError, recordLimitOf, UnreadableRecordError } from '../record.ts';
@@ -213,7 +219,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
    */
   prepare(batch?: Batch): Awaitable<void> {
     const isResendToFinishedActor =
-      batch !== undefined && isResentDeadLetter(batch.sender) && this.record.finalState !== undefined;
+      batch !== undefined && resendsStoredLetter(batch) && this.record.finalState !== undefined;
     if (isResendToFinishedActor && this.view().tags.has(restartableTag)) this.delete({ erases: false });
     if (batch !== undefined && (batch.input ?? this.#input) !== undefined) this.#applyInput(batch.input);
     if (this.#recovery !== undefined)
@@ -237,19 +243,20 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
   }
 
   /** Dispatches one event. With `wantsResult`, it also returns the encoded reply and the resulting state. */
-  dispatch(event: AnyEventObject, id: string, options: DispatchOptions, wantsResult: boolean): RunnerResult {
-    if (!wantsResult) return this.#dispatch(event, id, options, undefined);
-    const reply = new PendingReply(this.#options.host.definition, event);
+  dispatch(envelope: Envelope, id: string, wantsResult: boolean): RunnerResult {
+    if (!wantsResult) return this.#dispatch(envelope, id);
+    const reply = new PendingReply(this.#options.host.definition, envelope.event);
     const previousVersion = this.record.version;
-    const dispatchResult = this.#dispatch(event, id, options, reply);
-    if (dispatchResult.outcome === 'stopped') this.#rejectForFinishedActor(reply);
-    const outcome = reply.isRefused && dispatchResult.outcome !== 'stopped' ? false : dispatchResult.outcome;
+    const dispatchResult = this.#dispatch(envelope, id, reply);
+    const hasFinished = dispatchResult.outcome.reason === 'stopped';
+    if (hasFinished) this.#rejectForFinishedActor(reply);
+    const outcome = reply.isRefused && !hasFinished ? ignored : dispatchResult.outcome;
     const isRunning = this.#instance !== undefined || this.record.finalState !== undefined;
-    const hasView = isRunning && (outcome === true || this.record.exists);
+    const hasView = isRunning && (isHandled(outcome) || this.record.exists);
     const view = hasView ? this.encodedView(this.record.version > previousVersion) : undefined;
-    const stack = outcome === 'crashed' ? dispatchResult.stack : undefined;
+    const stack = outcome.reason === 'crashed' ? dispatchResult.stack : undefined;
     const { error, report } = dispatchResult;
-    const isIgnored = (outcome === true && reply.isIgnored) || undefined;
+    const isIgnored = (isHandled(outcome) && reply.isIgnored) || undefined;
     if (isIgnored) this.record.requests.ignored = withIgnoredRequest(this.record.requests.ignored, id);
     return { outcome, error, stack, report, result: { reply: reply.data, view, isIgnored } };
   }
@@ -267,28 +274,24 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     }
   }
 
-  #dispatch(
-    event: AnyEventObject,
-    id: string,
-    options: DispatchOptions,
-    reply: PendingReply | undefined,
-  ): DispatchResult {
-    if (this.#hungAtStart) return this.#options.activation.reportQuarantined(this.record, event, 'hung');
+  #dispatch(envelope: Envelope, id: string, reply?: PendingReply): DispatchResult {
+    const { event } = envelope;
+    if (this.#hungAtStart) return this.#options.activation.poisonGuard.reportQuarantined(this.record, event, 'hung');
     this.#lastExit = undefined;
     const instance = this.#startAndCatchUp();
     this.#currentDispatch = { id, event, reply };
-    const result = instance?.dispatch(event, options, reply) ?? this.#resultWithoutMachine();
+    const result = instance?.dispatch(envelope, reply) ?? this.#resultWithoutMachine();
     this.#currentDispatch = undefined;
     // After a crash, `exited` has already counted the failure and added a history step with the error.
-    if (result.outcome === 'crashed') return result;
+    if (result.outcome.reason === 'crashed') return result;
     if (instance !== undefined) this.#restarts.reset();
-    if (typeof result.outcome === 'string') this.record.history?.recordFailure(event, result.outcome);
+    if (result.outcome.type === 'failed') this.record.history?.recordFailure(event, result.outcome.reason);
     return result;
   }
 
   /** Returns the result of an event for an actor that has finished or cannot start. */
   #resultWithoutMachine(): DispatchResult {
-    return this.record.finalState === undefined ? toCrashResult(this.#lastExit) : { outcome: 'stopped' };
+    return this.record.finalState === undefined ? toCrashResult(this.#lastExit) : { outcome: failed('stopped') };
   }
 
   /** Returns the final or the current state, and starts the machine if necessary. @throws if it cannot start */
@@ -425,14 +428,14 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
    * Stores the dead letter of a task or a timer that has failed. An event that an activity sent to its own machine is
    * dropped if the machine rejects it.
    */
-  undelivered(event: AnyEventObject, reason: DeadLetterReason, error?: string, stack?: string): void {
-    if (reason !== 'invalid' && isStoredReason(reason))
-      this.#options.activation.addOwnDeadLetter(this.record, { event, reason, error, stack });
+  eventFailed(envelope: Envelope, failure: EventFailure): void {
+    if (failure.reason !== 'invalid' && isStoredReason(failure.reason))
+      this.#options.activation.addOwnDeadLetter(this.record, envelope, failure);
   }
 
   /** Receives the deferred events that the machine's exit has not left in the store. */
-  returned(events: readonly AnyEventObject[]): void {
-    this.#options.activation.addUnhandledEvents(this.record, events);
+  envelopesReturned(envelopes: readonly Envelope[]): void {
+    this.#options.activation.addUnhandledEvents(this.record, envelopes);
   }
 
   exited(reason: ExitReason): void {
@@ -503,7 +506,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     });
     if (error === undefined) return;
     host.world.log.error('output_not_stored', { unit: id, why: errorText(error) });
-    this.undelivered(lostOutputEvent(error), 'crashed', errorText(error));
+    this.eventFailed(internalEnvelope(lostOutputEvent(error)), { reason: 'crashed', error: errorText(error) });
   }
 
   whenCommitted(): Promise<unknown> {

@@ -3,8 +3,7 @@
  * routes each request to the process that owns its key.
  *
  * A *token* is a key that is escaped for use in subjects and store keys. Keys are grouped into *partitions*, and the
- * *placement* knows which partitions this process owns. An event's *outcome* is true (handled), false (ignored) or the
- * reason for its dead letter. The reason `away` means that no acknowledgement arrived in time.
+ * *placement* knows which partitions this process owns.
  */
 import type { AnyEventObject } from 'xstate';
 import { randomId } from '../../../protocol/bytes.ts';
@@ -16,9 +15,9 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
 import { isInWatchedDispatch } from '../../core/instance/watchedDispatch.ts';
 import type { MachineView, Projection } from '../../core/machine/view.ts';
-import type { EventOutcome, ResentEvent } from '../../core/messaging/deadLetterQueue.ts';
+import type { PostOptions } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
-import { reportListenerOf } from '../../core/messaging/eventReports.ts';
+import { type CompactOutcome, type EventOutcome, failed, ignored, isHandled } from '../../core/messaging/envelope.ts';
 import type { CallOptions, CallResult, KeyedActors } from '../../core/messaging/keyedActors.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import type { Observer } from '../../core/runtimeWorld.ts';
@@ -28,7 +27,7 @@ import { currentCarrier } from '../../observability/traceCarrier.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { missedEventsReason } from '../activation/emittedEvents.ts';
 import { ActorHistory } from '../activation/history.ts';
-import { fingerprintOf } from '../activation/outcomes.ts';
+import { compactOutcome, fingerprintOf } from '../activation/outcomes.ts';
 import type { BlockedCall } from '../activation/outgoingCalls.ts';
 import { getPoisonMessageIsolator } from '../activation/quarantine.ts';
 import type { SenderStatus } from '../activation/recentBatches.ts';
@@ -283,38 +282,38 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
 
   /** Sends an event, and resolves with true once it has been handled and the resulting state is committed. */
   send(token: string, key: string, event: AnyEventObject): Promise<boolean> {
-    return this.request(token, key, event).then((outcome) => outcome === true);
+    return this.post(token, key, event).then(isHandled);
   }
 
-  /** Like `send`, but resolves with the outcome. `request` is a sender id under which repeats are deduplicated. */
-  request(
-    token: string,
-    key: string,
-    event: AnyEventObject,
-    request?: string,
-    resent?: ResentEvent,
-  ): Promise<EventOutcome> {
-    const encoded = this.#encode(event);
-    return encoded instanceof Error
-      ? Promise.resolve('unsendable')
-      : this.#enqueue(token, key, encoded, { request, resent, onReport: reportListenerOf(event) });
+  request(...[token, key, event, sender, resent]: Parameters<KeyedActors['request']>): Promise<CompactOutcome> {
+    return this.post(token, key, event, { sender, resent }).then(compactOutcome);
   }
 
-  /** Like `request`, but also resolves with the reply and the resulting state. */
-  async call(token: string, key: string, event: AnyEventObject, options: CallOptions = {}): Promise<CallResult> {
-    const { sender: request, scope = localScope } = options;
+  call(...args: Parameters<KeyedActors['call']>): Promise<CallResult<CompactOutcome>> {
+    return this.postForReply(...args).then((result) => ({ ...result, outcome: compactOutcome(result.outcome) }));
+  }
+
+  post(token: string, key: string, event: AnyEventObject, options: PostOptions = {}): Promise<EventOutcome> {
+    const { sender: request, resent, onReport } = options;
     const encoded = this.#encode(event);
-    const input = options.input === undefined ? undefined : this.#encode(event, options.input, 'input');
-    if (encoded instanceof Error) return { outcome: 'unsendable', reply: encodeError(encoded) };
-    if (input instanceof Error) return { outcome: 'unsendable', reply: encodeError(input) };
+    if (encoded instanceof Error) return Promise.resolve(failed('unsendable'));
+    return this.#enqueue(token, key, encoded, { request, resent, onReport });
+  }
+
+  async postForReply(token: string, key: string, event: AnyEventObject, options?: CallOptions): Promise<CallResult> {
+    const { sender: request, scope = localScope, onReport } = options ?? {};
+    const encoded = this.#encode(event);
+    const input = options?.input === undefined ? undefined : this.#encode(event, options.input, 'input');
+    if (encoded instanceof Error) return { outcome: failed('unsendable'), reply: encodeError(encoded) };
+    if (input instanceof Error) return { outcome: failed('unsendable'), reply: encodeError(input) };
     let result: CallResult | undefined;
     const onResult = ({ outcomes, results, isReused }: BatchResult, index: number): void => {
       const { reply, view, isIgnored } = results?.[index] ?? {};
       const isViewLost = results !== undefined && view === undefined;
-      result = { outcome: outcomes[index] ?? false, reply, view, isIgnored, isReused, isViewLost };
+      result = { outcome: outcomes[index] ?? ignored, reply, view, isIgnored, isReused, isViewLost };
     };
     const call = { input, scope, onResult, fingerprint: request === undefined ? undefined : fingerprintOf(encoded) };
-    const outcome = await this.#enqueue(token, key, encoded, { request, call, onReport: reportListenerOf(event) });
+    const outcome = await this.#enqueue(token, key, encoded, { request, call, onReport });
     return result ?? { outcome };
   }
 
@@ -322,7 +321,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   async bring(token: string, key: string, stored: StoredEvent): Promise<boolean | undefined> {
     const event = encodeValue(stored.event, 'event') as AnyEventObject;
     const outcome = await this.#outboxRouter.send(token, key, event, { stored, traceparent: stored.traceparent });
-    return outcome === 'away' ? undefined : outcome === true;
+    return outcome.reason === 'away' ? undefined : isHandled(outcome);
   }
 
   isLocal(token: string): boolean {

@@ -1,11 +1,10 @@
-/** The interface between a keyed actor and what runs it: an XState `Instance`, or the run of a durable job. */
-import type { AnyEventObject } from 'xstate';
 import type { Partition } from '../../../storage/actorStorage.ts';
 import type { ChildHooks } from '../../core/child/child.ts';
-import type { DeliveryListener, DispatchOptions, DispatchResult } from '../../core/instance/dispatch.ts';
+import type { DeliveryListener, DispatchResult } from '../../core/instance/dispatch.ts';
 import type { KeyedTransaction } from '../../core/instance/transaction.ts';
 import type { MachineView } from '../../core/machine/view.ts';
 import type { FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
+import type { Envelope } from '../../core/messaging/envelope.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
 import type { Backlog } from './backlog.ts';
 import type { StoredMachine } from './storedMachine.ts';
@@ -22,7 +21,7 @@ export interface MachineRun {
   start(): void;
   /** Runs the work whose time or turn has come. */
   fireOverdue(): void;
-  dispatch(event: AnyEventObject, options: DispatchOptions, listener?: DeliveryListener): DispatchResult;
+  dispatch(envelope: Envelope, listener?: DeliveryListener): DispatchResult;
   look(): MachineView;
   canPassivate(): boolean;
   /** These four methods serve a drain (draining.ts). `Instance` documents them. */

@@ -11,6 +11,7 @@ import type { AnyEventObject } from 'xstate';
 import type { Ownership } from '../../../storage/actorStorage.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { pollUntil, settlesWithin } from '../../../timing/waiting.ts';
+import { internalEnvelope } from '../../core/messaging/envelope.ts';
 import { taskEventPrefix } from '../../core/state/storedTree.ts';
 import type { Activation, Runner } from '../activation/activation.ts';
 import type { Awaitable } from '../activation/awaitable.ts';
@@ -50,14 +51,14 @@ export const planRecovery = <R extends Runner>(options: RecoveryOptions<R>): Rec
   // A hang without an event id was caused by the machine's start, a timer or a task.
   let isHung = ownership.hungDispatch?.token === token && ownership.hungDispatch.eventId === '';
   for (let work = stored.dueWork; work !== undefined; work = stored.dueWork) {
-    const { event, originalId } = work;
+    const { event, envelope = internalEnvelope(event) } = work;
     const { crashes, wasAlone } = crashMarks.crashHistoryOf(withoutLateness(event));
     if (!isHung && crashes < (wasAlone ? recordedCrashesMax : groupTrialCrashesMax))
       return new Recovery(options, work, crashes);
     const reason = isHung ? 'hung' : 'deadly';
     const error = event.type.startsWith(taskEventPrefix) ? 'every process that ran this task has died' : undefined;
-    activation.reportQuarantined(runner.record, event, reason);
-    activation.addOwnDeadLetter(runner.record, { event, reason, error, originalId });
+    activation.poisonGuard.reportQuarantined(runner.record, event, reason);
+    activation.addOwnDeadLetter(runner.record, envelope, { reason, error });
     work.skip();
     crashMarks.remove(withoutLateness(event));
     // Clear the hang report, or a later activation of this actor would quarantine an unrelated timer or task.

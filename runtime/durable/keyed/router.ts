@@ -5,9 +5,8 @@
  * ones are resent in order (go-back-N).
  *
  * Terms: a *token* is an actor's escaped key. A *call* is an event whose sender wants a reply or the resulting state. A
- * `StoredEvent` comes from another actor's outbox, and is identified by its *origin* (activation/deduplication.ts). An
- * event's *outcome* is true (handled), false (ignored) or the reason for its dead letter. The reason `away` means that
- * no acknowledgement arrived, so the event may or may not have been handled.
+ * `StoredEvent` comes from another actor's outbox, and is identified by its *origin* (activation/deduplication.ts). The
+ * failure reason `away` means that no acknowledgement arrived, so the event may or may not have been handled.
  */
 
 import type { AnyEventObject } from 'xstate';
@@ -17,9 +16,9 @@ import { retryDelayMs } from '../../../storage/retry.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
 import { Fifo } from '../../base/fifo.ts';
-import type { EventOutcome, ResentEvent } from '../../core/messaging/deadLetterQueue.ts';
+import type { ResentEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
-import type { ReportListener } from '../../core/messaging/eventReports.ts';
+import { type EventOutcome, failed, ignored, type ReportListener } from '../../core/messaging/envelope.ts';
 import type { EventOrigin, StoredEvent } from '../../core/messaging/recipient.ts';
 import type { Batch } from '../activation/batch.ts';
 import { type Fences, StaleFenceError } from '../activation/deduplication.ts';
@@ -167,7 +166,7 @@ export class KeyedRouter {
     const queuedAtMs = this.#clock.elapsed();
     if (stored === undefined && !this.#admission.admits(bytes, existingQueue?.size ?? 0)) {
       this.#onUndelivered(event, 'overflow', key);
-      return Promise.resolve('overflow');
+      return Promise.resolve(failed('overflow'));
     }
     this.#admission.add(bytes);
     return new Promise((resolve) => {
@@ -253,12 +252,12 @@ export class KeyedRouter {
   #succeed(queued: QueuedEvent, result: BatchResult, index: number): void {
     queued.call?.onResult(result, index);
     queued.onReport?.(result.report);
-    this.#complete(queued, result.outcomes[index] ?? false);
+    this.#complete(queued, result.outcomes[index] ?? ignored);
   }
 
   #fail(queued: QueuedEvent, reason: DeliveryFailure): void {
     if (queued.stored === undefined || reason === 'unsendable') this.#onUndelivered(queued.event, reason, queued.key);
-    this.#complete(queued, reason);
+    this.#complete(queued, failed(reason));
   }
 
   /**
@@ -359,7 +358,7 @@ export class KeyedRouter {
     if (call?.fingerprint !== undefined) batch.fingerprint = call.fingerprint;
     if (call?.input !== undefined) batch.input = call.input;
     if (resent?.input !== undefined) batch.input = resent.input;
-    if (resent?.originalId !== undefined) batch.resent = { originalId: resent.originalId };
+    if (resent?.originalId !== undefined) batch.resent = { originalId: resent.originalId, receiver: resent.receiver };
     if (onReport !== undefined) batch.wantsReport = true;
     if (queued.some(isTraced)) batch.traces = queued.map(({ traceparent = '' }) => traceparent);
     if (stored === undefined) return batch;

@@ -14,7 +14,7 @@ import type { EventReport } from '../../../protocol/supervisor/verbs.ts';
 import type { CommitWaiter, Placement } from '../../../storage/actorStorage.ts';
 import { encodePlain } from '../../../storage/cborWriter.ts';
 import { MachineStartError } from '../../core/errors.ts';
-import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
+import type { EventOutcome } from '../../core/messaging/envelope.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import type { Batch } from '../activation/batch.ts';
 import { type Fences, StaleFenceError } from '../activation/deduplication.ts';
@@ -24,7 +24,6 @@ import type { Attempts, Forwarder } from './forwarder.ts';
 
 /** The result of the operation `handle`. */
 export interface BatchResult {
-  /** For each event: true if it was handled, false if it was ignored, or the reason why it is a dead letter. */
   readonly outcomes: readonly EventOutcome[];
   /**
    * For each event, the actor's own `reply` and the resulting state (`view`), if the batch has `wantsResults`. Releases
@@ -66,7 +65,7 @@ const requestSchema = z.discriminatedUnion('do', [
     first: z.number().optional(),
     origins: originsSchema,
     settled: originsSchema,
-    resent: z.object({ originalId: z.string().optional() }).optional(),
+    resent: z.object({ originalId: z.string().optional(), receiver: z.array(z.string()).optional() }).optional(),
     fences: z.record(z.string(), z.number()).optional(),
     wantsResults: z.boolean().optional(),
     wantsReport: z.boolean().optional(),

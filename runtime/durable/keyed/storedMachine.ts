@@ -14,8 +14,10 @@ import { matchForRestore, type StateEntry } from '../../core/evolution/matchStor
 import { type TaskKeys, taskKeysSuffix } from '../../core/evolution/taskKeys.ts';
 import { findReleasedEvent } from '../../core/instance/deferredEvents.ts';
 import type { DelayedEvent, PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
+import { type Envelope, internalEnvelope } from '../../core/messaging/envelope.ts';
 import type { EventSchedules } from '../../core/schedules/declared.ts';
 import { findDueScheduledEvent, nextScheduledMs } from '../../core/schedules/pending.ts';
+import { type ActorPath, pathKey } from '../../core/state/actorRefs.ts';
 import { deferredEventsSuffix, type StagingStore } from '../../core/state/durable.ts';
 import { policiesOf, restoredDelayMs } from '../../core/state/restore.ts';
 import {
@@ -39,8 +41,8 @@ const skewMinMs = 1_000;
 export interface DueWork {
   /** A deferred event, the event of a schedule or timer, or the pseudo-event for the machine's tasks. */
   readonly event: AnyEventObject;
-  /** The id of a deferred event, from which its idempotency keys are derived. */
-  readonly originalId?: string | undefined;
+  /** The envelope for its dead letter. The default is an internal event for the root machine. */
+  readonly envelope?: Envelope;
   /** How long after the start the work runs. A singleton's timer may begin its full delay again. */
   readonly delayMs: number;
   /** Removes the work from the stored state. For tasks, the machine receives an `InterruptedError` instead. */
@@ -231,16 +233,19 @@ export class StoredMachine {
     const released = findReleasedEvent(this.#definition.machine, state, entries);
     const remaining = entries.filter((entry) => entry !== released?.stored);
     const skip = (): void => this.store.put(key, remaining);
-    return released && { event: released.event, originalId: released.eventId, delayMs: 0, skip };
+    return released && { event: released.event, envelope: released.envelope, delayMs: 0, skip };
   }
 
   #findDueTimer(nowMs: number, beforeMs = Number.POSITIVE_INFINITY): DueWork | undefined {
     const { state } = this.#stateEntry;
     const [timer] = (state ? collectTimers(state) : []).toSorted((a, b) => a.dueMs - b.dueMs);
     if (timer === undefined || timer.dueMs > nowMs || timer.dueMs >= beforeMs) return undefined;
-    const isThisTimer = ({ id, dueMs }: DelayedEvent): boolean => id === timer.id && dueMs === timer.dueMs;
+    const isThisTimer = ({ id, dueMs }: DelayedEvent, from: ActorPath): boolean =>
+      id === timer.id && dueMs === timer.dueMs && pathKey(from) === pathKey(timer.from);
+    const event = decodeValue(timer.event) as AnyEventObject;
     return {
-      event: decodeValue(timer.event) as AnyEventObject,
+      event,
+      envelope: internalEnvelope(event, timer.to),
       delayMs: Math.max(0, restoredDelayMs(timer, policiesOf(this.#definition.restore), nowMs)),
       skip: () => this.#changeState((current) => withoutTimers(current, isThisTimer)),
     };

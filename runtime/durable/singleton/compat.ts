@@ -9,8 +9,7 @@ import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
 import type { ResentEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { EventOrigin } from '../../core/messaging/recipient.ts';
 import { deduplicationKeySuffix } from '../activation/actorRecord.ts';
-import type { KeyedRecord } from '../record.ts';
-import { RecordTooLargeError } from '../record.ts';
+import { type KeyedRecord, RecordTooLargeError } from '../record.ts';
 import { withoutFailures } from './inboxResults.ts';
 
 /** An inbox event is encoded like a store entry with this key. */
@@ -41,13 +40,13 @@ const noSignature = '-';
 /** Whether an inbox event has a signature, as outbox events do since release 0.6. */
 export const hasSignature = (id: string): boolean => (id.split('.')[2] ?? noSignature) !== noSignature;
 
-/** Formats the header of a resent dead letter: `ignored` or `failed`, and then the event's original id if it is known. */
-export const formatResent = ({ wasIgnored, originalId = '' }: ResentEvent): string =>
-  `${wasIgnored === true ? 'ignored' : 'failed'} ${originalId}`.trim();
+/** Formats the header of a resent dead letter: `ignored` or `failed`, and then its original id and receiver if known. */
+export const formatResent = ({ wasIgnored, originalId = '', receiver }: ResentEvent): string =>
+  [wasIgnored ? 'ignored' : 'failed', originalId, receiver && encodeURI(JSON.stringify(receiver))].join(' ').trim();
 
 export const parseResent = (header: string): ResentEvent => {
-  const [kind, originalId] = header.split(' ');
-  return { wasIgnored: kind === 'ignored', originalId };
+  const [kind, originalId, receiver] = header.split(' ');
+  return { wasIgnored: kind === 'ignored', originalId, receiver: receiver && JSON.parse(decodeURI(receiver)) };
 };
 
 /** Adds the restore generation (`storage/distributed/restoreMarkers.ts`) to an id as its fourth part. */

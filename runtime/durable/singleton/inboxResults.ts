@@ -10,7 +10,7 @@ import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { ProgramContext } from '../../core/child/child.ts';
 import type { MachineView } from '../../core/machine/view.ts';
-import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
+import type { CompactOutcome } from '../../core/messaging/envelope.ts';
 
 const listKey = 'singleton.failed';
 const listedEventsMax = 64;
@@ -27,7 +27,7 @@ export interface ListedEvent {
   /** Why the event was not handled. */
   readonly reason?: string | undefined;
   /** Set if the sender wants a report. Releases up to 0.7 set neither this nor `report`. */
-  readonly outcome?: EventOutcome | undefined;
+  readonly outcome?: CompactOutcome | undefined;
   readonly report?: EventReport | undefined;
 }
 

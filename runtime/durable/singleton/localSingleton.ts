@@ -1,5 +1,5 @@
 /**
- * Runs a singleton without NATS, as a supervised child. Its events come from the supervisor's mailbox (`deliver`) and
+ * Runs a singleton without NATS, as a supervised child. Its events come from the supervisor's mailbox (`deliverEnvelope`) and
  * from the transactional outboxes of other actors (`receive`). Its *record*, which is everything that is stored for it,
  * is a group of ordinary entries in the process's store, exactly where a plain durable actor keeps its state.
  *
@@ -16,16 +16,18 @@ import { isOwnKey, LocalSingletonStore, singletonNameOf } from '../../../storage
 import { checksumBytes, valueBytesMax } from '../../../storage/entries.ts';
 import { retry } from '../../../storage/retry.ts';
 import type { Store } from '../../../storage/store.ts';
-import type { ChildHandle, ChildView } from '../../core/child/child.ts';
+import { type ChildHandle, type ChildView, returnEnvelopes } from '../../core/child/child.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import type { MachineView } from '../../core/machine/view.ts';
+import { type DeadLetterSource, toStoppedDeadLetter } from '../../core/messaging/deadLetterQueue.ts';
 import {
-  type DeadLetterSource,
+  type Envelope,
   type EventOutcome,
-  type ResentEvent,
-  toStoppedDeadLetter,
-} from '../../core/messaging/deadLetterQueue.ts';
-import { reportListenerOf } from '../../core/messaging/eventReports.ts';
+  externalEnvelope,
+  failed,
+  isHandled,
+  type ReportListener,
+} from '../../core/messaging/envelope.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import type { Observer } from '../../core/runtimeWorld.ts';
 import type { PendingRecord } from '../activation/actorRecord.ts';
@@ -54,7 +56,7 @@ export class LocalSingleton implements ChildHandle {
   readonly #sender: string;
   #batchCount = 0;
   /** The mailbox events that have been taken but are not committed yet. */
-  readonly #uncommittedEvents: { readonly event: AnyEventObject }[] = [];
+  readonly #uncommittedEvents: Envelope[] = [];
   /**
    * The ids (origins) of received outbox events. Each is kept until it is *settled*: its sender has committed the
    * acknowledgement and will never resend it, so its deduplication entry can be dropped.
@@ -90,7 +92,9 @@ export class LocalSingleton implements ChildHandle {
     this.deadLetters = {
       letters: deadLetters,
       definition,
-      request: (_token, _key, event, sender = this.#sender, resent) => this.#resendDeadLetter(event, sender, resent),
+      // If the actor ends first, the outcome is unknown (`away`), and the dead letter stays.
+      post: (_token, _key, event, { sender = this.#sender, resent, onReport } = {}) =>
+        this.#handle({ sender, number: 1, events: [event], resent }, onReport).catch(() => failed('away')),
     };
     this.#actor = new SingletonActor({
       ...settings,
@@ -110,13 +114,12 @@ export class LocalSingleton implements ChildHandle {
   start(): void {
     const { hooks } = this.#settings;
     void this.#actor.ended.then(async (reason) => {
-      // Yield, so that the callbacks in `deliver` remove the events that were committed. The rest return to the
+      // Yield, so that the callbacks in `deliverEnvelope` remove the events that were committed. The rest return to the
       // mailbox.
       if (this.#uncommittedEvents.length > 0)
         await new Promise<void>((resolve) => this.#settings.context.world.clock.soon(resolve));
       this.deadLetters.letters.close();
-      if (this.#uncommittedEvents.length > 0)
-        hooks.returned?.(this.#uncommittedEvents.splice(0).map(({ event }) => event));
+      returnEnvelopes(hooks, this.#uncommittedEvents.splice(0));
       if (this.#actor.hasDeclinedToStart && hooks.ignored !== undefined) hooks.ignored();
       else hooks.exited(reason ?? { type: 'killed', signal: 'SIGKILL' });
     });
@@ -160,28 +163,31 @@ export class LocalSingleton implements ChildHandle {
     return this.#uncommittedEvents.length;
   }
 
+  deliver(event: AnyEventObject): boolean {
+    return this.deliverEnvelope(externalEnvelope(event));
+  }
+
   /**
    * Delivers an event from the mailbox. A machine on this thread has handled and committed it when this returns, unless
    * the store is failing. Returns whether the event was handled, and also true while its outcome is still unknown.
    */
-  deliver(event: AnyEventObject): boolean {
+  deliverEnvelope(envelope: Envelope): boolean {
     const actor = this.#actor;
     const { hooks } = this.#settings;
-    const pendingEvent = { event };
-    // A boolean outcome means handled or ignored, and a string is the reason for a dead letter.
-    const reportOutcome = (outcome: EventOutcome): void => hooks.settled?.(event, typeof outcome === 'boolean');
+    const { event, onReport } = envelope;
+    const reportOutcome = (outcome: EventOutcome): void => hooks.settled?.(event, outcome.type !== 'failed');
     actor.lastOutcome = undefined;
-    const pendingOutcome = this.#handle(event, this.#createBatch(event));
+    const pendingOutcome = this.#handle(this.#createBatch(event), onReport);
     if (actor.lastOutcome !== undefined && !this.#store.isFailing) {
       // The dispatch was synchronous. A failure after it ends the actor, and is reported as this child's exit.
       pendingOutcome.catch(() => undefined);
       reportOutcome(actor.lastOutcome);
-      return actor.lastOutcome === true;
+      return isHandled(actor.lastOutcome);
     }
-    this.#uncommittedEvents.push(pendingEvent);
+    this.#uncommittedEvents.push(envelope);
     pendingOutcome.then(
       (outcome) => {
-        this.#uncommittedEvents.splice(this.#uncommittedEvents.indexOf(pendingEvent), 1);
+        this.#uncommittedEvents.splice(this.#uncommittedEvents.indexOf(envelope), 1);
         reportOutcome(outcome);
         hooks.handled?.();
       },
@@ -217,20 +223,11 @@ export class LocalSingleton implements ChildHandle {
     };
     this.#receivedOrigins = [...this.#receivedOrigins.filter(({ isSettled }) => !isSettled), origin];
     // After a rejection, the sender's outbox delivers the event to the next incarnation.
-    return this.#actor.handle(batch).then(
-      (outcome) => outcome === true,
-      () => undefined,
-    );
-  }
-
-  #resendDeadLetter(event: AnyEventObject, sender: string, resent: ResentEvent | undefined): Promise<EventOutcome> {
-    // If the actor ends first, the outcome is `away`, which means unknown, and the dead letter stays.
-    return this.#handle(event, { sender, number: 1, events: [event], resent }).catch(() => 'away');
+    return this.#actor.handle(batch).then(isHandled, () => undefined);
   }
 
   /** Handles the batch of one event, and reports what it did if its sender has asked. */
-  #handle(event: AnyEventObject, batch: Batch): Promise<EventOutcome> {
-    const onReport = reportListenerOf(event);
+  #handle(batch: Batch, onReport: ReportListener | undefined): Promise<EventOutcome> {
     if (onReport === undefined) return this.#actor.handle(batch);
     return this.#actor.handleAndReport(batch).then(({ outcome, report }) => {
       onReport(report);

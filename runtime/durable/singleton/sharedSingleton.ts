@@ -12,8 +12,7 @@
 import type { AnyEventObject } from 'xstate';
 import { randomId } from '../../../protocol/bytes.ts';
 import { errorText } from '../../../protocol/errors.ts';
-import type { Broker } from '../../../storage/broker.ts';
-import { isBrokerFailure } from '../../../storage/broker.ts';
+import { type Broker, isBrokerFailure } from '../../../storage/broker.ts';
 import type { SingletonRecord } from '../../../storage/distributed/singleton/singletonRecord.ts';
 import type {
   InboxHeaders,
@@ -31,9 +30,17 @@ import type { ExitReason } from '../../core/child/exitReason.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
 import type { PersistedState } from '../../core/machine/persistedState.ts';
 import { type MachineView, storedStateToView } from '../../core/machine/view.ts';
-import type { DeadLetterSource, EventOutcome, ResentEvent } from '../../core/messaging/deadLetterQueue.ts';
+import type { DeadLetterSource, PostOptions } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
-import { reportListenerOf } from '../../core/messaging/eventReports.ts';
+import {
+  type Envelope,
+  type EventOutcome,
+  externalEnvelope,
+  failed,
+  handled,
+  isHandled,
+  type ReportListener,
+} from '../../core/messaging/envelope.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import type { Observer } from '../../core/runtimeWorld.ts';
 import { readFinalView } from '../../core/state/finished.ts';
@@ -43,6 +50,7 @@ import { hungAfterMsDefault } from '../../watchdog/activityBoard.ts';
 import { mismatchedSignature } from '../activation/batch.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { EmittedEventCursor, emittedEventsKeySuffix, missedEventsReason } from '../activation/emittedEvents.ts';
+import { compactOutcome, expandOutcome } from '../activation/outcomes.ts';
 import { HangWatchdog } from '../keyed/hangWatch.ts';
 import { eventTimeoutMs } from '../keyed/retryBudget.ts';
 import { StorageMonitor, withBroker } from '../openStorage.ts';
@@ -146,9 +154,8 @@ export class SharedSingleton implements ChildHandle {
       (storage) => {
         this.#storage = storage;
         this.#storageOpened.resolve(storage);
-        const request: DeadLetterSource['request'] = (_token, _key, event, sender, resent) =>
-          sender === undefined ? this.#enqueue(event) : this.#resend(event, sender, resent);
-        this.deadLetters = { letters: storage.letters, definition, request };
+        const post: DeadLetterSource['post'] = (_token, _key, event, options = {}) => this.#resend(event, options);
+        this.deadLetters = { letters: storage.letters, definition, post };
         if (this.#exitReason === undefined) hooks.started();
         else void this.#releaseAndExit(this.#exitReason);
       },
@@ -297,7 +304,7 @@ export class SharedSingleton implements ChildHandle {
     actor.start();
     await store.consume(claim.record.handled, consumerAbort.signal, async (event) => {
       await handleInboxEvent(actor, event, (result) => {
-        reportedEvent = { seq: event.seq, ...result };
+        reportedEvent = { seq: event.seq, ...result, outcome: compactOutcome(result.outcome) };
       });
       // If the record had no space even for the outcome, the event is a dead letter and must not be delivered again.
       if (committedRecord.handled < event.seq) await commit({ ...committedRecord, handled: event.seq }, 'crashed');
@@ -367,8 +374,10 @@ export class SharedSingleton implements ChildHandle {
    * The overload with `stored` exists only for the public `ChildHandle` interface. The runtime calls `receive` instead.
    */
   async entrust(event: AnyEventObject, stored?: StoredEvent): Promise<boolean | undefined> {
-    if (stored !== undefined) return this.receive(stored);
-    const onReport = reportListenerOf(event);
+    return stored === undefined ? this.entrustEnvelope(externalEnvelope(event)) : this.receive(stored);
+  }
+
+  async entrustEnvelope({ event, onReport }: Envelope): Promise<boolean> {
     if (onReport === undefined) return this.#reportOutcome(event, await this.#enqueue(event));
     const append = this.#append(event, { wantsReport: true });
     void this.#waitForResult(append).then((result) => {
@@ -378,34 +387,36 @@ export class SharedSingleton implements ChildHandle {
       onReport(isUnreportedFailure ? { effect: 'failed', reason } : report);
     });
     const position = await append;
-    return this.#reportOutcome(event, typeof position === 'number' || position);
+    return this.#reportOutcome(event, typeof position === 'number' ? handled : failed(position));
   }
 
   /** Appends the event of a dead letter, and resolves with its outcome once that is committed. */
-  async #resend(event: AnyEventObject, sender: string, resent: ResentEvent = {}): Promise<EventOutcome> {
+  async #resend(event: AnyEventObject, { sender, resent = {}, onReport }: PostOptions): Promise<EventOutcome> {
+    if (sender === undefined) return this.#enqueue(event);
     const headers = { id: `${sender}.1`, resent: formatResent(resent) };
-    if (this.#handledSeq < this.#movedSeq) return this.#moveToInbox(event, headers);
+    if (this.#handledSeq < this.#movedSeq) return this.#moveToInbox(event, headers, onReport);
     // The random part keeps the server from dropping the next attempt after a refusal as a duplicate.
     const id = `${headers.id}.${randomId(this.#context.world.random)}`;
     const append = this.#append(event, { ...headers, id, wantsReport: true });
     const [position, result] = await Promise.all([append, this.#waitForResult(append)]);
-    if (typeof position === 'string') return position;
-    if (result === undefined) return this.#exitReason === undefined ? this.#moveToInbox(event, headers) : 'away';
-    reportListenerOf(event)?.(result.report);
+    if (typeof position === 'string') return failed(position);
+    if (result === undefined)
+      return this.#exitReason === undefined ? this.#moveToInbox(event, headers, onReport) : failed('away');
+    onReport?.(result.report);
     // Releases up to 0.7 report no outcome. They store a new dead letter if necessary, which replaces this one.
-    return result.outcome ?? true;
+    return expandOutcome(result.outcome ?? true);
   }
 
   /**
    * Makes the inbox responsible for a dead letter's event, so that the letter can be removed. The inbox may be waiting
    * for exactly that space in a full dead-letter queue.
    */
-  async #moveToInbox(event: AnyEventObject, headers: InboxHeaders): Promise<EventOutcome> {
+  async #moveToInbox(event: AnyEventObject, headers: InboxHeaders, onReport?: ReportListener): Promise<EventOutcome> {
     const position = await this.#append(event, headers);
-    if (typeof position === 'string') return position;
+    if (typeof position === 'string') return failed(position);
     this.#movedSeq = position;
-    reportListenerOf(event)?.({ effect: 'queued' });
-    return true;
+    onReport?.({ effect: 'queued' });
+    return handled;
   }
 
   /** Resolves with undefined if the event is not appended, or is not handled in time and before this child exits. */
@@ -434,15 +445,16 @@ export class SharedSingleton implements ChildHandle {
       traceparent: traceparent ?? '',
       settled: settled.map(formatOrigin),
     });
-    if (outcome === true) this.#receivedOrigins.set(origin.from, origin);
+    if (isHandled(outcome)) this.#receivedOrigins.set(origin.from, origin);
     else
       for (const unsentOrigin of settled)
         if (!this.#receivedOrigins.has(unsentOrigin.from)) this.#receivedOrigins.set(unsentOrigin.from, unsentOrigin);
+    const { reason } = outcome;
     // The sender's outbox retries for as long as the inbox is full, unreachable or lost.
-    if (outcome === 'away' || outcome === 'overflow' || outcome === 'unreadable') return undefined;
-    if (typeof outcome === 'string')
+    if (reason === 'away' || reason === 'overflow' || reason === 'unreadable') return undefined;
+    if (reason !== undefined)
       await this.#storage?.letters.addOrThrow(this.#name, this.#name, [
-        { id: formatOrigin(origin), event, reason: outcome, eviction: outcome === 'stopped' ? 'first' : undefined },
+        { id: formatOrigin(origin), event, reason, eviction: reason === 'stopped' ? 'first' : undefined },
       ]);
     return this.#reportOutcome(event, outcome);
   }
@@ -460,15 +472,15 @@ export class SharedSingleton implements ChildHandle {
 
   /** Returns whether the event is in the inbox, and otherwise reports it to the supervisor. */
   #reportOutcome(event: AnyEventObject, outcome: EventOutcome): boolean {
-    if (typeof outcome === 'string') this.#settings.hooks.undelivered?.(event, outcome);
-    return outcome === true;
+    if (outcome.type === 'failed') this.#settings.hooks.undelivered?.(event, outcome.reason);
+    return isHandled(outcome);
   }
 
   /** Appends an event, and resolves with the first committed state that this process sees after its dispatch. */
   async sendAndRead(event: AnyEventObject, signal: AbortSignal): Promise<MachineView> {
     const pendingSequence = this.#append(event).then((outcome) => {
       if (typeof outcome === 'number') return outcome;
-      this.#reportOutcome(event, outcome);
+      this.#reportOutcome(event, failed(outcome));
       throw new UnitStateError(this.id, `did not accept the event: ${outcome}`);
     });
     const { view, reason: failure } = await this.#results.waitForResult(pendingSequence, signal);
@@ -476,10 +488,10 @@ export class SharedSingleton implements ChildHandle {
     return view;
   }
 
-  /** Like `#append`, but resolves with `true` instead of the sequence number. */
+  /** Like `#append`, but resolves with `handled` instead of the sequence number. */
   async #enqueue(event: AnyEventObject, headers?: InboxHeaders): Promise<EventOutcome> {
     const outcome = await this.#append(event, headers);
-    return typeof outcome === 'number' || outcome;
+    return typeof outcome === 'number' ? handled : failed(outcome);
   }
 
   /** Appends an event to the inbox. Resolves with its sequence number, or with the reason why that failed. */

@@ -19,7 +19,7 @@ import { type ExitReason, isAbnormal } from '../../core/child/exitReason.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { toExitReason } from '../../core/errors.ts';
 import { type DispatchResult, toReport } from '../../core/instance/dispatch.ts';
-import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
+import { type EventOutcome, ignored, isHandled } from '../../core/messaging/envelope.ts';
 import type { RuntimeWorld } from '../../core/runtimeWorld.ts';
 import { type ActorIncarnationOptions, createActorIncarnation } from '../../isolation/isolatedUnit.ts';
 import type { Backoff } from '../../options/backoff.ts';
@@ -238,7 +238,7 @@ export class SingletonActor implements MachineOwner {
 
   /** Handles one event, and resolves once its effect is committed. @throws if the event must be delivered again */
   handle(batch: Batch): Promise<EventOutcome> {
-    return this.activation.handle(batch, { reply: ([outcome = false]) => outcome });
+    return this.activation.handle(batch, { reply: ([outcome = ignored]) => outcome });
   }
 
   /**
@@ -253,7 +253,7 @@ export class SingletonActor implements MachineOwner {
     const onDispatched = (result: DispatchResult): void => {
       dispatch = result;
     };
-    const reply = ([outcome = false]: readonly EventOutcome[], runner: SingletonMachine | undefined) => {
+    const reply = ([outcome = ignored]: readonly EventOutcome[], runner: SingletonMachine | undefined) => {
       const result = { outcome, report: toReport(outcome, dispatch) };
       beforeCommit?.(result, runner?.record);
       return result;
@@ -275,7 +275,7 @@ export class SingletonActor implements MachineOwner {
 
   onDispatched(result?: DispatchResult): void {
     if (result !== undefined) this.lastOutcome = result.outcome;
-    if (result?.outcome === true) this.#restarts.reset();
+    if (isHandled(result?.outcome)) this.#restarts.reset();
     this.#drainer?.recheck();
   }
 

@@ -9,13 +9,13 @@
 import type { AnyEventObject } from 'xstate';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
 import type { Timeout } from '../../../timing/timeout.ts';
-import type { ChildHandle, ChildHooks } from '../../core/child/child.ts';
+import { type ChildHandle, type ChildHooks, returnEnvelopes } from '../../core/child/child.ts';
 import { type ExitReason, isAbnormal } from '../../core/child/exitReason.ts';
 import { StartDeclinedError, toExitReason, UnitStateError } from '../../core/errors.ts';
-import type { DispatchOptions, DispatchResult } from '../../core/instance/dispatch.ts';
+import type { DispatchResult } from '../../core/instance/dispatch.ts';
 import { Instance } from '../../core/instance/instance.ts';
 import type { SingletonTransaction } from '../../core/instance/transaction.ts';
-import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
+import type { Envelope, EventFailure } from '../../core/messaging/envelope.ts';
 import { finishedKey } from '../../core/state/finished.ts';
 import { IsolatedChild } from '../../isolation/isolatedUnit.ts';
 import type { Activation, Runner } from '../activation/activation.ts';
@@ -121,18 +121,18 @@ export class SingletonMachine implements Runner, SingletonTransaction, ChildHook
     return this.isRunning ? undefined : prepareAgain();
   }
 
-  dispatch(event: AnyEventObject, id: string, options: DispatchOptions): Awaitable<DispatchResult> {
+  dispatch(envelope: Envelope, id: string): Awaitable<DispatchResult> {
     const machine = this.#runnableMachine;
     // The lease is checked here, because in a process that was suspended it may have expired before its timer could fire.
     if (!this.#owner.acceptsEvents || machine === undefined) throw this.#eventNotStartedError;
     // The machine may have crashed while the event's crash mark was being committed.
-    if (!this.isRunning) return andThen(this.prepare(), () => this.dispatch(event, id, options));
-    this.currentDispatch = { id, event };
-    return andThen(machine.dispatch(event, options), (result) => {
+    if (!this.isRunning) return andThen(this.prepare(), () => this.dispatch(envelope, id));
+    this.currentDispatch = { id, event: envelope.event };
+    return andThen(machine.dispatch(envelope), (result) => {
       this.currentDispatch = undefined;
       if (this.#phase === 'discarded') throw this.#eventNotStartedError;
       // An isolated machine has exited before it began the event, for example because of an overdue timer.
-      if (result === undefined) return this.dispatch(event, id, options);
+      if (result === undefined) return this.dispatch(envelope, id);
       this.#owner.onDispatched(result);
       return result;
     });
@@ -267,15 +267,14 @@ export class SingletonMachine implements Runner, SingletonTransaction, ChildHook
     if (this.isRunning) this.#enterPhase('exiting');
   }
 
-  undelivered(event: AnyEventObject, reason: DeadLetterReason, error?: string, stack?: string): void {
-    this.#owner.activation.addOwnDeadLetter(this.record, { event, reason, error, stack });
+  eventFailed(envelope: Envelope, failure: EventFailure): void {
+    this.#owner.activation.addOwnDeadLetter(this.record, envelope, failure);
   }
 
   /** Receives the deferred events that the machine's exit has not left in the store. */
-  returned(events: readonly AnyEventObject[]): void {
-    if (events.length === 0) return;
-    if (!this.record.store.has(finishedKey(this.#owner.id))) this.#owner.hooks.returned?.(events);
-    else this.#owner.activation.addUnhandledEvents(this.record, events);
+  envelopesReturned(envelopes: readonly Envelope[]): void {
+    if (!this.record.store.has(finishedKey(this.#owner.id))) returnEnvelopes(this.#owner.hooks, envelopes);
+    else this.#owner.activation.addUnhandledEvents(this.record, envelopes);
   }
 
   /** Called if the machine declines to start, like `ignore` in OTP. */

@@ -7,6 +7,7 @@ import { type AnyDefinition, activity, actor, defineActor, defineSupervisor, eve
 import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { Instance } from '../../../runtime/core/instance/instance.ts';
 import { Scope } from '../../../runtime/core/instance/scope.ts';
+import { externalEnvelope } from '../../../runtime/core/messaging/envelope.ts';
 import { Mailbox } from '../../../runtime/core/messaging/mailbox.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
 import { Child, Incarnation } from '../../../runtime/supervisor/child.ts';
@@ -68,10 +69,10 @@ test('4,000 dynamic children that crash or stop leak nothing', {
       const name = `worker-${n}`;
       pool.add(actor(definition, { name, restart: 'temporary' }));
       const child = directory.children.get(`node-1/${name}`);
-      child?.mailbox.post({ type: 'count' });
+      child?.mailbox.post(externalEnvelope({ type: 'count' }));
       if (n % 2 === 0) pool.command('command.stop', name);
       else child?.current?.crash(boom);
-      child?.mailbox.post({ type: 'late' });
+      child?.mailbox.post(externalEnvelope({ type: 'late' }));
     }
   };
   const sizes = () => ({

@@ -5,7 +5,7 @@
  * A *row* describes one request (requestRow.ts). Requests are looked up by their *sender id*, which consists of the
  * hash of the request id and a *tag*. The tag identifies the caller, whose ids are kept apart from those of others.
  */
-import type { EventOutcome } from '../../../core/messaging/deadLetterQueue.ts';
+import type { CompactOutcome } from '../../../core/messaging/envelope.ts';
 import { isStoredReason } from '../failedEvents.ts';
 import { expiredReply, idHashOf, repliesBytesMax, scopeTagOf } from '../outcomes.ts';
 import { hasIdentifiedCaller } from '../requestScopes.ts';
@@ -32,7 +32,7 @@ export const rowSlots: PageSlotRing = [0, 1, 2, 3];
 export const replySlots: PageSlotRing = [4, 5, 6, 7, 8];
 
 /** An outcome is stored as its index in this list, so new values must be appended. */
-const outcomesByCode: readonly EventOutcome[] = [
+const outcomesByCode: readonly CompactOutcome[] = [
   false,
   true,
   'crashed',
@@ -124,7 +124,7 @@ export class RequestTable {
   }
 
   /** Returns true if the request was handled, false if it was refused, its dead-letter reason, or undefined if new. */
-  outcomeOf(sender: string): EventOutcome | undefined {
+  outcomeOf(sender: string): CompactOutcome | undefined {
     const row = this.#findRow(sender);
     return row === undefined ? undefined : outcomesByCode[readNumber(this.#rows, row + outcomeOffset, 1)];
   }
@@ -155,7 +155,7 @@ export class RequestTable {
    * Records a request, and evicts the oldest rows and replies beyond the limits. The new row hides an earlier row of the
    * same request, because rows are searched from the end.
    */
-  add(sender: string, outcome: EventOutcome, { fingerprint = 0, reply }: RequestDetails = {}): void {
+  add(sender: string, outcome: CompactOutcome, { fingerprint = 0, reply }: RequestDetails = {}): void {
     const { hash, displacedHash, tag } = parseSender(sender);
     const row = this.#findHash(hash);
     copyBytes(row === undefined || this.#hasTag(row, tag) ? hash : displacedHash, 0, scratchRow, 0, hashBytes);

@@ -53,7 +53,7 @@ test.each([
     const prints = ['1', '-1', '2'].map((page) => ({ type: 'print', page }));
     const { pages, first } = await setUp(kind, child, [...prints, { type: 'resume' }]);
     expect(pages).toEqual([1, 2]);
-    expect(first.deadLetters().letters).toMatchObject([{ event: { page: -1 }, reason: 'crashed' }]);
+    expect(first.deadLetters().letters).toMatchObject([{ event: { page: '-1' }, reason: 'crashed' }]);
   },
 );
 

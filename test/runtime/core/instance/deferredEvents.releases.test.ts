@@ -1,11 +1,13 @@
 /** One deferred payment meets a generated sequence of faulty releases, state changes and resends. */
 // @module-tag slow
 import fc from 'fast-check';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { assign, setup } from 'xstate';
 import { z } from 'zod';
 import { type AnyDefinition, action, defineActor, keyed, singleton } from '../../../../index.ts';
-import { requestReport } from '../../../../runtime/core/messaging/eventReports.ts';
+import { errorText } from '../../../../protocol/errors.ts';
+import { findReleasedEvent } from '../../../../runtime/core/instance/deferredEvents.ts';
+import { parseEditedEvent } from '../../../../runtime/durable/editedEvent.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../../support/durable/deployment.ts';
 
 const releases = ['throws', 'rejects', 'lacks the handler', 'works'] as const;
@@ -92,7 +94,7 @@ const checkStory = async (storage: StorageKind, isKeyed: boolean, schema: Schema
     else if (step === 'redirect')
       await settle(
         app.letters.resendAll({
-          mend: (event) => ({ ...event, payee: 'bank', price: { ...event.price, note: 'moved' } }),
+          mend: (event) => ({ ...event, payee: 'bank', note: 'moved' }),
         }),
       );
     else if (step === 'pay' || step === 'open' || step === 'close')
@@ -122,41 +124,57 @@ test.each<[string, Step[]]>([
       for (const schema of schemaNames) await checkStory(storage, isKeyed, schema, steps);
 });
 
-test.each<[Schema, unknown, RegExp]>([
-  ['idempotent', 'many', /count.*expected number/],
-  ['rejects its output', '2', /cannot be edited.*send a corrected event/],
-  ['converts a nested field', 2, /cannot be edited.*send a corrected event/],
-])('a rejected edit is explained, and leaves the letter stored (%s)', async (schema, count, explanation) => {
+test('a rejected edit leaves the letter stored', async () => {
   const { start, settle, clock } = createDeployment('a local store');
-  const order = defineOrder('throws', new Set(), schema);
+  const order = defineOrder('throws', new Set(), 'idempotent');
   const { system, stop } = await start([keyed(order)]);
   for (const type of ['pay', 'open']) await settle(system.actor(order, 'a').send({ type }));
   await clock.advance(4_000);
   const queue = system.deadLettersOf(order);
   const { letters } = await settle(queue.list());
-  const edited = { type: 'pay', count };
-  const onReport = vi.fn();
-  onTestFinished(requestReport(edited, onReport));
+  const edited = { type: 'pay', count: 'many' };
   const outcomes = await settle(Promise.all(letters.map(({ number }) => queue.resend(number, () => edited))));
   expect(outcomes).toEqual([{ outcome: 'failed', reason: 'invalid' }]);
-  expect(onReport.mock.calls).toEqual([
-    [{ effect: 'failed', reason: 'invalid', error: expect.stringMatching(explanation) }],
-  ]);
   expect((await settle(queue.list())).letters).toEqual(letters);
   await stop();
 });
 
-test('an accepted edit reaches the actor as the schema parses it', async () => {
+test.each<[Schema, unknown, RegExp]>([
+  ['idempotent', 'many', /count.*expected number/],
+  ['rejects its output', '2', /cannot be edited.*send a corrected event/],
+  ['converts a nested field', 2, /cannot be edited.*send a corrected event/],
+])(
+  'a letter of release 0.8, which holds the parsed event, explains a rejected edit (%s)',
+  (schema, count, explanation) => {
+    const order = defineOrder('works', new Set(), schema);
+    const parsed = schemas[schema].parse({ type: 'pay' });
+    const onInvalid = vi.fn();
+    expect(parseEditedEvent(order, parsed, { type: 'pay', count }, onInvalid)).toBeUndefined();
+    expect(errorText(onInvalid.mock.calls[0]?.[0])).toMatch(explanation);
+  },
+);
+
+test('an entry of release 0.8, which lacks the event as sent, is never parsed again', () => {
+  const { machine } = defineOrder('works', new Set(), 'idempotent');
+  const event = { type: 'pay', count: 1 };
+  const state = { value: 'open', context: {}, history: {}, delayed: [], invoked: [] };
+  const entry = findReleasedEvent(machine, state, [{ event, eventId: 'a-1', attempts: 1 }]);
+  expect(entry?.envelope).toMatchObject({ event, id: 'a-1', source: 'internal' });
+});
+
+test.each(schemaNames)('the edit of a deferred request is parsed like a new event (%s)', async (schema) => {
+  const charges = new Set<string>();
   const { start, settle, clock } = createDeployment('a local store');
-  const faulty = defineOrder('throws', new Set(), 'idempotent');
+  const faulty = defineOrder('throws', charges, schema);
   const first = await start([keyed(faulty)]);
-  for (const type of ['pay', 'open']) await settle(first.system.actor(faulty, 'a').send({ type }));
+  for (const type of ['pay', 'open']) await settle(first.system.actor(faulty, 'a').request({ type }, { id: type }));
   await clock.advance(4_000);
   await first.stop();
-  const order = defineOrder('works', new Set(), 'idempotent');
+  const order = defineOrder('works', charges, schema);
   const { system, stop } = await start([keyed(order)]);
   await settle(system.deadLettersOf(order).resendAll({ mend: (event) => ({ ...event, count: '3' }) }));
   expect((await settle(system.peek(order, 'a')))?.context).toMatchObject({ payments: 3, cents: 500 });
+  expect(charges.size).toBe(1);
   await stop();
 });
 

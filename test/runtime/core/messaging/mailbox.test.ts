@@ -12,6 +12,7 @@ import {
   defineActor,
   defineSupervisor,
 } from '../../../../index.ts';
+import { externalEnvelope } from '../../../../runtime/core/messaging/envelope.ts';
 import { Mailbox, Scheduler } from '../../../../runtime/core/messaging/mailbox.ts';
 import { atOnce } from '../../../support/web/programs.ts';
 
@@ -321,7 +322,13 @@ test('the number of messages in flight to a thread or process is bounded', () =>
   const undelivered = ({ type }: { readonly type: string }) => void dead.push(type);
   const mailbox = new Mailbox({ ...about, actor: 'far', undelivered }, { capacity: 2, overflow: 'reject' });
   mailbox.attach(far);
-  expect(['a', 'b', 'c', 'd', 'e'].map((type) => mailbox.post({ type }))).toEqual([true, true, true, true, false]);
+  expect(['a', 'b', 'c', 'd', 'e'].map((type) => mailbox.post(externalEnvelope({ type })))).toEqual([
+    true,
+    true,
+    true,
+    true,
+    false,
+  ]);
   expect([given, mailbox.depth, dead]).toEqual([['a', 'b'], 2, ['e']]);
   far.inFlight--;
   mailbox.resume();

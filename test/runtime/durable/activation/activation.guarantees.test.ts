@@ -1,19 +1,18 @@
 /** The guarantees of the activation loop, with a handler and commits that the test controls. */
 import { describe, expect, test, vi } from 'vitest';
-import type { AnyEventObject } from 'xstate';
 import { anyDefinition } from '../../../../runtime/core/definition/define.ts';
+import { failed, handled } from '../../../../runtime/core/messaging/envelope.ts';
 import { type ActorRouter, nullRouter } from '../../../../runtime/core/messaging/recipient.ts';
 import { Activation, type Runner } from '../../../../runtime/durable/activation/activation.ts';
 import { ActorRecord } from '../../../../runtime/durable/activation/actorRecord.ts';
 import type { Batch } from '../../../../runtime/durable/activation/batch.ts';
 import type { DeadLetterStore } from '../../../../runtime/durable/activation/deadLetters.ts';
-import { syntheticSenderId } from '../../../../runtime/durable/activation/outcomes.ts';
+import { compactOutcome, syntheticSenderId } from '../../../../runtime/durable/activation/outcomes.ts';
 import { PoisonMessageIsolator } from '../../../../runtime/durable/activation/quarantine.ts';
 import { RequestTable } from '../../../../runtime/durable/activation/requests/requestTable.ts';
 import { SenderSweep } from '../../../../runtime/durable/activation/senderSweep.ts';
 import { WaitMonitor } from '../../../../runtime/durable/activation/waitMonitor.ts';
-import type { KeyedRecord } from '../../../../runtime/durable/record.ts';
-import { toKeyedRecord } from '../../../../runtime/durable/record.ts';
+import { type KeyedRecord, toKeyedRecord } from '../../../../runtime/durable/record.ts';
 import type { Ownership } from '../../../../storage/actorStorage.ts';
 import { deferred } from '../../../../timing/promises.ts';
 import { counter } from '../../../support/durable/counter.ts';
@@ -33,17 +32,17 @@ const createRunner = (record: ActorRecord, dispatched: string[], dueMs: number |
   prepare: () => {},
   stop: () => {},
   kill: () => {},
-  dispatch: (event: AnyEventObject) => {
+  dispatch: ({ event }) => {
     dispatched.push(event.type);
     void record.outbox.createRouter(() => '').send('receiver', event);
     if (event.type === 'poison') return new Promise(() => {});
     if (event.type === 'crash') {
       record.discardDispatch();
-      return { outcome: 'crashed' };
+      return { outcome: failed('crashed') };
     }
     record.store.put(record.stateKey, event.type);
     record.acceptDispatch();
-    return { outcome: true };
+    return { outcome: handled };
   },
 });
 
@@ -90,7 +89,10 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}, timerDueMs?: n
   const send = async (type: string, batch: Partial<Batch> = {}) => {
     const answer: { outcome?: unknown; error?: unknown } = {};
     activation
-      .handle({ sender: 'sender', number: 1, events: [{ type }], ...batch }, { reply: ([outcome]) => outcome })
+      .handle(
+        { sender: 'sender', number: 1, events: [{ type }], ...batch },
+        { reply: (outcomes) => outcomes.map(compactOutcome)[0] },
+      )
       .then(
         (outcome) => Object.assign(answer, { outcome }),
         (error: unknown) => Object.assign(answer, { error }),

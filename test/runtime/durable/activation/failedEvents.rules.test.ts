@@ -3,6 +3,7 @@ import { encode } from 'cbor-x';
 import { expect, test } from 'vitest';
 import { createMachine } from 'xstate';
 import { failureOf } from '../../../../runtime/durable/activation/failedEvents.ts';
+import { expandOutcome } from '../../../../runtime/durable/activation/outcomes.ts';
 import { EvictionCandidates } from '../../../../storage/deadLetterEviction.ts';
 
 const definition = { name: 'order', machine: createMachine({ on: { pay: {} } }) };
@@ -17,7 +18,9 @@ test.each([
   ['an outbox', false, 'first'],
   ['a caller', 'crashed', 'allowed'],
 ] as const)('an event from %s with the outcome %s gets a letter whose eviction is %s', (source, outcome, eviction) => {
-  const letter = failureOf(definition as never, batches[source] as never, 0, { outcome } as never);
+  const letter = failureOf(definition as never, batches[source] as never, 0, {
+    outcome: expandOutcome(outcome),
+  } as never);
   expect([letter?.event, letter?.eviction]).toEqual([{ type: 'pay' }, eviction]);
 });
 

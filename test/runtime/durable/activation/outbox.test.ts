@@ -14,6 +14,7 @@ import {
   task,
 } from '../../../../index.ts';
 import { anyDefinition } from '../../../../runtime/core/definition/define.ts';
+import { handled } from '../../../../runtime/core/messaging/envelope.ts';
 import { PoisonMessageIsolator } from '../../../../runtime/durable/activation/quarantine.ts';
 import { WaitMonitor } from '../../../../runtime/durable/activation/waitMonitor.ts';
 import { HangWatchdog } from '../../../../runtime/durable/keyed/hangWatch.ts';
@@ -252,7 +253,7 @@ test('the events of other senders stay in order when one sender moves to another
     async ({ events }) => {
       if (!isMoved) throw new AskTimeoutError('stock', 'keyed', 1);
       arrived.push(...events.map(({ number }) => number));
-      return { outcomes: events.map(() => true) };
+      return { outcomes: events.map(() => handled) };
     },
     () => {},
   );

@@ -3,6 +3,8 @@ import { expect, test } from 'vitest';
 import { decodeCbor, encodeCbor } from '../../../../bus/codec.ts';
 import { AskTimeoutError } from '../../../../bus/errors.ts';
 import { createVirtualWorld } from '../../../../index.ts';
+import { handled } from '../../../../runtime/core/messaging/envelope.ts';
+import { compactOutcome } from '../../../../runtime/durable/activation/outcomes.ts';
 import { AdmissionControl } from '../../../../runtime/durable/keyed/admission.ts';
 import { decodeBundle, serveBundle } from '../../../../runtime/durable/keyed/bundles.ts';
 import { Forwarder } from '../../../../runtime/durable/keyed/forwarder.ts';
@@ -20,7 +22,9 @@ const open = (capacity?: number) => {
     const { events, isRepeated } = decodeCbor(data) as BatchRequest;
     if (isRepeated) owner.resends++;
     owner.busyUntilMs = Math.max(owner.busyUntilMs, clock.elapsed()) + (1_000 * events.length) / capacityPerSecond;
-    clock.after(owner.busyUntilMs - clock.elapsed(), () => respond(encodeCbor({ outcomes: events.map(() => true) })));
+    clock.after(owner.busyUntilMs - clock.elapsed(), () =>
+      respond(encodeCbor({ outcomes: events.map(() => handled) })),
+    );
   };
   const forward = (_: string, data: Uint8Array) =>
     new Promise<Uint8Array>((resolve, reject) => {
@@ -44,10 +48,13 @@ const open = (capacity?: number) => {
     for (let step = 0; step < 10 * seconds; step++) {
       const sentMs = clock.elapsed();
       for (let i = 0; i < perSecond / 10; i++)
-        void router.send(String(++sent), '', { type: 'add' }).then((outcome) => {
-          const { count = 0, slowestMs = 0 } = outcomes.get(outcome) ?? {};
-          outcomes.set(outcome, { count: count + 1, slowestMs: Math.max(slowestMs, clock.elapsed() - sentMs) });
-        });
+        void router
+          .send(String(++sent), '', { type: 'add' })
+          .then(compactOutcome)
+          .then((outcome) => {
+            const { count = 0, slowestMs = 0 } = outcomes.get(outcome) ?? {};
+            outcomes.set(outcome, { count: count + 1, slowestMs: Math.max(slowestMs, clock.elapsed() - sentMs) });
+          });
       pendingHighest = Math.max(pendingHighest, router.pendingCount);
       await clock.advance(100);
     }

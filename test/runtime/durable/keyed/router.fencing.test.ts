@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { AskTimeoutError, LeaseLostError } from '../../../../bus/errors.ts';
 import { createVirtualClock } from '../../../../runtime/clock/virtualClock.ts';
+import { failed, handled } from '../../../../runtime/core/messaging/envelope.ts';
 import { StaleFenceError } from '../../../../runtime/durable/activation/deduplication.ts';
 import { KeyedRouter } from '../../../../runtime/durable/keyed/router.ts';
 import type { BatchRequest } from '../../../../runtime/durable/keyed/rpc.ts';
@@ -15,7 +16,7 @@ const setUp = (...errors: Error[]) => {
   const deliver = async (batch: BatchRequest) => {
     batches.push(batch);
     if (errors.length > 0) throw errors.shift();
-    return { outcomes: [true] };
+    return { outcomes: [handled] };
   };
   const router = new KeyedRouter('sender', clock, deliver, () => {});
   const send = async (options = {}) =>
@@ -36,14 +37,14 @@ const outboxEvent = (from = 'outbox') => {
 
 test('a retry keeps its number, and is marked as repeated only after a timeout', async () => {
   const { batches, send } = setUp(new LeaseLostError('order'), new AskTimeoutError('order', 'keyed', 1));
-  expect([await send(), await send()]).toEqual([true, true]);
+  expect([await send(), await send()]).toEqual([handled, handled]);
   expect(batches.map(({ number }) => number)).toEqual([1, 1, 1, 2]);
   expect(batches.map(({ isRepeated }) => isRepeated === true)).toEqual([false, false, true, false]);
 });
 
 test('a sender that still owns its actor renews a stale token', async () => {
   const { batches, send } = setUp(new StaleFenceError({ shard: 7 }));
-  expect(await send({ stored: outboxEvent() })).toBe(true);
+  expect(await send({ stored: outboxEvent() })).toBe(handled);
   expect(batches.map(({ fences }) => fences)).toEqual([{ shard: 1 }, { shard: 8 }]);
 });
 
@@ -52,7 +53,7 @@ test('a sender that has lost its actor does not retry', async () => {
   const stored = outboxEvent();
   const outcome = send({ stored });
   stored.mayLeave = false;
-  expect([await outcome, batches.length]).toEqual(['away', 1]);
+  expect([await outcome, batches.length]).toEqual([failed('away'), 1]);
 });
 
 test('a receiver may forget an event only after its sender has committed the delivery', async () => {

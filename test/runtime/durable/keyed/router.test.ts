@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { AskTimeoutError } from '../../../../bus/errors.ts';
 import { createVirtualWorld } from '../../../../index.ts';
+import { failed, handled } from '../../../../runtime/core/messaging/envelope.ts';
 import { type DeliverBatch, KeyedRouter } from '../../../../runtime/durable/keyed/router.ts';
 import { silenceMaxMs } from '../../../../storage/distributed/ownership/heartbeats.ts';
 
@@ -18,12 +19,12 @@ test('concurrent events to one actor are queued and arrive in order', async () =
   const arrived: unknown[] = [];
   const { clock, sendMany } = open(async ({ events }) => {
     arrived.push(...events.map(({ number }) => number));
-    return { outcomes: events.map(() => true) };
+    return { outcomes: events.map(() => handled) };
   });
   const sent = sendMany(5_000);
   await clock.advance(100);
   expect([new Set(await Promise.all(sent)), arrived]).toEqual([
-    new Set([true]),
+    new Set([handled]),
     Array.from({ length: 5_000 }, (_, i) => i),
   ]);
 });
@@ -33,11 +34,11 @@ test('an event outlasts the wait for a task that may still be running in a stall
   const takenMs = 4_000;
   const { clock, dead, sendMany } = open(async ({ events }) => {
     if (clock.elapsed() < takenMs + silenceMaxMs) throw new Error('its work may still run');
-    return { outcomes: events.map(() => true) };
+    return { outcomes: events.map(() => handled) };
   });
   const [sent] = sendMany(1);
   await clock.advance(30_000);
-  expect([await sent, dead]).toEqual([true, []]);
+  expect([await sent, dead]).toEqual([handled, []]);
 });
 
 test('up to 100,000 events are pending, further ones are rejected at once, and other actors still accept events', () => {
@@ -63,7 +64,7 @@ test('if the owner does not reply, all events that were queued during the timeou
   });
   const sent = sendMany(10_000);
   await clock.advance(45_000);
-  expect(new Set(await Promise.all(sent))).toEqual(new Set(['away']));
+  expect(new Set((await Promise.all(sent)).map(({ reason }) => reason))).toEqual(new Set(['away']));
   expect([dead.length, tries < 200]).toEqual([10_000, true]);
 });
 
@@ -77,19 +78,19 @@ test('a burst to many actors starts 2,048 at a time, and actors that are retryin
     return new Promise((resolve) =>
       clock.after(1, () => {
         inFlight--;
-        resolve({ outcomes: [true] });
+        resolve({ outcomes: [handled] });
       }),
     );
   });
   for (let i = 0; i < 2_100; i++) sendMany(1, `down${i}`);
   const sent = Array.from({ length: 5_000 }, (_, i) => sendMany(1, `up${i}`)).flat();
   await clock.advance(5);
-  expect([new Set(await Promise.all(sent)), highest]).toEqual([new Set([true]), 2_048]);
+  expect([new Set(await Promise.all(sent)), highest]).toEqual([new Set([handled]), 2_048]);
 });
 
 test('closing ends the events that have not started', async () => {
   const { sendMany, sender } = open(() => new Promise(() => {}));
   const sent = Array.from({ length: 2_050 }, (_, i) => sendMany(1, `key${i}`)).flat();
   sender.close();
-  expect(await Promise.all(sent.slice(2_048))).toEqual(['away', 'away']);
+  expect(await Promise.all(sent.slice(2_048))).toEqual([failed('away'), failed('away')]);
 });

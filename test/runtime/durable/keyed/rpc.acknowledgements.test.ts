@@ -17,7 +17,7 @@ const batch: BatchRequest = {
   fences: { shard: 1 },
   fingerprint: 7,
 };
-const handled = { outcomes: [true] };
+const handled = { outcomes: [{ type: 'handled' } as const] };
 
 const forwardTo = (owner: Parameters<typeof serveForwarded>[2], committed = async (_write: string) => {}) => {
   const forward = (_: string, data: Uint8Array) => new Promise((respond) => serveForwarded(data, respond, owner));

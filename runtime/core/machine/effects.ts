@@ -1,0 +1,144 @@
+/**
+ * Runs the effects of one machine. An effect implements a placeholder: an action, a task (which completes with a result)
+ * or an activity (which runs while its state is active).
+ *
+ * Trade-off: which actions are placeholders is known only at run time, so `checkEffects` checks them instead of the
+ * compiler.
+ */
+import type { ActorScope, AnyActorRef, AnyEventObject, AnyStateMachine, Snapshot } from 'xstate';
+import { isPromiseLike } from '../../../timing/promises.ts';
+import { placeholdersOf } from '../definition/define.ts';
+import { brandPlaceholder } from '../definition/placeholder.ts';
+import type { Scope } from '../instance/scope.ts';
+import type { Envelope } from '../messaging/envelope.ts';
+import { pathOf } from '../state/actorRefs.ts';
+import { noteTaskResult } from './jobWaits.ts';
+import { effectFailedType } from './taskLogic.ts';
+import { sendToParent } from './xstatePrivate.ts';
+
+export type Effects = Readonly<Record<string, (...args: readonly unknown[]) => unknown>>;
+export type TransitionScope = ActorScope<Snapshot<unknown>, AnyEventObject, AnyActorRef['system']>;
+type EffectSnapshot = Snapshot<unknown> & { readonly input: unknown };
+type RunnerFinder = (system: object) => EffectRunner;
+
+/** What effects need from their instance. */
+export interface EffectHost {
+  readonly effects: Effects;
+  /** Tracks the running effects. */
+  readonly scope: Scope;
+  /** Delivers an event that an activity has sent to the root machine. */
+  deliverEnvelope(envelope: Envelope, activity: AnyActorRef): unknown;
+  /** Returns the result of the job that a restored task awaits. Returns undefined if the task must run instead. */
+  resumeJobWait(task: AnyActorRef, signal: AbortSignal): Promise<unknown> | undefined;
+  /** Reports a result or event from an effect that has already been aborted. */
+  onLateResult(): void;
+  /** Runs `run` and attributes its errors to the host. */
+  guard(run: () => void): void;
+  /** Reports that an asynchronous action has rejected. */
+  crash(error: unknown): void;
+}
+
+const effectDoneType = 'effect.done';
+const runningAction = { path: '' };
+const controllers = new WeakMap<object, AbortController>();
+
+export class EffectRunner {
+  /** The effect that is running synchronously, before its first `await`. An action has no actor, and an empty path. */
+  running: { readonly path: string; readonly actor?: AnyActorRef } | undefined;
+  readonly #host: EffectHost;
+
+  constructor(host: EffectHost) {
+    this.#host = host;
+  }
+
+  /** If the action returns a promise, a graceful stop waits for it and a rejection crashes the instance. */
+  runAction(name: string, params: unknown): void {
+    const host = this.#host;
+    const result = this.#call(runningAction, name, params);
+    if (isPromiseLike(result)) host.scope.awaitOnStop(result.then(undefined, (error: unknown) => host.crash(error)));
+  }
+
+  /**
+   * Starts an invoked effect. A task completes when its promise settles, and for an activity only a rejection matters.
+   * If the effect throws, the machine handles the error or crashes.
+   */
+  start(name: string, isTask: boolean, input: unknown, actor: AnyActorRef): void {
+    const host = this.#host;
+    const controller = new AbortController();
+    const { signal } = controller;
+    const path = pathOf(actor).join('/');
+    controllers.set(actor, controller);
+    host.scope.beginEffect(controller);
+    const send = (event: AnyEventObject): void => {
+      if (signal.aborted) host.onLateResult();
+      else if (path === actor.id) host.deliverEnvelope({ event, source: 'activity' }, actor);
+      else host.guard(() => sendToParent(actor, event));
+    };
+    const onDone = (output: unknown): void => {
+      if (signal.aborted) host.onLateResult();
+      else host.guard(() => actor.send({ type: effectDoneType, output }));
+    };
+    const onFailed = (error: unknown): void => {
+      if (!signal.aborted) host.guard(() => actor.send({ type: effectFailedType, error }));
+    };
+    try {
+      const result = host.resumeJobWait(actor, signal) ?? this.#call({ path, actor }, name, input, signal, send);
+      if (isPromiseLike(result) && !noteTaskResult(actor, result, signal)) host.scope.awaitOnStop(result);
+      if (isTask) Promise.resolve(result).then(onDone, onFailed);
+      else if (isPromiseLike(result)) result.then(undefined, onFailed);
+    } catch (error) {
+      this.end(actor);
+      throw error;
+    }
+  }
+
+  /** Aborts the signal of a task or an activity. */
+  end(actor: AnyActorRef): void {
+    const controller = controllers.get(actor);
+    if (controller !== undefined) this.#host.scope.endEffect(controller);
+  }
+
+  #call(running: EffectRunner['running'], name: string, ...args: unknown[]): unknown {
+    const { effects } = this.#host;
+    const effect = effects[name];
+    // `checkEffects` requires only the root machine's effects.
+    if (effect === undefined) throw new Error(`unprovided effect: add '${name}' to \`effects\`, for a child machine`);
+    const outerEffect = this.running;
+    this.running = running;
+    try {
+      return effect.apply(effects, args);
+    } finally {
+      this.running = outerEffect;
+    }
+  }
+}
+
+/** Returns a function that implements a machine's placeholders. Each finds its runner through its XState actor system. */
+export const createEffectBinder = (runnerOf: RunnerFinder) => (machine: AnyStateMachine) => {
+  const { actions, actors, tasks } = placeholdersOf(machine);
+  const bindAction = (name: string) => (args: { system: object }, params: unknown) =>
+    runnerOf(args.system).runAction(name, params);
+  const bindActor = (name: string, isTask: boolean) =>
+    brandPlaceholder(isTask ? 'task' : 'activity', createEffectLogic(runnerOf, name, isTask));
+  return {
+    actions: Object.fromEntries(actions.map((name) => [name, bindAction(name)])),
+    actors: Object.fromEntries(actors.map((name) => [name, bindActor(name, tasks.includes(name))])),
+  };
+};
+
+const noResult = { output: undefined, error: undefined };
+
+const createEffectLogic = (runnerOf: RunnerFinder, name: string, isTask: boolean) => ({
+  getInitialSnapshot: (_scope: unknown, input: unknown): EffectSnapshot => ({ status: 'active', ...noResult, input }),
+  start: ({ input }: EffectSnapshot, { self, system }: TransitionScope) =>
+    runnerOf(system).start(name, isTask, input, self),
+  transition: (snapshot: EffectSnapshot, event: AnyEventObject, { self, system }: TransitionScope): EffectSnapshot => {
+    if (event.type !== effectDoneType && event.type !== effectFailedType && event.type !== 'xstate.stop')
+      return snapshot;
+    runnerOf(system).end(self);
+    if (event.type === effectDoneType) return { ...snapshot, status: 'done', output: event.output, error: undefined };
+    if (event.type === effectFailedType) return { ...snapshot, status: 'error', error: event.error, output: undefined };
+    return { ...snapshot, status: 'stopped', ...noResult };
+  },
+  getPersistedSnapshot: (snapshot: EffectSnapshot) => snapshot,
+});

@@ -1,0 +1,59 @@
+/**
+ * An envelope is everything that the runtime knows about one event, and an outcome is what became of it. Neither is a
+ * wire or storage format: runtime/durable/activation/batch.ts converts envelopes, and outcomes.ts converts outcomes.
+ */
+import type { AnyEventObject } from 'xstate';
+import type { EventReport } from '../../../protocol/supervisor/verbs.ts';
+import type { ActorPath } from '../state/actorRefs.ts';
+import type { DeadLetterReason } from './deadLetters.ts';
+
+export interface Envelope {
+  /** The event as it was sent, before the schema in `accepts` has parsed it. */
+  readonly event: AnyEventObject;
+  /**
+   * `external` is a caller or another actor. The other sources are the actor's own: a `schedule`, an `activity`, and
+   * `internal` for its timers, tasks and child machines, whose events `accepts` does not check.
+   */
+  readonly source: 'external' | 'schedule' | 'activity' | 'internal';
+  /** Identifies the event across retries and resends. The idempotency keys of its actions are derived from it. */
+  readonly id?: string | undefined;
+  /** The machine that receives an internal event. Dead letters of releases up to 0.8 do not record it. */
+  readonly receiver?: ActorPath | undefined;
+  /** Whether the event is a resent dead letter, which counts as handled only if it takes a transition or is deferred. */
+  readonly isResent?: boolean | undefined;
+  /** Whether the sender wants to know what the event did. A sender on this thread also sets `onReport`. */
+  readonly wantsReport?: boolean | undefined;
+  readonly onReport?: ReportListener | undefined;
+}
+
+/** Receives undefined if the event has been handled, but its effect is not known. */
+export type ReportListener = (report: EventReport | undefined) => void;
+
+export const externalEnvelope = (event: AnyEventObject, onReport?: ReportListener): Envelope =>
+  onReport === undefined ? { event, source: 'external' } : { event, source: 'external', wantsReport: true, onReport };
+
+export const internalEnvelope = (event: AnyEventObject, receiver: ActorPath = []): Envelope => ({
+  event,
+  source: 'internal',
+  receiver,
+});
+
+/** Why an event is a dead letter, with the text and the stack of the error that its handler threw. */
+export interface EventFailure {
+  readonly reason: DeadLetterReason;
+  readonly error?: string | undefined;
+  readonly stack?: string | undefined;
+}
+
+/** An event is `ignored` if the current state has no transition for it. A deferred event counts as `handled`. */
+export type EventOutcome =
+  | { readonly type: 'handled' | 'ignored'; readonly reason?: undefined }
+  | { readonly type: 'failed'; readonly reason: DeadLetterReason };
+
+export const handled: EventOutcome = { type: 'handled' };
+export const ignored: EventOutcome = { type: 'ignored' };
+export const failed = (reason: DeadLetterReason): EventOutcome => ({ type: 'failed', reason });
+export const isHandled = (outcome: EventOutcome | undefined): boolean => outcome?.type === 'handled';
+
+/** An outcome as it is stored and as released interfaces return it: whether the event was handled, or why it failed. */
+export type CompactOutcome = boolean | DeadLetterReason;
