@@ -10,6 +10,7 @@ import type { AnyDefinition } from '../definition/define.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import { isEventHandled } from '../machine/xstatePrivate.ts';
 import { exposeCaller, hideCaller } from '../messaging/caller.ts';
+import { copyEvent } from '../messaging/copyEvent.ts';
 import { type Envelope, externalEnvelope, internalEnvelope } from '../messaging/envelope.ts';
 import type { DurableState } from '../state/durable.ts';
 import { decodeState, encodeState, isStorable } from '../state/values.ts';
@@ -76,7 +77,8 @@ export class DeferredEvents {
   offer(event: AnyEventObject, arrival = internalEnvelope(event)): 'deferred' | 'overflow' | 'unhandled' {
     if (!this.defers(event)) return 'unhandled';
     if (this.size >= deferredEventsMax) return 'overflow';
-    const base = arrival.source === 'external' ? externalEnvelope(arrival.event) : internalEnvelope(event);
+    const sent = this.#isTransactional ? copyEvent(arrival.event) : arrival.event;
+    const base = arrival.source === 'external' ? externalEnvelope(sent) : internalEnvelope(event);
     const entry = { event, envelope: { ...base, id: arrival.id, isResent: arrival.isResent } };
     const stored = this.#durable !== undefined && isStorable(event) ? encodeEntry(entry) : undefined;
     const entries = [...this.#entries, { ...entry, stored }];

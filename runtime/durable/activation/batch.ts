@@ -108,7 +108,7 @@ export const toOwnLetter = ({ event, source, id, receiver }: Envelope, failure: 
   ...failure,
   event: exposeCaller(event),
   receiver,
-  isInternal: source !== 'external' && failure.reason !== 'invalid',
+  isInternal: source === 'internal' || source === 'schedule',
   originalId: source === 'external' && requestEventPattern.test(id ?? '') ? id + deferredSuffix : id,
 });
 
