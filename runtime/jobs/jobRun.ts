@@ -1,3 +1,7 @@
+/**
+ * One durable job while its actor is in memory. It implements the statechart in jobChart.ts without XState, which would
+ * take half of a short job's CPU time. The activation loop of keyed actors loads and commits its record.
+ */
 import { errorText } from '../../protocol/errors.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import type { ExitReason } from '../core/child/exitReason.ts';

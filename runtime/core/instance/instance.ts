@@ -5,13 +5,14 @@
  * - the scope, which owns the timers and subscriptions, and releases them at the exit;
  * - the saver, which saves the state so that a later incarnation can resume from it (runtime/core/state/);
  * - the hooks, through which the instance reports to its supervisor;
- * - for a singleton or a keyed actor, the transaction, which commits each successful dispatch.
+ * - for a singleton or a keyed actor, the transaction, which adds each successful dispatch to the next commit.
  *
  * A dispatch is one synchronous run of the actor's code, for an event, a timer or a task result. An error during a
  * dispatch crashes the instance, and the state is saved after each successful dispatch.
  *
- * To follow an event, start at `dispatch`. It parses the envelope's event, `#send` passes that to the engine, and
- * `#endDispatch` saves the state and replays deferred events. An error leads to `crash` instead.
+ * To follow an event, start at `dispatch`. It parses the envelope's event, `#send` passes that to the engine, the
+ * `Delivery` computes the outcome and the reply, and `#endDispatch` saves the state and replays deferred events. XState
+ * reports a handler's error to `error`, which leads to `crash` instead.
  */
 import type { AnyActorRef, AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';

@@ -1,3 +1,7 @@
+/**
+ * Creates the parts of one incarnation (one run of an actor): the scope that owns its resources, its World (the
+ * injected environment), its effects, the engine that runs its machine, and the saver of its state.
+ */
 import type { Log } from '../../world/world.ts';
 import type { ChildHooks } from '../child/child.ts';
 import { type AnyDefinition, checkEffects } from '../definition/define.ts';

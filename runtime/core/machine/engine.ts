@@ -108,7 +108,7 @@ export class Engine {
   #restoration: Restoration | undefined;
   /** The last event that the root machine began to handle in this dispatch, for crash reports. */
   currentEvent: AnyEventObject | undefined;
-  /** What started the current dispatch. It is tracked only for actors that save their state. */
+  /** What started the current dispatch. Only actors that save their state use it. */
   cause: DispatchCause | undefined;
   /**
    * Whether a task that starts now is the retry of a task from the saved state, and so must reuse its idempotency key.

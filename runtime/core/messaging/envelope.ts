@@ -45,7 +45,10 @@ export interface EventFailure {
   readonly stack?: string | undefined;
 }
 
-/** An event is `ignored` if the current state has no transition for it. A deferred event counts as `handled`. */
+/**
+ * An event is `ignored` if the current state has no transition for it, or refuses its request with a business error. It
+ * is `handled` even if it is deferred or, unless it was resent, if every guard rejects it.
+ */
 export type EventOutcome =
   | { readonly type: 'handled' | 'ignored'; readonly reason?: undefined }
   | { readonly type: 'failed'; readonly reason: DeadLetterReason };

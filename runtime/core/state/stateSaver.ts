@@ -1,3 +1,7 @@
+/**
+ * Saves an actor's state so that it survives a restart. A durable actor saves it to the store, and an actor with the
+ * supervision directive `resume` passes it to its supervisor. An actor may do both.
+ */
 import { errorText } from '../../../protocol/errors.ts';
 import { DefinitionError } from '../../options/definitionError.ts';
 import type { AnyDefinition } from '../definition/define.ts';

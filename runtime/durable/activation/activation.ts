@@ -12,8 +12,9 @@
  * which stays until its outbox is empty and no retry can arrive. The deduplication entries that recognise such retries
  * are called *evidence*.
  *
- * To follow an event, start at `handle`, which queues its batch. `#loop` calls `#handleBatch`, which recognises retries,
- * and `#dispatchAll`, which passes each envelope to the runner. `#beginCommit` then stores the result.
+ * To follow an event, start at `handle`, with which keyedActor.ts or singletonActor.ts queues its batch. `#loop` runs
+ * `#handleBatch`, which recognises retries, and `#dispatchAll`, which passes each envelope to the runner. `#beginCommit`
+ * stores the result. The sender then gets its reply, or the server acknowledges the commit to it directly (`waiter`).
  */
 import type { AnyEventObject } from 'xstate';
 import { randomId } from '../../../protocol/bytes.ts';

@@ -38,7 +38,7 @@ const setError = <Runner>(operation: Operation<Runner>, error: unknown): void =>
 
 /**
  * Runs an operation and saves its result or error for `settleOperation`. An error need not fail the round: an operation
- * that throws has changed nothing, and a storage failure ends the activation by itself.
+ * that throws leaves the record consistent, and a storage failure ends the activation by itself.
  */
 export const runOperation = <Runner>(operation: Operation<Runner>, runner: Runner): Awaitable<void> => {
   try {

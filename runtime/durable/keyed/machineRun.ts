@@ -1,3 +1,4 @@
+/** The interface between a keyed actor and what runs it: an XState `Instance`, or the run of a durable job. */
 import type { Partition } from '../../../storage/actorStorage.ts';
 import type { ChildHooks } from '../../core/child/child.ts';
 import type { DeliveryListener, DispatchResult } from '../../core/instance/dispatch.ts';
