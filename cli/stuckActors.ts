@@ -2,6 +2,7 @@
 import { askVerb } from '../bus/askVerb.ts';
 import type { Connection } from '../cluster/actorRouting.ts';
 import { commandText } from '../cluster/commandText.ts';
+import { findDurableChildren } from '../cluster/status/storedLetters.ts';
 import { errorText, IsochronError } from '../protocol/errors.ts';
 import type { TreeNode } from '../protocol/supervisor/verbs.ts';
 import { formatCount } from './render/text.ts';
@@ -20,11 +21,6 @@ export interface StuckActors {
 
 /** The timeout is long because a process reads all its records to answer its first query. */
 const scanRequestOptions = { timeoutMs: 15_000 };
-
-const findDurableChildren = (node: TreeNode): readonly TreeNode[] => [
-  ...(node.status === 'running' && (node.hasKeys || node.isSingleton) ? [node] : []),
-  ...node.children.flatMap(findDurableChildren),
-];
 
 const queryCounts = async ({ bus }: Pick<Connection, 'bus'>, { id, hasKeys }: TreeNode): Promise<StuckActors> => {
   const processName = id.slice(0, id.indexOf('/'));
@@ -52,15 +48,12 @@ const queryCounts = async ({ bus }: Pick<Connection, 'bus'>, { id, hasKeys }: Tr
 export const countStuckActors = (
   connection: Pick<Connection, 'bus'>,
   trees: readonly TreeNode[],
-): Promise<readonly StuckActors[]> => {
-  // The key omits the process name, so that the processes of one application share an entry.
-  const childrenByPath = new Map<string, TreeNode>();
-  for (const tree of trees) {
-    for (const child of findDurableChildren(tree))
-      childrenByPath.set(child.storageId ?? tree.actor + child.id.slice(child.id.indexOf('/')), child);
-  }
-  return Promise.all([...childrenByPath.values()].map((child) => queryCounts(connection, child)));
-};
+): Promise<readonly StuckActors[]> =>
+  Promise.all(
+    findDurableChildren(trees)
+      .filter(({ status }) => status === 'running')
+      .map((child) => queryCounts(connection, child)),
+  );
 
 export const unreadableText = ({ id, unreadable: unreadableCount }: StuckActors): readonly string[] => {
   const command = commandText(['ps', '--keyed', id, '--status', 'unreadable']);

@@ -172,6 +172,21 @@ tests:
               summary: "order has 3 dead letters; list them with: isochron dead-letters order --kept"
       - { eval_time: 15m, alertname: IsochronDeadLetters, exp_alerts: [] }
 
+  # A job blocks one pool until it is cancelled. Another pool has a backlog, but makes progress.
+  - interval: 1m
+    input_series:
+      - { series: 'isochron_jobs_stalled_seconds{instance="p1", pool="mail"}', values: "0+60x14 0x5" }
+      - { series: 'isochron_jobs_stalled_seconds{instance="p1", pool="build"}', values: "30x20" }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: IsochronPoolStalled, exp_alerts: [] }
+      - eval_time: 12m
+        alertname: IsochronPoolStalled
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: p1, pool: mail }
+            exp_annotations:
+              summary: "Jobs of mail are waiting on p1, and none has finished for 12m 0s"
+      - { eval_time: 17m, alertname: IsochronPoolStalled, exp_alerts: [] }
+
   # The receiver of an actor's events is missing for ten minutes. A short wait in another process raises no alert.
   - interval: 1m
     input_series:

@@ -303,6 +303,13 @@ groups:
         annotations:
           summary: "{{ $labels.actor }} has {{ $value }} dead letters; list them with: isochron dead-letters {{ $labels.actor }} --kept"
 
+      - alert: IsochronPoolStalled
+        # Raise the threshold above the duration of your longest job.
+        expr: isochron_jobs_stalled_seconds > 600
+        labels: { severity: warning }
+        annotations:
+          summary: "Jobs of {{ $labels.pool }} are waiting on {{ $labels.instance }}, and none has finished for {{ $value | humanizeDuration }}"
+
       - alert: IsochronEventsWaiting
         expr: isochron_actors_waiting > 0
         for: 5m

@@ -1001,6 +1001,32 @@ channels:
                 to: paid
       error:
         $ref: "#/components/messages/error"
+  ask.actor.interrupt:
+    address: iso.v1.{cluster}.ask.{to}.{from}.actor.interrupt
+    summary: Aborts one of an actor's running tasks, which then fails with the code `INTERRUPTED`.
+    parameters:
+      cluster:
+        $ref: "#/components/parameters/cluster"
+      to:
+        $ref: "#/components/parameters/to"
+      from:
+        $ref: "#/components/parameters/from"
+    messages:
+      request:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/ActorInterruptRequest"
+  reply.actor.interrupt:
+    address: null
+    messages:
+      reply:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/ActorInterruptReply"
+      error:
+        $ref: "#/components/messages/error"
   ask.actor.delete:
     address: iso.v1.{cluster}.ask.{to}.{from}.actor.delete
     summary: Permanently deletes a keyed actor, with its state, timers, history and dead letters.
@@ -3560,6 +3586,31 @@ operations:
       - host
     x-any: false
     x-audited: true
+  actor.interrupt:
+    action: receive
+    summary: Aborts one of an actor's running tasks, which then fails with the code `INTERRUPTED`.
+    channel:
+      $ref: "#/channels/ask.actor.interrupt"
+    messages:
+      - $ref: "#/channels/ask.actor.interrupt/messages/request"
+    reply:
+      address:
+        description: The reply subject of the request, which must start with `_INBOX.`.
+        location: $message.header#/reply-to
+      channel:
+        $ref: "#/channels/reply.actor.interrupt"
+      messages:
+        - $ref: "#/channels/reply.actor.interrupt/messages/reply"
+        - $ref: "#/channels/reply.actor.interrupt/messages/error"
+    x-asked-by:
+      - host
+      - operator
+    x-answered-by:
+      - validator
+      - device
+      - host
+    x-any: false
+    x-audited: true
   actor.delete:
     action: receive
     summary: Permanently deletes a keyed actor, with its state, timers, history and dead letters.
@@ -5401,6 +5452,12 @@ components:
         isSingleton:
           description: Whether the child is a singleton.
           type: boolean
+        isPool:
+          description: Whether the child is a job pool.
+          type: boolean
+        stalledMs:
+          description: "For a pool whose jobs are waiting for a worker: the time since an attempt last started or ended."
+          type: number
         supervision:
           description: "For a running supervisor: its strategy and restart budget."
           type: object
@@ -6307,6 +6364,9 @@ components:
           type: string
           minLength: 1
           maxLength: 400
+        unstored:
+          description: Omits the dead letters that were stored. `actor.letters` lists those until they are resolved.
+          type: boolean
     SupervisorDeadLettersReply:
       type: object
       properties:
@@ -6459,6 +6519,10 @@ components:
           description: Set if the actor dropped the event without taking a transition.
           type: boolean
           const: true
+        created:
+          description: Set if the key had no actor before this event.
+          type: boolean
+          const: true
         report:
           description: What the event did. Absent if that is unknown, for example after a failover.
           type: object
@@ -6481,13 +6545,82 @@ components:
             to:
               description: The state value after the event.
             reason:
-              description: The reason for the dead letter.
+              description: The reason for the dead letter, or `interrupted` for `actor.interrupt`.
               type: string
             error:
               description: The error that the actor threw.
               type: string
           required:
             - effect
+      required:
+        - done
+    ActorInterruptRequest:
+      type: object
+      properties:
+        id:
+          type: string
+          minLength: 1
+          maxLength: 400
+          description: A node (`validator-1`), or an actor on the receiving node (`validator-1/election`).
+        key:
+          description: The key of a keyed actor (docs/keyed.md).
+          type: string
+          minLength: 1
+          maxLength: 128
+        task:
+          type: string
+          minLength: 1
+          maxLength: 1000
+          description: The task's `name` or `id` in the actor's pending work.
+        by:
+          description: The caller as user@host/pid, for the audit log. It is self-declared and not verified.
+          type: string
+          maxLength: 128
+      required:
+        - id
+        - task
+    ActorInterruptReply:
+      type: object
+      properties:
+        done:
+          type: boolean
+          const: true
+        report:
+          description: What the event did. Absent if that is unknown, for example after a failover.
+          type: object
+          properties:
+            effect:
+              type: string
+              enum:
+                - transition
+                - rejected
+                - unhandled
+                - deferred
+                - rerun
+                - failed
+                - queued
+              description: "`transition`: one was taken. `rejected`: every guard rejected the event. `unhandled`: the state has no
+                transition for it. `deferred`: it waits for a later state. `rerun`: a failed task was started again.
+                `failed`: it became a dead letter. `queued`: it has not been handled yet."
+            from:
+              description: The state value before the event.
+            to:
+              description: The state value after the event.
+            reason:
+              description: The reason for the dead letter, or `interrupted` for `actor.interrupt`.
+              type: string
+            error:
+              description: The error that the actor threw.
+              type: string
+          required:
+            - effect
+        result:
+          description: "For a durable actor: whether it handled the task's error, or else what became of the task."
+          type: string
+          enum:
+            - handled
+            - retried
+            - abandoned
       required:
         - done
     ActorDeleteRequest:
@@ -6567,9 +6700,52 @@ components:
             - active
             - done
         pending:
-          description: The stored timers, tasks and child machines of a durable actor.
+          description: The pending work of a durable actor or job.
           type: object
           properties:
+            work:
+              description: All pending work. `timers` and `children` repeat a part of it.
+              type: array
+              items:
+                type: object
+                properties:
+                  kind:
+                    type: string
+                    description: "`timer`, `schedule`, `task`, `activity`, `machine` or `job`."
+                  name:
+                    type: string
+                    description: The event type of a timer or schedule, the name of a child's logic, or a job's ID.
+                  id:
+                    description: The path of the child, or of the child machine that receives a timer.
+                    type: string
+                  state:
+                    type: string
+                    description: "`waiting`, `delayed`, `running`, `retrying`, `done`, `failed` or `cancelled`. A job is `working` if its
+                      process does not say whether it is waiting or running."
+                  dueMs:
+                    description: When the next run or attempt is due, in Unix ms.
+                    type: number
+                  startedMs:
+                    description: When a running job's attempt started, in Unix ms.
+                    type: number
+                  failedAttempts:
+                    type: integer
+                  lastError:
+                    type: string
+                  pattern:
+                    description: A schedule's cron pattern or date.
+                    type: string
+                  timeZone:
+                    type: string
+                  lastRunMs:
+                    description: When a schedule last sent its event, in Unix ms.
+                    type: number
+                  value:
+                    description: State value of a child machine.
+                required:
+                  - kind
+                  - name
+                  - state
             timers:
               type: array
               items:
@@ -6621,7 +6797,7 @@ components:
                   - status
             omitted:
               type: integer
-              description: Number of timers and children beyond the first 100 of each.
+              description: Number of timers, schedules and children beyond the first 100 of each.
           required:
             - timers
             - children
@@ -6660,7 +6836,8 @@ components:
           minimum: 1
           maximum: 5000
         state:
-          description: Returns only actors in this state or in one of its substates, such as `paying.card`.
+          description: Returns only actors in this state or in one of its substates, such as `paying.card`. For a pool, it can
+            also be `waiting`, `delayed`, `running` or `retrying`.
           type: string
           maxLength: 400
         status:
@@ -6683,6 +6860,9 @@ components:
           description: Returns only keys that contain this text, ignoring case.
           type: string
           maxLength: 128
+        work:
+          description: "With `details`: whether to include the pending work of the first 200 actors, or of all listed jobs."
+          type: boolean
         details:
           description: Whether to include `actors`, `states`, `statuses` and `abandoned`.
           type: boolean
@@ -6718,6 +6898,49 @@ components:
                 description: Set if the actor has an abandoned task, timer or schedule.
                 type: boolean
                 const: true
+              work:
+                description: The first three items of its pending work, if requested.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    kind:
+                      type: string
+                      description: "`timer`, `schedule`, `task`, `activity`, `machine` or `job`."
+                    name:
+                      type: string
+                      description: The event type of a timer or schedule, the name of a child's logic, or a job's ID.
+                    id:
+                      description: The path of the child, or of the child machine that receives a timer.
+                      type: string
+                    state:
+                      type: string
+                      description: "`waiting`, `delayed`, `running`, `retrying`, `done`, `failed` or `cancelled`. A job is `working` if its
+                        process does not say whether it is waiting or running."
+                    dueMs:
+                      description: When the next run or attempt is due, in Unix ms.
+                      type: number
+                    startedMs:
+                      description: When a running job's attempt started, in Unix ms.
+                      type: number
+                    failedAttempts:
+                      type: integer
+                    lastError:
+                      type: string
+                    pattern:
+                      description: A schedule's cron pattern or date.
+                      type: string
+                    timeZone:
+                      type: string
+                    lastRunMs:
+                      description: When a schedule last sent its event, in Unix ms.
+                      type: number
+                    value:
+                      description: State value of a child machine.
+                  required:
+                    - kind
+                    - name
+                    - state
               fields:
                 type: object
                 propertyNames:
@@ -6740,6 +6963,13 @@ components:
             type: integer
         statuses:
           description: Number of actors with each status, ignoring filters.
+          type: object
+          propertyNames:
+            type: string
+          additionalProperties:
+            type: integer
+        jobStates:
+          description: "For a pool, with `work`: the number of jobs in each state, ignoring filters."
           type: object
           propertyNames:
             type: string
@@ -7010,7 +7240,7 @@ components:
             to:
               description: The state value after the event.
             reason:
-              description: The reason for the dead letter.
+              description: The reason for the dead letter, or `interrupted` for `actor.interrupt`.
               type: string
             error:
               description: The error that the actor threw.

@@ -38,6 +38,13 @@ const nearestName = (unknownName: string, knownOptions: KnownOptions): string | 
   return candidates.sort((a, b) => a.distance - b.distance)[0]?.name;
 };
 
+/** Options that are often passed to the wrong function, for which the nearest name would be misleading. */
+const optionHomes: ReadonlyMap<string, string> = new Map([
+  ['historyMs', 'keyed'],
+  ['idleMs', 'keyed'],
+  ['attemptTimeoutMs', 'jobs'],
+]);
+
 /**
  * Warns once about each unknown option, and suggests the nearest known name. The parameter types make the compiler
  * check that `knownOptions` lists every declared option.
@@ -51,7 +58,12 @@ export const warnAboutUnknownOptions = <Options extends object>(
 ): void => {
   for (const name of Object.keys(options ?? {})) {
     if (Object.hasOwn(knownOptions, name)) continue;
-    const problem = `is not an option and is ignored; the nearest option is ${prefix}${nearestName(name, knownOptions)}`;
+    const home = optionHomes.get(name);
+    const hint =
+      home === undefined
+        ? `the nearest option is ${prefix}${nearestName(name, knownOptions)}`
+        : `it belongs in ${home}(definition, { ${name} })`;
+    const problem = `is not an option and is ignored; ${hint}`;
     emitWarningOnce('ISOCHRON_UNKNOWN_OPTION', `${functionName}: ${prefix}${name}`, problem);
   }
 };

@@ -30,8 +30,8 @@ export const controlCommands = [
   {
     name: 'send',
     summary: 'send an event to an actor',
-    description: `An actor accepts only events that it declares as operable (see isochron inspect). Other events are rejected (exit 7). The command prints what the event did, such as placed → charging, a rejection by the guards, or the error of a crash. In a script, read ignored and report from --json, because a delivered event can exit 0 without any effect.\n\nIf a keyed actor rejects the event, the command exits 3 and creates no actor. For an existing keyed actor, failed guards count as a rejection only if its definition has an errors entry for the event. ${auditNote}`,
-    json: '{id, key?, event, done, ignored?, report: {effect, from, to, reason?, error?}}; with --dry-run, {id, event, value, tags, status, changed, taken, actions}',
+    description: `An actor accepts only events that it declares as operable (see isochron inspect). Other events are rejected (exit 7). The command prints what the event did, such as placed → charging, a rejection by the guards, or the error of a crash. In a script, read ignored and report from --json, because a delivered event can exit 0 without any effect.\n\nIf the key has no actor yet, the command says that it has created one, and asks first on a terminal. If a keyed actor rejects the event, the command exits 3 and creates no actor. For an existing keyed actor, failed guards count as a rejection only if its definition has an errors entry for the event. ${auditNote}`,
+    json: '{id, key?, event, done, ignored?, created?, report: {effect, from, to, reason?, error?}}; with --dry-run, {id, event, value, tags, status, changed, taken, actions}',
     args: [requiredIdArgument, { name: 'event', summary: 'the event type', required: true }],
     options: [
       keyOption,
@@ -66,13 +66,19 @@ export const controlCommands = [
   },
   {
     name: 'stop',
-    summary: 'stop a node or actor, or delete a keyed actor',
-    description: `A stopped node stays stopped even if the cluster is restarted. A stopped actor or nats-server starts again when its parent process does. On a terminal, stopping a whole node requires confirmation. The last nats-server cannot be stopped (exit 7), because commands need it to reach the cluster.\n\nWith --key and --delete, it permanently deletes a keyed actor, and exits 4 if the key has neither state nor dead letters. Without a terminal, this requires --yes. ${auditNote}`,
-    json: `${controlJsonHelp}; with --delete, {id, key, action, done, hadState, deadLetters}`,
+    summary: 'stop a node, actor, job or task, or delete a keyed actor',
+    description: `A stopped node stays stopped even if the cluster is restarted. A stopped actor or nats-server starts again when its parent process does. On a terminal, stopping a whole node requires confirmation. The last nats-server cannot be stopped (exit 7), because commands need it to reach the cluster.\n\nFor a job pool, --key cancels that durable job. With --task, one running task of an actor is aborted, and fails with the code INTERRUPTED. Both exit 3 if that work has already ended.\n\nWith --key and --delete, it permanently deletes a keyed actor, and exits 4 if the key has neither state nor dead letters. Without a terminal, this requires --yes. ${auditNote}`,
+    json: `${controlJsonHelp}; for a job or task, {id, key?, task?, action, done, result?, report?}; with --delete, {id, key, action, done, hadState, deadLetters}`,
     args: [idsArgument],
-    options: [keyOption, { name: 'delete', summary: "with --key: delete the actor's state, history and dead letters" }],
+    options: [
+      { ...keyOption, summary: 'the key of a keyed actor, or the id of a job' },
+      { name: 'task', summary: 'interrupt the running task with this name or id', value: text('task') },
+      { name: 'delete', summary: "with --key: delete the actor's state, history and dead letters" },
+    ],
     examples: {
       'isochron stop device-1 --yes': 'stop a node without confirmation',
+      'isochron stop mail --key receipt-17': 'cancel a job',
+      'isochron stop order --key A-17 --task charge': 'interrupt a task that hangs',
       'isochron stop order --key A-17 --delete': 'delete one keyed actor',
     },
   },

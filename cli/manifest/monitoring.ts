@@ -213,19 +213,19 @@ export const monitoringCommands = [
     name: 'dead-letters',
     summary: 'list, resend or discard undelivered and failed events',
     description:
-      'Lists the most recent dead letters in time order, with their receiver, reason and event. Nodes retain a limited number of them in memory.\n\nFailed events of keyed actors, and failed jobs that have an id, are stored in full. List them with --kept, then use --resend or --discard. A resent event is removed once it is handled. If it fails or is refused, for example by its guards, it stays stored and the command exits 1. The command prints what each event did. A task or job counts as handled once it has started again; the command waits up to two seconds for its result, and prints a new failure.',
-    json: '{cluster, total, dropped, letters: [{node, atMs, to, key?, incarnation, event, reason, stack?}]}; with --kept, {total, letters: [{number, atMs, key, event, cut?, reason, error?}]}; with --resend, {handled, left, letters: [{number, outcome, report?, rerun?}]}',
+      'Lists the unresolved dead letters in time order, with their receiver, reason and event.\n\nFailed events of keyed actors and singletons, and failed jobs that have an id, are stored in full under a number, until you use --resend or --discard. Of the others, each node retains the most recent in memory. A resent event is removed once it is handled. If it fails or is refused, for example by its guards, it stays stored and the command exits 1. The command prints what each event did. A task or job counts as handled once it has started again; the command waits up to two seconds for its result, and exits 1 if it fails again.',
+    json: '{cluster, unresolved: [{node, atMs, to, key?, number?, event, reason, error?, stack?}], total, dropped, letters: [{node, atMs, to, key?, incarnation, event, reason, stack?}]}, where the last three describe all failures since the nodes started; with --kept, {total, letters: [{number, atMs, key, event, cut?, reason, error?}]}; with --resend, {handled, left, letters: [{number, outcome, report?, rerun?}]}',
     args: [optionalIdArgument],
     options: [
       {
         name: 'limit',
         aliases: ['count', 'lines'],
         short: 'n',
-        summary: 'maximum number of dead letters per node',
+        summary: 'maximum number of dead letters per node and per durable child',
         value: integerInRange(1, deadLettersMax),
         default: '20',
       },
-      { name: 'kept', summary: 'list the stored dead letters, oldest first' },
+      { name: 'kept', summary: 'list only the stored dead letters, oldest first' },
       { ...keyOption, summary: 'filter by actor key or job id' },
       {
         name: 'resend',
@@ -246,7 +246,7 @@ export const monitoringCommands = [
       },
     ],
     examples: {
-      'isochron dead-letters': 'list the latest dead letters in the cluster',
+      'isochron dead-letters': 'list the unresolved dead letters in the cluster',
       'isochron dead-letters validator-1/election -n 100 --json': "list one actor's dead letters as JSON",
       'isochron dead-letters order --kept --nats nats://127.0.0.1:4222': 'list failed events of the keyed actor order',
       'isochron dead-letters order --resend 17 --data \'{"amount":5}\' --nats nats://127.0.0.1:4222':

@@ -15,6 +15,8 @@ export interface ActorProblem {
 
 /** An actor is considered blocked if a message has been queued for longer than this. */
 const blockedAfterMs = 10_000;
+/** A stalled pool is only a warning, because its jobs may simply be long. A failure would make its process unready. */
+const stalledAfterMs = 60_000;
 /** A backlog larger than this is a problem even if the actor is still making progress. */
 const backlogMin = 100;
 /** Minimum size at which a growing mailbox is reported. Smaller mailboxes fluctuate all the time. */
@@ -49,6 +51,8 @@ export const actorProblemOf = (actor: TreeNode, previousMailboxSize?: number): A
   if (dataLoss !== undefined) return { rank: 3, text: `refuses events: ${dataLoss}` };
   if (waitingStatusPattern.test(state)) return { rank: 3, text: `is blocked: ${state}` };
   if (oldestMs > blockedAfterMs) return { rank: 3, text: `is blocked: ${queuedText(mailbox)}`, sinceMs: oldestMs };
+  const { stalledMs = 0 } = actor;
+  if (stalledMs >= stalledAfterMs) return { rank: 2, text: stalledText(mailbox, stalledMs) };
   if (previousMailboxSize !== undefined && mailbox >= growingMailboxMin && mailbox > 2 * previousMailboxSize)
     return { rank: 2, text: `cannot keep up: ${queuedText(mailbox)}, up from ${previousMailboxSize} a minute ago` };
   if (mailbox > backlogMin) return { rank: 2, text: `is behind: ${queuedText(mailbox)}` };
@@ -59,6 +63,9 @@ export const actorProblemOf = (actor: TreeNode, previousMailboxSize?: number): A
   const text = killedBy === undefined ? `${times}${reasonSuffix}` : `after a manual kill by ${killedBy}`;
   return { rank: 1, text: `was restarted ${text}`, sinceMs: uptimeMs };
 };
+
+const stalledText = (count: number, stalledMs: number): string =>
+  `has ${count} ${count === 1 ? 'job' : 'jobs'} waiting, and none has finished for ${Math.floor(stalledMs / 60_000)} min`;
 
 const queuedText = (count: number): string => (count === 1 ? '1 message queued' : `${count} messages queued`);
 

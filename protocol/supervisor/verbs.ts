@@ -11,7 +11,7 @@ import {
   supervisingRoles,
 } from '../declaration.ts';
 import { healthCheckSchema } from '../health.ts';
-import { deadLettersMax } from './withoutSchemas.ts';
+import { actorsWithWorkMax, deadLettersMax } from './withoutSchemas.ts';
 
 const actorIdSchema = z
   .string()
@@ -123,6 +123,11 @@ const treeNodeFieldsSchema = z.object({
     .optional()
     .describe('For keyed actors that have started: an opaque ID that is equal in the processes that share them.'),
   isSingleton: z.boolean().optional().describe('Whether the child is a singleton.'),
+  isPool: z.boolean().optional().describe('Whether the child is a job pool.'),
+  stalledMs: z
+    .number()
+    .optional()
+    .describe('For a pool whose jobs are waiting for a worker: the time since an attempt last started or ended.'),
   supervision: supervisionSchema.optional().describe('For a running supervisor: its strategy and restart budget.'),
   detachedCrashes: z
     .array(detachedCrashSchema)
@@ -140,7 +145,29 @@ export const treeNodeSchema: z.ZodType<TreeNode> = z.lazy(() =>
   treeNodeFieldsSchema.extend({ children: z.array(treeNodeSchema) }),
 );
 
+const workItemSchema = z.object({
+  kind: z.string().describe('`timer`, `schedule`, `task`, `activity`, `machine` or `job`.'),
+  name: z.string().describe("The event type of a timer or schedule, the name of a child's logic, or a job's ID."),
+  id: z.string().optional().describe('The path of the child, or of the child machine that receives a timer.'),
+  state: z
+    .string()
+    .describe(
+      '`waiting`, `delayed`, `running`, `retrying`, `done`, `failed` or `cancelled`. A job is `working` if its process does not say whether it is waiting or running.',
+    ),
+  dueMs: z.number().optional().describe('When the next run or attempt is due, in Unix ms.'),
+  startedMs: z.number().optional().describe("When a running job's attempt started, in Unix ms."),
+  failedAttempts: z.int().optional(),
+  lastError: z.string().optional(),
+  pattern: z.string().optional().describe("A schedule's cron pattern or date."),
+  timeZone: z.string().optional(),
+  lastRunMs: z.number().optional().describe('When a schedule last sent its event, in Unix ms.'),
+  value: z.unknown().optional().describe('State value of a child machine.'),
+});
+/** One timer, schedule, task, activity, child machine or job. */
+export type WorkItem = Readonly<z.infer<typeof workItemSchema>>;
+
 const pendingWorkSchema = z.object({
+  work: z.array(workItemSchema).optional().describe('All pending work. `timers` and `children` repeat a part of it.'),
   timers: z.array(
     z.object({
       event: z.string().describe('The type of the delayed event.'),
@@ -160,7 +187,7 @@ const pendingWorkSchema = z.object({
         .describe('The failures so far, and the time of the next attempt in Unix ms.'),
     }),
   ),
-  omitted: z.int().describe('Number of timers and children beyond the first 100 of each.'),
+  omitted: z.int().describe('Number of timers, schedules and children beyond the first 100 of each.'),
 });
 export type PendingWork = z.infer<typeof pendingWorkSchema>;
 
@@ -179,7 +206,7 @@ const actorSnapshotSchema = z.object({
     .describe(
       'Present only for the stored state of a keyed actor. `done` means that the actor has reached a final state.',
     ),
-  pending: pendingWorkSchema.optional().describe('The stored timers, tasks and child machines of a durable actor.'),
+  pending: pendingWorkSchema.optional().describe('The pending work of a durable actor or job.'),
   unreadable: z.string().optional().describe('Why the responding process cannot resume this keyed actor.'),
 });
 
@@ -188,6 +215,7 @@ const listedActorSchema = z.object({
   value: z.unknown().describe('State value of the statechart.'),
   status: keyStatusSchema.optional(),
   abandoned: z.literal(true).optional().describe('Set if the actor has an abandoned task, timer or schedule.'),
+  work: z.array(workItemSchema).optional().describe('The first three items of its pending work, if requested.'),
   fields: z.record(z.string(), z.unknown()).describe('The fields listed in `durable.index`.'),
   atMs: z.number().optional().describe('When the actor last handled an external event, in Unix ms.'),
 });
@@ -232,7 +260,7 @@ const eventReportSchema = z.object({
     ),
   from: z.unknown().optional().describe('The state value before the event.'),
   to: z.unknown().optional().describe('The state value after the event.'),
-  reason: z.string().optional().describe('The reason for the dead letter.'),
+  reason: z.string().optional().describe('The reason for the dead letter, or `interrupted` for `actor.interrupt`.'),
   error: z.string().optional().describe('The error that the actor threw.'),
 });
 /** What one event did to its actor. */
@@ -241,6 +269,15 @@ export type EventReport = Readonly<z.infer<typeof eventReportSchema>>;
 const reportFieldSchema = eventReportSchema
   .optional()
   .describe('What the event did. Absent if that is unknown, for example after a failover.');
+
+const interruptionSchema = doneReplySchema.extend({
+  report: reportFieldSchema,
+  result: z
+    .enum(['handled', 'retried', 'abandoned'])
+    .optional()
+    .describe("For a durable actor: whether it handled the task's error, or else what became of the task."),
+});
+export type Interruption = Readonly<z.infer<typeof interruptionSchema>>;
 
 const rerunSchema = z.object({
   status: z.enum(['finished', 'failed', 'running']),
@@ -427,6 +464,10 @@ export const supervisorMethods = {
         .optional()
         .describe(`Maximum number of dead letters to return. Default: ${defaultDeadLetterLimit}.`),
       id: actorIdSchema.optional().describe('Returns only dead letters addressed to this child.'),
+      unstored: z
+        .boolean()
+        .optional()
+        .describe('Omits the dead letters that were stored. `actor.letters` lists those until they are resolved.'),
     }),
     reply: deadLettersReplySchema,
     ...readOnlyMethodOptions,
@@ -463,8 +504,19 @@ export const supervisorMethods = {
     }),
     reply: doneReplySchema.extend({
       ignored: z.literal(true).optional().describe('Set if the actor dropped the event without taking a transition.'),
+      created: z.literal(true).optional().describe('Set if the key had no actor before this event.'),
       report: reportFieldSchema,
     }),
+  },
+  'actor.interrupt': {
+    ...controlMethod("Aborts one of an actor's running tasks, which then fails with the code `INTERRUPTED`."),
+    request: z.object({
+      id: actorIdSchema,
+      key: actorKeySchema,
+      task: z.string().min(1).max(1_000).describe("The task's `name` or `id` in the actor's pending work."),
+      by: callerSchema,
+    }),
+    reply: interruptionSchema,
   },
   'actor.delete': {
     ...controlMethod('Permanently deletes a keyed actor, with its state, timers, history and dead letters.'),
@@ -504,7 +556,9 @@ export const supervisorMethods = {
         .string()
         .max(400)
         .optional()
-        .describe('Returns only actors in this state or in one of its substates, such as `paying.card`.'),
+        .describe(
+          'Returns only actors in this state or in one of its substates, such as `paying.card`. For a pool, it can also be `waiting`, `delayed`, `running` or `retrying`.',
+        ),
       status: keyStatusSchema.optional().describe('Returns only actors with this status.'),
       abandoned: z
         .boolean()
@@ -515,6 +569,12 @@ export const supervisorMethods = {
         .optional()
         .describe('Returns only actors with these values in the fields listed in `durable.index`.'),
       search: z.string().max(128).optional().describe('Returns only keys that contain this text, ignoring case.'),
+      work: z
+        .boolean()
+        .optional()
+        .describe(
+          `With \`details\`: whether to include the pending work of the first ${actorsWithWorkMax} actors, or of all listed jobs.`,
+        ),
       details: z.boolean().optional().describe('Whether to include `actors`, `states`, `statuses` and `abandoned`.'),
     }),
     reply: z.object({
@@ -526,6 +586,10 @@ export const supervisorMethods = {
         .record(z.string(), z.int())
         .optional()
         .describe('Number of actors with each status, ignoring filters.'),
+      jobStates: z
+        .record(z.string(), z.int())
+        .optional()
+        .describe('For a pool, with `work`: the number of jobs in each state, ignoring filters.'),
       abandoned: z.int().optional().describe('Number of actors with abandoned work, ignoring filters.'),
     }),
     ...readOnlyMethodOptions,

@@ -55,3 +55,6 @@ export const describeFunction = (fn: { readonly name: unknown }): string => {
   const text = expression ?? /\{ ?return ([^;{}]+);? ?\}$/.exec(source)?.[1];
   return text === undefined || text.length > sourceLengthMax ? 'inline' : text;
 };
+
+/** How many of the actors in one list come with their pending work, for which each record has to be read. */
+export const actorsWithWorkMax = 200;

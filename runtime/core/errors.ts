@@ -123,8 +123,8 @@ export class StartDeclinedError extends IsochronError {
  * this error in the task's `onError`.
  */
 export class InterruptedError extends IsochronError {
-  constructor(invoke: string, source: string) {
-    super('INTERRUPTED', 503, `'${source}' was interrupted when its actor ended`, { details: { invoke, source } });
+  constructor(invoke: string, source: string, cause = 'when its actor ended') {
+    super('INTERRUPTED', 503, `'${source}' was interrupted ${cause}`, { details: { invoke, source } });
   }
 }
 

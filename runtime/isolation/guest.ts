@@ -272,7 +272,7 @@ class Guest {
   }
 
   /** Returns the event's acknowledgement. Only a singleton's host waits for an outcome. */
-  #handle({ event, dispatch, wantsReport }: EventMessage): MessageToHost {
+  #handle({ event, dispatch, wantsReport, source = 'external' }: EventMessage): MessageToHost {
     if (this.#instance !== undefined && dispatch !== undefined) {
       const { outcome, report } = this.#instance.dispatch({ ...dispatch, event });
       return { type: 'handled', outcome, report };
@@ -281,7 +281,7 @@ class Guest {
     const onReport: ReportListener = (report) => {
       acknowledgement = { type: 'handled', report };
     };
-    this.#instance?.deliverEnvelope(externalEnvelope(event, wantsReport && onReport));
+    this.#instance?.deliverEnvelope({ event, source, wantsReport, onReport: wantsReport && onReport });
     return acknowledgement;
   }
 

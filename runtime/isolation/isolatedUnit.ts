@@ -309,7 +309,7 @@ export class IsolatedChild implements ChildHandle {
   /** Sends an event to the guest. If the guest is exiting, the event becomes a dead letter. */
   deliverEnvelope(envelope: Envelope): void {
     if (this.#phase !== 'running') reportFailedEvent(this.#options.hooks, envelope, { reason: 'stopped' });
-    else this.#sendEvent(envelope, envelope.wantsReport ? { wantsReport: true } : {});
+    else this.#sendEvent(envelope, envelope.wantsReport ? { wantsReport: true, source: envelope.source } : {});
   }
 
   /**

@@ -81,6 +81,8 @@ export type MessageToGuest =
       readonly dispatch?: Omit<Envelope, 'event'>;
       /** Whether the sender of an event from the mailbox wants to know what it did. */
       readonly wantsReport?: true;
+      /** The source of such an event. Default: `external`. */
+      readonly source?: Envelope['source'];
     }
   | { readonly type: 'stop' }
   /** Makes a singleton leave new tasks to its next process, and report `drained` when the running ones have finished. */

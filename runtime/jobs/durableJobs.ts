@@ -74,6 +74,10 @@ export class DurableJobs implements JobHost {
       { ...options, idleMs, project: withoutStack },
       {
         backlog: this.backlog,
+        listRunning: () =>
+          [...this.#runs].flatMap(([token, { startedMs }]) =>
+            startedMs === undefined ? [] : [[token, startedMs] as const],
+          ),
         createRun: (owner) => new JobRun(this, owner),
       },
     );

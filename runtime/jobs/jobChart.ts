@@ -60,6 +60,7 @@ export const describeJobs = (name: string) =>
   anyDefinition({
     name,
     machine: jobChart,
+    operable: ['cancel'],
     durable: { version: jobStateVersion },
     // A job that was interrupted runs again from the beginning.
     restore: { idempotent: ['work'] },

@@ -7,6 +7,12 @@ import type { JobCallOutcome } from './jobCall.ts';
 
 const secondsPerMs = 1e-3;
 
+interface PoolLoad {
+  readonly waiting: number;
+  readonly running: number;
+  readonly stalledMs?: number | undefined;
+}
+
 export class JobMeters {
   readonly #world: RuntimeWorld;
   readonly #pool: string;
@@ -15,11 +21,7 @@ export class JobMeters {
   readonly #durationHistogram: Histogram;
   readonly counts = { done: 0, failed: 0, retried: 0 };
 
-  constructor(
-    world: RuntimeWorld,
-    pool: string,
-    readCounts: () => { readonly waiting: number; readonly running: number },
-  ) {
+  constructor(world: RuntimeWorld, pool: string, readCounts: () => PoolLoad) {
     const { metrics } = world;
     this.#world = world;
     this.#pool = pool;
@@ -55,9 +57,10 @@ export class JobMeters {
     this.#updateGauges({ waiting: 0, running: 0 });
   }
 
-  #updateGauges({ waiting, running }: { readonly waiting: number; readonly running: number }): void {
+  #updateGauges({ waiting, running, stalledMs = 0 }: PoolLoad): void {
     const { metrics } = this.#world;
     metrics.gauge('jobs_waiting', waiting, { pool: this.#pool });
+    metrics.gauge('jobs_stalled_seconds', stalledMs * secondsPerMs, { pool: this.#pool });
     metrics.gauge('jobs_running', running, { pool: this.#pool });
   }
 }

@@ -83,6 +83,7 @@ export class JobRun implements MachineRun {
   #context: JobContext = {};
   #submission: Submission = { position: 0, atMs: 0 };
   #call: JobCall | undefined;
+  #startedMs = 0;
   #nextProgressMs = 0;
   /** The latest progress report, while the throttle keeps it from being stored. */
   #unsavedProgress: { readonly progress: unknown } | undefined;
@@ -104,6 +105,11 @@ export class JobRun implements MachineRun {
 
   get hasTask(): boolean {
     return this.#phase === 'admitted' || this.#phase === 'running';
+  }
+
+  /** When the current attempt got its worker, if the job is running. */
+  get startedMs(): number | undefined {
+    return this.#phase === 'running' ? this.#startedMs : undefined;
   }
 
   canPassivate(): boolean {
@@ -141,7 +147,7 @@ export class JobRun implements MachineRun {
       return this.#submit(event.input, Number.isFinite(event.delayMs) ? event.delayMs : 0);
     if (event.type !== 'cancel' || isUnknown) return { outcome: event.type === 'submit' ? handled : ignored };
     this.#finish('cancelled', this.#context);
-    return { outcome: handled };
+    return { outcome: handled, report: { effect: 'transition', from: 'working', to: 'cancelled' } };
   }
 
   #submit(input: unknown, delayMs: number): DispatchResult {
@@ -271,6 +277,7 @@ export class JobRun implements MachineRun {
   #commitAttempt(): Promise<unknown> {
     this.#phase = 'running';
     const { record, partition } = this.#owner;
+    this.#startedMs = Math.round(partition.clock.now());
     const isInherited = this.#submission.storedBy !== partition.processId;
     if (isInherited || record.isChanged || this.#host.attemptWrites.take()) this.#attempts.begin();
     // The failure has been reported, and has ended the activation. The job must not start without its commit.
@@ -368,6 +375,8 @@ export class JobRun implements MachineRun {
       this.#fail(error);
       return;
     }
+    const fields = { unit: this.#host.poolId, key: this.#owner.key, error: errorText(error) };
+    this.#host.log.warn('job_retrying', { ...fields, attempt: failedAttempts, delayMs: Math.round(delayMs) });
     this.#attempts.reset();
     this.#host.onEnded(this.#owner.token, this);
     this.#enqueueAfter(delayMs);

@@ -10,7 +10,13 @@
 
 import type { Clock, Timer } from '../../timing/clock.ts';
 import { DeadlineError } from '../../timing/waiting.ts';
-import type { ChildHandle, ChildHooks, ChildView, ProgramContext } from '../core/child/child.ts';
+import {
+  type ChildHandle,
+  type ChildHooks,
+  type ChildView,
+  type ProgramContext,
+  reportFailedEvent,
+} from '../core/child/child.ts';
 import type { ExitReason } from '../core/child/exitReason.ts';
 import type { PoolStatus, RunOptions } from '../core/definition/job.ts';
 import { UnitStateError } from '../core/errors.ts';
@@ -82,6 +88,8 @@ export class JobPool implements ChildHandle, WorkerHooks {
   readonly #backoffTimers = new Map<Timer, JobCall | undefined>();
   #state: PoolState = { phase: 'starting' };
   #lastCallId = 0;
+  /** When a worker last got a job, on the monotonic clock. */
+  #lastAssignedMs = 0;
 
   constructor(options: PoolOptions, context: ProgramContext, hooks: ChildHooks) {
     this.id = context.id;
@@ -103,7 +111,10 @@ export class JobPool implements ChildHandle, WorkerHooks {
       countFreeSlots: () => (this.#isStopRequested ? 0 : options.workers - this.#queue.durableCount),
       onDequeued: () => this.#queue.releaseProducer(),
     });
-    this.#meters = new JobMeters(context.world, options.job.name, () => this.status());
+    this.#meters = new JobMeters(context.world, options.job.name, () => ({
+      ...this.status(),
+      stalledMs: this.#stalledMs,
+    }));
     // Without NATS, no other process could run the jobs.
     const workerCount =
       options.storage !== undefined && !options.storage.runsHere && hasBroker(context.world) ? 0 : options.workers;
@@ -132,6 +143,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
         this.#beginExit(reason);
         this.#reportExitIfComplete();
       },
+      eventFailed: (envelope, failure) => reportFailedEvent(this.#hooks, envelope, failure),
       undelivered: (...letter) => this.#hooks.undelivered?.(...letter),
     };
     const name = this.id.slice(this.id.indexOf('/') + 1);
@@ -152,7 +164,13 @@ export class JobPool implements ChildHandle, WorkerHooks {
     const { isolation } = this.#options;
     const state = this.#workers.length === 0 ? 'submits only' : `${running} of ${this.#workers.length} busy`;
     const dataLoss = this.#durableJobs?.view().dataLoss;
-    return { state, mailbox: waiting, isolation, pid: null, dataLoss };
+    return { state, mailbox: waiting, isolation, pid: null, dataLoss, stalledMs: this.#stalledMs };
+  }
+
+  /** While jobs are waiting, a worker that finishes one gets the next, so the last assignment is the last progress. */
+  get #stalledMs(): number | undefined {
+    const isSaturated = this.#workers.length > 0 && this.#workers.every(({ call }) => call !== undefined);
+    return isSaturated && this.#queue.size > 0 ? Math.round(this.clock.elapsed() - this.#lastAssignedMs) : undefined;
   }
 
   status(): PoolStatus {
@@ -228,6 +246,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
 
   #startCall(worker: Worker, call: JobCall): void {
     worker.call = call;
+    this.#lastAssignedMs = this.clock.elapsed();
     if (call.isDurable) this.localJobs.backlog.advance();
     const preparation = call.beforeStart();
     if (preparation === undefined) this.#dispatch(worker, call);

@@ -19,7 +19,8 @@ import { Instance } from '../core/instance/instance.ts';
 import type { CompletionPolicy, PersistedState } from '../core/machine/persistedState.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
-import { type Envelope, externalEnvelope } from '../core/messaging/envelope.ts';
+import type { Addressee } from '../core/messaging/deadLetters.ts';
+import { type Envelope, type EventFailure, externalEnvelope } from '../core/messaging/envelope.ts';
 import {
   defaultMailbox,
   Mailbox,
@@ -394,15 +395,14 @@ export class Child implements MailboxHost, DirectoryEntry {
     this.#singletonDestination?.settle?.(event, isCommitted);
   }
 
-  undelivered(
-    event: AnyEventObject,
-    reason: string,
-    stack?: string,
-    incarnation = this.incarnation,
-    key?: string,
-  ): void {
+  undelivered(event: AnyEventObject, reason: string, stack?: string, addressee?: Partial<Addressee>): void {
     this.deadLetters++;
-    this.directory.undelivered({ id: this.id, actor: this.actor, incarnation, key }, event, reason, stack);
+    this.directory.undelivered(
+      { id: this.id, actor: this.actor, incarnation: this.incarnation, ...addressee },
+      event,
+      reason,
+      stack,
+    );
   }
 }
 
@@ -549,7 +549,11 @@ export class Incarnation implements ChildHooks, AttributionTarget {
   // ── Messages ──────────────────────────────────────────────────────────────
 
   undelivered(event: AnyEventObject, reason: string, _cause?: string, stack?: string, key?: string): void {
-    this.child.undelivered(event, reason, stack, this.number, key);
+    this.child.undelivered(event, reason, stack, { incarnation: this.number, key });
+  }
+
+  eventFailed({ event }: Envelope, { reason, stack, key, isStored }: EventFailure): void {
+    this.child.undelivered(event, reason, stack, { incarnation: this.number, key, isStored });
   }
 
   /** Called when the current event has taken effect, so that a later crash does not make it a dead letter. */

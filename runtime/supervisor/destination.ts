@@ -9,6 +9,7 @@ import type { AnyDefinition } from '../core/definition/define.ts';
 import { UnitNotFoundError, UnitStateError } from '../core/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import { type DeadLetterSource, toStoppedDeadLetter } from '../core/messaging/deadLetterQueue.ts';
+import type { Addressee } from '../core/messaging/deadLetters.ts';
 import { externalEnvelope, type ReportListener } from '../core/messaging/envelope.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import type { Mailbox, SendResult } from '../core/messaging/mailbox.ts';
@@ -61,7 +62,7 @@ export interface DestinationChild {
   readonly startsInMs: number | undefined;
   /** Calls `onSettled` once the child is up, or will not start. */
   wait(onSettled: () => void): void;
-  undelivered(event: AnyEventObject, reason: string): void;
+  undelivered(event: AnyEventObject, reason: string, stack?: string, addressee?: Partial<Addressee>): void;
 }
 
 /** The hooks through which runtime/durable/ adds keyed actors, singletons and stored results to a supervision tree. */
@@ -131,7 +132,7 @@ export class ChildDestination implements Destination {
     if (child.finalDeadLetters === undefined) return [];
     const name = child.id.slice(child.id.indexOf('/') + 1);
     await child.finalDeadLetters.letters.addOrThrow(name, name, events.map(toStoppedDeadLetter));
-    for (const { event } of events) child.undelivered(event, 'stopped');
+    for (const { event } of events) child.undelivered(event, 'stopped', undefined, { isStored: true });
     return events.map(() => false);
   }
 

@@ -16,6 +16,7 @@ import {
   throwRequestUnavailable,
 } from '../core/messaging/recipient.ts';
 import type { RuntimeWorld } from '../core/runtimeWorld.ts';
+import { warnOnce } from '../options/warnings.ts';
 import type { Destination, DestinationChild, DurableExtension } from './destination.ts';
 import { DetachedCrashes } from './detachedCrashes.ts';
 import { type ChildDefinition, childNameOf, leafChildrenOf } from './tree.ts';
@@ -173,6 +174,17 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
     if (destination !== undefined) return destination.send(event);
     this.undelivered({ id, actor: 'none', incarnation: 0 }, event, 'stopped');
     return false;
+  }
+
+  /** Explains a refused event if its address is a mistake. A child that has merely stopped or been removed is not one. */
+  warnIfMisaddressed(definition: string, id: string): void {
+    if (this.resolve(id) !== undefined) return;
+    const warn = (problem: string) => warnOnce('ISOCHRON_UNKNOWN_ACTOR', `An event for '${definition}'`, problem);
+    if (!this.#defines(definition)) warn('is a dead letter, because that definition is missing from `children`');
+    else if (this.children.get(this.idOf(definition))?.hasKeys === false)
+      warn(
+        `is a dead letter, because that actor has no keys, and there is no child '${id}'. To use keys, wrap it in keyed()`,
+      );
   }
 
   /** Records a dead letter and notifies its listeners. */

@@ -126,6 +126,8 @@ export const toTreeNode = (state: ChildState, child: Child, nowMs: number): Tree
     ...(lastExit?.type === 'killed' && child.killedBy !== undefined && { killedBy: child.killedBy }),
     ...(state.wanted && describeLoop(child.crashSeries, nowMs)),
     ...(view?.dataLoss !== undefined && { dataLoss: view.dataLoss }),
+    ...(view?.stalledMs !== undefined && { stalledMs: view.stalledMs }),
+    ...(definition.kind === 'program' && definition.definition.isPool && { isPool: true }),
     ...(handle === undefined && describePendingRestart(child, lastExit)),
     ...(definition.kind === 'program' && definition.definition.hasKeys && { hasKeys: true }),
     ...(child.storageId !== undefined && { storageId: child.storageId }),

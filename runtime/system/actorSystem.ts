@@ -219,10 +219,8 @@ export class ActorSystem {
   /** Returns a reference to the actor with this id or name. Its events and state are not type-checked. */
   actor(id: string): ActorRef;
   actor(target: string | { readonly name: string }, name?: string): ActorRef {
-    return createActorRef(
-      this.#system,
-      typeof target === 'string' ? this.#toFullId(target) : this.#system.idOfActor(target, name),
-    );
+    if (typeof target === 'string') return createActorRef(this.#system, this.#toFullId(target));
+    return createActorRef(this.#system, this.#system.idOfActor(target, name), target.name);
   }
 
   /** Reads a keyed actor's stored state without activating the actor. Resolves with undefined if there is no state. */

@@ -36,11 +36,17 @@ export const sendAsOperator = async (
 ) => {
   if (tree.child(id).current === undefined) throw new UnitStateError(id, 'is not running');
   const event = withCaller({ ...sent }, undefined);
+  const isNew = key !== undefined && (await checkFirstEvent(tree, world, { id, key, event }));
   const report = await (key === undefined
     ? sendToChild(tree, id, event, waitMs)
-    : sendToKeyedActor(tree, world, { id, key, event }));
+    : sendToKeyedActor(tree, { id, key, event }));
   const isIgnored = report?.effect === 'rejected' || report?.effect === 'unhandled';
-  return { done: true as const, ...(isIgnored && { ignored: true as const }), ...(report && { report }) };
+  return {
+    done: true as const,
+    ...(isIgnored && { ignored: true as const }),
+    ...(isNew && { created: true as const }),
+    ...(report && { report }),
+  };
 };
 
 const sendToChild = async (
@@ -75,12 +81,7 @@ const sendToChild = async (
   }
 };
 
-const sendToKeyedActor = async (
-  tree: RunningTree,
-  world: World,
-  request: KeyedEvent,
-): Promise<EventReport | undefined> => {
-  await checkFirstEvent(tree, world, request);
+const sendToKeyedActor = async (tree: RunningTree, request: KeyedEvent): Promise<EventReport | undefined> => {
   const { id, key, event } = request;
   const actors = tree.actorsOf(id);
   const { name, errors = {} } = actors.definition;
@@ -110,9 +111,9 @@ const describeFailure = (eventText: string, result: CallResult, report: EventRep
 
 /**
  * Rejects an event that a new keyed actor would not accept, without starting that actor. Once started, an actor with an
- * initial timer or task is stored, so a mistyped key would leave one behind.
+ * initial timer or task is stored, so a mistyped key would leave one behind. Returns whether the key is new.
  */
-const checkFirstEvent = async (tree: RunningTree, world: World, { id, key, event }: KeyedEvent): Promise<void> => {
+const checkFirstEvent = async (tree: RunningTree, world: World, { id, key, event }: KeyedEvent): Promise<boolean> => {
   const { definition, reading: storedActors } = tree.actorsOf(id);
   // A record that cannot be read here may still exist, so its owner decides.
   const isNew = await storedActors.peek(tokenOf(definition.name, key)).then(
@@ -125,4 +126,5 @@ const checkFirstEvent = async (tree: RunningTree, world: World, { id, key, event
       id,
       `did not accept the event ${event.type} for the key '${key}': ${reportText(rejection)}; that key has no actor, and none was created`,
     );
+  return isNew;
 };

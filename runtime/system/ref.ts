@@ -22,14 +22,19 @@ const notKeyedMessage =
 class TreeActorRef<M extends AnyStateMachine> implements ActorRef<M> {
   readonly id: string;
   readonly #tree: RunningTree;
+  readonly #definitionName: string | undefined;
 
-  constructor(tree: RunningTree, id: string) {
+  constructor(tree: RunningTree, id: string, definitionName: string | undefined) {
+    this.#definitionName = definitionName;
     this.#tree = tree;
     this.id = id;
   }
 
   send(event: EventFromLogic<M>): SendResult {
-    return this.#tree.send(this.id, event as AnyEventObject);
+    const result = this.#tree.send(this.id, event as AnyEventObject);
+    if (result === false && this.#definitionName !== undefined)
+      this.#tree.warnIfMisaddressed(this.#definitionName, this.id);
+    return result;
   }
 
   async request(event: AnyEventObject, options: object = {}): Promise<never> {
@@ -80,5 +85,8 @@ class TreeActorRef<M extends AnyStateMachine> implements ActorRef<M> {
 }
 
 /** Returns a reference to the actor with this id. */
-export const createActorRef = <M extends AnyStateMachine>(tree: RunningTree, id: string): ActorRef<M> =>
-  new TreeActorRef<M>(tree, id);
+export const createActorRef = <M extends AnyStateMachine>(
+  tree: RunningTree,
+  id: string,
+  definitionName?: string,
+): ActorRef<M> => new TreeActorRef<M>(tree, id, definitionName);

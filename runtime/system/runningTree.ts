@@ -10,7 +10,7 @@ import { Instance } from '../core/instance/instance.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import { exposeCaller } from '../core/messaging/caller.ts';
 import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
-import type { DeadLetterQuery, RecentDeadLetters } from '../core/messaging/deadLetters.ts';
+import type { DeadLetters, RecentDeadLetters } from '../core/messaging/deadLetters.ts';
 import { FactBoard } from '../core/messaging/facts.ts';
 import type { KeyedActors, KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { checkEvent, type SendResult } from '../core/messaging/mailbox.ts';
@@ -150,6 +150,10 @@ export class RunningTree {
     return this.child(id).destination.deadLetters ?? this.actorsOf(id);
   }
 
+  warnIfMisaddressed(definition: string, id: string): void {
+    this.directory.warnIfMisaddressed(definition, id);
+  }
+
   /** Whether there is a child with that id. */
   has(id: string): boolean {
     return this.directory.children.has(id);
@@ -249,7 +253,7 @@ export class RunningTree {
   }
 
   /** Lists the most recent dead letters. */
-  deadLetters(query?: DeadLetterQuery): RecentDeadLetters {
+  deadLetters(query?: Parameters<DeadLetters['list']>[0]): RecentDeadLetters {
     return this.directory.deadLetters.list(query);
   }
 

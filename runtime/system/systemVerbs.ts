@@ -12,8 +12,7 @@ import type { z } from 'zod';
 import type { BusRequest, RequestHandler } from '../../bus/bus.ts';
 import { BusDeniedError } from '../../bus/errors.ts';
 import type { DeepReadonly, RpcMethodSpec } from '../../protocol/declaration.ts';
-import type { HistoryStep, TreeNode } from '../../protocol/supervisor/verbs.ts';
-import { supervisorMethods } from '../../protocol/supervisor/verbs.ts';
+import { type HistoryStep, supervisorMethods, type TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { noMachineMessage } from '../core/child/child.ts';
 import { NoStateError, NotOperableError, UnitStateError } from '../core/errors.ts';
 import type { StateEntry } from '../core/evolution/matchStored.ts';
@@ -36,6 +35,7 @@ import type { Destination } from '../supervisor/destination.ts';
 import { RunningSupervisor } from '../supervisor/supervisor.ts';
 import { supervisorMachine } from '../supervisor/views.ts';
 import type { Log, World } from '../world/world.ts';
+import { interruptAsOperator } from './operatorInterrupt.ts';
 import { type EventEdits, resendAsOperator } from './operatorResend.ts';
 import { sendAsOperator } from './operatorSend.ts';
 import { withExitStack, withNewestStacks } from './operatorStacks.ts';
@@ -87,6 +87,7 @@ export const serveSystemMethods = (
     'supervisor.deadLetters': ({ payload }) => listRecentDeadLetters(tree, payload),
     'supervisor.explain': ({ payload }) => tree.explain(payload.id),
     'actor.send': ({ payload }) => handleSend(tree, world, payload),
+    'actor.interrupt': ({ payload }) => interruptAsOperator(tree, world, payload, () => readWork(tree, world, payload)),
     'actor.delete': ({ payload }) => handleDelete(tree, payload),
     // Activating a keyed actor creates it and runs its effects, so a viewer gets the stored or initial state instead.
     'actor.snapshot': ({ from, payload }) =>
@@ -228,14 +229,22 @@ const handleSnapshot = async (
 };
 
 /**
- * Lists a durable child's pending timers and tasks. They come from its stored state, which this process can read even
+ * Lists a durable child's pending work. It comes from its stored state, which this process can read even
  * if the machine runs in another thread or process.
  */
 const pendingWorkOfChild = (tree: RunningTree, { store }: World, id: string) => {
-  if (tree.destination(id).definition?.durable === undefined) return {};
-  const state =
-    tree.child(id).current?.unit?.storedState ?? (store.get(`actor.${id}`) as Partial<StateEntry> | undefined)?.state;
-  return state === undefined ? {} : { pending: pendingWorkOf(state) };
+  const { definition } = tree.destination(id);
+  if (definition?.durable === undefined) return {};
+  const { storedState, storedEntries = { id, store } } = tree.child(id).current?.unit ?? {};
+  const state = storedState ?? (store.get(`actor.${id}`) as Partial<StateEntry> | undefined)?.state;
+  const pending = pendingWorkOf({ ...storedEntries, definition, state }, tree.clock.now());
+  return pending && { pending };
+};
+
+/** Returns undefined for an actor that is not durable. @throws NoStateError, so that a mistyped key starts no actor */
+const readWork = async (tree: RunningTree, world: World, { id, key }: VerbRequest<'actor.interrupt'>) => {
+  if (key === undefined) return pendingWorkOfChild(tree, world, id)?.pending?.work;
+  return (await handleSnapshot(tree, world, { id, key, wakes: false })).pending?.work ?? [];
 };
 
 const toRedacted = <T>(value: T): T => toBoundedPlainData(value, historyBytesMax).value as T;
@@ -273,16 +282,25 @@ const newestStepsThatFit = (steps: readonly HistoryStep[], bytesMax: number): Hi
   return steps.slice(lastOmittedIndex + 1);
 };
 
-const listKeys = async (tree: RunningTree, { id, details = false, ...query }: VerbRequest<'actor.keys'>) => {
+const listKeys = async (
+  tree: RunningTree,
+  { id, details = false, work = false, ...query }: VerbRequest<'actor.keys'>,
+) => {
   const { reading: storedActors, letters } = tree.actorsOf(id);
-  const { total, actors } = await storedActors.keys(query, { letters, clock: tree.clock });
+  const { total, actors } = await storedActors.keys(query, { letters, clock: tree.clock, withWork: work });
   const keys = actors.map(({ key }) => key);
   if (!details) return { total, keys };
+  const { items = [], jobStates } = work ? await storedActors.listWork(actors) : {};
   return {
     total,
     keys,
-    actors: actors.map((actor) => ({ ...actor, fields: toPlainData(actor.fields) as KeyedActorSummary['fields'] })),
+    actors: actors.map((actor, index) => ({
+      ...actor,
+      ...(items[index] && { work: items[index] }),
+      fields: toPlainData(actor.fields) as KeyedActorSummary['fields'],
+    })),
     states: storedActors.states,
+    ...(jobStates && { jobStates }),
     statuses: storedActors.statuses,
     abandoned: storedActors.abandonedCount,
   };

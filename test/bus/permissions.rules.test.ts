@@ -69,6 +69,7 @@ const policy: [callers: readonly Role[], methods: Verb[]][] = [
       'supervisor.kill',
       'log.read',
       'actor.send',
+      'actor.interrupt',
       'actor.delete',
       'actor.resend',
       'actor.discard',

@@ -272,7 +272,10 @@ it.concurrent('lists keyed actors on a plain NATS server, and shows the opened o
   await send(2 ** 20);
   await page.getByText(/kWh\s*1048576/).waitFor();
   await page.getByRole('button', { name: 'Pending' }).click();
-  await page.getByLabel('Pending').getByText('xstate.after.3600000').waitFor();
+  await page
+    .getByLabel('Pending')
+    .getByText(/^due in/)
+    .waitFor();
   viz.signal('SIGTERM');
   await Promise.all([page.close(), viz.ended, system.stop()]);
 });

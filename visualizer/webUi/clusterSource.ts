@@ -2,7 +2,7 @@
 import { askVerb } from '../../bus/askVerb.ts';
 import type { LogLine } from '../../cluster/status/view.ts';
 import { IsochronError, ignoreIsochronError } from '../../protocol/errors.ts';
-import type { EventReport, PendingWork } from '../../protocol/supervisor/verbs.ts';
+import type { EventReport, Interruption, PendingWork } from '../../protocol/supervisor/verbs.ts';
 import type { BrowserBus } from './bus.ts';
 import type { ClusterWatch } from './overview/clusterWatch.svelte.ts';
 import type {
@@ -105,6 +105,7 @@ export class ClusterSource implements ActorDataSource {
       operable,
       snapshot: { value, tags, context, status: 'active' },
       recentSteps,
+      isJob: pending?.work?.[0]?.kind === 'job',
       isStored: pending !== undefined,
       unreadable,
     };
@@ -150,6 +151,11 @@ export class ClusterSource implements ActorDataSource {
   async send(id: string, event: ActorEvent): Promise<EventReport | undefined> {
     const { node, child, key } = parseActorId(id);
     return (await askVerb(this.#bus, node, 'actor.send', { id: child, key, event, by: 'visualizer' })).report;
+  }
+
+  async interrupt(id: string, task: string): Promise<Interruption> {
+    const { node, child, key } = parseActorId(id);
+    return askVerb(this.#bus, node, 'actor.interrupt', { id: child, key, task, by: 'visualizer' });
   }
 
   async #fetchLogs(id: string, sinceMs: number): Promise<readonly LogLine[]> {

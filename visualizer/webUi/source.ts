@@ -1,6 +1,6 @@
 /** The interface through which the actor view reads actors, implemented for clusters and for inspected programs. */
 import type { LogLine } from '../../cluster/status/view.ts';
-import type { EventReport, PendingWork } from '../../protocol/supervisor/verbs.ts';
+import type { EventReport, Interruption, PendingWork } from '../../protocol/supervisor/verbs.ts';
 import type { ReportedTransition } from '../chart/activity.ts';
 
 /** An actor's state at one point in time. */
@@ -58,6 +58,7 @@ export interface ActorInfo {
   readonly snapshot: ActorSnapshot;
   /** Whether the actor is durable, so that the `pending` method can list its stored timers and tasks. */
   readonly isStored?: boolean;
+  readonly isJob?: boolean;
   /** Why the actor's stored state cannot be resumed. */
   readonly unreadable?: string | undefined;
   /** Whether the machine is simulated from a file, so that it can be restarted with different input. */
@@ -112,8 +113,10 @@ export interface ActorDataSource {
   send(id: string, event: ActorEvent): Promise<EventReport | undefined>;
   /** Returns the log lines of an actor or a node since a time, oldest first. Applications write their own logs. */
   readonly logs?: ((id: string, sinceMs: number) => Promise<readonly LogLine[]>) | undefined;
-  /** Returns the timers, tasks and child machines in a durable actor's stored state. */
+  /** Returns the pending work of a durable actor or job. */
   pending?(id: string): Promise<PendingWork | undefined>;
+  /** Makes a running task fail, and resolves with what that did. */
+  interrupt?(id: string, task: string): Promise<Interruption>;
   /** Resolves with undefined if the actor does not support previews. */
   preview(id: string, event: ActorEvent): Promise<EventPreview | undefined>;
 }

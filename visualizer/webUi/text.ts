@@ -122,3 +122,7 @@ export const eventFieldsText = ({ type: _, ...fields }: { readonly type: string 
   const text = valueText(isTruncated ? remainingFields : fields, lengthMax).replace(/^\{|\}$/g, '');
   return isTruncated && !text.endsWith('…') ? `${text} …`.trimStart() : text;
 };
+
+/** Formats a time as `in 5 min` or `5 min ago`. */
+export const relativeTimeText = (atMs: number): string =>
+  atMs < Date.now() ? `${durationSummary(Date.now() - atMs)} ago` : `in ${durationSummary(atMs - Date.now())}`;

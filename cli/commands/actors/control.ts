@@ -33,15 +33,23 @@ import { hasStarted } from './startProgress.ts';
 type ControlAction = 'restart' | 'stop' | 'start' | 'kill';
 
 export const restart: Handler<'restart'> = (context, args) => runControlAction('restart', context, args);
-export const stop: Handler<'stop'> = async (context, args) =>
-  args.delete || args.key !== undefined
-    ? (await import('./deleteKeyed.ts')).deleteKeyedActor(context, args)
-    : runControlAction('stop', context, args);
+export const stop: Handler<'stop'> = async (context, args) => {
+  if (args.delete) return (await import('./deleteKeyed.ts')).deleteKeyedActor(context, args);
+  if ((args.key ?? args.task) !== undefined) return (await import('./stopWork.ts')).stopWork(context, args);
+  return runControlAction('stop', context, args);
+};
 export const start: Handler<'start'> = (context, args) => runControlAction('start', context, args);
 export const kill: Handler<'kill'> = (context, args) => runControlAction('kill', context, args);
 
 /** All four commands take ids, but only `restart` has every option. */
 type ControlArguments = Arguments<'kill'> & Partial<Arguments<'restart'>>;
+
+const missingIdHints = {
+  restart: ', or --all',
+  start: '; to start a whole cluster, run isochron up',
+  stop: '; to stop a whole cluster, run isochron down',
+  kill: '',
+};
 
 const runControlAction = async (action: ControlAction, context: Context, args: ControlArguments): Promise<ExitCode> => {
   const { ids } = args;
@@ -55,7 +63,7 @@ const runControlAction = async (action: ControlAction, context: Context, args: C
     if (ids.length > 0) throw new UsageError('--all cannot be combined with ids');
     return restartAll(context, waitMs);
   }
-  if (ids.length === 0) throw new UsageError(`expected a node or an actor${action === 'restart' ? ', or --all' : ''}`);
+  if (ids.length === 0) throw new UsageError(`expected a node or an actor${missingIdHints[action]}`);
   const connection = await connectTarget(context);
   const allAddresses = await Promise.all(ids.map((id) => resolveAddress(connection, id)));
   const addresses = [...new Map(allAddresses.map((address) => [address.id, address])).values()];

@@ -1,4 +1,4 @@
-/** `isochron dead-letters [id]` lists undelivered and failed events from all nodes in time order. */
+/** `isochron dead-letters [id]` lists the unresolved dead letters of all nodes in time order. */
 
 import { askVerb } from '../../../bus/askVerb.ts';
 import {
@@ -8,14 +8,15 @@ import {
   resolveAddress,
   unknownIdError,
 } from '../../../cluster/actorRouting.ts';
-import { connectTarget } from '../../../cluster/connect.ts';
-import { IsochronError } from '../../../protocol/errors.ts';
-import type { DeadLetter } from '../../../protocol/supervisor/verbs.ts';
-import type { VerbReply } from '../../../protocol/verbs.ts';
+import { commandOn, connectTarget } from '../../../cluster/connect.ts';
+import { gatherStoredLetters, type UnresolvedLetter } from '../../../cluster/status/storedLetters.ts';
+import { IsochronError, ignoreIsochronError } from '../../../protocol/errors.ts';
+import type { DeadLetter, TreeNode } from '../../../protocol/supervisor/verbs.ts';
+import type { VerbReply, VerbRequest } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
 import { type Context, interactiveTimeout } from '../../context.ts';
 import type { ExitCode } from '../../exitCodes.ts';
-import { distinctStackLines, eventJson } from '../../render/stackTraces.ts';
+import { distinctStackLines, eventJson, withoutStackTrace } from '../../render/stackTraces.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
 import { formatCount, plain } from '../../render/text.ts';
 import { formatDuration, timeText } from '../../times.ts';
@@ -28,20 +29,40 @@ export const run = async (context: Context, args: Arguments<'dead-letters'>): Pr
   // `dead-letters list` lists everything, unless a node happens to be called `list`.
   const isListAlias = args.id === 'list' && connection.nodes.every(({ name }) => name !== 'list');
   const id = isListAlias ? undefined : args.id;
-  const deadLetters = await gatherDeadLetters(connection, id, args.limit);
-  if (id !== undefined && deadLetters.total === 0) await assertKnownId(connection, id);
-  const { silent: unresponsiveWarnings, ...document } = deadLetters;
-  output.result({ cluster: connection.cluster, ...document }, (paint) =>
-    deadLetters.letters.length === 0
-      ? 'no dead letters'
-      : [
-          ...tableLines(deadLetterColumns(clock.now()), deadLetters.letters, output),
-          ...distinctStackLines(deadLetters.letters, receiverText, paint, output.width),
-        ].join('\n'),
-  );
-  if (!output.json) for (const line of truncationNotes(deadLetters)) output.message(line);
-  for (const line of unresponsiveWarnings) output.message(line);
+  const fullId = id && (await resolveAddress(connection, id)).id;
+  const [{ silent: _, ...recent }, unstored, stored] = await Promise.all([
+    gatherDeadLetters(connection, id, { limit: args.limit }),
+    gatherDeadLetters(connection, id, { limit: args.limit, unstored: true }),
+    fetchTrees(connection, fullId).then((trees) => gatherStoredLetters(connection.bus, trees, args.limit)),
+  ]);
+  if (id !== undefined && recent.total === 0) await assertKnownId(connection, id);
+  const unresolved = [...unstored.letters, ...stored.letters].sort((a, b) => a.atMs - b.atMs);
+  const [example] = stored.letters;
+  output.result({ cluster: connection.cluster, ...recent, unresolved }, (paint) => {
+    if (unresolved.length === 0)
+      return stored.notes.length === 0 ? 'no dead letters' : 'no dead letters could be listed';
+    const columns = [...deadLetterColumns(clock.now()), ...(example === undefined ? [] : storedColumns)];
+    return [
+      ...tableLines(columns, unresolved, output),
+      ...distinctStackLines(unresolved, receiverText, paint, output.width),
+    ].join('\n');
+  });
+  if (!output.json) for (const line of truncationNotes(unstored)) output.message(line);
+  for (const line of [...stored.notes, ...unstored.silent]) output.message(line);
+  if (!output.json && example !== undefined) {
+    const command = commandOn(context, connection, ['dead-letters', example.to, '--resend', String(example.number)]);
+    output.message(`a dead letter with a number is stored; resend it with: ${command}`);
+  }
   return undefined;
+};
+
+/** Returns the tree of a process or an actor, or of all processes. `gatherDeadLetters` reports those that are down. */
+const fetchTrees = async ({ bus, nodes }: Connection, id: string | undefined): Promise<readonly TreeNode[]> => {
+  const requests = nodes
+    .filter(({ name }) => id === undefined || name === id.split('/')[0])
+    .map(({ name }) => askVerb(bus, name, 'supervisor.tree', { background: true }, interactiveTimeout));
+  const trees = await Promise.all(requests.map((request) => request.catch(ignoreIsochronError)));
+  return trees.flatMap((tree) => (tree && id !== undefined ? findInTree(tree, id) : tree) ?? []);
 };
 
 /**
@@ -78,11 +99,11 @@ export const truncationNotes = ({ total, dropped, letters }: ClusterDeadLetters)
 export const gatherDeadLetters = async (
   connection: Connection,
   id: string | undefined,
-  limit: number,
+  query: LetterQuery,
 ): Promise<ClusterDeadLetters> => {
-  if (id !== undefined) return mergeReplies([await queryTarget(connection, id, limit)], []);
+  if (id !== undefined) return mergeReplies([await queryTarget(connection, id, query)], []);
   const targets = [...(connection.isApplication ? [] : ['host']), ...connection.nodes.map(({ name }) => name)];
-  const results = await Promise.allSettled(targets.map((node) => queryNode(connection, node, limit)));
+  const results = await Promise.allSettled(targets.map((node) => queryNode(connection, node, query)));
   const replies = results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []));
   const failures = results.flatMap((result, i) =>
     result.status === 'rejected' ? { node: targets[i] ?? '', error: result.reason as unknown } : [],
@@ -115,25 +136,27 @@ interface NodeDeadLetter extends DeadLetter {
 
 type DeadLettersReply = VerbReply<'supervisor.deadLetters'>;
 
+type LetterQuery = Omit<VerbRequest<'supervisor.deadLetters'>, 'id'>;
+
 type NodeReply = { readonly node: string; readonly reply: DeadLettersReply };
 
 const errorCode = (error: unknown): string => (error instanceof IsochronError ? error.code : String(error));
 
-const queryNode = async ({ bus }: Connection, node: string, limit: number): Promise<NodeReply> => ({
+const queryNode = async ({ bus }: Connection, node: string, query: LetterQuery): Promise<NodeReply> => ({
   node,
-  reply: await askVerb(bus, node, 'supervisor.deadLetters', { limit }, interactiveTimeout),
+  reply: await askVerb(bus, node, 'supervisor.deadLetters', query, interactiveTimeout),
 });
 
 /**
  * Returns the dead letters for one id. The request goes to the actor's node or, for a process such as a nats-server, to
  * the `host` supervisor.
  */
-const queryTarget = async (connection: Connection, text: string, limit: number): Promise<NodeReply> => {
+const queryTarget = async (connection: Connection, text: string, query: LetterQuery): Promise<NodeReply> => {
   const address = await resolveAddress(connection, text);
   const { id } = address;
   const isNode = address.isBare && (id === 'host' || connection.nodes.some(({ name }) => name === id));
   const targetNode = isNode ? id : address.to;
-  const request = isNode ? { limit } : { limit, id };
+  const request = isNode ? query : { ...query, id };
   return {
     node: targetNode,
     reply: await requestForActor(
@@ -155,14 +178,19 @@ const mergeReplies = (replies: readonly NodeReply[], unresponsiveWarnings: reado
   silent: unresponsiveWarnings,
 });
 
-const receiverText = ({ to, key }: DeadLetter): string => (key === undefined ? to : `${to} (key ${key})`);
+const receiverText = ({ to, key }: UnresolvedLetter): string => (key === undefined ? to : `${to} (key ${key})`);
 
 /** Returns the table columns. Ages are relative to `nowMs`. */
-export const deadLetterColumns = (nowMs: number): readonly TableColumn<NodeDeadLetter>[] => [
+export const deadLetterColumns = (nowMs: number): readonly TableColumn<UnresolvedLetter>[] => [
   { title: 'TIME', text: ({ atMs }) => timeText(atMs) },
   { title: 'AGO', text: ({ atMs }) => formatDuration(Math.max(0, nowMs - atMs)), align: 'right', dropPriority: 2 },
   { title: 'TO', text: (letter) => plain(receiverText(letter)), minWidth: 16 },
-  { title: 'INCARNATION', text: ({ incarnation }) => String(incarnation), align: 'right', dropPriority: 1 },
+  { title: 'INCARNATION', text: ({ incarnation }) => String(incarnation ?? '-'), align: 'right', dropPriority: 1 },
   { title: 'REASON', text: ({ reason }) => plain(reason), colour: () => 'yellow' },
   { title: 'EVENT', text: ({ event }) => plain(eventJson(event)), minWidth: 20 },
+];
+
+const storedColumns: readonly TableColumn<UnresolvedLetter>[] = [
+  { title: 'NUMBER', text: ({ number }) => String(number ?? '-'), align: 'right' },
+  { title: 'ERROR', text: ({ error = '' }) => plain(withoutStackTrace(error)), minWidth: 12, dropPriority: 3 },
 ];

@@ -17,10 +17,7 @@ const deleteRequestOptions = { timeoutMs: 30_000 };
 export const deleteKeyedActor = async (context: Context, args: Arguments<'stop'>): Promise<ExitCode> => {
   const { key } = args;
   const [name, ...otherNames] = args.ids;
-  if (!args.delete)
-    throw new UsageError(
-      'a keyed actor cannot be stopped, because its next event activates it; to delete it, add --delete',
-    );
+  if (args.task !== undefined) throw new UsageError('--delete and --task cannot be combined');
   if (key === undefined || name === undefined || otherNames.length > 0)
     throw new UsageError('--delete needs one keyed actor and its key, as in: isochron stop order --key A-17 --delete');
   const connection = await connectTarget(context);

@@ -17,24 +17,25 @@ import { UnknownIdError } from '../../../cluster/errors.ts';
 import { resolveKeyedAddress } from '../../../cluster/keyedRouting.ts';
 import { applicationRootName, asApplicationRoot } from '../../../cluster/status/view.ts';
 import { errorText, IsochronError, ignoreIsochronError } from '../../../protocol/errors.ts';
-import type { HistoryStep, PendingWork, TreeNode } from '../../../protocol/supervisor/verbs.ts';
+import type { HistoryStep, TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
-import { eventText } from '../../../visualizer/chart/wording.ts';
 import type { Arguments } from '../../arguments.ts';
 import { type Context, interactiveTimeout } from '../../context.ts';
 import { type Output, type Paint, withAllowedColours } from '../../output.ts';
 import { lastExitText, nodeActivity, statusColour } from '../../render/cluster.ts';
 import { distinctStackLines, stackLines } from '../../render/stackTraces.ts';
-import { bytesText, formatCount, plain } from '../../render/text.ts';
+import { bytesText, plain } from '../../render/text.ts';
 import { renderTree, type TreeItem } from '../../render/tree.ts';
-import { dateTimeText, formatDuration } from '../../times.ts';
+import { formatDuration } from '../../times.ts';
 import { historyLines } from './historyLines.ts';
+import { fetchJobs, workSectionLines } from './inspectWork.ts';
+import { splitKeyedId } from './keyedId.ts';
 import { isObject, stateLines } from './stateOutline.ts';
 
 export const run = async (context: Context, args: Arguments<'inspect'>): Promise<undefined> => {
-  const { id: text, key } = args;
   const connection = await connectTarget(context);
+  const { id: text, key } = args.key === undefined ? await splitKeyedId(connection, args.id) : args;
   const address =
     key === undefined
       ? await resolveAddress(connection, text)
@@ -123,48 +124,48 @@ const inspectActor = async (
   const actor = findInTree(tree, id);
   if (actor === undefined) throw unknownIdError(tree, id);
   // A stopped actor has no snapshot or statechart, and a set of keyed actors has no single state.
-  const isRunning = actor.status === 'running';
-  const isKeyed = isRunning && key === undefined && actor.hasKeys === true;
+  // A pool without durable jobs has neither.
+  const hasMachine = actor.status === 'running' && (actor.isPool !== true || actor.hasKeys === true);
+  const isKeyed = hasMachine && key === undefined && actor.hasKeys === true;
   const keysPage = isKeyed
     ? await requestForActor(connection, address, 'actor.keys', { id, limit: 1 }, interactiveTimeout)
     : undefined;
-  const hasState = isRunning && keysPage === undefined;
+  const hasState = hasMachine && keysPage === undefined;
   const snapshot = hasState ? await fetchSnapshot(connection, address, key) : null;
   const history = keysPage === undefined ? await fetchHistory(output, connection, address, key) : [];
-  const storesDeadLetters = isRunning && (actor.hasKeys === true || actor.isSingleton === true);
+  const storesDeadLetters = hasMachine && (actor.hasKeys === true || actor.isSingleton === true);
   const deadLetters = storesDeadLetters ? await fetchDeadLetters(output, connection, address, key) : undefined;
-  const definition = isRunning
+  const definition = hasMachine
     ? await requestForActor(connection, address, 'actor.definition', { id }, interactiveTimeout)
     : null;
   const { children, ...actorFields } = actor;
-  const displayedActor =
-    key === undefined || snapshot === null ? actor : { ...actor, state: stateText(snapshot.value) };
+  const jobs = isKeyed && actor.isPool ? await fetchJobs(connection, address) : undefined;
+  const commandOf = (words: string[]): string => commandOn(context, connection, words);
+  const work = { id, key, pending: snapshot?.pending, jobs, nowMs: tree.nowMs ?? context.clock.now(), commandOf };
   const document = {
     unit: { ...actorFields, role: null, activity: actor.state, children: children.map((child) => child.id) },
     ...(key !== undefined && { key }),
     snapshot,
     definition: definition?.definition ?? null,
+    ...(jobs && { jobs }),
     ...(history.length > 0 && { history }),
     ...(deadLetters && { deadLetters }),
   };
   output.result(document, (paint) =>
     [
-      ...statusLines(displayedActor, paint, key),
+      ...(key !== undefined && snapshot !== null ? keyLines(key, snapshot, paint) : statusLines(actor, paint, key)),
       ...(keysPage === undefined
         ? []
-        : [
-            labelledLine(
-              'keys',
-              `${keysPage.total}; list them with: ${commandOn(context, connection, ['ps', '--keyed', id])}`,
-            ),
-          ]),
-      ...(snapshot === null ? [] : snapshotLines(snapshot, output, paint)),
+        : [labelledLine('keys', `${keysPage.total}; list them with: ${commandOf(['ps', '--keyed', id])}`)]),
+      ...(snapshot === null ? [] : snapshotLines(snapshot, paint)),
+      ...workSectionLines(work, paint),
+      ...(snapshot === null ? [] : contextLines(snapshot.context, output, paint)),
       ...(snapshot !== null && actor.actor === 'keyRotation' ? keySourceLines(snapshot.context) : []),
       ...(deadLetters === undefined
         ? []
         : deadLetterLines(
             deadLetters,
-            commandOn(context, connection, ['dead-letters', id, ...(key === undefined ? ['--kept'] : ['--key', key])]),
+            commandOf(['dead-letters', id, ...(key === undefined ? ['--kept'] : ['--key', key])]),
             paint,
           )),
       ...(history.length === 0 ? [] : [heading('history', paint), ...historyLines(history, key !== undefined, paint)]),
@@ -288,15 +289,21 @@ const depthMax = 6;
 const arrayItemsMax = 50;
 const textCharsMax = 100;
 
+/** The uptime and the restarts of a keyed definition say nothing about one of its actors. */
+const keyLines = (key: string, snapshot: VerbReply<'actor.snapshot'>, paint: Paint): readonly string[] => {
+  const { id, actor, value, status = 'active', pending } = snapshot;
+  const job = pending?.work?.find(({ kind }) => kind === 'job');
+  return [
+    paint('bold', plain(id)),
+    labelledLine('actor', plain(actor)),
+    labelledLine('key', plain(key)),
+    ...(job === undefined ? [labelledLine('status', status)] : []),
+    labelledLine('state', plain(job?.state ?? stateText(value)) || '-'),
+  ];
+};
+
 const snapshotLines = (
-  {
-    tags,
-    context,
-    operable: sendableEvents,
-    pending: pendingWork,
-    unreadable: unreadableReason,
-  }: VerbReply<'actor.snapshot'>,
-  output: Output,
+  { tags, operable: sendableEvents, unreadable: unreadableReason }: VerbReply<'actor.snapshot'>,
   paint: Paint,
 ): readonly string[] => [
   labelledLine('tags', tags.length === 0 ? '-' : tags.map(plain).join(', ')),
@@ -304,7 +311,9 @@ const snapshotLines = (
   ...(unreadableReason === undefined
     ? []
     : [labelledLine('problem', paint('yellow', `unreadable: ${plain(unreadableReason)}`))]),
-  ...(pendingWork === undefined ? [] : pendingLines(pendingWork, paint)),
+];
+
+const contextLines = (context: unknown, output: Output, paint: Paint): readonly string[] => [
   heading('context', paint),
   withAllowedColours(
     inspect(context, {
@@ -317,20 +326,4 @@ const snapshotLines = (
       sorted: false,
     }),
   ),
-];
-
-const timerLine = ({ dueMs, event, child }: PendingWork['timers'][number]): string =>
-  `${dateTimeText(dueMs)}  ${plain(eventText({ type: event }))}${child === '' ? '' : `  in ${plain(child)}`}`;
-
-const childLine = ({ id, source, status, value, retry }: PendingWork['children'][number]): string => {
-  const state = value === undefined ? '' : ` in the state ${stateText(value)}`;
-  const retryText =
-    retry === undefined ? '' : ` at ${dateTimeText(retry.atMs)}, after ${formatCount(retry.failures, 'failure')}`;
-  return [source, status + state + retryText, `(${id})`].map(plain).join('  ');
-};
-
-const pendingLines = ({ timers, children, omitted: omittedCount }: PendingWork, paint: Paint): readonly string[] => [
-  ...(timers.length === 0 ? [] : [heading('timers', paint), ...timers.map(timerLine)]),
-  ...(children.length === 0 ? [] : [heading('tasks and child machines', paint), ...children.map(childLine)]),
-  ...(omittedCount === 0 ? [] : [`… and ${omittedCount} more`]),
 ];

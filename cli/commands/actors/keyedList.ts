@@ -5,13 +5,14 @@ import { connectTarget } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { resolveKeyedAddress } from '../../../cluster/keyedRouting.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
-import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
+import { actorsWithWorkMax, stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { parseJsonOption } from '../../manifest/values.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
 import { plain } from '../../render/text.ts';
+import { workColour, workSummary } from '../../render/work.ts';
 import { dateTimeText } from '../../times.ts';
 
 type ListedActor = NonNullable<VerbReply<'actor.keys'>['actors']>[number];
@@ -27,8 +28,9 @@ export const listKeyedActors = async (context: Context, name: string, args: Argu
   const connection = await connectTarget(context);
   const address = await resolveKeyedAddress(connection, name, output);
   const { id } = address;
+  let work = showsTable || output.json;
   const fetchPage = (after: string | undefined, limit: number): Promise<VerbReply<'actor.keys'>> =>
-    requestForActor(connection, address, 'actor.keys', { ...filter, id, details, after, limit }).catch(
+    requestForActor(connection, address, 'actor.keys', { ...filter, id, details, work, after, limit }).catch(
       (error: unknown) => {
         // Large indexed fields can make a full page exceed the size limit of a message.
         if (!(error instanceof IsochronError) || error.code !== 'PAYLOAD_TOO_LARGE' || limit === 1) throw error;
@@ -45,13 +47,22 @@ export const listKeyedActors = async (context: Context, name: string, args: Argu
       throw new UsageError(`${id} runs an earlier version of Isochron, which does not support --status`);
     if (args.abandoned && page.abandoned === undefined)
       throw new UsageError(`${id} runs an earlier version of Isochron, which does not support --abandoned`);
+    // The work of jobs is indexed, but that of other actors costs a read each.
+    work &&= page.jobStates !== undefined;
     total = page.keys.length === 0 ? 0 : page.total;
     keys.push(...page.keys);
     actors.push(...(page.actors ?? page.keys.map((key) => ({ key, value: null, fields: {} }))));
   }
   output.result({ actor: id, keys, actors }, () =>
-    (showsTable ? tableLines(columns, actors, output) : keys.map(plain)).join('\n'),
+    (showsTable
+      ? tableLines(work ? jobColumns(context.clock.now()) : actorColumns(context.clock.now()), actors, output)
+      : keys.map(plain)
+    ).join('\n'),
   );
+  if (showsTable && !output.json && !work && actors.length > actorsWithWorkMax)
+    output.message(
+      `pending work is shown for the first ${actorsWithWorkMax} actors; narrow the list with --state or --search`,
+    );
 };
 
 const parseFilter = ({ abandoned, search, state, status, where }: Arguments<'ps'>) => {
@@ -67,7 +78,24 @@ const parseFilter = ({ abandoned, search, state, status, where }: Arguments<'ps'
   };
 };
 
-const columns: readonly TableColumn<ListedActor>[] = [
+const lastEventColumn: TableColumn<ListedActor> = {
+  title: 'LAST EVENT',
+  text: ({ atMs }) => (atMs === undefined ? '-' : dateTimeText(atMs)),
+  dropPriority: 1,
+};
+
+const jobColumns = (nowMs: number): readonly TableColumn<ListedActor>[] => [
+  { title: 'KEY', text: ({ key }) => plain(key), minWidth: 16 },
+  {
+    title: 'STATE',
+    text: ({ work }) => plain(work?.[0]?.state ?? '-'),
+    colour: ({ work }) => workColour(work?.[0]?.state),
+  },
+  lastEventColumn,
+  { title: 'DETAILS', text: ({ work = [] }) => workSummary(work, nowMs), minWidth: 30 },
+];
+
+const actorColumns = (nowMs: number): readonly TableColumn<ListedActor>[] => [
   { title: 'KEY', text: ({ key }) => plain(key), minWidth: 16 },
   { title: 'STATE', text: ({ value }) => (value === null ? '' : plain(stateText(value))) || '-', minWidth: 12 },
   {
@@ -75,5 +103,6 @@ const columns: readonly TableColumn<ListedActor>[] = [
     text: ({ status = '-', abandoned }) => (abandoned ? `${status}, abandoned work` : status),
     colour: ({ status, abandoned }) => (status === 'unreadable' || abandoned ? 'yellow' : undefined),
   },
-  { title: 'LAST EVENT', text: ({ atMs }) => (atMs === undefined ? '-' : dateTimeText(atMs)), dropPriority: 1 },
+  lastEventColumn,
+  { title: 'WORK', text: ({ work = [] }) => workSummary(work, nowMs), minWidth: 20 },
 ];

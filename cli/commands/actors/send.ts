@@ -14,10 +14,12 @@ import { callerName, connectTarget } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { readInput } from '../../../cluster/files/read.ts';
 import { resolveKeyedAddress } from '../../../cluster/keyedRouting.ts';
+import { IsochronError } from '../../../protocol/errors.ts';
 import { reportText } from '../../../protocol/supervisor/reportText.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
+import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { parseJsonOption } from '../../manifest/values.ts';
@@ -46,16 +48,35 @@ export const run = async (context: Context, args: Arguments<'send'>): Promise<Ex
     if (key !== undefined) await rejectKeyedDryRun(context, connection, address);
     return preview(context, connection, address, event);
   }
+  const mayAsk = key !== undefined && context.stdin.isTTY === true && !context.globals.yes;
+  if (
+    mayAsk &&
+    (await wouldCreate(connection, address, key)) &&
+    !(await confirm(context, `${id} has no actor with the key '${key}'. Create it?`))
+  ) {
+    context.output.message('cancelled; nothing was sent');
+    return exitCodes.failure;
+  }
   const reply = await requestForActor(connection, address, 'actor.send', { id, key, event, waitMs, by: callerName() });
   const recipient = key === undefined ? id : `${id} (key ${key})`;
   const outcome = reply.report === undefined ? 'its effect was not reported' : reportText(reply.report);
   const hasNoEffect = reply.ignored === true || reply.report?.effect === 'failed';
   const summary = hasNoEffect ? `${recipient} did not accept ${type}` : `sent ${type} to ${recipient}`;
   context.output.result({ id, ...(key !== undefined && { key }), event, ...reply }, (paint) => {
-    const text = plain(`${summary}: ${withoutStackTrace(outcome)}`);
+    const text = plain(`${reply.created ? 'created a new actor, and ' : ''}${summary}: ${withoutStackTrace(outcome)}`);
     return hasNoEffect ? paint('yellow', text) : text;
   });
   return exitCodes.ok;
+};
+
+/** An operator cannot create a job. Any failure other than a missing state is left to the event itself to report. */
+const wouldCreate = async (connection: Connection, address: ActorAddress, key: string): Promise<boolean> => {
+  const { id } = address;
+  const isUnknown = await requestForActor(connection, address, 'actor.snapshot', { id, key, wakes: false }).then(
+    () => false,
+    (error: unknown) => error instanceof IsochronError && error.code === 'NO_STATE',
+  );
+  return isUnknown && !findInTree(await requestForActor(connection, address, 'supervisor.tree', {}), id)?.isPool;
 };
 
 const notAnActorError = async (connection: Connection, id: string): Promise<UsageError> => {

@@ -37,6 +37,7 @@ export const run = async (context: Context, args: Arguments<'dead-letters'>): Pr
   const selection = resend ?? discard;
   if (selection === undefined) return printPage(context, await client.fetchPage(0, args.limit));
   const numbers = selection === 'all' ? client.listNumbers() : [parseDeadLetterNumber(selection)];
+  if (selection !== 'all') await client.checkKey(parseDeadLetterNumber(selection));
   return discard === undefined ? resendAll(context, client, numbers, event) : discardAll(context, client, numbers);
 };
 
@@ -74,6 +75,14 @@ class DeadLetterClient {
       page = await this.fetchPage(numbers.at(-1) ?? 0, pageSize);
     }
     yield* numbers;
+  }
+
+  /** A mistyped number must not select the letter of another key than the one in `--key`. */
+  async checkKey(number: number): Promise<void> {
+    if (this.#key === undefined) return;
+    const [letter] = (await this.fetchPage(Math.max(0, number - 1), 1)).letters;
+    if (letter?.number !== number)
+      throw new IsochronError('NOT_FOUND', 404, `the key '${this.#key}' has no dead letter ${number}`);
   }
 
   resend(deadLetterNumber: number, event: Readonly<Record<string, unknown>> | undefined, waitMs: number) {
@@ -166,7 +175,8 @@ const resendAll = async (
   output.result({ handled: handled.length, left, letters }, () =>
     [...handled.map(resentLine), resendSummary(letters)].join('\n'),
   );
-  return left === 0 ? exitCodes.ok : exitCodes.failure;
+  const hasFailedAgain = letters.some(({ rerun }) => rerun?.status === 'failed');
+  return left === 0 && !hasFailedAgain ? exitCodes.ok : exitCodes.failure;
 };
 
 const resentLine = (letter: ResentLetter): string => {

@@ -2,7 +2,7 @@
  * `isochron viz` serves the web UI for a cluster, for applications that report to it, for a machine file or for synced
  * folders.
  */
-import { closeSync, openSync, readSync, statSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { MemoryHub } from '../../../bus/memory.ts';
 import type { ServerLogin } from '../../../bus/nats/credentials.ts';
@@ -37,9 +37,19 @@ export const run = async (context: Context, args: Arguments<'viz'>): Promise<Exi
     if (file === undefined && args[option] !== undefined)
       throw new UsageError(`--${option} requires a file that exports a machine`);
   if (file === undefined) return showRunningActors(context, { role, port });
+  if (!existsSync(resolve(context.cwd, file))) await rejectBuiltInName(file);
   rejectDatabase(resolve(context.cwd, file));
   const machine = { file, name: args.name, input: input && parseJsonOption('--input', input) };
   return printAndWait(context, await serveApplications(context, { ...machine, port }));
+};
+
+/** @throws UsageError for a built-in machine, which cannot run without its node */
+const rejectBuiltInName = async (name: string): Promise<void> => {
+  const { allMachines } = await import('../../allMachines.ts');
+  if (Object.hasOwn(allMachines, name))
+    throw new UsageError(
+      `'${name}' is a built-in machine, which runs only in a cluster; watch it there with isochron viz, or draw it with: isochron export ${name} --svg`,
+    );
 };
 
 /** Every SQLite file starts with these bytes. */

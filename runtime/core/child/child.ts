@@ -12,6 +12,7 @@ import type { Envelope, EventFailure } from '../messaging/envelope.ts';
 import type { KeyedActors } from '../messaging/keyedActors.ts';
 import type { ActorRouter, StoredEvent } from '../messaging/recipient.ts';
 import type { Observer, RuntimeWorld } from '../runtimeWorld.ts';
+import type { StoredEntries } from '../state/pendingWork.ts';
 import type { LegacyChildHandle, LegacyChildHooks } from './compat.ts';
 import type { CrashSeries } from './crashSeries.ts';
 import type { ExitReason } from './exitReason.ts';
@@ -41,6 +42,8 @@ export interface ChildView {
   readonly label?: string | undefined;
   /** Describes the missing data, while the child refuses events because of it. */
   readonly dataLoss?: string | undefined;
+  /** @internal For a pool whose jobs are waiting for a worker: the time since an attempt last started or ended. */
+  readonly stalledMs?: number | undefined;
 }
 
 /** The error text for reading the state of a child that does not run a machine. */
@@ -88,6 +91,8 @@ export interface ChildHandle extends LegacyChildHandle {
   readonly finalView?: MachineView | undefined;
   /** @internal The machine's last committed state, if it is stored outside this process. */
   readonly storedState?: PersistedState | undefined;
+  /** @internal The entries that hold that state. */
+  readonly storedEntries?: StoredEntries | undefined;
   /** Sets the observer of the machine's transitions. */
   watch?(observer: Observer | undefined): void;
   /** The keyed actors that the child hosts. */
@@ -129,7 +134,7 @@ export interface ChildHooks extends LegacyChildHooks {
    * `key` identifies a keyed actor.
    */
   undelivered?(event: AnyEventObject, reason: string, cause?: string, stack?: string, key?: string): void;
-  /** @internal Replaces `undelivered` for an owner that stores dead letters. */
+  /** @internal Replaces `undelivered` between the runtime's own children and their owners. */
   eventFailed?(envelope: Envelope, failure: EventFailure): void;
   /** Reports that another thread or process has handled one more event. */
   handled?(): void;
@@ -162,7 +167,7 @@ export interface ChildHooks extends LegacyChildHooks {
 /** Reports a dead letter through whichever hook the child's owner has. */
 export const reportFailedEvent = (hooks: ChildHooks, envelope: Envelope, failure: EventFailure): void => {
   if (hooks.eventFailed !== undefined) hooks.eventFailed(envelope, failure);
-  else hooks.undelivered?.(envelope.event, failure.reason, failure.error, failure.stack);
+  else hooks.undelivered?.(envelope.event, failure.reason, failure.error, failure.stack, failure.key);
 };
 
 /** Hands back unprocessed events through whichever hook the child's owner has. */

@@ -53,6 +53,7 @@ import {
   eventTypesOf,
   hasEventType,
   type IsAny,
+  isMachine,
   type PartsOf,
 } from './machineNames.ts';
 import { type Placeholder, type PlaceholderKind, placeholderKind } from './placeholder.ts';
@@ -520,3 +521,13 @@ export const factsPublishedBy = (definition: AnyDefinition): readonly PublishedF
 /** Erases the machine's type, for code that treats all actors alike. */
 export const anyDefinition = <M extends AnyStateMachine>(definition: ActorDefinition<M>): AnyDefinition =>
   definition as unknown as AnyDefinition;
+
+/** @throws DefinitionError if `caller` was given a machine instead of its definition */
+export const rejectBareMachine = (caller: string, definition: unknown): void => {
+  if (isMachine(definition))
+    throw new DefinitionError(
+      caller,
+      'definition',
+      'is a bare machine: wrap it in defineActor({ name, machine, durable: { version: 1 } })',
+    );
+};

@@ -33,6 +33,7 @@ import { errorStack } from '../errorStack.ts';
 import { crashFields, PreviewError, toExitReason, UnitStateError } from '../errors.ts';
 import type { Effects } from '../machine/effects.ts';
 import type { EngineHost } from '../machine/engine.ts';
+import { findTask, interruptTask, interruptType } from '../machine/interruption.ts';
 import { continueJobWait, findAwaitedJob } from '../machine/jobWaits.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { EventPreview } from '../machine/preview.ts';
@@ -360,6 +361,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   #repair(delivery: Delivery): EventOutcome {
     const { event, envelope } = delivery;
     const { engine } = this.#parts;
+    if (event.type === interruptType) return this.#interrupt(delivery);
     const repair = engine.planRepair(event, envelope.receiver);
     if (!this.#isOpen) return ignored;
     if (repair === undefined && !envelope.receiver?.length && this.#deferredEvents?.defers(event))
@@ -368,6 +370,25 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     const effect = repair === undefined ? 'unhandled' : engine.repair(repair);
     delivery.end(this.look(), this.#isOpen, effect);
     return effect === 'transition' || effect === 'rerun' ? handled : ignored;
+  }
+
+  /** Ends a running task for an operator. If the machine then crashes, the task is to blame, and not this request. */
+  #interrupt(delivery: Delivery): EventOutcome {
+    const task = findTask(this.#parts.engine.runningTasks, delivery.event.task);
+    delivery.begin(this.look());
+    if (task !== undefined) {
+      delivery.report &&= { ...delivery.report, reason: 'interrupted' };
+      this.#markApplied();
+      this.guard(() => interruptTask(task));
+    }
+    delivery.end(this.look(), this.#isOpen, task === undefined ? 'unhandled' : 'transition');
+    return task === undefined ? ignored : handled;
+  }
+
+  /** Records that the current events have taken effect, so that a later crash does not make them dead letters. */
+  #markApplied(): void {
+    for (const delivery of this.#deliveries) delivery.isApplied = true;
+    this.#hooks.applied?.();
   }
 
   /** The report of the event that is being dispatched, for a caller that must reply as soon as the machine finishes. */
@@ -572,6 +593,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       if (engine.cause?.isScheduled) this.#scheduleRunner?.stageForLastGoodState();
       const hasSpaceForDeadLetter = this.#environment.transaction?.hasSpaceForDeadLetter() ?? true;
       const verdict = this.#stateSaver?.onCrashed(engine, { error, hasSpaceForDeadLetter });
+      if (verdict?.abandoned !== undefined) this.#environment.log.warn('retries_ended', verdict.abandoned);
       const letter = verdict?.deadLetter;
       if (letter !== undefined)
         this.reportDeadLetter(letter, { reason: 'crashed', error: redactedErrorText(error), stack: errorStack(error) });
@@ -668,7 +690,10 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     else if (fallback === 'overflow') this.reportDeadLetter(internalEnvelope(event), { reason: 'overflow' });
     if (fallback === 'deferred') return;
     this.#environment.world.metrics.count('events_unhandled_total', { actor: this.definition.name });
-    this.#environment.log.debug('event_unhandled', { event: event.type, state: this.#status.state });
+    const { cause } = this.#parts.engine;
+    const fields = { event: event.type, state: this.#status.state };
+    if (cause?.isScheduled && cause.event === event) this.#environment.log.info('schedule_ignored', fields);
+    else this.#environment.log.debug('event_unhandled', fields);
   }
 
   /** Runs the actor's code as a dispatch, so that an error crashes this instance. It is not an XState guard. */
@@ -812,8 +837,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   }
 
   #replayEvent({ envelope, event }: DeferredEvent): void {
-    for (const delivery of this.#deliveries) delivery.isApplied = true;
-    this.#hooks.applied?.();
+    this.#markApplied();
     const delivery = new Delivery(envelope, this.storesDeadLetters ? copyEvent(event) : event);
     this.#deliveries.push(delivery);
     this.#send(delivery);

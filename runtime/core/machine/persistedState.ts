@@ -7,6 +7,8 @@ export interface RetryState {
   readonly failures: number;
   /** The earliest time for the next attempt, in Unix milliseconds. */
   readonly atMs: number;
+  /** The start of the last error's text. Releases up to 0.8 do not store it. */
+  readonly error?: string;
 }
 
 /** A delayed event that has not fired yet. */
@@ -79,6 +81,8 @@ export interface TaskFailure {
   readonly letter: string;
   /** Whether the task itself failed, as opposed to the handling of its result. */
   readonly isIncomplete: boolean;
+  /** The task's failed attempts and its last error. */
+  readonly retry?: RetryState;
   readonly hasInput: boolean;
   readonly input?: unknown;
 }

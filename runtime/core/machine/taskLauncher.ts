@@ -4,10 +4,12 @@
  * case it is *held*: it is stored as not started, so a graceful stop cannot interrupt it.
  */
 import type { AnyActorLogic, AnyActorRef } from 'xstate';
+import { InterruptedError } from '../errors.ts';
 import type { Scope } from '../instance/scope.ts';
 import { unnamedSource } from '../state/actorSources.ts';
 import { defaultTaskAttempts } from '../state/crashRecovery.ts';
 import type { MachineState } from '../state/machineState.ts';
+import { shortErrorText } from '../state/pendingWork.ts';
 import { nextTaskRetry, type RestoreOptions } from '../state/restore.ts';
 import { isIdempotentTask, sourceOfTask, type TaskSlots } from '../state/taskSlots.ts';
 import { isStorable } from '../state/values.ts';
@@ -71,7 +73,9 @@ export class TaskLauncher {
       const next = logic.transition(snapshot, event, actorScope);
       const hasFailed = snapshot.status === 'active' && next.status === 'error';
       // The snapshot is copied, because only a changed state is saved, and with it the number of attempts.
-      return hasFailed && this.#retry({ task, logic, actorScope, isResuming: true }) ? { ...snapshot } : next;
+      return hasFailed && this.#retry({ task, logic, actorScope, isResuming: true }, next.error)
+        ? { ...snapshot }
+        : next;
     };
     replaceLogic(task, () => ({ ...logic, start, ...(mayRetry && { transition }) }));
   }
@@ -83,12 +87,15 @@ export class TaskLauncher {
 
   /** Returns true if the task has to wait for a slot, or is held. */
   #postpone(launch: Launch): boolean {
-    const { findSlots, scope, onPostponed } = this.#options;
+    const { findSlots, scope, state, onPostponed } = this.#options;
     const { task, isResuming } = launch;
     const hasSlot = findSlots(task)?.acquire(task, scope, () => this.#runAfter(0, launch)) ?? true;
     if (hasSlot && !this.#hold(launch)) return false;
     this.#waitingTasks.add(task);
-    if (!isResuming) onPostponed(task);
+    if (isResuming) return true;
+    // The stored state then shows operators that the task is waiting.
+    state.setResumption(task, 'start');
+    onPostponed(task);
     return true;
   }
 
@@ -104,13 +111,14 @@ export class TaskLauncher {
   }
 
   /** Schedules the next attempt of a failed task. Returns false if it has none left. */
-  #retry(launch: Launch): boolean {
+  #retry(launch: Launch, error: unknown): boolean {
     const { state, scope, restore: { attempts = defaultTaskAttempts, backoff } = {} } = this.#options;
     const { task } = launch;
     const nowMs = scope.now();
     const retry = nextTaskRetry(state.retries.get(task), nowMs, backoff);
-    if (retry.failures >= attempts) return false;
-    state.retries.set(task, retry);
+    // An interrupted promise may still settle, and XState would take that for the result of the next attempt.
+    if (retry.failures >= attempts || error instanceof InterruptedError) return false;
+    state.retries.set(task, { ...retry, error: shortErrorText(error) });
     state.setResumption(task, undefined);
     this.#waitingTasks.add(task);
     this.#runAfter(retry.atMs - nowMs, launch);

@@ -74,6 +74,8 @@ export interface Addressee {
   readonly incarnation: number;
   /** The key, if the child hosts keyed actors. */
   readonly key?: string | undefined;
+  /** Whether the child has stored the dead letter. */
+  readonly isStored?: boolean | undefined;
 }
 
 const defaultLimit = 100;
@@ -81,27 +83,50 @@ const defaultLimit = 100;
 export class DeadLetters {
   readonly #clock: Clock;
   readonly #metrics: Metrics;
-  /** A ring buffer in which the oldest dead letter is overwritten first. */
-  readonly #ringBuffer: DeadLetter[] = [];
-  #total = 0;
+  readonly #all = new LetterRing();
+  readonly #unstored = new LetterRing();
 
   constructor(clock: Clock, metrics: Metrics) {
     this.#clock = clock;
     this.#metrics = metrics;
   }
 
-  add({ id, actor, incarnation, key }: Addressee, event: AnyEventObject, reason: string, stack?: string): void {
-    const letter = { atMs: this.#clock.now(), to: id, incarnation, event: summarizeEvent(event), reason };
-    this.#ringBuffer[this.#total % deadLettersMax] = {
-      ...letter,
+  add(
+    { id, actor, incarnation, key, isStored }: Addressee,
+    event: AnyEventObject,
+    reason: string,
+    stack?: string,
+  ): void {
+    const letter = {
+      atMs: this.#clock.now(),
+      to: id,
+      incarnation,
+      event: summarizeEvent(event),
+      reason,
       ...(key !== undefined && { key }),
       ...(stack !== undefined && { stack }),
     };
-    this.#total++;
+    this.#all.add(letter);
+    if (isStored !== true) this.#unstored.add(letter);
     this.#metrics.count('dead_letters_total', { actor, reason });
   }
 
-  list({ limit = defaultLimit, id }: DeadLetterQuery = {}): RecentDeadLetters {
+  /** `unstored` omits the dead letters that were also stored, and that may have been resolved since. */
+  list(query: DeadLetterQuery & { readonly unstored?: boolean | undefined } = {}): RecentDeadLetters {
+    return (query.unstored === true ? this.#unstored : this.#all).list(query);
+  }
+}
+
+/** A ring buffer in which the oldest dead letter is overwritten first. */
+class LetterRing {
+  readonly #ringBuffer: DeadLetter[] = [];
+  #total = 0;
+
+  add(letter: DeadLetter): void {
+    this.#ringBuffer[this.#total++ % deadLettersMax] = letter;
+  }
+
+  list({ limit = defaultLimit, id }: DeadLetterQuery): RecentDeadLetters {
     const oldestIndex = this.#total % deadLettersMax;
     const oldestFirst = [...this.#ringBuffer.slice(oldestIndex), ...this.#ringBuffer.slice(0, oldestIndex)];
     const retainedLetters = this.#total <= deadLettersMax ? this.#ringBuffer : oldestFirst;

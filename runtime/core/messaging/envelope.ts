@@ -43,6 +43,9 @@ export interface EventFailure {
   readonly reason: DeadLetterReason;
   readonly error?: string | undefined;
   readonly stack?: string | undefined;
+  /** For a supervisor: the keyed actor that has failed, and whether a stored dead letter stands for this failure. */
+  readonly key?: string | undefined;
+  readonly isStored?: boolean | undefined;
 }
 
 /**

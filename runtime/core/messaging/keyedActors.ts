@@ -1,6 +1,6 @@
 /** The interface of a child that hosts keyed actors, which `durable/` implements. */
 import type { AnyEventObject } from 'xstate';
-import type { HistoryStep, PendingWork } from '../../../protocol/supervisor/verbs.ts';
+import type { HistoryStep, PendingWork, WorkItem } from '../../../protocol/supervisor/verbs.ts';
 import type { Liveness } from '../../../storage/actorStorage.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import type { AnyDefinition } from '../definition/define.ts';
@@ -124,9 +124,21 @@ export interface StoredActors {
   readonly abandonedCount: number;
   history(token: string, query: HistoryQuery): Promise<readonly HistoryStep[] | undefined>;
   /** @param source the dead letters of these actors, without which abandoned timers and schedules are not found */
-  keys(query: KeysQuery, source?: { readonly letters: StoredDeadLetters; readonly clock: Clock }): Promise<KeysPage>;
+  keys(
+    query: KeysQuery,
+    source?: { readonly letters: StoredDeadLetters; readonly clock: Clock; readonly withWork?: boolean },
+  ): Promise<KeysPage>;
+  /** @internal Returns the pending work of actors that `keys` has just listed `withWork`. */
+  listWork(actors: readonly KeyedActorSummary[]): Promise<ListedWork>;
   /** The number of actors in each state, as of the last call to `keys`. */
   readonly states: Readonly<Record<string, number>>;
+}
+
+export interface ListedWork {
+  /** The first items of each actor. The list may end before the last actor. */
+  readonly items: readonly (readonly WorkItem[])[];
+  /** For a pool, the number of jobs in each state. */
+  readonly jobStates?: Readonly<Record<string, number>>;
 }
 
 export interface InspectedActor {

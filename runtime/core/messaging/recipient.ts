@@ -46,6 +46,8 @@ export interface DurableRouter extends Required<Pick<ActorRouter, 'send' | 'requ
 
 /** Routes events to the other actors in a tree. */
 export interface ActorRouter {
+  /** @internal Is called when an event that was addressed by its definition has been refused. */
+  warnIfMisaddressed?(definition: string, id: string): void;
   /** Returns the id of the actor with this name on this node. */
   idOf(name: string): string;
   /** Returns the id of one instance of a definition: a keyed actor, or a child that was given a name of its own. */
@@ -137,8 +139,10 @@ interface SendingIncarnation {
 class ActorAddress implements Recipient {
   readonly id: string;
   readonly #sender: SendingIncarnation;
+  readonly #definitionName: string | undefined;
 
-  constructor(id: string, sender: SendingIncarnation) {
+  constructor(id: string, sender: SendingIncarnation, definitionName?: string) {
+    this.#definitionName = definitionName;
     this.id = id;
     this.#sender = sender;
   }
@@ -146,9 +150,14 @@ class ActorAddress implements Recipient {
   send(event: AnyEventObject): SendResult {
     checkEvent(event);
     const { scope, router, incarnation } = this.#sender;
-    if (scope.open) return router.send(this.id, exposeCaller(event));
-    incarnation.onLateResult();
-    return false;
+    if (!scope.open) {
+      incarnation.onLateResult();
+      return false;
+    }
+    const result = router.send(this.id, exposeCaller(event));
+    if (result === false && this.#definitionName !== undefined)
+      router.warnIfMisaddressed?.(this.#definitionName, this.id);
+    return result;
   }
 
   async request<Reply, Refusal>(
@@ -189,8 +198,12 @@ export const createRecipients = (sender: SendingIncarnation) => ({
     if (typeof target === 'string')
       return new ActorAddress(target.includes('/') ? target : router.idOf(target), sender);
     if (target.durable !== undefined && router.idOfDurable !== undefined)
-      return new ActorAddress(router.idOfDurable(target.name, name), sender);
-    return new ActorAddress(name === undefined ? router.idOf(target.name) : router.idOfOwn(target.name, name), sender);
+      return new ActorAddress(router.idOfDurable(target.name, name), sender, target.name);
+    return new ActorAddress(
+      name === undefined ? router.idOf(target.name) : router.idOfOwn(target.name, name),
+      sender,
+      target.name,
+    );
   },
   pool: (sender.router.pool ?? throwPoolUnavailable) as PoolFinder,
 });

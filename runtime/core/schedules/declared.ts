@@ -1,5 +1,7 @@
 /** The schedules that a definition declares in `every`, and their evaluation for a state. */
 import { errorText } from '../../../protocol/errors.ts';
+import { warnAboutUnknownOptions } from '../../../protocol/optionNames.ts';
+import { isModuleLoading } from '../../base/builtModule.ts';
 import { DefinitionError } from '../../options/definitionError.ts';
 import { nextOccurrenceAfter, type ZonedSchedule } from './occurrences.ts';
 
@@ -24,12 +26,21 @@ const schedulesPerEventMax = 100;
 
 export const toZonedSchedule = (time: ScheduleTime): ZonedSchedule => (typeof time === 'string' ? { at: time } : time);
 
+const scheduleFields = { at: { synonyms: ['cron', 'pattern', 'date'] }, timeZone: { synonyms: ['tz', 'zone'] } };
+
+/** A misspelt `timeZone` would silently move an event by hours. */
+export const warnAboutScheduleFields = (actor: string, type: string, schedule: ZonedSchedule): void => {
+  if (!isModuleLoading()) warnAboutUnknownOptions(actor, schedule, scheduleFields, `every.${type}.`);
+};
+
 /** @throws DefinitionError for an unknown event type, or a time that is neither a pattern nor a date */
 export const checkSchedules = (actor: string, times: EventSchedules | undefined, events: readonly string[]): void => {
   for (const [type, time] of Object.entries(times ?? {})) {
     if (!events.includes(type)) throw new DefinitionError(actor, 'every', `'${type}' is not an event of its machine`);
-    if (typeof time !== 'function')
-      withDefinitionErrors(actor, type, () => nextOccurrenceAfter(toZonedSchedule(time ?? ''), 0));
+    if (typeof time === 'function') continue;
+    const schedule = toZonedSchedule(time ?? '');
+    warnAboutScheduleFields(actor, type, schedule);
+    withDefinitionErrors(actor, type, () => nextOccurrenceAfter(schedule, 0));
   }
 };
 

@@ -5,7 +5,13 @@
  * The first occurrence of the new pattern is skipped if it would repeat the last one of the old pattern, as when a
  * monthly invoice moves from 06:00 to 07:00 at half past six. A schedule that was removed and added again counts as edited.
  */
-import { type EventSchedules, resolveSchedules, type ScheduleState, withDefinitionErrors } from './declared.ts';
+import {
+  type EventSchedules,
+  resolveSchedules,
+  type ScheduleState,
+  warnAboutScheduleFields,
+  withDefinitionErrors,
+} from './declared.ts';
 import {
   getProcessTimeZone,
   isOneTime,
@@ -40,7 +46,7 @@ export const deriveSchedules = (times: EventSchedules, derivation: Derivation): 
 const deriveForEvent = (
   type: string,
   time: NonNullable<EventSchedules[string]>,
-  { state, previous, nowMs, deployedAtMs }: Derivation,
+  { actorName, state, previous, nowMs, deployedAtMs }: Derivation,
 ): readonly PendingSchedule[] => {
   const zonedTimes = resolveSchedules(time, state).filter(
     (zonedTime, index, all) => all.findIndex((other) => isSameTime(other, zonedTime)) === index,
@@ -61,6 +67,7 @@ const deriveForEvent = (
     return inheritFrom(predecessor, schedule, deployedAtMs, { inheritsMissed: addedCount <= replaced.length });
   };
   return zonedTimes.map((zonedTime) => {
+    if (typeof time === 'function') warnAboutScheduleFields(actorName, type, zonedTime);
     const kept = stored.find((candidate) => isSameTime(candidate, zonedTime) && candidate.removedMs === undefined);
     const schedule = kept ?? add(zonedTime);
     // Only the search for an occurrence reveals an unknown time zone.

@@ -11,7 +11,9 @@ import { type Envelope, internalEnvelope } from '../messaging/envelope.ts';
 import { pathOf } from './actorRefs.ts';
 import { type CapturedChild, type CapturedDelay, type CapturedState, isActive, isIdempotent } from './capturedState.ts';
 import type { MachineState } from './machineState.ts';
+import { shortErrorText } from './pendingWork.ts';
 import { nextRetry, nextTaskRetry, type RestoreOptions } from './restore.ts';
+import { sourceOfTask } from './taskSlots.ts';
 
 /** What triggered a dispatch: an event between two actors, or the restart of the child `target` during a restore. */
 export interface DispatchCause {
@@ -40,6 +42,8 @@ export interface CrashRecoveryPlan {
   /** The last good state, without a timer that has become a dead letter. */
   readonly captured: CapturedState;
   readonly deadLetter?: Envelope;
+  /** Set if the task or timer has had its last attempt. */
+  readonly abandoned?: { readonly work: string; readonly attempts: number };
 }
 
 /**
@@ -73,15 +77,16 @@ export const planCrashRecovery = (
   if (child === undefined) return undefined;
   const { actor } = child;
   const lastRetry = state.retries.get(actor);
-  const taskRetry = nextTaskRetry(lastRetry, nowMs, backoff);
+  const error = shortErrorText(crash.error);
+  const taskRetry = { ...nextTaskRetry(lastRetry, nowMs, backoff), error };
   const mayRetry = isIdempotent(child, captured, idempotent) && taskRetry.failures < attempts;
   const recovery = chooseRecovery(child, crash, mayRetry);
   const deadLetter = deadLetterOf(child, crash);
   if (recovery === 'report' || recovery === 'drop') {
-    state.markFailed(captured, child, recovery, deadLetter.event.type);
-    return { captured, deadLetter };
+    state.markFailed(captured, child, recovery, { letter: deadLetter.event.type, retry: taskRetry });
+    return { captured, deadLetter, abandoned: { work: sourceOfTask(actor), attempts: taskRetry.failures } };
   }
-  const retry = recovery === 'retry' ? taskRetry : nextRetry(lastRetry, nowMs);
+  const retry = recovery === 'retry' ? taskRetry : { ...nextRetry(lastRetry, nowMs), error };
   state.retries.set(actor, retry);
   // A subscription is retried indefinitely, so only the first of its consecutive failures becomes a dead letter.
   return recovery === 'retry' || retry.failures > 1 ? { captured } : { captured, deadLetter };
@@ -101,15 +106,16 @@ const planTimerRetry = (
   state: MachineState,
   captured: CapturedState,
   timer: CapturedDelay,
-  { isUnstorable, hasSpaceForDeadLetter, nowMs }: Crash,
+  { error, isUnstorable, hasSpaceForDeadLetter, nowMs }: Crash,
 ): CrashRecoveryPlan => {
   const { event, target } = timer.send;
   const deadLetter = internalEnvelope(event, pathOf(target));
   const { delayed } = captured;
-  const retry = nextRetry(state.retries.get(event), nowMs);
+  const retry = { ...nextRetry(state.retries.get(event), nowMs), error: shortErrorText(error) };
+  const abandoned = { work: event.type, attempts: retry.failures };
   state.retries.set(event, retry);
   if (hasSpaceForDeadLetter && (isUnstorable || retry.failures >= timerAttemptsMax))
-    return { captured: { ...captured, delayed: delayed.filter((delay) => delay !== timer) }, deadLetter };
+    return { captured: { ...captured, delayed: delayed.filter((delay) => delay !== timer) }, deadLetter, abandoned };
   return { captured: delayed.includes(timer) ? captured : { ...captured, delayed: [...delayed, timer] } };
 };
 

@@ -160,18 +160,17 @@ export class MachineState {
   /**
    * Records that a child must not run again by itself. With `report`, its parent is notified after the restart,
    * and with `drop` it is not.
-   * @param letter the event type of its dead letter
    */
   markFailed(
     captured: CapturedState,
     { actor, parent, snapshot }: CapturedChild,
     recovery: 'report' | 'drop',
-    letter: string,
+    failure: Pick<TaskFailure, 'letter' | 'retry'>,
   ): void {
     const { input } = snapshot as { readonly input?: unknown };
     const hasInput = !this.records.has(actor);
     const isIncomplete = actor.getSnapshot().status === 'error';
-    if (!this.failures.has(actor)) this.failures.set(actor, { letter, isIncomplete, hasInput, input });
+    if (!this.failures.has(actor)) this.failures.set(actor, { ...failure, isIncomplete, hasInput, input });
     const { machine } = (parent ?? captured).snapshot as AnyMachineSnapshot;
     const identity = { id: actor.id, source: sourceOfChild(machine, actor) };
     this.records.set(actor, {

@@ -2,6 +2,7 @@
 import type { AnyActorRef, AnyEventObject } from 'xstate';
 import { warnAboutDefault } from '../../options/riskyDefaults.ts';
 import type { AnyDefinition } from '../definition/define.ts';
+import { InterruptedError } from '../errors.ts';
 import { isTaskLogic } from '../machine/taskLogic.ts';
 import { hasActiveTransition, logicOf, parentActorOf } from '../machine/xstatePrivate.ts';
 import { defaultTaskAttempts } from './crashRecovery.ts';
@@ -16,6 +17,7 @@ export const warnAboutFailedTask = (
   event: AnyEventObject,
 ): void => {
   const { idempotent, attempts = defaultTaskAttempts, retriesErrors, backoff } = restore;
+  if (event.error instanceof InterruptedError) return;
   if (attempts === 1 || !isTaskLogic(logicOf(task)) || !isIdempotentTask(task, idempotent)) return;
   const isLastAttempt = (state.retries.get(task)?.failures ?? 0) + 1 >= attempts;
   if (isLastAttempt && backoff === undefined) warnAboutDefault('defineActor.restore.backoff', name);

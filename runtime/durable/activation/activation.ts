@@ -94,7 +94,7 @@ export interface ActivationHost {
   /** Keeps many busy actors from blocking the event loop. A singleton is only one actor, and needs none. */
   readonly timeSlices?: TimeSlices;
   /** Tells the supervisor that an event was not handled. */
-  readonly reportUndelivered: (failure: Pick<FailedEvent, 'event' | 'reason' | 'stack'>, key: string) => void;
+  readonly reportUndelivered: (failure: EventFailure & Pick<Envelope, 'event'>, key: string) => void;
 }
 
 export interface CommitDetails {
@@ -274,7 +274,7 @@ export class Activation<R extends Runner> {
     if (dispatchFailures.length === 0) {
       host.world.log.error('actor_crashed', { unit: id, ...crashFields(error) });
       host.world.log.warn('actor_not_stored', { unit: id, reason: error.message });
-      for (const letter of letters) host.reportUndelivered(letter, this.#key);
+      for (const letter of letters) host.reportUndelivered({ ...letter, isStored: true }, this.#key);
     }
     if (resendsStoredLetter(batch)) return outcomes;
     const key = this.#key;
@@ -538,8 +538,9 @@ export class Activation<R extends Runner> {
     }
     const outcome = failure === undefined ? result.outcome : failed(failure.reason);
     const event = batch.events[index] as AnyEventObject;
+    const isStored = failure !== undefined || resendsStoredLetter(batch);
     if (outcome.type === 'failed' && failure?.isExpected !== true)
-      host.reportUndelivered(failure ?? { event, reason: outcome.reason }, record.key);
+      host.reportUndelivered({ event, reason: outcome.reason, stack: failure?.stack, isStored }, record.key);
     if (failure === undefined) return outcome;
     failures.push(failure);
     record.heldFailures.release(failure.id);
@@ -629,14 +630,15 @@ export class Activation<R extends Runner> {
   /** Reports work of the actor itself that has failed, such as a task or a timer, and stores its dead letter. */
   addOwnDeadLetter(record: ActorRecord, envelope: Envelope, failure: EventFailure): void {
     const letter = toOwnLetter(envelope, failure);
-    this.#options.host.reportUndelivered(letter, record.key);
-    if (isStoredReason(failure.reason)) this.addDeadLetter(record, letter);
+    const isStored = isStoredReason(failure.reason);
+    this.#options.host.reportUndelivered({ ...letter, isStored }, record.key);
+    if (isStored) this.addDeadLetter(record, letter);
   }
 
   /** Stores the dead letters of the events that were still deferred when the actor finished. */
   addUnhandledEvents(record: ActorRecord, envelopes: readonly Envelope[]): void {
     for (const { event } of envelopes) {
-      this.#options.host.reportUndelivered({ event, reason: 'stopped' }, record.key);
+      this.#options.host.reportUndelivered({ event, reason: 'stopped', isStored: true }, record.key);
       this.addDeadLetter(record, { event: exposeCaller(event), reason: 'stopped', eviction: 'first' });
     }
   }

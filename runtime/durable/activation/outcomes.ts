@@ -69,6 +69,9 @@ const internalEventSuffix = '!!';
 export const deadLetterSenderId = ({ number, atMs, isInternal, eventId }: StoredDeadLetter): string =>
   syntheticSenderId('letter', eventId ?? `${number}/${atMs}`) + (isInternal === true ? internalEventSuffix : '');
 
+/** Returns a sender id whose event is delivered like the resent dead letter of a timer or task. */
+export const internalSenderId = (id: string): string => syntheticSenderId('letter', id) + internalEventSuffix;
+
 /** Whether an event is the resent dead letter of a timer or task. `eventId` must begin with the sender id. */
 export const isResentInternalEvent = (eventId: string): boolean =>
   isResentDeadLetter(eventId) && eventId.includes(internalEventSuffix);

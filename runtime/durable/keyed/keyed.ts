@@ -9,7 +9,12 @@
 import type { AnyStateMachine } from 'xstate';
 import { checkCustomSubject } from '../../../bus/subjects.ts';
 import type { ChildHandle, ChildHooks, ProgramContext } from '../../core/child/child.ts';
-import { type ActorDefinition, type AnyDefinition, anyDefinition } from '../../core/definition/define.ts';
+import {
+  type ActorDefinition,
+  type AnyDefinition,
+  anyDefinition,
+  rejectBareMachine,
+} from '../../core/definition/define.ts';
 import { checkOptions } from '../../options/check.ts';
 import { DefinitionError } from '../../options/definitionError.ts';
 import { optionTable } from '../../options/table.ts';
@@ -38,6 +43,7 @@ export const keyedWithRunner = (
   options: KeyedOptions,
   runner: CustomRunner | undefined,
 ): ChildDefinition => {
+  rejectBareMachine('keyed', definition);
   checkOptions(definition.name, options, optionTable.keyed);
   const { name, durable, restore } = definition;
   const { historyMs, sanitize, shutdown, subject } = options;

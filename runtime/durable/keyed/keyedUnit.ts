@@ -9,7 +9,14 @@ import type { AnyEventObject } from 'xstate';
 import { randomId } from '../../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
 import type { ActorStorage, Placement } from '../../../storage/actorStorage.ts';
-import type { ChildHandle, ChildHooks, ChildView, ProgramContext } from '../../core/child/child.ts';
+import { deadline } from '../../../timing/waiting.ts';
+import {
+  type ChildHandle,
+  type ChildHooks,
+  type ChildView,
+  type ProgramContext,
+  reportFailedEvent,
+} from '../../core/child/child.ts';
 import type { ExitReason } from '../../core/child/exitReason.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
@@ -17,7 +24,14 @@ import { isInWatchedDispatch } from '../../core/instance/watchedDispatch.ts';
 import type { MachineView, Projection } from '../../core/machine/view.ts';
 import type { PostOptions } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
-import { type CompactOutcome, type EventOutcome, failed, ignored, isHandled } from '../../core/messaging/envelope.ts';
+import {
+  type CompactOutcome,
+  type EventOutcome,
+  externalEnvelope,
+  failed,
+  ignored,
+  isHandled,
+} from '../../core/messaging/envelope.ts';
 import type { CallOptions, CallResult, KeyedActors } from '../../core/messaging/keyedActors.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import type { Observer } from '../../core/runtimeWorld.ts';
@@ -50,6 +64,7 @@ import { LocalActors } from './localActors.ts';
 import type { KeyedSettings } from './options.ts';
 import { deploymentSignatureOf } from './outdatedActors.ts';
 import { encodeError } from './pendingReply.ts';
+import type { JobOwners, RunningJobs } from './queries/jobIndex.ts';
 import { StoredActorReader } from './queries/storedActorReader.ts';
 import { decodeView } from './remoteViews.ts';
 import { mayReceiveRetry, retryRequest } from './retryBudget.ts';
@@ -70,6 +85,8 @@ interface OpenResources {
   readonly reading: StoredActorReader;
 }
 
+/** An operator's command must get its reply within two seconds, even if the owner of some jobs is down. */
+const runningJobsTimeoutMs = 1_200;
 const failureLogWindowMs = 60_000;
 
 export class KeyedUnit implements ChildHandle, KeyedActors {
@@ -123,8 +140,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
       onMissed: (token, count) =>
         this.#failureLog.warn('events_missed', { unit: `${context.id}/${token}`, count, reason: missedEventsReason }),
     });
-    const undelivered = (event: AnyEventObject, reason: DeadLetterReason, key: string) =>
-      hooks.undelivered?.(decodeValue(event) as AnyEventObject, reason, undefined, undefined, key);
+    const undelivered = (event: AnyEventObject, reason: DeadLetterReason, key: string, isStored: boolean) =>
+      reportFailedEvent(hooks, externalEnvelope(decodeValue(event) as AnyEventObject), { reason, key, isStored });
     const deliver: DeliverBatch = (batch, attempts) => this.#route(batch, attempts) as Promise<BatchResult>;
     const onLongWait = settings.capacity === undefined ? () => warnAboutLongWait(settings.definition.name) : undefined;
     this.#router = new KeyedRouter(randomId(random), clock, deliver, undelivered, settings.capacity, onLongWait);
@@ -181,8 +198,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
           historyMs === undefined
             ? undefined
             : (token, { clock }, stored) => new ActorHistory({ ...history, clock }, token, stored),
-        reportUndelivered: ({ event, reason, stack }, key) =>
-          this.#hooks.undelivered?.(event, reason, undefined, stack, key),
+        reportUndelivered: ({ event, reason, stack, isStored }, key) =>
+          reportFailedEvent(this.#hooks, externalEnvelope(event), { reason, stack, key, isStored }),
         onChanged: subject === undefined ? undefined : createChangePublisher(this, subject, world),
         reportCrashLoop: (series) => this.#hooks.crashLooped?.(series),
         reportUnreadable: (unit, reason) => this.#reportUnreadable(unit, reason),
@@ -209,7 +226,24 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
       placement,
       forwarder: new Forwarder({ id: this.id, placement, clock: world.clock }),
       deadLetters,
-      reading: new StoredActorReader(definition, placement.records, storage.history),
+      reading: new StoredActorReader(
+        definition,
+        placement.records,
+        storage.history,
+        world.clock,
+        this.#jobOwnersOf(placement),
+      ),
+    };
+  }
+
+  #jobOwnersOf(placement: Placement): JobOwners | undefined {
+    if (this.#settings.runner === undefined) return undefined;
+    const { clock } = this.#context.world;
+    const request = async (token: string) => (await this.#route({ do: 'running', token, key: '' })) as RunningJobs;
+    return {
+      partitionOf: (token) => placement.partitionOf(token),
+      // The list shows that the owner did not respond.
+      listRunning: (token) => deadline(clock, runningJobsTimeoutMs, () => request(token)).catch(() => undefined),
     };
   }
 

@@ -92,6 +92,7 @@ export class LocalActors implements PlacementListener {
    * @throws synchronously if the partition is being released
    */
   serve(partition: Partition, request: Request, waiter?: WaiterFactory): Promise<unknown> {
+    if (request.do === 'running') return Promise.resolve(this.#host.settings.runner?.listRunning() ?? []);
     if (request.do === 'expedite') return this.#expedite(partition, request);
     if (
       this.#drains.get(partition)?.rejectsTaskStarts === true &&

@@ -8,6 +8,7 @@ import type { FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { Envelope } from '../../core/messaging/envelope.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
 import type { Backlog } from './backlog.ts';
+import type { RunningJobs } from './queries/jobIndex.ts';
 import type { StoredMachine } from './storedMachine.ts';
 
 /** One run of an actor, from its start to its exit. */
@@ -52,5 +53,6 @@ export interface RunOwner extends KeyedTransaction, Pick<ChildHooks, 'exited'> {
 /** Runs the actors of a definition in place of XState. The definition's machine then only describes their states. */
 export interface CustomRunner {
   readonly backlog: Backlog;
+  listRunning(): RunningJobs;
   createRun(owner: RunOwner): MachineRun;
 }

@@ -103,7 +103,7 @@ export class KeyedRouter {
   readonly #clock: Clock;
   readonly #deliver: DeliverBatch;
   /** Called for an event that got no outcome, or that did not fit into the queue. */
-  readonly #onUndelivered: (event: AnyEventObject, reason: DeadLetterReason, key: string) => void;
+  readonly #onUndelivered: (event: AnyEventObject, reason: DeadLetterReason, key: string, isStored: boolean) => void;
   /** Called for an event that got its outcome only after a long wait behind a backlog. */
   readonly #onLongWait: (() => void) | undefined;
   /** The queued events, by the token of their receiver. */
@@ -130,7 +130,7 @@ export class KeyedRouter {
     id: string,
     clock: Clock,
     deliver: DeliverBatch,
-    undelivered: (event: AnyEventObject, reason: DeadLetterReason, key: string) => void,
+    undelivered: (event: AnyEventObject, reason: DeadLetterReason, key: string, isStored: boolean) => void,
     capacity?: number,
     onLongWait?: () => void,
   ) {
@@ -165,7 +165,7 @@ export class KeyedRouter {
     const bytes = estimatedBytesOf(event);
     const queuedAtMs = this.#clock.elapsed();
     if (stored === undefined && !this.#admission.admits(bytes, existingQueue?.size ?? 0)) {
-      this.#onUndelivered(event, 'overflow', key);
+      this.#onUndelivered(event, 'overflow', key, resent !== undefined);
       return Promise.resolve(failed('overflow'));
     }
     this.#admission.add(bytes);
@@ -256,7 +256,8 @@ export class KeyedRouter {
   }
 
   #fail(queued: QueuedEvent, reason: DeliveryFailure): void {
-    if (queued.stored === undefined || reason === 'unsendable') this.#onUndelivered(queued.event, reason, queued.key);
+    if (queued.stored === undefined || reason === 'unsendable')
+      this.#onUndelivered(queued.event, reason, queued.key, (queued.stored ?? queued.resent) !== undefined);
     this.#complete(queued, failed(reason));
   }
 

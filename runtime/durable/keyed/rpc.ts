@@ -43,11 +43,14 @@ interface Address {
 }
 export type BatchRequest = Address & Batch & { readonly do: 'handle' };
 export type ExpediteRequest = Address & { readonly do: 'expedite'; readonly depth: number };
-/** `sender` identifies one call of `forget`. Releases up to 0.6 omit and ignore it, and those up to 0.8 refuse `expedite`. */
+/**
+ * `running` lists the running jobs of the token's owner. Releases up to 0.8 refuse it and `expedite`. `sender`
+ * identifies one call of `forget`, and releases up to 0.6 omit and ignore it.
+ */
 export type Request =
   | BatchRequest
   | ExpediteRequest
-  | (Address & { readonly do: 'look' | 'forget'; readonly sender?: string | undefined });
+  | (Address & { readonly do: 'look' | 'forget' | 'running'; readonly sender?: string | undefined });
 
 const addressFields = { token: z.string(), key: z.string() };
 const originsSchema = z.array(z.object({ from: z.string(), number: z.number() })).optional();
@@ -75,7 +78,7 @@ const requestSchema = z.discriminatedUnion('do', [
     traces: z.array(z.string()).optional(),
   }),
   z.object({ do: z.literal('expedite'), ...addressFields, depth: z.int().nonnegative() }),
-  z.object({ do: z.enum(['look', 'forget']), ...addressFields, sender: z.string().optional() }),
+  z.object({ do: z.enum(['look', 'forget', 'running']), ...addressFields, sender: z.string().optional() }),
 ]);
 
 /** The capabilities of the caller. Release 0.3 omits these fields. */

@@ -16,7 +16,7 @@ import { isOwnKey, LocalSingletonStore, singletonNameOf } from '../../../storage
 import { checksumBytes, valueBytesMax } from '../../../storage/entries.ts';
 import { retry } from '../../../storage/retry.ts';
 import type { Store } from '../../../storage/store.ts';
-import { type ChildHandle, type ChildView, returnEnvelopes } from '../../core/child/child.ts';
+import { type ChildHandle, type ChildView, reportFailedEvent, returnEnvelopes } from '../../core/child/child.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import type { MachineView } from '../../core/machine/view.ts';
 import { type DeadLetterSource, toStoppedDeadLetter } from '../../core/messaging/deadLetterQueue.ts';
@@ -204,7 +204,7 @@ export class LocalSingleton implements ChildHandle {
     if (isPermanentlyFinished) {
       const name = singletonNameOf(this.id);
       await this.deadLetters.letters.addOrThrow(name, name, [toStoppedDeadLetter(stored)]);
-      this.#settings.hooks.undelivered?.(event, 'stopped');
+      reportFailedEvent(this.#settings.hooks, externalEnvelope(event), { reason: 'stopped', isStored: true });
       return false;
     }
     // Events restored from a backup wait in the singleton's own outbox, and must be handled first. Until then, other

@@ -25,7 +25,7 @@ import { createMemoryStore } from '../../../storage/memory/store.ts';
 import { retry } from '../../../storage/retry.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { deadline } from '../../../timing/waiting.ts';
-import type { ChildHandle, ChildView, ProgramContext } from '../../core/child/child.ts';
+import { type ChildHandle, type ChildView, type ProgramContext, reportFailedEvent } from '../../core/child/child.ts';
 import type { ExitReason } from '../../core/child/exitReason.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
 import type { PersistedState } from '../../core/machine/persistedState.ts';
@@ -44,6 +44,7 @@ import {
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import type { Observer } from '../../core/runtimeWorld.ts';
 import { readFinalView } from '../../core/state/finished.ts';
+import type { StoredEntries } from '../../core/state/pendingWork.ts';
 import { decodeState } from '../../core/state/values.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import { hungAfterMsDefault } from '../../watchdog/activityBoard.ts';
@@ -102,6 +103,7 @@ export class SharedSingleton implements ChildHandle {
   finalView: MachineView | undefined;
   /** The last state that any process has committed, in its stored form. */
   storedState: PersistedState | undefined;
+  storedEntries: StoredEntries | undefined;
   deadLetters: DeadLetterSource | undefined;
   readonly #settings: SingletonSettings;
   readonly #name: string;
@@ -391,17 +393,19 @@ export class SharedSingleton implements ChildHandle {
   }
 
   /** Appends the event of a dead letter, and resolves with its outcome once that is committed. */
-  async #resend(event: AnyEventObject, { sender, resent = {}, onReport }: PostOptions): Promise<EventOutcome> {
+  async #resend(event: AnyEventObject, { sender, resent, onReport }: PostOptions): Promise<EventOutcome> {
     if (sender === undefined) return this.#enqueue(event);
-    const headers = { id: `${sender}.1`, resent: formatResent(resent) };
-    if (this.#handledSeq < this.#movedSeq) return this.#moveToInbox(event, headers, onReport);
+    const headers = { id: `${sender}.1`, resent: formatResent(resent ?? {}) };
+    // An operator's interruption comes this way too, but has no dead letter that could be moved.
+    const mayMove = resent !== undefined;
+    if (mayMove && this.#handledSeq < this.#movedSeq) return this.#moveToInbox(event, headers, onReport);
     // The random part keeps the server from dropping the next attempt after a refusal as a duplicate.
     const id = `${headers.id}.${randomId(this.#context.world.random)}`;
     const append = this.#append(event, { ...headers, id, wantsReport: true });
     const [position, result] = await Promise.all([append, this.#waitForResult(append)]);
     if (typeof position === 'string') return failed(position);
     if (result === undefined)
-      return this.#exitReason === undefined ? this.#moveToInbox(event, headers, onReport) : failed('away');
+      return mayMove && this.#exitReason === undefined ? this.#moveToInbox(event, headers, onReport) : failed('away');
     onReport?.(result.report);
     // Releases up to 0.7 report no outcome. They store a new dead letter if necessary, which replaces this one.
     return expandOutcome(result.outcome ?? true);
@@ -456,7 +460,7 @@ export class SharedSingleton implements ChildHandle {
       await this.#storage?.letters.addOrThrow(this.#name, this.#name, [
         { id: formatOrigin(origin), event, reason, eviction: reason === 'stopped' ? 'first' : undefined },
       ]);
-    return this.#reportOutcome(event, outcome);
+    return this.#reportOutcome(event, outcome, /* isStored */ true);
   }
 
   /** Removes and returns the received origins that will never be resent, as many as one inbox message may list. */
@@ -471,8 +475,9 @@ export class SharedSingleton implements ChildHandle {
   }
 
   /** Returns whether the event is in the inbox, and otherwise reports it to the supervisor. */
-  #reportOutcome(event: AnyEventObject, outcome: EventOutcome): boolean {
-    if (outcome.type === 'failed') this.#settings.hooks.undelivered?.(event, outcome.reason);
+  #reportOutcome(event: AnyEventObject, outcome: EventOutcome, isStored = false): boolean {
+    if (outcome.type === 'failed')
+      reportFailedEvent(this.#settings.hooks, externalEnvelope(event), { reason: outcome.reason, isStored });
     return isHandled(outcome);
   }
 
@@ -549,6 +554,7 @@ export class SharedSingleton implements ChildHandle {
       (state && storedStateToView(definition.machine, decodeState(state), 'active'));
     if (view === undefined) return;
     this.storedState = state;
+    this.storedEntries = { id: name, store };
     this.#handledSeq = record.handled;
     this.#committedView = view;
     this.#firstView.resolve(view);

@@ -5,7 +5,7 @@
  */
 import type { AnyStateMachine } from 'xstate';
 import type { ChildHandle, ChildHooks, ProgramContext } from '../../core/child/child.ts';
-import { type ActorDefinition, anyDefinition } from '../../core/definition/define.ts';
+import { type ActorDefinition, anyDefinition, rejectBareMachine } from '../../core/definition/define.ts';
 import { defaultMailbox } from '../../core/messaging/mailbox.ts';
 import { withBackoffDefaults } from '../../options/backoff.ts';
 import { checkOptions } from '../../options/check.ts';
@@ -36,6 +36,7 @@ export const singleton = <M extends AnyStateMachine>(
   definition: ActorDefinition<M>,
   options: SingletonOptions<NoInfer<M>> = {},
 ): ChildDefinition => {
+  rejectBareMachine('singleton', definition);
   checkOptions(definition.name, options, optionTable.singleton);
   const {
     isolation = 'inline',

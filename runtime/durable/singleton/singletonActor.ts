@@ -14,12 +14,12 @@ import { deferred } from '../../../timing/promises.ts';
 import { Timeout } from '../../../timing/timeout.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { whenStalled } from '../../clock/virtualClock.ts';
-import type { ChildHandle, ChildHooks, ProgramContext } from '../../core/child/child.ts';
+import { type ChildHandle, type ChildHooks, type ProgramContext, reportFailedEvent } from '../../core/child/child.ts';
 import { type ExitReason, isAbnormal } from '../../core/child/exitReason.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { toExitReason } from '../../core/errors.ts';
 import { type DispatchResult, toReport } from '../../core/instance/dispatch.ts';
-import { type EventOutcome, ignored, isHandled } from '../../core/messaging/envelope.ts';
+import { type EventOutcome, externalEnvelope, ignored, isHandled } from '../../core/messaging/envelope.ts';
 import type { RuntimeWorld } from '../../core/runtimeWorld.ts';
 import { type ActorIncarnationOptions, createActorIncarnation } from '../../isolation/isolatedUnit.ts';
 import type { Backoff } from '../../options/backoff.ts';
@@ -121,7 +121,8 @@ export class SingletonActor implements MachineOwner {
       world,
       router,
       deadLetters,
-      reportUndelivered: ({ event, reason, stack }) => hooks.undelivered?.(event, reason, undefined, stack),
+      reportUndelivered: ({ event, reason, stack, isStored }) =>
+        reportFailedEvent(hooks, externalEnvelope(event), { reason, stack, isStored }),
       definition,
       name: definition.name,
       poisonIsolator: getPoisonMessageIsolator(world.clock),

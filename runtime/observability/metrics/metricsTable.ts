@@ -153,6 +153,9 @@ export const runtimeMetrics = {
   loop_lag_seconds: gauge('Event loop lag in the last minute or since the last reading.', {
     stat: '`mean`, `p50`, `p99`, `max`',
   }),
+  jobs_stalled_seconds: gauge('Time since a job last started or ended, while others wait for a worker. Otherwise 0.', {
+    pool: poolLabelHelp,
+  }),
   jobs_waiting: gauge('Jobs waiting for a worker.', { pool: poolLabelHelp }),
   jobs_running: gauge('Jobs currently running.', { pool: poolLabelHelp }),
   jobs_total: counter('Finished jobs, by outcome.', {

@@ -81,3 +81,27 @@ test('the inspector warns if it is enabled in production', () => {
   createInspect();
   expect(warnings).toEqual(containing(['ISOCHRON_VIZ=off']));
 });
+
+test.each(['fixed', 'computed'])('a misspelt field of a %s schedule causes a warning', async (kind) => {
+  const warnings = captureWarnings();
+  const time = { at: '0 7 * * *', timezone: 'UTC' };
+  const definition = defineDurable({ on: { tick: {} } }, { every: { tick: kind === 'fixed' ? time : () => time } });
+  await createDeployment('a local store').start([actor(definition)]);
+  expect(warnings).toEqual(containing(['the nearest option is every.tick.timeZone']));
+});
+
+test('an event for a missing definition, or for a key of a plain actor, causes a warning', async () => {
+  const warnings = captureWarnings();
+  const plain = defineDurable({});
+  const { system } = await createDeployment('a local store').start([actor(plain)]);
+  for (const ref of [system.actor(plain), system.actor(defineDurable({})), system.actor(plain, 'A-1')])
+    expect(ref.send({ type: 'unhandled' })).toBe(false);
+  expect(warnings).toEqual(containing(['missing from `children`', 'wrap it in keyed()']));
+});
+
+test('a bare machine and a misplaced option are explained', () => {
+  const warnings = captureWarnings();
+  const { machine } = defineDurable({}, { historyMs: 1_000 });
+  expect(warnings).toEqual(containing(['it belongs in keyed(']));
+  expect(() => keyed(machine as never)).toThrow('wrap it in defineActor');
+});

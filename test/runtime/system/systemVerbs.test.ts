@@ -101,10 +101,12 @@ test('a viewer can change nothing, even if the server lets its requests through'
   const { send, callAsViewer } = await setUp();
   await send(false);
   const commands = ['stop', 'start', 'restart', 'kill'].map((command) => `supervisor.${command}`);
-  for (const verb of ['actor.send', 'actor.delete', 'actor.resend', 'actor.discard', ...commands])
-    await expect(callAsViewer(verb, { event: { type: 'password' }, letter: 1 }), verb).rejects.toMatchObject({
-      code: 'BUS_DENIED',
-    });
+  for (const verb of ['actor.send', 'actor.interrupt', 'actor.delete', 'actor.resend', 'actor.discard', ...commands])
+    await expect(callAsViewer(verb, { event: { type: 'password' }, letter: 1, task: 'a' }), verb).rejects.toMatchObject(
+      {
+        code: 'BUS_DENIED',
+      },
+    );
 });
 
 test('an event that crashes a keyed actor is not reported as rejected', async () => {

@@ -200,6 +200,11 @@ const displayTimeMs = $derived(
     ? nowMs - (Number.isFinite(recorder.clockOffsetMs) ? recorder.clockOffsetMs : 0)
     : (recorder.step?.atMs ?? 0),
 );
+// A job's chart does not show whether it is waiting, running or retrying.
+const isJob = $derived(liveActor?.isJob === true);
+$effect(() => {
+  if (isJob) pane = 'pending';
+});
 let deadlines = $state.raw<Deadlines>();
 $effect(() =>
   hasPendingPane && recorder.isLive ? followDeadlines(source, id, (next) => (deadlines = next)) : undefined,

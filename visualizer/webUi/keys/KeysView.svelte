@@ -9,6 +9,7 @@ import type { Router } from '../router.svelte.ts';
 import { countText, dateTimeText, durationSummary, formatNumber, valueText } from '../text.ts';
 import DeadLetterList from './DeadLetterList.svelte';
 import { KeyedActorClient, type KeysQuery, type KeysReply, type ListedKey } from './keys.ts';
+import WorkCell from './WorkCell.svelte';
 
 interface Props {
   readonly router: Router;
@@ -42,6 +43,7 @@ $effect(() => {
 });
 /** The number of actors in each state, in statechart order. */
 const counts = $derived.by((): readonly (readonly [path: string, count: number])[] => {
+  if (page?.jobStates !== undefined) return Object.entries(page.jobStates);
   const order = new Map(states.map(({ path }, index) => [path, index]));
   return Object.entries(page?.states ?? {}).sort(([a], [b]) => (order.get(a) ?? 0) - (order.get(b) ?? 0));
 });
@@ -76,6 +78,12 @@ const rows = $derived.by((): readonly ListedKey[] => {
   return isFiltered ? actors : actors.filter(({ key }) => key.toLowerCase().includes(searchText.trim().toLowerCase()));
 });
 const fields = $derived(Object.keys(rows[0]?.fields ?? {}));
+const isPool = $derived(page?.jobStates !== undefined);
+const hasWork = $derived(rows.some(({ work }) => work?.length));
+const cancelJob = async (key: string): Promise<void> => {
+  await source.cancelJob(key);
+  page = await source.find(query);
+};
 /** Lists the actors that are invoked in a state. */
 const invokedActorsText = (value: unknown): string => {
   const active = new Set(activePaths(value));
@@ -137,7 +145,7 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
       </select>
     {/if}
     {#if page !== undefined}
-      <span class="dim" role="status">{countText(page.total, 'actor')}</span>
+      <span class="dim" role="status">{countText(page.total, isPool ? 'job' : 'actor')}</span>
     {/if}
     {#if page?.statuses?.unreadable}
       <span class="bad">{formatNumber(page.statuses.unreadable)} unreadable</span>
@@ -178,6 +186,9 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
               <th scope="col">Key</th>
               {#if page.actors !== undefined}
                 <th scope="col">State</th>
+                {#if hasWork}
+                  <th scope="col">{isPool ? 'Details' : 'Pending'}</th>
+                {/if}
                 {#each fields as field (field)}
                   <th scope="col">{field}</th>
                 {/each}
@@ -188,20 +199,20 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
                 </th>
               {/if}
               <td class="rest dim">
-                {#if page.actors !== undefined && rows.length > 0 && fields.length === 0}
+                {#if page.actors !== undefined && rows.length > 0 && fields.length === 0 && !hasWork}
                   List context fields in <code>durable.index</code> to show them here.
                 {/if}
               </td>
             </tr>
           </thead>
           <tbody>
-            {#each rows as { key, value, fields: fieldValues, atMs, status: actorStatus, abandoned } (key)}
-              {@const invokedActors = invokedActorsText(value)}
+            {#each rows as { key, value, fields: fieldValues, atMs, status: actorStatus, abandoned, work } (key)}
+              {@const invokedActors = work === undefined ? invokedActorsText(value) : ''}
               <tr>
                 <th scope="row"><a href={router.href('actors', `${id}/${key}`)}>{key}</a></th>
                 {#if page.actors !== undefined}
                   <td>
-                    {value == null ? 'unreadable' : stateText(value)}
+                    {value == null ? 'unreadable' : stateText(isPool ? work?.[0]?.state : value)}
                     {#if actorStatus === 'unreadable' && value != null}
                       <span class="bad">unreadable</span>
                     {:else if abandoned}
@@ -210,6 +221,13 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
                       <span class="tag">invokes {invokedActors}</span>
                     {/if}
                   </td>
+                  {#if hasWork}
+                    <td>
+                      {#if work?.[0] !== undefined}
+                        <WorkCell item={work[0]} cancelJob={bus.role === 'operator' ? cancelJob : undefined} />
+                      {/if}
+                    </td>
+                  {/if}
                   {#each fields as field (field)}
                     <td>{valueText(fieldValues[field])}</td>
                   {/each}

@@ -27,7 +27,7 @@ export class KeyedActorClient {
   }
 
   find(query: KeysQuery): Promise<KeysReply> {
-    return askVerb(this.#bus, this.#node, 'actor.keys', { ...query, id: this.id, details: true });
+    return askVerb(this.#bus, this.#node, 'actor.keys', { ...query, id: this.id, details: true, work: true });
   }
 
   definition(): Promise<VerbReply<'actor.definition'>> {
@@ -47,6 +47,15 @@ export class KeyedActorClient {
 
   resend(letterNumber: number): Promise<VerbReply<'actor.resend'>> {
     return askVerb(this.#bus, this.#node, 'actor.resend', { id: this.id, letter: letterNumber, by: auditClientName });
+  }
+
+  async cancelJob(key: string): Promise<void> {
+    await askVerb(this.#bus, this.#node, 'actor.send', {
+      id: this.id,
+      key,
+      event: { type: 'cancel' },
+      by: auditClientName,
+    });
   }
 
   async discard(letterNumber: number): Promise<void> {

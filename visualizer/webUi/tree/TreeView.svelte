@@ -2,7 +2,7 @@
 /** The Actors view: the supervision trees, the stop and restart controls, and the dead letters. */
 import { askVerb } from '../../../bus/askVerb.ts';
 import { isResponding } from '../../../cluster/status/view.ts';
-import type { DeadLetter } from '../../../protocol/supervisor/verbs.ts';
+import { gatherStoredLetters, type UnresolvedLetter } from '../../../cluster/status/storedLetters.ts';
 import type { BrowserBus } from '../bus.ts';
 import { KeyedActorClient } from '../keys/keys.ts';
 import type { ClusterWatch } from '../overview/clusterWatch.svelte.ts';
@@ -59,19 +59,21 @@ let dialogActor = $state.raw<ActorRow>();
 const deadLettersMax = 200;
 const refreshMs = 3_000;
 let isOpen = $state(false);
-let letters = $state.raw<readonly DeadLetter[]>([]);
+let letters = $state.raw<readonly Omit<UnresolvedLetter, 'node'>[]>([]);
+let notes = $state.raw<readonly string[]>([]);
 let total = $state(0);
 
 const loadDeadLetters = async (): Promise<void> => {
   const nodes = watch.view?.nodes.filter(isResponding) ?? [];
   const requests = nodes.map(({ name }) =>
     // A node that does not reply is skipped until the next refresh.
-    askVerb(bus, name, 'supervisor.deadLetters', { limit: 50 }).catch(() => undefined),
+    askVerb(bus, name, 'supervisor.deadLetters', { limit: 50, unstored: true }).catch(() => undefined),
   );
   const replies = (await Promise.all(requests)).filter((reply) => reply !== undefined);
-  total = replies.reduce((sum, reply) => sum + reply.total, 0);
-  letters = replies
-    .flatMap((reply) => reply.letters)
+  const stored = await gatherStoredLetters(bus, nodes.flatMap(({ tree }) => tree ?? []), 50);
+  notes = stored.notes;
+  total = replies.reduce((sum, reply) => sum + reply.total, stored.letters.length);
+  letters = [...stored.letters, ...replies.flatMap((reply) => reply.letters)]
     .sort((a, b) => b.atMs - a.atMs)
     .slice(0, deadLettersMax);
 };
@@ -107,6 +109,9 @@ $effect(() => {
 {#snippet deadLetters()}
   <details class="panel" bind:open={isOpen}>
     <summary>Dead letters <span class="dim">undelivered or failed events{isOpen ? `: ${total}` : ''}</span></summary>
+    {#each notes as note}
+      <p class="warn">{note}</p>
+    {/each}
     {#if letters.length === 0}
       <p class="dim">No dead letters.</p>
     {:else}

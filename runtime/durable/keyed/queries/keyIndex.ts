@@ -14,12 +14,14 @@ import { matchesState } from '../../../core/machine/xstate.ts';
 import type { KeyedActorSummary, KeyStatus, KeysPage, KeysQuery } from '../../../core/messaging/keyedActors.ts';
 import { DefinitionError } from '../../../options/definitionError.ts';
 import { warnAboutImpossibleFilters } from './impossibleFilters.ts';
+import { isDetailedJobState, type JobIndex } from './jobIndex.ts';
 import { createListReader, type ListedActor } from './storedActor.ts';
 
 const defaultLimit = 1_000;
 
 export class KeyIndex implements RecordVisitor {
   readonly #definition: AnyDefinition;
+  readonly #jobs: JobIndex | undefined;
   readonly #readSummary: ReturnType<typeof createListReader>;
   /** The actors by token, which is the escaped key under which a record is stored. */
   readonly #byToken = new Map<string, KeyedActorSummary>();
@@ -32,7 +34,8 @@ export class KeyIndex implements RecordVisitor {
   /** The actors that have a dead letter from their own timer, schedule or task. */
   keysWithInternalLetter: ReadonlySet<string> = new Set();
 
-  constructor(definition: AnyDefinition) {
+  constructor(definition: AnyDefinition, jobs?: JobIndex) {
+    this.#jobs = jobs;
     this.#definition = definition;
     this.#readSummary = createListReader(definition);
   }
@@ -47,6 +50,8 @@ export class KeyIndex implements RecordVisitor {
       return;
     }
     const { hasAbandonedTask, ...actor } = listedActor;
+    if (actor.status === 'unreadable') this.#jobs?.remove(token);
+    else this.#jobs?.set(token, data);
     if (hasAbandonedTask) this.#keysWithAbandonedTask.add(actor.key);
     else this.#keysWithAbandonedTask.delete(actor.key);
     if (indexedActor !== undefined) {
@@ -61,6 +66,7 @@ export class KeyIndex implements RecordVisitor {
   remove(token: string): void {
     const indexedActor = this.#byToken.get(token);
     if (indexedActor === undefined) return;
+    this.#jobs?.remove(token);
     this.#removedActors.add(indexedActor);
     this.#keysWithAbandonedTask.delete(indexedActor.key);
     this.#byToken.delete(token);
@@ -82,11 +88,12 @@ export class KeyIndex implements RecordVisitor {
     this.#sort();
     const text = search?.toLowerCase();
     const fields = Object.entries(where);
+    const jobs = isDetailedJobState(state) ? this.#jobs : undefined;
     const matches = ({ key, value, fields: actorFields, status: actorStatus }: KeyedActorSummary): boolean =>
       (status === undefined || actorStatus === status) &&
       (abandoned === undefined || this.#hasAbandonedWork(key) === abandoned) &&
       (text === undefined || key.toLowerCase().includes(text)) &&
-      (state === undefined || isInState(state, value)) &&
+      (state === undefined || isInState(state, jobs?.describe({ key, value }).state ?? value)) &&
       fields.every(
         ([field, expected]) =>
           actorFields[field] === expected ||
@@ -94,7 +101,7 @@ export class KeyIndex implements RecordVisitor {
       );
     const hasFilter = fields.length > 0 || (text ?? state ?? status ?? abandoned) !== undefined;
     const matchingActors = hasFilter ? this.#sortedActors.filter(matches) : this.#sortedActors;
-    if (matchingActors.length === 0 && state !== undefined) this.#checkState(state);
+    if (matchingActors.length === 0 && state !== undefined && jobs === undefined) this.#checkState(state);
     if (matchingActors.length === 0) warnAboutImpossibleFilters(this.#definition.name, where, this.#sortedActors);
     const orderedActors = order === undefined ? matchingActors : sortByLastEvent(matchingActors, order);
     const findPageStart = order === undefined ? binarySearchAfter : linearSearchAfter;

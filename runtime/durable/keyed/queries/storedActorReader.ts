@@ -1,10 +1,12 @@
 /**
- * Reads the stored states and histories of keyed actors, without activating them or contacting the processes that run
- * them. An actor is identified by its token, which is its escaped key.
+ * Reads the stored states and histories of keyed actors, without activating them.
+ * An actor is identified by its token, which is its escaped key.
  */
 
 import type { HistoryStep } from '../../../../protocol/supervisor/verbs.ts';
+import { actorsWithWorkMax } from '../../../../protocol/supervisor/withoutSchemas.ts';
 import type { HistoryLog, RecordSource } from '../../../../storage/actorStorage.ts';
+import type { Clock } from '../../../../timing/clock.ts';
 import { coalesced } from '../../../../timing/promises.ts';
 import type { AnyDefinition } from '../../../core/definition/define.ts';
 import { findBlockingFinding } from '../../../core/evolution/findings.ts';
@@ -12,33 +14,42 @@ import type { MachineView } from '../../../core/machine/view.ts';
 import type {
   HistoryQuery,
   InspectedActor,
+  KeyedActorSummary,
   KeysPage,
   KeysQuery,
+  ListedWork,
   StoredActors,
 } from '../../../core/messaging/keyedActors.ts';
 import { pendingWorkOf } from '../../../core/state/pendingWork.ts';
 import { decodeSteps, historySuffix } from '../../activation/history.ts';
-import { decodeRecord } from '../../record.ts';
+import { decodeRecord, tokenOf } from '../../record.ts';
 import { InternalLetters, type LetterSource } from './internalLetters.ts';
+import { isDetailedJobState, JobIndex, type JobOwners } from './jobIndex.ts';
 import { KeyIndex } from './keyIndex.ts';
-import { matchRecord, readRecordEntry, storedView } from './storedActor.ts';
+import { entriesOf, matchRecord, readRecordEntry, storedView } from './storedActor.ts';
 
 const defaultLimit = 200;
+const listedItemsMax = 3;
 
 export class StoredActorReader implements StoredActors {
   readonly #definition: AnyDefinition;
   readonly #records: RecordSource;
   readonly #history: HistoryLog;
+  readonly #clock: Clock;
+  readonly #jobs: JobIndex | undefined;
   readonly #index: KeyIndex;
   /** Queries that arrive during a slow scan share the next one. */
   readonly #scan = coalesced(() => this.#records.scan(this.#index));
   #scanLetters: (() => Promise<void>) | undefined;
 
-  constructor(definition: AnyDefinition, records: RecordSource, history: HistoryLog) {
+  /** @param owners is set if the actors are durable jobs */
+  constructor(definition: AnyDefinition, records: RecordSource, history: HistoryLog, clock: Clock, owners?: JobOwners) {
     this.#definition = definition;
     this.#records = records;
     this.#history = history;
-    this.#index = new KeyIndex(definition);
+    this.#clock = clock;
+    this.#jobs = owners && new JobIndex(definition.name, owners, clock);
+    this.#index = new KeyIndex(definition, this.#jobs);
   }
 
   /** Returns the actor's stored state, or undefined if it has none. */
@@ -52,11 +63,16 @@ export class StoredActorReader implements StoredActors {
     const data = await this.#records.get(token);
     const view = data && storedView(this.#definition, token, decodeRecord(data));
     if (data === undefined || view === undefined) return undefined;
-    const { running, findings } = matchRecord(this.#definition, token, decodeRecord(data));
+    const definition = this.#definition;
+    const record = decodeRecord(data);
+    const { running: state, findings } = matchRecord(definition, token, record);
+    const job = await this.#jobs?.inspect(token, record.key, data);
+    const entries = { id: `${definition.name}/${token}`, store: entriesOf(record) };
+    const pending = pendingWorkOf({ ...entries, definition, state, job }, this.#clock.now());
     const blockingFinding = findBlockingFinding(findings);
     return {
       view,
-      ...(running && { pending: pendingWorkOf(running) }),
+      ...(pending && { pending }),
       ...(blockingFinding && { unreadable: blockingFinding.why }),
     };
   }
@@ -86,10 +102,22 @@ export class StoredActorReader implements StoredActors {
     return this.#index.countAbandoned();
   }
 
-  async keys(query: KeysQuery, letters?: LetterSource): Promise<KeysPage> {
+  async keys(query: KeysQuery, letters?: LetterSource & { readonly withWork?: boolean }): Promise<KeysPage> {
     this.#scanLetters ??= letters && this.#createLetterScan(letters);
     await Promise.all([this.#scan(), this.#scanLetters?.()]);
+    if (letters?.withWork === true || isDetailedJobState(query.state)) await this.#jobs?.refresh();
     return this.#index.find(query);
+  }
+
+  async listWork(actors: readonly KeyedActorSummary[]): Promise<ListedWork> {
+    const jobs = this.#jobs;
+    if (jobs !== undefined)
+      return { items: actors.map((job) => [jobs.describe(job)]), jobStates: jobs.countByState(this.states) };
+    const readItems = async ({ key, status }: KeyedActorSummary) => {
+      const actor = status === 'active' ? await this.inspect(tokenOf(this.#definition.name, key)) : undefined;
+      return actor?.pending?.work?.slice(0, listedItemsMax) ?? [];
+    };
+    return { items: await Promise.all(actors.slice(0, actorsWithWorkMax).map(readItems)) };
   }
 
   #createLetterScan(letters: LetterSource): () => Promise<void> {

@@ -32,6 +32,9 @@ export const actorEvents = {
     "<unit> has finished and is being restarted, because its restart policy is 'permanent' by default. Use restart: 'transient' to run it once, or restart: 'permanent' to silence this",
   ),
   worker_replaced: warn('the pool worker <unit> exited and is being replaced: <reason>', { fields: ['stack'] }),
+  job_retrying: warn(
+    "attempt <attempt> of the durable job '<key>' of <unit> failed, and the next is due in <delayMs> ms: <error>",
+  ),
   job_failed: warn("the durable job '<key>' of <unit> failed, and is now a dead letter: <error>", {
     fields: ['stack'],
   }),
@@ -92,6 +95,10 @@ export const durableActorEvents = {
   job_unconfirmed: warn('the durable job <unit> may not have been stored, and no caller is waiting for it: <reason>', {
     help: 'Submit it again with the same id, which is safe even if it was stored.',
   }),
+  retries_ended: warn(
+    "<actor> has abandoned its task or timer '<work>' after attempt <attempts>, and recorded a dead letter",
+  ),
+  schedule_ignored: info("<actor> ignored the scheduled event '<event>', which its state[ '<state>'] does not handle"),
   work_abandoned: error(
     "<actor> cannot restart its interrupted child '<child>', because the child's logic or input was not stored. The actor stays in its current state, and a dead letter was recorded",
   ),

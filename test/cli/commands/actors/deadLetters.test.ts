@@ -55,7 +55,8 @@ const lab = (handlers: Readonly<Record<string, RequestHandler>>) => {
     return work;
   };
   return {
-    gather: (id?: string, limit = 20): Promise<ClusterDeadLetters> => settled(gatherDeadLetters(connection, id, limit)),
+    gather: (id?: string, limit = 20): Promise<ClusterDeadLetters> =>
+      settled(gatherDeadLetters(connection, id, { limit })),
   };
 };
 

@@ -95,7 +95,7 @@ test('the commands show timers, child states and unreadable actors', async () =>
     await ref.send({ type: 'start' });
     await ref.waitFor(({ value }) => value === 'overdue');
   }
-  const pending = /\d\d {2}after 10 min {2}in nag.*reminders {2}running in the state wait/s;
+  const pending = /reminders {2}running.*in the state wait.*after 10 min {2}waiting {2}\(nag\)\s+due \d{4}/s;
   expect(await old.call('inspect', 'shop/sole')).toMatch(pending);
   expect(await old.call('inspect', 'plan', '--key', 'late')).toMatch(pending);
   await old.system.stop();

@@ -36,6 +36,8 @@ export class Folding {
 
   readonly #inputs: FoldingInputs;
   #isFullFinal = $state.raw(false);
+  /** Whether `layout` only stands in until the first collapsed layout is ready. */
+  #isProvisional = false;
   #isTooLarge = $state.raw(false);
   /** The states that were active when the chart was last arranged. */
   #openPaths = $state.raw<readonly string[]>([]);
@@ -136,12 +138,19 @@ export class Folding {
       return undefined;
     }
     this.isFinal = false;
+    // An empty pane shows every first attempt. A chart that is already there is rearranged only once.
+    const { fullLayout } = this;
+    untrack(() => {
+      this.#isProvisional ||= this.layout === undefined;
+      this.layout ??= fullLayout;
+    });
     // A later attempt at the full layout may still fit.
     if (!this.#isFullFinal) return undefined;
     return requestLayout(key, collapseStates(chart, collapsed), this.#shape, (layout, { isFinal }) => {
-      if (!isFinal) return;
+      if (!isFinal && !this.#isProvisional) return;
       this.layout = layout;
-      this.isFinal = true;
+      this.isFinal = isFinal;
+      this.#isProvisional = !isFinal;
     });
   }
 

@@ -1,7 +1,6 @@
 /** Derives an actor's running timers from its recorded steps. */
 
-import type { ReportedTransition } from '../../../chart/activity.ts';
-import { activePaths } from '../../../chart/activity.ts';
+import { activePaths, type ReportedTransition } from '../../../chart/activity.ts';
 import { flattenStates, type State, type Statechart, type StateTree, treeOf } from '../../../chart/statechart.ts';
 import type { Step } from './history.ts';
 
@@ -14,7 +13,7 @@ export interface RunningTimer {
   readonly elapsedMs: number;
   /** Whether the state was entered before the first known step. If so, `elapsedMs` is a lower bound. */
   readonly isElapsedLowerBound: boolean;
-  /** The duration. It is undefined for a named delay until that delay has expired once. */
+  /** The duration. It is undefined for a named delay, which the actor computes. */
   readonly totalMs: number | undefined;
   /** When the timer fires, in Unix ms on the actor's clock. It is undefined if the start or the duration is unknown. */
   readonly dueMs: number | undefined;
@@ -71,9 +70,7 @@ const describeTimer = (
   const startMs = steps[entryIndex]?.atMs ?? nowMs;
   const elapsedMs = Math.max(0, nowMs - startMs);
   const isElapsedLowerBound = !entersState(chart, steps, entryIndex, path);
-  const totalMs = /^xstate\.after\.\d+\./.test(event)
-    ? Number(event.split('.')[2])
-    : measureLastDelay(chart, steps, entryIndex, path, event);
+  const totalMs = /^xstate\.after\.\d+\./.test(event) ? Number(event.split('.')[2]) : undefined;
   const dueMs = storedDueMs ?? (totalMs === undefined || isElapsedLowerBound ? undefined : startMs + totalMs);
   const remainingMs = dueMs === undefined ? undefined : Math.max(0, dueMs - Math.max(nowMs, startMs));
   const remainingFraction = remainingMs === undefined || !totalMs ? undefined : Math.min(1, remainingMs / totalMs);
@@ -88,23 +85,6 @@ const describeTimer = (
     remainingMs,
     remainingFraction,
   };
-};
-
-/** Returns how long a named delay took the last time it expired. */
-const measureLastDelay = (
-  chart: Statechart,
-  steps: readonly Step[],
-  untilIndex: number,
-  path: string,
-  event: string,
-): number | undefined => {
-  const expiryIndex = steps.findLastIndex((step, i) => i <= untilIndex && i > 0 && step.event?.type === event);
-  // A delay cannot be measured from recorded history, which omits the self-transitions that restart timers.
-  if (expiryIndex < 1 || steps[expiryIndex]?.isRecorded) return undefined;
-  const entryIndex = lastEntryIndex(chart, steps, expiryIndex - 1, path);
-  return entersState(chart, steps, entryIndex, path)
-    ? (steps[expiryIndex]?.atMs ?? 0) - (steps[entryIndex]?.atMs ?? 0)
-    : undefined;
 };
 
 /** Returns the index of the step that last entered a state, or 0 if that was before the history began. */

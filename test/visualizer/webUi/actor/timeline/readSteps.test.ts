@@ -45,7 +45,7 @@ test('a timer that started before the first known step has a deadline only if on
   });
 });
 
-test('a named delay counts down once its duration has been observed', () => {
+test('the deadline of a named delay is not guessed from its last duration', () => {
   const event = 'xstate.after.patience.asker.waiting';
   const named = readStatechart(
     { id: 'asker', states: { waiting: { after: { patience: 'idle' } }, idle: {} } },
@@ -58,7 +58,7 @@ test('a named delay counts down once its duration has been observed', () => {
     step('ask', 'waiting', {}, { atMs: 5_000 }),
   );
   expect(runningTimers(named, steps, 1, 1_500)[0]?.totalMs).toBeUndefined();
-  expect(runningTimers(named, steps, 3, 5_500)[0]).toMatchObject({ totalMs: 2_000, remainingFraction: 0.75 });
+  expect(runningTimers(named, steps, 3, 5_500)[0]).toMatchObject({ totalMs: undefined, dueMs: undefined });
 });
 
 test('the transition is inferred from the statechart if the node does not report it', () => {

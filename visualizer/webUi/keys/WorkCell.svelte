@@ -1,0 +1,58 @@
+<script lang="ts">
+/** Summarises the first pending item of a listed actor, or the details of a job. */
+import { errorText } from '../../../protocol/errors.ts';
+import type { WorkItem } from '../../../protocol/supervisor/verbs.ts';
+import { unfinishedJobStates, workDetails } from '../../../protocol/supervisor/workText.ts';
+import { eventText } from '../../chart/wording.ts';
+import { relativeTimeText } from '../text.ts';
+
+interface Props {
+  readonly item: WorkItem;
+  /** Undefined if the user may not cancel jobs. */
+  readonly cancelJob: ((key: string) => Promise<void>) | undefined;
+}
+const { item, cancelJob }: Props = $props();
+
+let errorMessage = $state('');
+const text = $derived.by(() => {
+  const { kind, name } = item;
+  const details = workDetails(item, relativeTimeText);
+  const title = `${kind} ${kind === 'timer' ? eventText({ type: name }) : name} ${item.state}`;
+  return (kind === 'job' ? details : [title, ...details.slice(0, 1)]).join(', ');
+});
+
+const cancel = async (): Promise<void> => {
+  if (cancelJob !== undefined && confirm(`Cancel the job ${item.name}?`))
+    errorMessage = await cancelJob(item.name).then(() => '', errorText);
+};
+</script>
+
+<div class="work">
+  <div class="text">
+    {text}
+    <div class="bad">{errorMessage || item.lastError}</div>
+  </div>
+  {#if cancelJob !== undefined && item.kind === 'job' && unfinishedJobStates.includes(item.state)}
+    <button aria-label="Cancel the job {item.name}" onclick={cancel}>Cancel</button>
+  {/if}
+</div>
+
+<style>
+.work {
+  display: flex;
+  gap: 12px;
+  align-items: center;
+  justify-content: space-between;
+}
+
+.text {
+  width: max-content;
+  max-width: 320px;
+  overflow-wrap: anywhere;
+  white-space: normal;
+}
+
+button {
+  position: relative;
+}
+</style>
