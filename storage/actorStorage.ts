@@ -16,6 +16,8 @@ export interface StorageObserver extends FailureReporter {
   ownershipChanged(change: 'acquired' | 'released' | 'lost' | 'paused' | 'resumed', partition: string): void;
   /** Reports that some processes are idle, because there are more processes than shards. */
   tooFewShards?(shards: number, processes: number): void;
+  /** Reports the size of an owned shard's commit log, as a fraction of the size at which commits wait. */
+  logFillChanged?(shard: number, fill: number): void;
   /** Reports that the clocks of two servers differ. */
   clocksDiffer?(differenceMs: number): void;
   /** The option `shards` has no effect, because the definition was created with another count. */

@@ -38,6 +38,11 @@ export interface AppendCondition {
   readonly id?: string;
 }
 
+/** A message that takes the place of its subject's last message, by compare-and-set. */
+export interface Replacement extends NewMessage {
+  readonly lastSubjectSeq: number;
+}
+
 export interface StreamState {
   readonly firstSeq: number;
   readonly lastSeq: number;
@@ -49,6 +54,12 @@ export interface StreamState {
   readonly hasAbsentReplica?: boolean;
   /** Whether the stream has the intended number of replicas, and all of them are online and current. */
   readonly isFullyReplicated?: boolean;
+  /**
+   * The longest time since a follower last responded to the leader, or 0 without followers. Undefined in a cluster
+   * without proven reads, where even a current leader may reply with outdated data.
+   */
+  readonly followerSilenceMs?: number | undefined;
+  readonly consumerCount?: number;
   readonly subjectCount: number;
   /** The number of messages by subject. It is empty unless a filter was given. */
   readonly subjects: Readonly<Record<string, number>>;
@@ -76,6 +87,14 @@ export interface Stream {
   /** Stores a message, and returns its sequence number. */
   append(message: NewMessage, condition?: AppendCondition): Promise<number>;
   /**
+   * Stores messages on distinct subjects as one atomic batch. They get consecutive sequence numbers, of which the first
+   * is returned. Undefined means that batches are unavailable, so the caller must append each message.
+   *
+   * A power cut during the call can leave a subject with neither its old nor its new message. Use it only for data that
+   * is also stored elsewhere.
+   */
+  replaceAll(replacements: readonly Replacement[]): Promise<number | undefined>;
+  /**
    * Appends without waiting. The server publishes its acknowledgement or error on `ackSubject`, and `Broker.readAck`
    * decodes it.
    */
@@ -101,6 +120,8 @@ export interface Stream {
   scan(options: ScanOptions, visit: (message: StoredMessage) => void): Promise<void>;
   /** Yields stored messages, and then new ones, until the signal aborts. */
   follow(options: ScanOptions, signal: AbortSignal): AsyncIterable<StoredMessage>;
+  /** Counts the `follow` calls of all processes with exactly this filter. A dead process may count for some minutes. */
+  countConsumers(filter: string): Promise<number>;
   /** Returns false if the message was already gone. With `overwrite`, the server also overwrites its bytes on disk. */
   remove(seq: number, overwrite?: boolean): Promise<boolean>;
   /**

@@ -81,6 +81,10 @@ export class StorageMonitor implements StorageObserver {
     this.#world.log.warn('too_few_shards', { unit: this.#childId, shards, processes });
   }
 
+  logFillChanged(shard: number, fill: number): void {
+    this.#world.metrics.gauge('commit_log_fill_ratio', fill, { actor: this.#actorName, shard: String(shard) });
+  }
+
   clocksDiffer(differenceMs: number): void {
     this.#world.log.warn('server_clocks_differ', { unit: this.#childId, differenceMs });
   }

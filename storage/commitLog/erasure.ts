@@ -18,13 +18,15 @@ import {
   Eraser,
   erasureMarkerBytes,
   fillerMessageBytes,
+  findUnfinishedFiller,
   ignoreStoreFullError,
   visitMessagesInOldFiles,
   withCopyHeaders,
   writeFiller,
 } from '../distributed/space/secureErasure.ts';
-import { dropTombstones, isObsoleteTombstone, TombstoneCounter } from '../distributed/space/tombstones.ts';
+import { concurrentCompactionReads, dropTombstones, isObsoleteTombstone } from '../distributed/space/tombstones.ts';
 import { retry } from '../retry.ts';
+import { CompactionPolicy } from './compactionPolicy.ts';
 import { hasReliableShardCount } from './logEntry.ts';
 import type { ShardErasure } from './logShard.ts';
 import { readNewestEntry } from './logTail.ts';
@@ -48,7 +50,7 @@ const closeGraceMs = 5_000;
 
 /** Erases the deleted records of one pair of streams. */
 export class StreamPairEraser implements ShardErasure {
-  readonly tombstones: TombstoneCounter;
+  readonly compaction: CompactionPolicy;
   readonly #context: LayoutContext;
   readonly #pairNumber: number;
   readonly #logs: Stream;
@@ -65,7 +67,7 @@ export class StreamPairEraser implements ShardErasure {
     this.#logs = broker.stream(describeLogStream(address, pair).config.name);
     this.#records = broker.stream(describeRecordStream(address, pair).config.name);
     this.#eraser = new Eraser({ clock, reporter, intervalMs, erase: () => this.#erase() });
-    this.tombstones = new TombstoneCounter(broker, this.#records, () => this.#eraser.schedule());
+    this.compaction = new CompactionPolicy(context, pair, () => this.#eraser.schedule());
   }
 
   /**
@@ -79,8 +81,9 @@ export class StreamPairEraser implements ShardErasure {
     this.#schedule(shard, data);
   }
 
-  /** Finishes an erasure that an earlier owner left unfinished. */
+  /** Finishes an erasure or a compaction that an earlier owner left unfinished. */
   resume(shard: number): void {
+    this.compaction.scheduleCheck();
     this.#records.last(this.#markerSubject(shard)).then(
       (marker) => marker && this.#schedule(shard, marker.data),
       (error: unknown) => this.#context.reporter.failed('erase', error),
@@ -94,6 +97,7 @@ export class StreamPairEraser implements ShardErasure {
 
   close(): Promise<void> {
     this.#abortAtMs = this.#context.clock.elapsed() + closeGraceMs;
+    this.compaction.close();
     return this.#eraser.close();
   }
 
@@ -135,9 +139,10 @@ export class StreamPairEraser implements ShardErasure {
   async #erase(): Promise<void> {
     const records = this.#withRetries(this.#records);
     const markersAtStart = [...this.#pendingMarkers];
+    const isErasure = markersAtStart.length > 0;
     // The logs come first, because their checkpoints remove the deleted records from the record stream.
-    if (markersAtStart.length > 0) await this.#compactLogStream();
-    await this.#compactRecordStream();
+    if (isErasure) await this.#compactLogStream();
+    await this.compaction.run(() => this.#compactRecordStream(isErasure), isErasure);
     for (const [shard, id] of markersAtStart) {
       const marker = await records.last(this.#markerSubject(shard));
       // Remove the erasure marker only if it is unchanged. A newer marker belongs to a deletion that this run may not
@@ -175,22 +180,28 @@ export class StreamPairEraser implements ShardErasure {
   }
 
   /** Starts a new file, copies the live messages to it, and drops the tombstones that remain in the older files. */
-  async #compactRecordStream(): Promise<void> {
+  async #compactRecordStream(isErasure: boolean): Promise<void> {
     const { broker, address } = this.#context;
     const records = this.#withRetries(this.#records);
     const subject = shardNames(address, this.#pairNumber).filler;
-    const filler = await writeFiller(this.#context, records, subject, (message) => records.append(message));
+    // An erasure needs a filler of its own, because the erased record may follow an earlier one.
+    const unfinishedFiller = isErasure ? undefined : await findUnfinishedFiller(records, subject);
+    const filler =
+      unfinishedFiller ?? (await writeFiller(this.#context, records, subject, (message) => records.append(message)));
     const copyToNewFile = async (message: StoredMessage): Promise<void> => {
       this.#throwIfAborted();
       if (isObsoleteTombstone(message, filler)) return;
+      // This is the record's only copy, so it must not be written with `replaceAll`.
       await records.append(withCopyHeaders(message), { lastSubjectSeq: message.seq }).catch((error: unknown) => {
         // A conflict means that a checkpoint has replaced the message, so it no longer needs to be copied.
         if (!isBrokerFailure(error, 'conflict')) throw error;
       });
     };
-    await visitMessagesInOldFiles(records, filler, copyToNewFile, concurrentCopies);
+    await visitMessagesInOldFiles(records, filler, copyToNewFile, {
+      reads: concurrentCompactionReads,
+      visits: concurrentCopies,
+    });
     await dropTombstones(broker, records, filler);
-    this.tombstones.resetThreshold();
   }
 
   /** Has the log that holds this entry checkpointed: by its owner, or by this process if it has none. */

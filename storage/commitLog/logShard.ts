@@ -23,12 +23,12 @@ import type { ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts
 import { getBallast } from '../distributed/space/ballast.ts';
 import { erasureMarkerBytes, ignoreStoreFullError } from '../distributed/space/secureErasure.ts';
 import type { SpaceReserve } from '../distributed/space/spaceReserve.ts';
-import type { TombstoneCounter } from '../distributed/space/tombstones.ts';
 import { StorageLostError } from '../distributed/watermarks.ts';
 import { FencedWriter } from '../distributed/writer.ts';
 import type { DueRange } from '../dueTimes.ts';
 import { appliedMarker, findResumedRollout, isApplied, markerForClaim, noSignature } from '../rollout.ts';
 import { Checkpointer, type CheckpointScope } from './checkpointer.ts';
+import type { CompactionPolicy } from './compactionPolicy.ts';
 import { type LogEntry, type StoredEntry, sealedLogMarker } from './logEntry.ts';
 import { LogTail, readNewestEntry } from './logTail.ts';
 import { LogWriter, type LogWriterOptions } from './logWriter.ts';
@@ -45,14 +45,14 @@ import { createStreams } from './streams.ts';
  */
 const checkpointDelayMs = 5_000;
 /**
- * An idle shard logs empty entries to confirm its ownership. They are purged in batches of this many entries, depending
+ * A shard logs empty entries to confirm its ownership. They are purged in batches of this many entries, depending
  * on whether the stream has a size limit.
  */
 const purgeBatchSizes = { unlimited: 64, limited: 4 };
 
 /** The secure erasure and compaction of the shard's streams. */
 export interface ShardErasure {
-  readonly tombstones: TombstoneCounter;
+  readonly compaction: CompactionPolicy;
   /** Runs a deletion, and schedules the removal of the deleted bytes from the server's disk. */
   eraseAfter(shard: number, deletion: () => Promise<unknown>): Promise<void>;
   /** Waits briefly for a running erasure. */
@@ -146,7 +146,6 @@ export class LogShard implements ShardStore {
   #observer: LogObserver | undefined;
   #isLoaded = false;
   #isSizeLimited = false;
-  #hasReportedTombstones = false;
   #purgedIndex: number;
 
   private constructor(context: LayoutContext, options: LogShardOptions, newestEntry: StoredEntry) {
@@ -191,7 +190,7 @@ export class LogShard implements ShardStore {
       tail: this.#tail,
       isStopped: () => this.#isStopped,
       onSaved: (seq) => this.#raiseCheckpointWatermarks(seq),
-      onTombstones: (count) => erasure?.tombstones.add(count),
+      onTombstones: (count) => erasure?.compaction.noteTombstones(count),
       purgeLog: () => this.#purge(),
     });
     this.#checkpointer = new Checkpointer({
@@ -292,6 +291,7 @@ export class LogShard implements ShardStore {
     });
     this.#checkpointer.schedule();
     this.#observer = this.#options.onLoaded?.();
+    this.#reportFill(this.#log.fill);
   }
 
   /**
@@ -335,9 +335,6 @@ export class LogShard implements ShardStore {
   async dueTimes(range: DueRange): Promise<ReadonlyMap<string, number>> {
     let dueTimes = await this.#records.dueTimes(range);
     for (; dueTimes === undefined; dueTimes = await this.#records.dueTimes(range)) await this.#rebuildHints();
-    if (!this.#hasReportedTombstones && this.#log.newestEntry.tombstones?.count)
-      this.#options.erasure?.tombstones.add((await this.#records.countTombstones(0)).count);
-    this.#hasReportedTombstones = true;
     return dueTimes;
   }
 
@@ -359,6 +356,7 @@ export class LogShard implements ShardStore {
     // interrupted.
     await getBallast(this.#context).writeUsingReserve(() => this.#log.update({ dueIndex: undefined, tombstones }));
     this.#records.dueIndex.rebuild(scan);
+    this.#options.erasure?.compaction.noteTombstones(tombstones.count);
     if (!this.#isStopped) void this.#checkpointer.run('all');
   });
 
@@ -393,6 +391,7 @@ export class LogShard implements ShardStore {
   end(): void {
     void this.finish();
     this.#log.end();
+    this.#reportFill(0);
     this.#observer?.ended();
     this.#observer = undefined;
   }
@@ -452,6 +451,12 @@ export class LogShard implements ShardStore {
       );
     this.#checkpointer.schedule();
     this.#observer?.appended(entry);
+    this.#reportFill(this.#log.fill);
+  }
+
+  /** A shard that is opened for maintenance has no observer, and may belong to another definition than the reporter. */
+  #reportFill(fill: number): void {
+    if (this.#observer !== undefined) this.#context.reporter.logFillChanged?.(this.#options.number, fill);
   }
 
   #raiseLogWatermarks(seq: number): void {

@@ -75,6 +75,10 @@ export const shardStreamConfigs = (address: ActorAddress): readonly StreamConfig
 export const checkpointSubject = (address: ActorAddress, shard: number): string =>
   `${baseSubject(address)}.checkpoint.${shard}`;
 
+/** The owners of a namespace's shards elect the compactor of a record stream on this subject. */
+export const compactionSubject = ({ cluster, name }: ActorAddress, pair: number): string =>
+  `${baseSubject({ cluster, name: `${namespaceOf(name)}=` })}.compaction.${pair}`;
+
 /** Returns a subject filter for one definition's messages in a record stream, including its checkpoint markers. */
 export const recordFilter = (address: ActorAddress, pair: number): string =>
   `${describeRecordStream(address, pair).prefix}>`;

@@ -9,7 +9,14 @@
  * A compare-and-set on an empty subject would not be safe, because the subject is empty again after a compaction, and a
  * stale write would bring the record back. A new record therefore starts as an empty placeholder, which readers ignore.
  */
-import { BrokerError, isBrokerFailure, type MessageHeaders, type StoredMessage, type Stream } from '../broker.ts';
+import {
+  BrokerError,
+  isBrokerFailure,
+  type MessageHeaders,
+  type Replacement,
+  type StoredMessage,
+  type Stream,
+} from '../broker.ts';
 import { inParallel } from '../distributed/readAll.ts';
 import { indexHeader } from '../distributed/recordTime.ts';
 import { tombstoneHeaders } from '../distributed/space/tombstones.ts';
@@ -20,6 +27,14 @@ export interface RecordVersion {
   /** The encoded record, or undefined if it was deleted. */
   readonly data: Uint8Array | undefined;
   readonly headers: () => MessageHeaders;
+  /** Whether the log holds this version until the checkpoint ends. Only then may it be part of an atomic batch. */
+  readonly isLogged?: boolean;
+}
+
+/** A version to write, with the sequence number of the message that it replaces. */
+interface Write {
+  readonly version: RecordVersion;
+  readonly baseSeq: number;
 }
 
 /** Limits a checkpoint's concurrent writes, because commits share the connection and would queue up behind them. */
@@ -31,6 +46,10 @@ const cachedSeqsPerSlot = 1_024;
  * number, a former owner's late write, or a secure erasure.
  */
 const attemptsMax = 4;
+/** An atomic batch has a fixed cost of several flushes. By default, a server accepts up to 1,000 messages in one. */
+const atomicBatchLimits = { messagesMin: 8, messagesMax: 1_000, bytes: 1_000_000 };
+/** One conflict fails a whole batch, so single writes follow after this many attempts. */
+const batchedAttempts = 2;
 const emptyPayload = new Uint8Array();
 
 /** The assumed maximum size of a remnant: the small record that a deleted actor may leave behind. */
@@ -58,6 +77,37 @@ const runInBatches = async <T>(
     await inParallel(items.slice(offset, offset + size), size, run);
 };
 
+function* splitIntoAtomicBatches(writes: readonly Write[]): Generator<readonly Write[]> {
+  let batch: Write[] = [];
+  let bytes = 0;
+  for (const write of writes) {
+    bytes += write.version.data?.length ?? 0;
+    if (batch.push(write) < atomicBatchLimits.messagesMax && bytes < atomicBatchLimits.bytes) continue;
+    yield batch;
+    batch = [];
+    bytes = 0;
+  }
+  yield batch;
+}
+
+const toReplacement = ({ version: { subject, data, headers }, baseSeq }: Write): Replacement => ({
+  subject,
+  data: data ?? emptyPayload,
+  headers: { ...headers(), ...(data === undefined && tombstoneHeaders) },
+  lastSubjectSeq: baseSeq,
+});
+
+const toPlaceholder = ({ version }: Write): Write => ({
+  version: { ...version, data: emptyPayload, headers: () => ({}) },
+  baseSeq: 0,
+});
+
+const needsPlaceholder = ({ version, baseSeq }: Write): boolean => baseSeq === 0 && version.data !== undefined;
+
+const ignoreConflict = (error: unknown): void => {
+  if (!isBrokerFailure(error, 'conflict')) throw error;
+};
+
 export class RecordStream {
   readonly #stream: Stream;
   readonly #concurrentWrites: number;
@@ -69,6 +119,8 @@ export class RecordStream {
    */
   readonly #cachedSeqs = new Map<string, number>();
   readonly #handledDeletions = new WeakSet<LoggedChange>();
+  /** A failed checkpoint is repeated with single writes, because a full or slow store may fail every batch. */
+  #hasLastSaveFailed = false;
 
   constructor(stream: Stream, hashSlotCount: number, readCurrent: ReadCurrent) {
     this.#readCurrent = readCurrent;
@@ -94,22 +146,23 @@ export class RecordStream {
    * @throws BrokerError, after which any of the versions may or may not be stored
    */
   async save(versions: readonly RecordVersion[], confirmOwnership: () => Promise<unknown>): Promise<void> {
+    const mayBatch = !this.#hasLastSaveFailed && versions.length >= atomicBatchLimits.messagesMin;
+    const batchedAttemptCount = mayBatch ? batchedAttempts : 0;
+    this.#hasLastSaveFailed = true;
     for (let unsavedVersions = versions, attempt = 1; unsavedVersions.length > 0; attempt++) {
-      if (attempt > attemptsMax) throw new BrokerError('conflict', 'another process keeps rewriting these records');
-      const baseSeqs = new Map<RecordVersion, number>();
-      const conflicts: RecordVersion[] = [];
-      const withConflictTracking = (step: (version: RecordVersion) => Promise<unknown>) => (version: RecordVersion) =>
-        step(version).catch((error: unknown) => {
-          if (!isBrokerFailure(error, 'conflict')) throw error;
-          conflicts.push(version);
-        });
-      const prepare = async (version: RecordVersion) => baseSeqs.set(version, await this.#ensureBaseMessage(version));
-      const replace = (version: RecordVersion) => this.#replace(version, baseSeqs.get(version) ?? 0);
-      await runInBatches(unsavedVersions, this.#concurrentWrites, withConflictTracking(prepare));
+      if (attempt > batchedAttemptCount + attemptsMax)
+        throw new BrokerError('conflict', 'another process keeps rewriting these records');
+      const isBatched = attempt <= batchedAttemptCount;
+      const writes = await this.#ensureBaseMessages(unsavedVersions, isBatched);
       await confirmOwnership();
-      await runInBatches([...baseSeqs.keys()], this.#concurrentWrites, withConflictTracking(replace));
-      unsavedVersions = conflicts;
+      const storedSeqs = await this.#write(writes, isBatched);
+      for (const { subject, data } of unsavedVersions) {
+        const seq = storedSeqs.get(subject);
+        if (seq !== undefined && data !== undefined) this.#cacheSeq(subject, seq);
+      }
+      unsavedVersions = unsavedVersions.filter(({ subject }) => !storedSeqs.has(subject));
     }
+    this.#hasLastSaveFailed = false;
   }
 
   /**
@@ -129,26 +182,42 @@ export class RecordStream {
   }
 
   /**
-   * Returns the sequence number of the message to replace. If the subject is empty, it writes a placeholder for a new
-   * record, and returns 0 for a deleted one.
+   * Finds the message that each version replaces. On an empty subject, a new record gets a placeholder, and a deleted
+   * one the number 0. A version whose placeholder conflicts is left out.
    */
-  async #ensureBaseMessage({ subject, data }: RecordVersion): Promise<number> {
-    const cachedSeq = this.#cachedSeqs.get(subject);
-    this.#cachedSeqs.delete(subject);
-    const seq = cachedSeq ?? (await this.#stream.last(subject))?.seq ?? 0;
-    return seq > 0 || data === undefined
-      ? seq
-      : this.#stream.append({ subject, data: emptyPayload }, { lastSubjectSeq: 0 });
+  async #ensureBaseMessages(versions: readonly RecordVersion[], isBatched: boolean): Promise<readonly Write[]> {
+    const writes: Write[] = [];
+    await runInBatches(versions, this.#concurrentWrites, async (version) => {
+      const cachedSeq = this.#cachedSeqs.get(version.subject);
+      this.#cachedSeqs.delete(version.subject);
+      writes.push({ version, baseSeq: cachedSeq ?? (await this.#stream.last(version.subject))?.seq ?? 0 });
+    });
+    const placeholderSeqs = await this.#write(writes.filter(needsPlaceholder).map(toPlaceholder), isBatched);
+    return writes.flatMap((write) => {
+      const baseSeq = needsPlaceholder(write) ? placeholderSeqs.get(write.version.subject) : write.baseSeq;
+      return baseSeq === undefined ? [] : { ...write, baseSeq };
+    });
   }
 
-  async #replace({ subject, data, headers }: RecordVersion, baseSeq: number): Promise<void> {
-    const message = {
-      subject,
-      data: data ?? emptyPayload,
-      headers: { ...headers(), ...(data === undefined && tombstoneHeaders) },
+  /** Returns the new sequence numbers by subject, without the writes that a conflict has prevented. */
+  async #write(writes: readonly Write[], isBatched: boolean): Promise<ReadonlyMap<string, number>> {
+    const storedSeqs = new Map<string, number>();
+    const isBatchable = ({ version }: Write): boolean => isBatched && version.isLogged === true;
+    const singleWrites = writes.filter((write) => !isBatchable(write));
+    const writeBatch = async (batch: readonly Write[]): Promise<void> => {
+      const isWorthwhile = batch.length >= atomicBatchLimits.messagesMin;
+      const firstSeq = isWorthwhile ? await this.#stream.replaceAll(batch.map(toReplacement)) : undefined;
+      if (firstSeq === undefined) singleWrites.push(...batch);
+      else for (const [index, { version }] of batch.entries()) storedSeqs.set(version.subject, firstSeq + index);
     };
-    const seq = await this.#stream.append(message, { lastSubjectSeq: baseSeq });
-    if (data !== undefined) this.#cacheSeq(subject, seq);
+    const writeSingle = async (write: Write): Promise<void> => {
+      const { lastSubjectSeq, ...message } = toReplacement(write);
+      storedSeqs.set(message.subject, await this.#stream.append(message, { lastSubjectSeq }));
+    };
+    for (const batch of splitIntoAtomicBatches(writes.filter(isBatchable)))
+      await writeBatch(batch).catch(ignoreConflict);
+    await runInBatches(singleWrites, this.#concurrentWrites, (write) => writeSingle(write).catch(ignoreConflict));
+    return storedSeqs;
   }
 
   #cacheSeq(subject: string, seq: number): void {

@@ -23,7 +23,7 @@ import type { Watermarks } from '../distributed/watermarks.ts';
 import { correctDueMs, type DueRange } from '../dueTimes.ts';
 import { type CheckpointRound, nextRound, type RecordChange } from './checkpointRound.ts';
 import { DueIndex } from './dueIndex.ts';
-import type { LogEntry, StoredEntry } from './logEntry.ts';
+import { type LogEntry, type StoredEntry, tombstonesSince } from './logEntry.ts';
 import type { LoggedChange } from './logTail.ts';
 import { type LogTail, messageOverheadBytes } from './logTail.ts';
 import type { LogWriter } from './logWriter.ts';
@@ -48,7 +48,7 @@ interface ShardRecordsOptions {
   readonly isStopped: () => boolean;
   /** Called with the sequence number of the message that ends a checkpoint. */
   readonly onSaved: (seq: number) => void;
-  /** Called with the number of tombstones that were written or found. */
+  /** Called with the number of tombstones that were written, once the log counts them. */
   readonly onTombstones: (count: number) => void;
   readonly purgeLog: () => Promise<void>;
 }
@@ -136,8 +136,7 @@ export class ShardRecords {
   async countTombstones(added: number): Promise<NonNullable<LogEntry['tombstones']>> {
     const { names, log } = this.#options;
     const compactionSeq = (await this.stream.last(names.filler))?.seq ?? 0;
-    const { tombstones } = log.newestEntry;
-    return { compactionSeq, count: added + (tombstones?.compactionSeq === compactionSeq ? tombstones.count : 0) };
+    return { compactionSeq, count: added + tombstonesSince(compactionSeq, log.newestEntry) };
   }
 
   /** Checkpoints the log up to an entry. Calls must not overlap. */
@@ -201,7 +200,6 @@ export class ShardRecords {
       await this.verify();
       // An empty update of the log confirms that this process still owns the shard.
       await this.#records.save(versions, () => log.update());
-      onTombstones(deletionCount);
       // Check for a rollback again, because the marker message that ends the round would make the stream look complete.
       await this.verify();
       const savedSeq = await this.stream.append({ subject: names.checkpointMarker, data: new Uint8Array() });
@@ -218,6 +216,7 @@ export class ShardRecords {
       ...(tombstones && { tombstones }),
     });
     indexUpdate.onSaved?.();
+    onTombstones(deletionCount);
     await purgeLog();
   }
 
@@ -227,6 +226,7 @@ export class ShardRecords {
     return {
       subject: names.record(token),
       data: change.data,
+      isLogged: true,
       headers: () => ({
         [indexHeader]: String(change.entry.index),
         ...(change.dueMs !== undefined && time.checkpointHeaders(change.dueMs, this.#writerClockAheadMs(change))),

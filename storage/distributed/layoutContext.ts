@@ -2,6 +2,7 @@
 
 import type { BusRandom } from '../../bus/bus.ts';
 import type { Clock } from '../../timing/clock.ts';
+import type { StorageObserver } from '../actorStorage.ts';
 import type { Broker } from '../broker.ts';
 import type { FailureReporter } from '../retry.ts';
 import type { ActorAddress } from './layout.ts';
@@ -12,7 +13,7 @@ export interface LayoutContext {
   readonly address: ActorAddress;
   readonly clock: Clock;
   readonly random: Pick<BusRandom, 'bytes'>;
-  readonly reporter: FailureReporter;
+  readonly reporter: FailureReporter & Pick<StorageObserver, 'logFillChanged'>;
   /** The highest acknowledged sequence number of each stream, which reveals a deleted or rolled-back stream. */
   readonly watermarks: Watermarks;
 }

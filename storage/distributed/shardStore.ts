@@ -45,7 +45,7 @@ export interface ShardStoreOptions extends Pick<FencedWriterOptions, 'mayWrite' 
 export interface ShardStore {
   /** The stream that `setOwner` writes to. */
   readonly stream: Stream;
-  readonly writer: Pick<FencedWriter, 'hasEnded' | 'checkNotFenced'>;
+  readonly writer: Pick<FencedWriter, 'hasEnded' | 'checkNotFenced' | 'findUnfencedTime'>;
   /** Refuses ordinary writes while `stream` still has space for deletions and claims. */
   readonly reserve: SpaceReserve;
   /** The name in this shard's fencing tokens. Only tokens with the same name can be compared. */

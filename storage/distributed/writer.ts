@@ -15,6 +15,7 @@ import type { CommitWaiter } from '../actorStorage.ts';
 import { isBrokerFailure, type NewMessage, type StoredMessage, type Stream } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
 import type { AckReceiver } from './acks.ts';
+import { hasLeaderLease } from './ownership/leaderLease.ts';
 import { currentView } from './provenRead.ts';
 import { withAdvancedClock } from './recordTime.ts';
 
@@ -97,6 +98,22 @@ export class FencedWriter {
       const lastSeq = subject === undefined ? (await view.state()).lastSeq : (await view.last(subject))?.seq;
       if (lastSeq !== this.#lastSeq) this.#throwFenced();
     });
+  }
+
+  /**
+   * Returns a recent monotonic time at which no other writer had written, or undefined if only a write can tell. Unlike
+   * `checkNotFenced`, it adds nothing to the servers' Raft logs. It runs beside the writes, so that it delays none.
+   * @throws BrokerError
+   */
+  async findUnfencedTime(): Promise<number | undefined> {
+    const { stream, subject, clock } = this.#options;
+    // A stream that serves reads may still be failing to store a write.
+    await this.#queue;
+    const sentMs = clock.elapsed();
+    const state = await stream.state();
+    if (!hasLeaderLease(state)) return undefined;
+    const lastSeq = subject === undefined ? state.lastSeq : (await stream.last(subject))?.seq;
+    return lastSeq === this.#lastSeq && !this.#hasEnded ? sentMs - state.followerSilenceMs : undefined;
   }
 
   #enqueue<T>(run: () => Promise<T>): Promise<T> {

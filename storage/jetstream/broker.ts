@@ -5,7 +5,7 @@
  */
 import { DiscardPolicy, JetStreamApiError, jetstream, jetstreamManager } from '@nats-io/jetstream';
 import type { NatsConnection, ServerInfo } from 'nats';
-import { hasFix, serverProblems } from '../../bus/nats/versions.ts';
+import { hasFix, isAtLeast, serverProblems } from '../../bus/nats/versions.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { coalesced } from '../../timing/promises.ts';
 import { delay } from '../../timing/waiting.ts';
@@ -20,6 +20,7 @@ import {
   undefinedIfMissing,
 } from '../broker.ts';
 import { AccountSpace } from './accountSpace.ts';
+import { AtomicBatches, batchVersionMin } from './atomicBatches.ts';
 import { noStreamText, throwBrokerError } from './brokerErrors.ts';
 import { type JetStreamAccess, type JetStreamSettings, jetStreamOptions } from './connection.ts';
 import { HedgedReads, hedgedSetup } from './hedging.ts';
@@ -51,6 +52,7 @@ export class JetStreamBroker implements Broker, StreamHost {
   mayPurge = true;
   readonly #settings: JetStreamSettings;
   readonly #provisioner: Provisioner;
+  readonly #batches: AtomicBatches;
   readonly #clients = new Map<number, Clients>();
   readonly #readIndexes = new Map<string, () => Promise<number>>();
   /**
@@ -68,7 +70,8 @@ export class JetStreamBroker implements Broker, StreamHost {
     this.#settings = access;
     this.#hadProvenReadsAtStart = this.#serverSupportsProvenReads;
     this.#provisioner = new Provisioner(connection, access, clock);
-    const { manager } = this.clients(requestTimeoutMs);
+    const { js, manager } = this.clients(requestTimeoutMs);
+    this.#batches = new AtomicBatches({ connection, clock, js, manager });
     this.quorum = new QuorumWatch({ connection, manager, clock, onChange: access.onQuorumChange });
     this.space = new AccountSpace(connection, manager, clock, access.replicas);
     this.reads = new HedgedReads(clock);
@@ -96,6 +99,11 @@ export class JetStreamBroker implements Broker, StreamHost {
   get fencesSubjects(): boolean {
     const { cluster, version = '' } = this.#server ?? {};
     return cluster === undefined || version === '' || hasFix(version, serverProblems.noCommitLog);
+  }
+
+  /** A cluster shares flushes without batches, and some of its servers may be too old for a stream that allows them. */
+  get batches(): AtomicBatches | undefined {
+    return !this.mayBeClustered && isAtLeast(this.#server?.version ?? '0', batchVersionMin) ? this.#batches : undefined;
   }
 
   /** Whether the server supports proven reads, and this user is permitted to make them. */

@@ -25,21 +25,22 @@ const isFromLeader = (info: StreamInfo): boolean => {
   return Boolean(cluster.leader) && cluster.replicas.every(({ name }) => name !== cluster.leader);
 };
 
+/** `active` is the time since the follower's last response, or 0 if it has never responded. */
+const listFollowerSilencesMs = ({ cluster }: StreamInfo): number[] =>
+  (cluster?.replicas ?? []).map(({ active }) => (active > 0 ? active / nanosPerMs : Number.POSITIVE_INFINITY));
+
 /** Returns how long ago the leader last had contact with a majority of the replicas. */
-export const quorumAgeMs = ({ cluster }: StreamInfo): number => {
-  const followers = cluster?.replicas ?? [];
-  // `active` is the time since the follower's last response, or 0 if it has never responded.
-  const followerIdleTimesMs = followers.map(({ active }) =>
-    active > 0 ? active / nanosPerMs : Number.POSITIVE_INFINITY,
-  );
-  return followerIdleTimesMs.sort((a, b) => a - b)[Math.ceil(followers.length / 2) - 1] ?? 0;
+export const quorumAgeMs = (info: StreamInfo): number => {
+  const silencesMs = listFollowerSilencesMs(info);
+  return silencesMs.sort((a, b) => a - b)[Math.ceil(silencesMs.length / 2) - 1] ?? 0;
 };
+
+export const longestFollowerSilenceMs = (info: StreamInfo): number => Math.max(0, ...listFollowerSilencesMs(info));
 
 /** A follower counts as absent after this much silence. A healthy follower answers a heartbeat every second. */
 const absentAfterMs = 1_500;
 
-export const hasAbsentReplica = ({ cluster }: StreamInfo): boolean =>
-  cluster?.replicas?.some(({ active }) => active <= 0 || active / nanosPerMs > absentAfterMs) === true;
+export const hasAbsentReplica = (info: StreamInfo): boolean => longestFollowerSilenceMs(info) > absentAfterMs;
 
 /** Counts the leader and the followers that are online and have caught up. */
 export const countCurrentReplicas = ({ cluster }: StreamInfo): number =>

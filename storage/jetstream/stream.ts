@@ -20,6 +20,7 @@ import {
   BrokerError,
   isBrokerFailure,
   type NewMessage,
+  type Replacement,
   type ReplicaView,
   type ScanOptions,
   type StoredMessage,
@@ -28,11 +29,12 @@ import {
 } from '../broker.ts';
 import { retry } from '../retry.ts';
 import type { AccountSpace } from './accountSpace.ts';
+import type { AtomicBatches } from './atomicBatches.ts';
 import { encodeRejectionAck, throwAppendError, throwBrokerError } from './brokerErrors.ts';
 import { readDirect } from './directReads.ts';
 import { type HedgedReads, hedgedScan } from './hedging.ts';
 import { ignoreMissing } from './jetStream.ts';
-import { countCurrentReplicas, fetchLeaderInfo, hasAbsentReplica } from './leaderInfo.ts';
+import { countCurrentReplicas, fetchLeaderInfo, hasAbsentReplica, longestFollowerSilenceMs } from './leaderInfo.ts';
 import { DeliveredMessage, fromLeaderReply, toNatsHeaders, toStoredMessage } from './messages.ts';
 import { readConfirmingAbsence } from './missingStreams.ts';
 import type { QuorumWatch } from './quorumWatch.ts';
@@ -64,6 +66,8 @@ export interface StreamHost extends Pick<Broker, 'publish' | 'request' | 'stream
   readonly quorum: QuorumWatch;
   readonly space: AccountSpace;
   readonly reads: HedgedReads;
+  /** Undefined unless the server saves flushes with atomic batches. */
+  readonly batches: AtomicBatches | undefined;
   /** The intended number of replicas of each stream. */
   readonly replicas: number;
   readonly mayBeClustered: boolean;
@@ -112,6 +116,10 @@ export class JetStreamStream implements Stream {
     if (seq === 0) throw new BrokerError('unavailable', 'a message with the same id is still in flight');
     this.#broker.quorum.committed();
     return seq;
+  }
+
+  async replaceAll(replacements: readonly Replacement[]): Promise<number | undefined> {
+    return this.#broker.batches?.publish(this.#name, replacements);
   }
 
   /** Appends without waiting. The acknowledgement or the error is published on the subject `reply`. */
@@ -224,6 +232,7 @@ export class JetStreamStream implements Stream {
     const { state, config } = info;
     const { first_seq: firstSeq, last_seq: lastSeq, messages, num_subjects: subjectCount = 0, subjects = {} } = state;
     const maxBytes = config.max_bytes > 0 ? config.max_bytes : undefined;
+    const isLeaderCurrent = this.#broker.provesReads || config.num_replicas <= 1;
     return {
       firstSeq,
       lastSeq,
@@ -232,9 +241,23 @@ export class JetStreamStream implements Stream {
       maxBytes,
       hasAbsentReplica: hasAbsentReplica(info),
       isFullyReplicated: countCurrentReplicas(info) >= this.#broker.replicas,
+      followerSilenceMs: isLeaderCurrent ? longestFollowerSilenceMs(info) : undefined,
+      consumerCount: state.consumer_count,
       subjectCount,
       subjects,
     };
+  }
+
+  async countConsumers(filter: string): Promise<number> {
+    const { consumers } = await this.#clients.manager;
+    let count = 0;
+    try {
+      for await (const { config } of consumers.list(this.#name))
+        if (config.filter_subject === filter || config.filter_subjects?.includes(filter)) count++;
+    } catch (error) {
+      throwBrokerError(error);
+    }
+    return count;
   }
 
   /** Visits the messages that are stored now. It may end early or repeat a message. */

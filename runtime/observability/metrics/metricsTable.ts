@@ -98,6 +98,10 @@ export const runtimeMetrics = {
     actor: actorLabelHelp,
     operation: 'storage operation, such as `write`, `claim`, `scan` or `lease`',
   }),
+  commit_log_fill_ratio: gauge(
+    "How full a shard's commit log on NATS is. At 1, events wait for a checkpoint. A former owner reports 0.",
+    { actor: actorLabelHelp, shard: 'number of the shard' },
+  ),
   ownership_changes_total: counter(
     'Times this process gained, lost, paused or resumed ownership of a shard or singleton lease.',
     {

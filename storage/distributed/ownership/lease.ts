@@ -1,9 +1,10 @@
 /**
  * A lease with fencing tokens (Gray and Cheriton, 1989). It elects one process for work that cannot be divided, such as
- * running a singleton or serving deliveries. The lease is a key that its holder rewrites twice a second.
+ * running a singleton or serving deliveries. The lease is a key that its holder renews twice a second. It rewrites the
+ * key at first and after any disturbance, and otherwise renews with heartbeats (`leaseHeartbeats.ts`).
  *
- * - The holder stops two seconds after it *sent* the last renewal that was stored.
- * - Others take over two and a half seconds after they *saw* the key change, which is later. Clocks therefore need not
+ * - The holder stops two seconds after it *sent* the last renewal that succeeded.
+ * - Others take over two and a half seconds after they *saw* a renewal, which is later. Clocks therefore need not
  *   agree, as long as they run at about the same speed.
  * - With several replicas, nats-server before 2.9.21 may let two processes overwrite the key at the same moment. A
  *   candidate therefore first creates a key in a second bucket, named after the previous term, which only one can do.
@@ -13,8 +14,7 @@
  *
  * Trade-off: when the server that leads the bucket dies, no process can renew for 4 to 8 seconds, so the holder stops.
  *
- * Format: the key holds the JSON `{holder, id, fence, sentMs}`, where `fence` is at least the Unix time of the claim in
- * milliseconds. The bucket `<bucket>-followers` keeps the succeeding claim under `<key>.<fence>` for a day.
+ * `storage/README.md` describes the stored format.
  */
 import { z } from 'zod';
 import type { BusRandom } from '../../../bus/bus.ts';
@@ -25,6 +25,7 @@ import { type Broker, type BucketOptions, isBrokerFailure } from '../../broker.t
 import type { FailureReporter } from '../../retry.ts';
 import { Bucket, type BucketEntry } from '../bucket.ts';
 import type { Ballast } from '../space/ballast.ts';
+import { type HeartbeatSettings, LeaseHeartbeats } from './leaseHeartbeats.ts';
 
 export interface LeaseOptions {
   readonly broker: Broker;
@@ -37,6 +38,8 @@ export interface LeaseOptions {
   readonly random: Pick<BusRandom, 'bytes'>;
   /** The interval between renewals, 500 ms by default. The other periods are multiples of it. */
   readonly renewalMs?: number;
+  /** Without these settings, every renewal is a write. */
+  readonly heartbeats?: HeartbeatSettings;
   readonly reporter?: FailureReporter;
   /** Reserved space that lets the lease be acquired and renewed even in a full store. */
   readonly ballast?: Ballast;
@@ -55,6 +58,8 @@ const claimSchema = z.object({
   fence: z.int(),
   /** When the claim was sent, on the holder's monotonic clock. */
   sentMs: z.number(),
+  /** Makes the claim *quiet*: the holder need not write while the leases with these ids acknowledge its heartbeats. */
+  standbys: z.array(z.string()).readonly().optional(),
 });
 /** The value of the lease key. */
 type Claim = z.infer<typeof claimSchema>;
@@ -76,6 +81,8 @@ const defaultRenewalMs = 500;
 /** A lease is valid for this many renewal intervals. Other processes wait one interval longer before they take over. */
 const leaseDurationIntervals = 4;
 const takeoverIntervals = 5;
+/** After this many stored renewals, the holder checks whether heartbeats can replace them. */
+const writesPerStandbySearch = 8;
 /** How long successor keys are retained. After a day, no process can still be competing for the same term. */
 const successorRetentionMs = 86_400_000;
 
@@ -87,6 +94,10 @@ export class Lease {
   readonly #renewalMs: number;
   readonly #leases: Bucket;
   readonly #successors: Bucket;
+  readonly #heartbeats: LeaseHeartbeats | undefined;
+  /** The standbys to list in the next stored renewal. */
+  #foundStandbys: Claim['standbys'];
+  #storedRenewalCount = 0;
   #hasBuckets = false;
   #lastObservation: ObservedClaim | undefined;
   #term: Term | undefined;
@@ -97,7 +108,7 @@ export class Lease {
 
   /** Starts competing for the lease. */
   constructor(options: LeaseOptions) {
-    const { broker, bucket, random, renewalMs = defaultRenewalMs } = options;
+    const { broker, bucket, clock, heartbeats, key, random, renewalMs = defaultRenewalMs } = options;
     this.#options = options;
     this.#timeout = new Timeout(options.clock);
     this.#termExpiry = new Timeout(options.clock);
@@ -105,6 +116,18 @@ export class Lease {
     this.id = randomId(random);
     this.#leases = new Bucket(broker, bucket, renewalMs);
     this.#successors = new Bucket(broker, `${bucket}-followers`, renewalMs);
+    this.#heartbeats =
+      heartbeats &&
+      new LeaseHeartbeats({
+        ...heartbeats,
+        broker,
+        clock,
+        bucket: this.#leases,
+        key,
+        leaseId: this.id,
+        timeoutMs: renewalMs,
+        onHeartbeat: (id) => this.noteAlive(id),
+      });
     this.#schedule(0);
   }
 
@@ -138,25 +161,28 @@ export class Lease {
     return fence !== undefined && this.#term?.fence === fence;
   }
 
-  /**
-   * Reports that the process with this lease id is alive but blocked. If it is the holder, the takeover timeout
-   * restarts.
-   */
+  /** Reports that the process with this lease id is alive. If it is the holder, the takeover timeout restarts. */
   noteAlive(id: string): void {
     const { claim, revision = 0 } = this.#lastObservation ?? {};
     if (claim?.id === id && claim.holder !== '') this.#observe(claim, revision);
   }
 
+  /** Stops competing without a release, as if this process had died. */
+  abandon(): void {
+    this.#isClosed = true;
+    this.#timeout.cancel();
+    this.#heartbeats?.close();
+  }
+
   /** Stops competing, and releases the lease so that another process can take it without waiting. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
-    this.#isClosed = true;
-    this.#timeout.cancel();
+    this.abandon();
     await this.#currentTick;
     const { fence } = this;
     this.#endTerm();
     if (fence === undefined) return;
-    await this.#write({ ...this.#newClaim(fence), holder: '' }).catch((error: unknown) =>
+    await this.#replaceOwnClaim({ ...this.#newClaim(fence), holder: '' }).catch((error: unknown) =>
       this.#options.reporter?.failed('lease', error),
     );
   }
@@ -177,7 +203,7 @@ export class Lease {
       if (!this.#hasBuckets) await Lease.createBuckets(broker, bucket, { timeoutMs: this.#renewalMs });
       this.#hasBuckets = true;
       if (this.#term === undefined) waitMs = await this.#tryAcquire();
-      else await this.#renew(this.#term.fence);
+      else if (!(await this.#renewQuietly())) await this.#renew();
       reporter?.succeeded('lease');
     } catch (error) {
       if (!isBrokerFailure(error, 'conflict')) reporter?.failed('lease', error);
@@ -187,12 +213,26 @@ export class Lease {
     return waitMs ?? Math.max(0, nextMs - clock.elapsed());
   }
 
+  /** Returns false if the lease must be renewed with a write. */
+  async #renewQuietly(): Promise<boolean> {
+    const { claim, revision = 0 } = this.#lastObservation ?? {};
+    if (claim?.standbys === undefined || claim.id !== this.id || !this.isInTerm(claim.fence)) return false;
+    const renewal = this.#newClaim(claim.fence);
+    if (!(await this.#heartbeats?.confirm(revision, claim.standbys))) return false;
+    this.#extend(renewal);
+    return true;
+  }
+
   /** Rewrites the key. If that fails, the stored claim decides whether the term continues. */
-  async #renew(fence: number): Promise<void> {
-    const claim = this.#newClaim(fence);
+  async #renew(): Promise<void> {
+    if (this.#term === undefined) return;
+    const { fence } = this.#term;
+    const claim = { ...this.#newClaim(fence), standbys: this.#foundStandbys };
+    this.#foundStandbys = undefined;
     try {
-      await this.#write(claim);
+      await this.#replaceOwnClaim(claim);
       this.#extend(claim);
+      if (++this.#storedRenewalCount % writesPerStandbySearch === 0) void this.#findStandbys();
     } catch (error) {
       const { claim: storedClaim } = await this.#read();
       // A renewal of this term was stored, and only its acknowledgement was lost.
@@ -201,6 +241,24 @@ export class Lease {
       // A power cut has rolled the key back to an older claim. Keep the term, because the next renewal overwrites that
       // claim.
       else throw error;
+    }
+  }
+
+  /** Runs beside the renewals, so that a standby that does not reply cannot delay them. */
+  async #findStandbys(): Promise<void> {
+    if (!this.#isClosed) this.#foundStandbys = await this.#heartbeats?.findStandbys();
+  }
+
+  /** Replaces this term's claim, even if a new standby has just rewritten it to end the quiet renewals. */
+  async #replaceOwnClaim(claim: Claim): Promise<void> {
+    const wasQuiet = this.#lastObservation?.claim.standbys !== undefined;
+    try {
+      await this.#write(claim);
+    } catch (error) {
+      if (!wasQuiet || !isBrokerFailure(error, 'conflict')) throw error;
+      const { claim: storedClaim } = await this.#read();
+      if (storedClaim.id !== this.id || storedClaim.fence !== claim.fence) throw error;
+      await this.#write(claim);
     }
   }
 
@@ -218,6 +276,11 @@ export class Lease {
     const { clock } = this.#options;
     const readMs = clock.elapsed();
     const { claim, freeAtMs } = await this.#read();
+    if (claim.id !== this.id && claim.standbys?.includes(this.id) === false) {
+      // The holder does not wait for this process's acknowledgements, so its silence proves nothing until it must write.
+      await this.#write({ ...claim, standbys: undefined });
+      return this.#renewalMs;
+    }
     if (readMs < freeAtMs) return Math.min(freeAtMs - readMs, this.#renewalMs);
     // The fencing token is at least the current time, so that it also exceeds tokens that the servers lost in a power
     // cut.
@@ -258,6 +321,11 @@ export class Lease {
     const previousObservation = this.#lastObservation;
     if (previousObservation?.revision === revision) return previousObservation;
     const claim = parseClaim(entry) ?? { holder: '', id: '', fence: revision, sentMs: 0 };
+    // A new standby's rewrite is no sign of life, so it must not delay the takeover by a listed standby.
+    if (previousObservation?.claim.standbys?.includes(this.id) && isRewriteOf(previousObservation.claim, claim)) {
+      this.#lastObservation = { ...previousObservation, claim, revision };
+      return this.#lastObservation;
+    }
     // Only an explicit, newer release frees the lease at once. A deleted, damaged or rolled-back key may still have a
     // holder.
     const isReleased = claim.holder === '' && claim.id !== '' && revision > (previousObservation?.revision ?? 0);
@@ -290,7 +358,8 @@ export class Lease {
   #startOrExtendTerm({ fence, sentMs }: Claim): void {
     const { clock, onHeld } = this.#options;
     const previous = this.#term;
-    const untilMs = sentMs + leaseDurationIntervals * this.#renewalMs;
+    // The stored claim may be older than the last quiet renewal.
+    const untilMs = Math.max(previous?.untilMs ?? 0, sentMs + leaseDurationIntervals * this.#renewalMs);
     this.#termExpiry.start(Math.max(0, untilMs - clock.elapsed()), () => this.#endTerm());
     this.#term = { fence, untilMs };
     if (previous === undefined) onHeld?.(fence);
@@ -303,6 +372,9 @@ export class Lease {
     this.#options.onLost?.();
   }
 }
+
+const isRewriteOf = (quietClaim: Claim, { holder, id, sentMs }: Claim): boolean =>
+  holder === quietClaim.holder && id === quietClaim.id && sentMs === quietClaim.sentMs;
 
 const parseClaim = (entry: BucketEntry | undefined): Claim | undefined => {
   if (entry?.value === undefined) return undefined;

@@ -71,7 +71,9 @@ export class Shard implements Partition {
   /** The event that hung the previous owner, if its watchdog has reported one. */
   hungDispatch: HungDispatch | undefined;
   /** The monotonic time at which the last acknowledged write was sent. Until then, the shard was certainly ours. */
-  confirmedMs = Number.NEGATIVE_INFINITY;
+  #confirmedMs = Number.NEGATIVE_INFINITY;
+  /** The same time according to the last read. It relies on the servers' timers, so it grants no read lease. */
+  #unfencedMs = Number.NEGATIVE_INFINITY;
   /** The monotonic time at which the server's clock should be measured again. */
   measureClockAtMs: number;
   readonly #options: ClaimOptions;
@@ -169,8 +171,24 @@ export class Shard implements Partition {
     return this.#trackWrite(getBallast(this.#options).writeUsingReserve(() => this.#store.setOwner(this.#owner)));
   }
 
+  /** The monotonic time at which a write or a read last showed that this process owned the shard. */
+  get checkedMs(): number {
+    return Math.max(this.#confirmedMs, this.#unfencedMs);
+  }
+
+  /** Checks the ownership of an idle shard, with a read if possible. @throws LeaseLostError */
+  async probe(): Promise<void> {
+    // If the read fails, the write finds and reports the cause.
+    const unfencedMs = await this.#store.writer.findUnfencedTime().catch(() => undefined);
+    if (unfencedMs === undefined) await this.#confirmRoutinely();
+    else {
+      this.#unfencedMs = unfencedMs;
+      this.#options.reporter.succeeded('write');
+    }
+  }
+
   /** Like `confirm`, for routine checks, which must not use up the space that is kept for deletions. */
-  probe(): Promise<unknown> {
+  #confirmRoutinely(): Promise<unknown> {
     const store = this.#store;
     const write = store.reserve.admit(0, () => store.setOwner(this.#owner));
     return this.#trackWrite<unknown>(
@@ -197,8 +215,8 @@ export class Shard implements Partition {
 
   /** Confirms the ownership before a read from memory. Returns undefined if the read lease makes that unnecessary. */
   confirmed(): Promise<void> | undefined {
-    if (this.clock.elapsed() < this.confirmedMs + readLeaseMs) return undefined;
-    this.#pendingOwnershipCheck ??= this.probe()
+    if (this.clock.elapsed() < this.#confirmedMs + readLeaseMs) return undefined;
+    this.#pendingOwnershipCheck ??= this.#confirmRoutinely()
       .then(() => undefined)
       .finally(() => {
         this.#pendingOwnershipCheck = undefined;
@@ -323,7 +341,7 @@ export class Shard implements Partition {
     const sentMs = this.clock.elapsed();
     try {
       const result = await write;
-      this.confirmedMs = Math.max(this.confirmedMs, sentMs);
+      this.#confirmedMs = Math.max(this.#confirmedMs, sentMs);
       return result;
     } catch (error) {
       if (this.#store.writer.hasEnded) this.#options.onLost();

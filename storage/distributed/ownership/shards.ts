@@ -49,7 +49,7 @@ export interface ShardsOptions extends JoinOptions {
 }
 
 const requestTimeoutMs = 2_000;
-/** At this interval, a process probes its least recently written shard with a write, to check that it still owns it. */
+/** At this interval, a process probes its least recently checked shard, to see that it still owns it. */
 const probeIntervalMs = 2_000;
 const probeTimeoutMs = 2_000;
 /** Servers whose clocks differ by more than this are reported. */
@@ -313,7 +313,7 @@ export class Shards implements Placement {
   }
 
   /**
-   * Writes to the least recently confirmed shard, and pauses all shards if that write is fenced or times out.
+   * Probes the least recently checked shard, and pauses all shards if it is fenced or the probe times out.
    * Heartbeats are not enough, because a server without a quorum still echoes them, and a peer's claim of an idle shard
    * can go unnoticed.
    */
@@ -322,19 +322,24 @@ export class Shards implements Placement {
     const shards = [...this.#ownedShards.values()].filter(({ phase }) => phase === 'active').map(({ shard }) => shard);
     const nowMs = clock.elapsed();
     const unmeasuredShard = shards.find(({ measureClockAtMs }) => nowMs >= measureClockAtMs);
-    const [stalestShard] = shards.sort((a, b) => a.confirmedMs - b.confirmedMs);
+    const [stalestShard] = shards.sort((a, b) => a.checkedMs - b.checkedMs);
     if (this.#isProbing || stalestShard === undefined) return;
-    if (unmeasuredShard === undefined && nowMs < Math.max(this.#probeAtMs, stalestShard.confirmedMs + probeIntervalMs))
+    if (unmeasuredShard === undefined && nowMs < Math.max(this.#probeAtMs, stalestShard.checkedMs + probeIntervalMs))
       return;
     this.#compareClocks(shards);
     this.#isProbing = true;
     this.#probeAtMs = nowMs + probeIntervalMs;
     let isFenced = false;
-    const write = (unmeasuredShard?.measureClock() ?? stalestShard.probe()).catch((error: unknown) => {
+    const probeStalest = async (): Promise<void> => {
+      await stalestShard.probe();
+      // A read describes an earlier moment than a write does, so the next probe is due sooner.
+      this.#probeAtMs = Math.min(nowMs, stalestShard.checkedMs) + probeIntervalMs;
+    };
+    const probe = (unmeasuredShard?.measureClock() ?? probeStalest()).catch((error: unknown) => {
       isFenced = error instanceof LeaseLostError;
       if (!isFenced) observer.failed('write', error);
     });
-    if (!(await settlesWithin(clock, probeTimeoutMs, write)) || isFenced) this.#pauseAll();
+    if (!(await settlesWithin(clock, probeTimeoutMs, probe)) || isFenced) this.#pauseAll();
     this.#isProbing = false;
   }
 

@@ -8,37 +8,30 @@
  */
 import { fromUtf8 } from '../../../protocol/bytes.ts';
 import type { HungDispatch, WatchdogReportSettings } from '../../actorStorage.ts';
-import type { Broker, Subscription } from '../../broker.ts';
+import type { Broker } from '../../broker.ts';
 import { Bucket, escapeKeyPart } from '../bucket.ts';
-import { type ActorAddress, actorsBucket, hashSlots, heartbeatSubject } from '../layout.ts';
-import type { Lease } from '../ownership/lease.ts';
+import { type ActorAddress, actorsBucket, hashSlots } from '../layout.ts';
+import { leaseAddress } from './singletonHeartbeats.ts';
 
 export class SingletonStandIn {
   /** The settings for the watchdog thread, or undefined if another thread cannot connect to the broker. */
   readonly settings: WatchdogReportSettings | undefined;
   readonly #bucket: Bucket;
   readonly #hangReportKey: string;
-  readonly #heartbeats: Subscription;
 
-  constructor(broker: Broker, { cluster, name }: ActorAddress, lease: Lease) {
+  constructor(broker: Broker, { cluster, name }: ActorAddress, leaseId: string) {
     const { credentials } = broker;
-    // The suffix gives these heartbeats their own subject, apart from those of keyed actors with the same name.
-    const address = { cluster, name: `${name}.lease` };
     this.#bucket = new Bucket(broker, actorsBucket(cluster));
     this.#hangReportKey = `${escapeKeyPart(name)}.hung`;
     const hungSubjects = hashSlots.map(() => this.#bucket.subjectOf(this.#hangReportKey));
     this.settings = credentials && {
       kind: 'shared',
       credentials,
-      ...address,
-      processId: lease.id,
+      ...leaseAddress({ cluster, name }),
+      processId: leaseId,
       version: 1,
       hungSubjects,
     };
-    this.#heartbeats = broker.subscribe(heartbeatSubject(address), ({ data }) => {
-      const [heartbeatKind, id = ''] = fromUtf8(data).split(' ');
-      if (heartbeatKind === 'lives') lease.noteAlive(id);
-    });
   }
 
   /** Returns the last dispatch that hung. Event ids are unique, so an outdated report cannot affect a later event. */
@@ -46,9 +39,5 @@ export class SingletonStandIn {
     const { value } = (await this.#bucket.get(this.#hangReportKey)) ?? {};
     const [, token = '', eventId = ''] = value === undefined ? [] : fromUtf8(value).split(' ');
     return eventId === '' ? undefined : { token, eventId };
-  }
-
-  close(): void {
-    this.#heartbeats.unsubscribe();
   }
 }

@@ -35,6 +35,7 @@ import { StorageLostError, Watermarks } from '../watermarks.ts';
 import { FencedWriter } from '../writer.ts';
 import { InboxTrimmer, trimBatchSize } from './inboxTrimmer.ts';
 import { IntegrityCheck } from './integrityCheck.ts';
+import { singletonHeartbeats } from './singletonHeartbeats.ts';
 import {
   decodeSingleton,
   inboxStream,
@@ -161,6 +162,7 @@ export class SingletonStore {
       clock,
       random,
       reporter: observer,
+      heartbeats: singletonHeartbeats(broker, address, clock),
       ballast: getBallast(options),
       onHeld: options.onAcquired,
       onLost: options.onLost,
@@ -172,7 +174,7 @@ export class SingletonStore {
       operation: 'delete',
     });
     this.#commitPause = new CommitPause(options);
-    this.standIn = new SingletonStandIn(broker, address, this.#lease);
+    this.standIn = new SingletonStandIn(broker, address, this.#lease.id);
     this.#watcher = new SingletonWatcher(this.#bucket, options);
     this.#watcher.start();
     this.#integrity = new IntegrityCheck({
@@ -481,7 +483,6 @@ export class SingletonStore {
     this.#watcher.stop();
     this.#commitPause.close();
     this.#unsubscribeReconnect();
-    this.standIn.close();
 
     await Promise.all([this.#lease.close(), this.#watermarks.close()]);
   }

@@ -35,7 +35,9 @@ const originalTimeHeader = 'Isochron-Stored';
 /** The size of the random id in an erasure marker, which is a stored message that says that an erasure is pending. */
 export const erasureMarkerBytes = 12;
 
-const fillerBytes = 9_000_000;
+/** On the message that ends the filler, this header holds the filler's first sequence number. */
+const fillerStartHeader = 'Isochron-Filler-Start';
+export const fillerBytes = 9_000_000;
 export const fillerMessageBytes = { min: 16_000, nearLimit: 64_000, max: 1_000_000 };
 /**
  * Maximum size of a filler message as a fraction of the storage limit, so that even a nearly full store can be
@@ -100,7 +102,8 @@ export const writeFiller = async (
   let firstSeq = 0;
   for (let bytesLeft = broker.fileBytes ?? fillerBytes; ; ) {
     try {
-      const seq = await replace({ subject, data: bytesLeft > 0 ? data : new Uint8Array() });
+      const end = { subject, data: new Uint8Array(), headers: { [fillerStartHeader]: String(firstSeq) } };
+      const seq = await replace(bytesLeft > 0 ? { subject, data } : end);
       if (bytesLeft <= 0) return { subject, firstSeq, endSeq: seq };
       firstSeq ||= seq;
       bytesLeft -= data.length;
@@ -123,25 +126,53 @@ export const writeFiller = async (
   }
 };
 
+/** Returns the complete filler of an interrupted compaction, which can continue with the messages that are left. */
+export const findUnfinishedFiller = async (stream: ErasedStream, subject: string): Promise<Filler | undefined> => {
+  const end = await stream.last(subject);
+  const firstSeq = Number(end?.header(fillerStartHeader) ?? 0);
+  if (end === undefined || firstSeq === 0 || (await stream.state()).firstSeq >= end.seq) return undefined;
+  return { subject, firstSeq, endSeq: end.seq };
+};
+
+/** The sequence numbers above `after`, up to and including `last`. */
+interface SeqRange {
+  readonly after: number;
+  readonly last: number;
+}
+
+/** Each range ends with a wasted read, so shorter ones are not divided. */
+const divisibleRangeMin = 64;
+/** Limits the replies that are in flight, because commits and heartbeats share their connection. */
+const concurrentReadBytes = 1_000_000;
+
 /**
  * Visits all messages before the end of the filler. A stale replica may end early but never skips a message, so the
- * walk throws unless it reaches that end.
+ * walk throws unless it reaches that end. With several concurrent `reads`, the messages are not visited in order.
  */
 export const visitMessagesInOldFiles = async (
   stream: ErasedStream,
   { endSeq }: Filler,
   visit: (message: StoredMessage) => Promise<unknown>,
-  concurrency = 1,
+  { reads = 1, visits = 1 } = {},
 ): Promise<void> => {
-  for (let after = 0; after < endSeq; ) {
-    const batch: StoredMessage[] = [];
-    while (batch.length < concurrency && after < endSeq) {
+  const ranges: SeqRange[] = [{ after: 0, last: endSeq }];
+  for (let readCount = 1; ranges.length > 0; ) {
+    const messages: StoredMessage[] = [];
+    await inParallel(ranges.splice(-readCount), readCount, async ({ after, last }) => {
       const next = await stream.next(after, '>');
       if (next === undefined) throw outdatedError();
-      after = next.seq;
-      if (after < endSeq) batch.push(next);
+      if (next.seq <= last && next.seq < endSeq) messages.push(next);
+      if (next.seq < last) ranges.push({ after: next.seq, last });
+    });
+    await inParallel(messages, visits, visit);
+    const bytesMax = Math.max(1, ...messages.map(({ data }) => data.length));
+    readCount = Math.min(reads, 2 * readCount, Math.ceil(concurrentReadBytes / bytesMax));
+    for (const [index, { after, last }] of [...ranges.entries()]) {
+      if (ranges.length >= readCount || last - after < divisibleRangeMin) continue;
+      const middle = Math.floor((after + last) / 2);
+      ranges[index] = { after, last: middle };
+      ranges.push({ after: middle, last });
     }
-    await inParallel(batch, concurrency, visit);
   }
 };
 

@@ -10,11 +10,20 @@
 import { type Broker, BrokerError, type StoredMessage, type Stream } from '../../broker.ts';
 import { splitKeepingTokenIntact } from '../../tokens.ts';
 import { removeAll } from '../readAll.ts';
-import { type ErasedStream, type Filler, fetchCapacityBytes, visitMessagesInOldFiles } from './secureErasure.ts';
+import {
+  type ErasedStream,
+  type Filler,
+  fetchCapacityBytes,
+  fillerBytes,
+  visitMessagesInOldFiles,
+} from './secureErasure.ts';
 
 /** This header marks a tombstone, so that a scan can count tombstones without reading message bodies. */
 export const tombstoneHeader = 'Isochron-Deleted';
 export const tombstoneHeaders = { [tombstoneHeader]: 'true' };
+
+/** With one read at a time, a compaction would fall behind the deletions of a busy process. */
+export const concurrentCompactionReads = 64;
 
 /**
  * Whether a compaction may drop a message: an empty record (a tombstone or placeholder) from before the compaction
@@ -33,25 +42,38 @@ export const dropTombstones = async (
   filler: Filler,
   copies: readonly number[] = [],
 ): Promise<void> => {
-  await visitMessagesInOldFiles(stream, filler, async (message) => {
+  const checkIsObsolete = async (message: StoredMessage): Promise<void> => {
     if (!fencesSubjects || !isObsoleteTombstone(message, filler))
       throw new BrokerError('unavailable', 'the compaction has not moved all older messages');
-  });
+  };
+  await visitMessagesInOldFiles(stream, filler, checkIsObsolete, { reads: concurrentCompactionReads });
   if (fencesSubjects) await stream.purge('>', filler.endSeq - 1);
   await removeAll(stream, copies);
 };
 
-/**
- * Minimum number of tombstones for a compaction, which writes megabytes of padding. A low storage limit overrides it.
- */
-const tombstonesMin = 5_000;
+/** A compaction needs enough tombstones to justify its padding, which makes 5,000. A low storage limit overrides that. */
+const fillerBytesPerTombstone = 1_800;
 const tombstoneBytes = 250;
 /** A compaction starts at the latest when tombstones occupy this fraction of the storage limit. */
 const tombstoneFractionMax = 1 / 20;
 
 /**
- * Counts tombstones, and requests a compaction once there are as many as other messages. This keeps the amortised cost
- * of a deletion constant.
+ * Returns the number of tombstones at which a stream is compacted.
+ * @param amortisedCount the number that would justify copying the live messages
+ */
+export const compactionThreshold = (
+  { fileBytes = fillerBytes }: Broker,
+  capacityBytes: number,
+  amortisedCount: number,
+): number =>
+  Math.min(
+    Math.max(fileBytes / fillerBytesPerTombstone, amortisedCount),
+    (capacityBytes * tombstoneFractionMax) / tombstoneBytes,
+  );
+
+/**
+ * Counts the tombstones of a stream with a single owner, and requests a compaction once there are as many as other
+ * messages. `commitLog/compactionPolicy.ts` covers shared streams.
  */
 export class TombstoneCounter {
   readonly #stream: Stream;
@@ -89,8 +111,7 @@ export class TombstoneCounter {
 
   async #computeThreshold(): Promise<number> {
     const { messages } = await this.#stream.state();
-    const tombstonesMax =
-      ((await fetchCapacityBytes(this.#broker, this.#stream)) * tombstoneFractionMax) / tombstoneBytes;
-    return Math.min(Math.max(tombstonesMin, messages - this.#count), tombstonesMax);
+    const capacityBytes = await fetchCapacityBytes(this.#broker, this.#stream);
+    return compactionThreshold(this.#broker, capacityBytes, messages - this.#count);
   }
 }

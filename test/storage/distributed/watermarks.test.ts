@@ -68,7 +68,8 @@ describe.each(layouts)('a keyed actor in the %s layout', (layout) => {
     expect(process.logged('storage_lost').map(({ fields }) => fields.stream)).toEqual([name]);
     await expect(settle(process.system.keys(counter))).rejects.toMatchObject(lost);
     await expect(settle(process.system.peek(counter, 'a'))).rejects.toMatchObject(lost);
-    expect(await accept()).toBe(1);
+    // A commit log has one watermark for its subject, and one for the whole stream.
+    expect(await accept()).toBe(layout === 'commit-log' ? 2 : 1);
     expect(await settle(actor.send(add))).toBe(true);
     expect((await settle(process.system.peek(counter, 'a')))?.context.sum).toBe(2);
   });

@@ -40,6 +40,8 @@ export class MemoryBroker implements Broker {
   readonly clock: ProcessClock;
   /** Until this time on the server's monotonic clock, appends wait in a queue on their way to the stream's leader. */
   appendsHeldUntilMs = 0;
+  /** Whether the connection misses the core messages of others, as it does behind a broken route between two servers. */
+  missesMessages = false;
   readonly #unsubscribers = new Set<() => void>();
   readonly #reconnectListeners = new Set<() => void>();
   /** The newest packet in each direction that has not arrived yet. */
@@ -89,6 +91,8 @@ export class MemoryBroker implements Broker {
   close(): void {
     this.#sendToServer(() => {
       for (const remove of this.#unsubscribers) remove();
+      for (const consumer of this.server.consumers)
+        if (consumer.connection === this) this.server.consumers.delete(consumer);
     }, true);
     this.#isClosed = true;
   }
@@ -153,7 +157,7 @@ export class MemoryBroker implements Broker {
       if (this.#link !== 'majority' || server.happens(server.faults.lostRequestRate)) return;
       const run = (): void =>
         operation((verdict) => server.happens(server.faults.lostAckRate) || perhapsLate(() => settle(verdict)));
-      const heldMs = published ? this.appendsHeldUntilMs - server.elapsed() : 0;
+      const heldMs = published ? Math.max(this.appendsHeldUntilMs, server.stalledUntilMs) - server.elapsed() : 0;
       if (heldMs > 0) server.clock.after(heldMs, run);
       else perhapsLate(run);
     });
@@ -211,7 +215,7 @@ export class MemoryBroker implements Broker {
     let remove = (): void => {};
     const deliver = (message: Omit<IncomingMessage, 'respond'>, reply: Reply | undefined): void => {
       const respond = (data: Uint8Array = noData): void => this.#sendToServer(() => reply?.(data, this.#link));
-      this.#sendToClient(() => isOpen && receive({ ...message, respond }));
+      this.#sendToClient(() => isOpen && !this.missesMessages && receive({ ...message, respond }));
     };
     this.#sendToServer(() => {
       remove = this.server.subscribe({ filter, connection: this, deliver });

@@ -35,6 +35,8 @@ export interface BrokerFaults {
    * all overwrites that arrive within that time succeed.
    */
   overwriteRaceMs: number;
+  /** The power fails during an atomic batch, after the replaced messages are deleted and before the new ones are synced. */
+  tornBatchRate: number;
 }
 
 export const noFaults: Readonly<BrokerFaults> = {
@@ -49,6 +51,7 @@ export const noFaults: Readonly<BrokerFaults> = {
   serverBytesMax: Number.POSITIVE_INFINITY,
   streamBytesMax: undefined,
   overwriteRaceMs: 0,
+  tornBatchRate: 0,
 };
 
 /**
@@ -62,6 +65,12 @@ export interface Subscriber {
   readonly filter: string;
   readonly connection: { readonly link: LinkState };
   readonly deliver: (message: Omit<IncomingMessage, 'respond'>, reply: Reply | undefined) => void;
+}
+
+interface Consumer {
+  readonly stream: string;
+  readonly filter: string | undefined;
+  readonly connection: object;
 }
 
 /** Carries a response from the side of the network on which it was sent back to the requester. */
@@ -82,6 +91,14 @@ export class MemoryBrokerServer implements StreamHost {
   /** The replaced leaders that are reachable again, and answer reads from their outdated copies. */
   readonly deposed = new Map<string, StreamLog>();
   deposedReplies = 0;
+  /** The number of messages that have been stored, and the flushes that a single server would have needed for them. */
+  readonly disk = { writes: 0, flushes: 0 };
+  /** Until this time on the monotonic clock, the disk stalls. Appends wait, but reads and core messages do not. */
+  stalledUntilMs = 0;
+  /** Set this to false to emulate a cluster, or a nats-server before 2.15. */
+  acceptsBatches = true;
+  /** The consumers of `follow`. */
+  readonly consumers = new Set<Consumer>();
   /** Set this to false to emulate a nats-server before 2.12. */
   provesReads = true;
   /** Tests must set this field before any simulated process starts. */

@@ -6,6 +6,7 @@ import {
   type Broker,
   BrokerError,
   type NewMessage,
+  type Replacement,
   type ReplicaView,
   type ScanOptions,
   type StoredMessage,
@@ -34,6 +35,8 @@ const scanTimeoutMs = 10_000;
 export const maxPayload = 1_048_576;
 /** How often a consumer that cannot reach its stream tries again. */
 const reconnectMs = 500;
+/** A leader that has been replaced has had no contact with its followers for at least this long. */
+const electionTimeoutMs = 4_000;
 export const noData = new Uint8Array();
 
 export const captureVerdict = <T>(run: () => T): Verdict<T> => {
@@ -70,11 +73,39 @@ export class MemoryStream implements Stream {
         return settle({ error: new BrokerError('full', 'insufficient resources') });
       const checked = captureVerdict(() => server.log(this.#name).check(message.subject, condition));
       if ('error' in checked) return settle(checked);
-      const append = (): void => settle({ value: checked.value ?? log.append(message, condition.id) });
+      const append = (): void => settle({ value: checked.value ?? this.#store(log, [message], condition.id) });
       const raceMs = condition.lastSubjectSeq ? server.faults.overwriteRaceMs : 0;
       if (raceMs === 0) append();
       else server.clock.after(raceMs, append);
     };
+  }
+
+  /** Stores messages with one flush, and returns the first sequence number. */
+  #store(log: StreamLog, messages: readonly NewMessage[], id?: string): number {
+    const { disk } = this.#broker.server;
+    disk.writes += messages.length;
+    disk.flushes++;
+    return Math.min(...messages.map((message) => log.append(message, id)));
+  }
+
+  async replaceAll(replacements: readonly Replacement[]): Promise<number | undefined> {
+    const { server } = this.#broker;
+    if (!server.acceptsBatches) return undefined;
+    const commit = (): number | undefined => {
+      const log = server.streams.get(this.#name);
+      if (log === undefined) throw new BrokerError('unavailable', 'no stream accepted the message');
+      const bytes = replacements.reduce((sum, { data }) => sum + data.length, 0);
+      if (!server.hasSpace(log, bytes)) return undefined;
+      for (const { subject, lastSubjectSeq } of replacements) log.check(subject, { lastSubjectSeq });
+      if (!server.happens(server.faults.tornBatchRate)) return this.#store(log, replacements);
+      for (const { lastSubjectSeq } of replacements) log.remove(lastSubjectSeq);
+      server.crash();
+      throw new BrokerError('timeout', 'timeout');
+    };
+    const operation: Operation<number | undefined> = (settle) => {
+      if (!server.leaderless.has(this.#name)) settle(captureVerdict(commit));
+    };
+    return this.#broker.call(this.#timeoutMs, operation, replacements.at(-1));
   }
 
   async append(message: NewMessage, condition: AppendCondition = {}): Promise<number> {
@@ -128,7 +159,19 @@ export class MemoryStream implements Stream {
       maxBytes: log.config.maxBytes ?? faults.streamBytesMax,
       hasAbsentReplica: cutOffLeaders.has(log.config.name),
       isFullyReplicated: !cutOffLeaders.has(log.config.name),
+      ...(this.#broker.provesReads && {
+        followerSilenceMs: cutOffLeaders.has(log.config.name) ? electionTimeoutMs : 0,
+      }),
+      consumerCount: this.#listConsumers().length,
     }));
+  }
+
+  #listConsumers() {
+    return [...this.#broker.server.consumers].filter(({ stream }) => stream === this.#name);
+  }
+
+  countConsumers(filter: string): Promise<number> {
+    return this.#query(() => this.#listConsumers().filter((consumer) => consumer.filter === filter).length);
   }
 
   async readIndex(): Promise<number> {
@@ -154,6 +197,9 @@ export class MemoryStream implements Stream {
     const broker = this.#broker;
     const { server, clock } = broker;
     const log = await this.#query((streamLog) => streamLog);
+    const consumer = { stream: this.#name, filter, connection: broker };
+    if (!signal.aborted) server.consumers.add(consumer);
+    signal.addEventListener('abort', () => server.consumers.delete(consumer), { once: true });
     for (let after = from - 1; !signal.aborted; ) {
       const message = log.next(after, filter);
       if (message === undefined) {

@@ -41,10 +41,44 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
     });
 
   describe(`the broker port on ${title}`, () => {
+    it('stores a batch completely, or not at all if it conflicts or is unsupported', async ({
+      stream,
+      message,
+      appendAll,
+    }) => {
+      await appendAll('a');
+      const replace = (lastSubjectSeq: number) =>
+        stream.replaceAll([
+          { ...message('b'), lastSubjectSeq: 0 },
+          { ...message('a', 'new'), lastSubjectSeq },
+        ]);
+      const failure = await captureFailure(replace(7));
+      expect((await stream.state()).lastSeq).toBe(1);
+      const outcome = [failure, await replace(1), decodeText(await stream.get(2)), decodeText(await stream.get(3))];
+      expect([
+        ['conflict', 2, 'b', 'new'],
+        ['no failure', undefined, undefined, undefined],
+      ]).toContainEqual(outcome);
+    });
+
+    it('counts the consumers of one subject', async ({ name, stream, appendAll }) => {
+      const controller = new AbortController();
+      await appendAll('a', 'b');
+      const follow = (key: string) =>
+        stream.follow({ from: 1, filter: `${name}.${key}` }, controller.signal)[Symbol.asyncIterator]();
+      const consumers = ['a', 'a', 'b'].map(follow);
+      await Promise.all(consumers.map((consumer) => consumer.next()));
+      expect([await stream.countConsumers(`${name}.a`), (await stream.state()).consumerCount]).toEqual([2, 3]);
+      controller.abort();
+      await Promise.all(consumers.map((consumer) => consumer.return?.()));
+    });
+
     it('reads messages by sequence number, by subject and by filter', async ({ name, stream, message, appendAll }) => {
       expect(await stream.state()).toEqual({
         hasAbsentReplica: false,
         isFullyReplicated: true,
+        followerSilenceMs: 0,
+        consumerCount: 0,
         firstSeq: 0,
         lastSeq: 0,
         messages: 0,
@@ -65,6 +99,8 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
       const subjects = { [`${name}.a`]: 2 };
       expect(await stream.state(`${name}.*`)).toEqual({
         hasAbsentReplica: false,
+        followerSilenceMs: 0,
+        consumerCount: 0,
         isFullyReplicated: true,
         firstSeq: 1,
         lastSeq: 3,

@@ -18,7 +18,9 @@ const open = async () => {
 };
 
 test("a process's events stay in order when some appends have to be retried", async () => {
-  const { server, enqueueAll } = await open();
+  const { clock, server, enqueueAll } = await open();
+  // The first integrity check needs many requests in a row, and could use up the first event's timeout.
+  await clock.advance(6_000);
   Object.assign(server.faults, { lostRequestRate: 0.1, lostAckRate: 0.1 });
   expect((await enqueueAll()).every(Number.isInteger)).toBe(true);
   const stored = server.log(inboxStream(address)).replicated(0, 1);

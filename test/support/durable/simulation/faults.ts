@@ -207,4 +207,7 @@ export const faults: Readonly<Record<string, Fault>> = {
   serverLimit: storageLimit('serverBytesMax'),
   serverCrash,
   delayedCheckpoint,
+  stalledDisk: (_target, forMs, { server }) => {
+    server.stalledUntilMs = server.elapsed() + forMs;
+  },
 };
