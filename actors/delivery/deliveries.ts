@@ -132,6 +132,7 @@ export const deliveries = defineNodeActor({
     'delivery.ready': async ({ value }) => {
       if (value === 'draining') throw drainingError();
       const { primary } = await loadService(world);
+      await primary.assertCaughtUp();
       (await primary.requireContext()).keys.assertNoDataLoss();
       return {};
     },

@@ -26,7 +26,8 @@ export const connectDeliveryService = async (context: Context): Promise<Delivery
   const router = new DeliveryRouter(bus, names);
   const { clock, random, signal } = context;
   const retryOptions = { clock, random, signal, ...retryBudget, onRetry: () => undefined };
-  const ask: DeliveryRouter['ask'] = (...request) => withRetries(() => router.ask(...request), retryOptions);
+  const ask: DeliveryRouter['ask'] = (verb, message, options = requestOptions) =>
+    withRetries(() => router.ask(verb, message, options), retryOptions);
   return { bus, cluster, dir, login, server, names, ask };
 };
 
@@ -56,6 +57,8 @@ export const loadAdministratorKey = (
   return isAuthorised || args.replace ? admin : undefined;
 };
 
+/** A cluster's first request waits while the service creates its streams and its database. */
+const requestOptions = { timeoutMs: 30_000 };
 /** Retries last long enough for another validator to take over the delivery service. */
 const retryBudget = { retries: 0, totalMs: 10_000 };
 

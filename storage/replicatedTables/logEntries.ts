@@ -91,6 +91,11 @@ export class LogEntries {
     return rejection;
   }
 
+  isEmpty(bytes: Uint8Array): boolean {
+    const [, changes] = this.#decode(bytes);
+    return changes.length === 0;
+  }
+
   #decode(bytes: Uint8Array): VersionedChanges {
     const entry = decode(bytes) as VersionedChanges;
     const [entryVersion] = entry;

@@ -36,6 +36,10 @@ export const countEntriesAhead = (local: LogPosition, remote: LogPosition): numb
   local.entry -
   Math.max(0, ...local.terms.map(([id]) => Math.min(lastEntryOfTerm(local, id), lastEntryOfTerm(remote, id))));
 
+/** Whether two different entries follow the same entry. */
+export const isSibling = (first: LogPosition | undefined, second: LogPosition | undefined): boolean =>
+  first !== undefined && first.entry === second?.entry && countEntriesAhead(first, second) === 1;
+
 /** Returns the name of the most up-to-date replica, if one is ahead of `local`. */
 export const findReplicaAhead = (
   local: LogPosition | undefined,

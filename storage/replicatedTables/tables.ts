@@ -9,6 +9,8 @@
  * nodes have written in the meantime, its extra entries are lost: it reports that (`onLost`) and adopts the others'
  * tables.
  *
+ * Appends, snapshots and catch-ups run in one queue, because each of them reads the position and then changes it.
+ *
  * A *snapshot* is a copy of the whole database file, and the `Tables` interface calls it a `copy`.
  *
  * Trade-off: each change runs twice in SQLite and needs a round trip to a quorum, and a restore replaces every node's
@@ -25,6 +27,7 @@ import {
   countEntriesAhead,
   formatPosition,
   hasAllEntries,
+  isSibling,
   type LogPosition,
   nextPosition,
   parsePosition,
@@ -79,6 +82,13 @@ interface PendingWrite {
   readonly reject: (error: unknown) => void;
 }
 
+/** The log does not lead from its snapshot to its newest entry. Only a new snapshot lets a node catch up. */
+export class BrokenLogError extends StoreError {
+  constructor() {
+    super('STORE_UNREADABLE', 'the log', 'entries are missing');
+  }
+}
+
 /** Thrown to roll back a dry run. */
 const dryRunRollback = new Error('rehearsed');
 
@@ -119,12 +129,14 @@ type SyncState = 'inSync' | 'behind' | { readonly lost: number };
 
 export class ReplicatedTables implements Tables {
   readonly #options: ReplicatedTablesOptions;
-  #pendingWrites: PendingWrite[] = [];
+  readonly #pendingWrites: PendingWrite[] = [];
   readonly #entries: LogEntries;
   /** The commands of the write that is being dry-run, and the checks to run at its end. */
   #dryRunCommands: SqlCommand[] = [];
   #deferredChecks: (() => void)[] = [];
-  #currentFlush: Promise<void> | undefined;
+  /** The end of the last queued operation, or undefined if none is running. */
+  #queueEnd: Promise<void> | undefined;
+  /** The catch-up that is queued or running. Callers share it, so that an outage builds no backlog. */
   #currentCatchUp: Promise<boolean> | undefined;
   #syncState: SyncState = { lost: 0 };
   /** The id of this node's term: as in Raft, a period in which one node writes. */
@@ -169,9 +181,19 @@ export class ReplicatedTables implements Tables {
   /** Dry-runs `run`, appends its commands to the log, and resolves with its result once they are replicated. */
   async write<T>(run: () => T): Promise<T> {
     return await new Promise((resolve, reject) => {
-      this.#pendingWrites.push({ run, resolve, reject });
-      this.#currentFlush ??= this.#flushWrites();
+      if (this.#pendingWrites.push({ run, resolve, reject }) === 1) void this.#enqueue(() => this.#flushWrites());
     });
+  }
+
+  #enqueue<T>(operation: () => Promise<T>): Promise<T> {
+    const result = this.#queueEnd?.then(operation) ?? operation();
+    const onSettled = (): void => {
+      if (this.#queueEnd === end) this.#queueEnd = undefined;
+    };
+    // The caller receives the error through `result`.
+    const end = result.then(onSettled, onSettled);
+    this.#queueEnd = end;
+    return result;
   }
 
   copy(): AsyncIterable<Uint8Array> {
@@ -182,18 +204,16 @@ export class ReplicatedTables implements Tables {
   async restore(copy: () => AsyncIterable<Uint8Array>): Promise<void> {
     // Validate the snapshot first, because every node will adopt it.
     await this.checkCopy(copy());
-    while (this.#currentFlush !== undefined) await this.#currentFlush;
-    if (this.#syncState === 'behind') await this.catchUp();
     const { assertWriter, log, random } = this.#options;
-    assertWriter();
-    const position = formatPosition(nextPosition(this.position, random));
-    // The fractional sequence number places the snapshot between the last entry and the next one.
-    const snapshotWrite = log.writeSnapshot({ at: this.#appliedSeq() + 0.5, position, pieces: copy });
-    this.#syncState = 'behind';
-    // Queued writes resume whether or not the restore succeeds. The next line throws its error.
-    this.#currentFlush = snapshotWrite.catch(() => undefined).then(() => this.#flushWrites());
-    await snapshotWrite;
-    await this.catchUp();
+    await this.#enqueue(async () => {
+      if (this.#syncState === 'behind') await this.#catchUp();
+      assertWriter();
+      const position = formatPosition(nextPosition(this.position, random));
+      this.#syncState = 'behind';
+      // The fractional sequence number places the snapshot between the last entry and the next one.
+      await log.writeSnapshot({ at: this.#appliedSeq() + 0.5, position, pieces: copy });
+      await this.#catchUp();
+    });
     if (this.position !== undefined) await this.#options.onStored?.(this.position);
   }
 
@@ -212,20 +232,22 @@ export class ReplicatedTables implements Tables {
   /**
    * Catches up to the end of the log, or to a position that another node has just written. Returns false if the log is
    * empty.
-   * @throws if the log no longer has the missing entries
+   * @throws BrokenLogError if the log no longer has the missing entries
    */
   async catchUp(target?: LogPosition): Promise<boolean> {
     // A running catch-up may have started before the target entry was written, so wait for it and then start another.
     if (target !== undefined) await this.#currentCatchUp?.catch(() => false);
-    this.#currentCatchUp ??= this.#catchUp(target).finally(() => {
+    this.#currentCatchUp ??= this.#enqueue(() => this.#catchUp(target)).finally(() => {
       this.#currentCatchUp = undefined;
     });
     return this.#currentCatchUp;
   }
 
-  async #catchUp(target: LogPosition | undefined): Promise<boolean> {
+  async #catchUp(target?: LogPosition): Promise<boolean> {
     if (wasLogBypassed(this)) await this.#adoptDirectWrites();
     if (target !== undefined && (await this.#replayTo(target))) return true;
+    // Reading the state renews the right to append, which must not be used if the tables then fail to catch up.
+    this.#syncState = 'behind';
     const { copy: snapshot, newest } = await this.#options.log.readState();
     let lostCount = 0;
     if (newest === undefined || this.#hasApplied(newest)) lostCount = await this.#reconcileWhenAhead(newest);
@@ -285,8 +307,7 @@ export class ReplicatedTables implements Tables {
         await localTables.write(() => this.#setAppliedSeq(snapshot.at, parsePosition(snapshot.position)));
         this.#bytesSinceSnapshot = 0;
       }
-      if (!this.#hasApplied(newest) && !(await this.#applyUpTo(newest)))
-        throw new StoreError('STORE_UNREADABLE', 'the log', 'entries are missing');
+      if (!this.#hasApplied(newest) && !(await this.#applyUpTo(newest))) throw new BrokenLogError();
     }
   }
 
@@ -294,13 +315,16 @@ export class ReplicatedTables implements Tables {
   async #applyUpTo(newest: LogLocation): Promise<boolean> {
     const end = parsePosition(newest.position);
     let last = this.position;
+    let previousEntry: LogEntry | undefined;
     let entries: LogEntry[] = [];
     for await (const entry of this.#options.log.read(this.#appliedSeq(), newest.at)) {
       const position = parsePosition(entry.position);
       if (position !== undefined) {
         if (last !== undefined && hasAllEntries(last, position)) continue;
-        if (last === undefined || position.entry !== last.entry + 1 || !hasAllEntries(position, last)) return false;
+        const isNext = last !== undefined && position.entry === last.entry + 1 && hasAllEntries(position, last);
+        if (!isNext && !this.#isOverlappingTakeover(previousEntry, entry)) return false;
       }
+      previousEntry = entry;
       last = position;
       entries.push(entry);
       if (entries.length === applyBatchSize) {
@@ -313,23 +337,44 @@ export class ReplicatedTables implements Tables {
     return this.#hasApplied(newest);
   }
 
+  /**
+   * Up to 0.8, the empty entry of a takeover could get the same number as its neighbour. Their writer applied both in
+   * the log's order, so a replay that does the same has its tables, even if that writer is gone.
+   */
+  #isOverlappingTakeover(first: LogEntry | undefined, second: LogEntry): boolean {
+    if (first === undefined || !isSibling(parsePosition(first.position), parsePosition(second.position))) return false;
+    return this.#entries.isEmpty(first.bytes) || this.#entries.isEmpty(second.bytes);
+  }
+
   /** Makes this node the writer by appending an empty entry, which fences off former writers. */
-  async takeOver(): Promise<void> {
-    this.#term = undefined;
-    await this.#append([]);
+  takeOver(): Promise<void> {
+    return this.#enqueue(async () => {
+      if (this.#syncState === 'behind') await this.#catchUp();
+      this.#term = undefined;
+      await this.#append([]);
+    });
   }
 
   /** Writes a snapshot to the log, for nodes that are new or far behind. An empty log starts with a snapshot. */
-  async writeSnapshot(): Promise<void> {
+  writeSnapshot(): Promise<void> {
+    return this.#enqueue(async () => {
+      if (this.#syncState === 'behind') await this.#catchUp();
+      await this.#writeSnapshot();
+    });
+  }
+
+  async #writeSnapshot(): Promise<void> {
     const { log, onEntriesRecovered, localTables, random } = this.#options;
     const position = this.position ?? nextPosition(undefined, random);
     if (this.position === undefined)
       await localTables.write(() => this.#setAppliedSeq(Math.max(0, this.#appliedSeq()), position));
     const copy = this.copy();
+    const lostCount = typeof this.#syncState === 'object' ? this.#syncState.lost : 0;
+    // If the write fails, it may have been stored anyway, or another node may have written.
+    this.#syncState = 'behind';
     await log.writeSnapshot({ at: this.#appliedSeq(), position: formatPosition(position), pieces: () => copy });
-    if (typeof this.#syncState === 'object' && this.#syncState.lost > 0) onEntriesRecovered?.(this.#syncState.lost);
-    // The state `behind` must remain, because the log may have entries after the snapshot that the local tables lack.
-    if (this.#syncState !== 'behind') this.#syncState = 'inSync';
+    if (lostCount > 0) onEntriesRecovered?.(lostCount);
+    this.#syncState = 'inSync';
     this.#bytesSinceSnapshot = 0;
   }
 
@@ -339,43 +384,38 @@ export class ReplicatedTables implements Tables {
   }
 
   /**
-   * Replaces the log with one that contains only a snapshot. No write may run in the meantime. If this is interrupted,
-   * the next writer finds an empty log and fills it, as after a power cut.
+   * Replaces the log with one that contains only a snapshot. If this is interrupted, the next writer finds
+   * an empty log and fills it, as after a power cut.
    * @param removeLog deletes the log, so that the next `readState` finds it empty
    */
-  async restartLog(removeLog: () => Promise<void>): Promise<void> {
+  restartLog(removeLog: () => Promise<void>): Promise<void> {
     const { assertWriter } = this.#options;
-    await this.catchUp();
-    assertWriter();
-    this.#syncState = 'behind';
-    await removeLog();
-    await this.catchUp();
-    assertWriter();
-    // The entries were removed on purpose, so they are not reported as lost.
-    this.#syncState = { lost: 0 };
-    await this.writeSnapshot().catch((error: unknown) => {
+    return this.#enqueue(async () => {
+      await this.#catchUp();
+      assertWriter();
       this.#syncState = 'behind';
-      throw error;
+      await removeLog();
+      await this.#catchUp();
+      assertWriter();
+      // The entries were removed on purpose, so they are not reported as lost.
+      this.#syncState = { lost: 0 };
+      await this.#writeSnapshot();
     });
   }
 
-  /** Works off the queued writes. All writes that are queued together become one log entry. */
+  /** Stores all pending writes as one log entry. */
   async #flushWrites(): Promise<void> {
-    while (this.#pendingWrites.length > 0) {
-      const writes = this.#pendingWrites;
-      this.#pendingWrites = [];
-      try {
-        if (this.#syncState === 'behind') await this.catchUp();
-        const { settleCallbacks, changes } = await this.#dryRun(writes);
-        if (changes.length > 0) await this.#append(changes);
-        void this.#waitUntilReplicated(changes).then(() => {
-          for (const settle of settleCallbacks) settle();
-        });
-      } catch (error) {
-        for (const { reject } of writes) reject(error);
-      }
+    const writes = this.#pendingWrites.splice(0);
+    try {
+      if (this.#syncState === 'behind') await this.#catchUp();
+      const { settleCallbacks, changes } = await this.#dryRun(writes);
+      if (changes.length > 0) await this.#append(changes);
+      void this.#waitUntilReplicated(changes).then(() => {
+        for (const settle of settleCallbacks) settle();
+      });
+    } catch (error) {
+      for (const { reject } of writes) reject(error);
     }
-    this.#currentFlush = undefined;
   }
 
   /** Runs the writes and rolls them back. Returns their commands, and callbacks that settle their promises. */
@@ -427,7 +467,7 @@ export class ReplicatedTables implements Tables {
     onAppend?.(changes);
     const bytes = this.#entries.encode(changes);
     try {
-      if (typeof this.#syncState === 'object') await this.writeSnapshot();
+      if (typeof this.#syncState === 'object') await this.#writeSnapshot();
       const previousPosition = this.position;
       const isOwnTerm = this.#term !== undefined && this.#term === lastTermId(previousPosition);
       const next = nextPosition(previousPosition, isOwnTerm ? undefined : random);

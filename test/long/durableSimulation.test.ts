@@ -7,6 +7,9 @@ import { expect, onTestFinished, test } from 'vitest';
 import { simulateBugs } from '../support/durable/simulation/bugs/simulate.ts';
 import { simulateDeployments } from '../support/durable/simulation/deployments/simulate.ts';
 import { simulate } from '../support/durable/simulation/simulate.ts';
+import { simulateDeliveryLog } from '../support/storage/deliveryLogSimulation.ts';
+import { simulateLease } from '../support/storage/leaseSimulation.ts';
+import { simulateYear } from '../support/storage/yearSimulation.ts';
 import { scaled } from './scale.ts';
 
 const [first = 1, last = first] = (process.env.SEEDS ?? `1-${scaled(250)}`).split('-').map(Number);
@@ -39,4 +42,16 @@ test.each(starts)("a bug in an actor's code neither loses nor repeats work, from
 
 test.each(starts)('deployments change nothing but timing, from seed %i', (start) =>
   expectNoViolations(simulateDeployments, start),
+);
+
+test.each(starts)('a lease has one holder, which stops writing when idle, from seed %i', (start) =>
+  expectNoViolations(simulateLease, start),
+);
+
+test.each(starts)('overlapping operations keep the delivery log intact, from seed %i', (start) =>
+  expectNoViolations(simulateDeliveryLog, start),
+);
+
+test.each(starts)('a year of weekly deployments leaves no garbage, from seed %i', (start) =>
+  expectNoViolations(simulateYear, start),
 );

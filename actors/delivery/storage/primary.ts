@@ -28,6 +28,7 @@ import { openServerContext, type ServerContext } from '../serverContext.ts';
 import { saveBackup, unreplicatedSuffix } from './backups.ts';
 import { deliveryCommands } from './commands.ts';
 import { ErasureSchedule, erasesShare } from './erasure.ts';
+import { LogFollower } from './logFollower.ts';
 import { Replicas } from './replicas.ts';
 import { deliverySchema, deliveryTablesName } from './schema.ts';
 import { removeBackups } from './upgrade.ts';
@@ -47,6 +48,8 @@ export interface DeliveryPrimary {
    * Keeps this validator in sync with the log. It is called every minute, even while another validator is the primary.
    */
   syncWithLog(): Promise<void>;
+  /** @throws if this validator cannot catch up with the log, and so could not take over */
+  assertCaughtUp(): Promise<void>;
   /** Catches up with the log, and returns this validator's position in it. */
   handleFollowRequest(request: VerbRequest<'delivery.follow'>): Promise<string | undefined>;
   /**
@@ -144,6 +147,7 @@ class FixedPrimary implements DeliveryPrimary {
   }
 
   async syncWithLog(): Promise<void> {}
+  async assertCaughtUp(): Promise<void> {}
   async handleFollowRequest(): Promise<undefined> {}
   assertValidatorsUpgraded(): void {}
   async purgeHistory(): Promise<readonly string[]> {
@@ -151,6 +155,15 @@ class FixedPrimary implements DeliveryPrimary {
   }
   async handOver(): Promise<void> {}
   resume(): void {}
+}
+
+/** A lease's subscriptions outlive a crashed actor, and would acknowledge heartbeats beside its successor's. */
+const lastLeaseByBroker = new WeakMap<LeaseOptions['broker'], Lease>();
+
+interface OpenedLog {
+  readonly tables: ReplicatedTables;
+  readonly changeLog: BrokerChangeLog;
+  readonly follower: LogFollower;
 }
 
 /** This validator's role for the deliveries. */
@@ -300,7 +313,7 @@ class LeasedPrimary implements DeliveryPrimary {
   #competeForLease(broker: LeaseOptions['broker']): Lease {
     this.#assertNotLeaving();
     if ('lease' in this.#role) return this.#role.lease;
-    const { clock, identity, log, random } = this.#world;
+    const { clock, facts, identity, log, random } = this.#world;
     const lease = new Lease({
       broker,
       bucket: leaseBucket,
@@ -308,12 +321,18 @@ class LeasedPrimary implements DeliveryPrimary {
       random,
       key: streamName,
       holder: identity.name,
+      heartbeats: {
+        subject: `${leaseBucket}.${streamName}`,
+        countCandidates: () => facts.get(membersFact)?.validators.length ?? 0,
+      },
       onHeld: (fence) => log.info('delivery_lease_held', { fence }),
       onLost: () => {
         this.resetContext();
         log.warn('delivery_lease_lost');
       },
     });
+    lastLeaseByBroker.get(broker)?.abandon();
+    lastLeaseByBroker.set(broker, lease);
     this.#role = { kind: 'candidate', lease };
     return lease;
   }
@@ -321,7 +340,9 @@ class LeasedPrimary implements DeliveryPrimary {
   /** Takes over as the primary. If that fails, it releases the lease to another validator. */
   #becomePrimary(lease: Lease): Promise<ServerContext> {
     if (this.#role.kind === 'primary') return this.#role.server;
-    const server = this.#takeOver().catch(async (error: unknown) => {
+    const server: Promise<ServerContext> = this.#takeOver().catch(async (error: unknown) => {
+      // If the lease was lost and regained meanwhile, it belongs to a newer takeover.
+      if (this.#role.kind === 'primary' && this.#role.server !== server) throw error;
       const leavingRole = await this.#releaseLease();
       // Do not resume if an operator has drained this validator in the meantime.
       if (this.#role === leavingRole) this.resume();
@@ -333,7 +354,7 @@ class LeasedPrimary implements DeliveryPrimary {
 
   /** Brings the local tables up to date, fences the former primary, and opens the server context. */
   async #takeOver(): Promise<ServerContext> {
-    const { tables } = await this.#replicatedTables.get();
+    const { tables, follower } = await this.#replicatedTables.get();
     // The log may have lost entries, so the most up-to-date validator uploads its tables first. If the log has never
     // been used, the lowest-ranked validator uploads them, because it was the primary before replication was enabled.
     // An error in this first `catchUp` is ignored, because the second call below would report it.
@@ -349,7 +370,7 @@ class LeasedPrimary implements DeliveryPrimary {
       // Up to 0.7, the primary of a pair uploads nothing. Starting from empty tables would later overwrite its own.
       if (position === undefined && !(await tables.catchUp())) throw notPrimaryError(source);
     }
-    await tables.catchUp();
+    await follower.catchUp();
     await tables.takeOver();
     // A former primary, a restore or a release up to 0.4 may have left deleted shares in the log.
     if (tables.row('SELECT 1 FROM backup LIMIT 1') !== undefined)
@@ -386,9 +407,13 @@ class LeasedPrimary implements DeliveryPrimary {
   // ── Replication ──
 
   async syncWithLog(): Promise<void> {
-    const { tables } = await this.#replicatedTables.get();
-    if (this.#role.kind !== 'primary') await tables.catchUp();
+    const { tables, follower } = await this.#replicatedTables.get();
+    if (this.#role.kind !== 'primary') await follower.catchUp();
     else await Promise.all([this.#role.server.then((server) => this.#shareDiskKey(server)), tables.compactIfLarge()]);
+  }
+
+  async assertCaughtUp(): Promise<void> {
+    (await this.#replicatedTables.get()).follower.assertCaughtUp();
   }
 
   assertValidatorsUpgraded(): void {
@@ -407,8 +432,8 @@ class LeasedPrimary implements DeliveryPrimary {
     forget: shouldDeleteBackups = false,
     to: targetPosition,
   }: VerbRequest<'delivery.follow'>): Promise<string | undefined> {
-    const { tables } = await this.#replicatedTables.get();
-    if (this.#role.kind !== 'primary') await tables.catchUp(parsePosition(targetPosition));
+    const { tables, follower } = await this.#replicatedTables.get();
+    if (this.#role.kind !== 'primary') await follower.catchUp(parsePosition(targetPosition));
     if (shouldDeleteBackups) removeBackups(this.#world);
     if (shouldUploadSnapshot) await tables.writeSnapshot();
     return tables.position && formatPosition(tables.position);
@@ -432,7 +457,7 @@ class LeasedPrimary implements DeliveryPrimary {
     }
   }
 
-  async #openReplicatedTables(): Promise<{ readonly tables: ReplicatedTables; readonly changeLog: BrokerChangeLog }> {
+  async #openReplicatedTables(): Promise<OpenedLog> {
     const { clock, config, identity, log, random } = this.#world;
     const localTables = this.#openLocalTables();
     const broker = await openBroker(this.#jetStream, clock);
@@ -459,7 +484,7 @@ class LeasedPrimary implements DeliveryPrimary {
       onEntriesRecovered: (entries) => log.warn('delivery_log_completed', { entries }),
       onLost: (entries) => this.#backUpUnreplicated(localTables, entries),
     });
-    return { tables, changeLog };
+    return { tables, changeLog, follower: new LogFollower({ clock, log, tables, replicas: this.#replicas }) };
   }
 
   /** Writes a backup of the changes that only this validator had, so that an operator can recover them. */

@@ -100,6 +100,16 @@ export class Replicas {
     return parsePosition(position);
   }
 
+  /** Has the validator that is furthest ahead upload its tables to the log, and returns its name if there is one. */
+  async requestSnapshot(): Promise<string | undefined> {
+    const positions = new Map<string, LogPosition | undefined>();
+    // Validators that cannot catch up reply with an error, which rules them out.
+    await Promise.allSettled(this.#peerNames().map(async (name) => positions.set(name, await this.catchUp(name))));
+    const source = findReplicaAhead(undefined, positions);
+    if (source !== undefined) await this.catchUp(source, { copy: true });
+    return source;
+  }
+
   /** Returns whether the other validator of a pair had no position in the log, even after it was told to catch up. */
   ignoresLog(name: string): boolean {
     return this.#peerNames().length === 1 && this.#hasPosition.get(name) === false;

@@ -44,6 +44,7 @@ export const deliveryEvents = {
   delivery_majority_missing: warn('the delivery records could not be compared with a majority, because <reason>'),
   delivery_entry_refused: error('an entry of the delivery log was rejected: <reason>'),
   delivery_log_completed: warn('<entries> entries that the delivery log had lost were added again'),
+  delivery_log_repaired: warn('the delivery log could not be replayed, so <source> replaced it with a snapshot'),
   delivery_streams_renewed: warn('these delivery streams were created again: <streams>'),
   delivery_log_erased: info('deleted data was erased from the delivery log'),
   delivery_erasure_delayed: warn('deleted data could not be erased from the delivery log yet: <reason>'),

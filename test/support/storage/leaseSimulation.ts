@@ -1,0 +1,155 @@
+/**
+ * Simulates the processes that compete for one lease. Faults are far enough apart for the holder to stop writing in
+ * between. Some processes behave like release 0.8: they acknowledge no heartbeats, and ignore the list of standbys.
+ */
+import { fromUtf8, utf8 } from '../../../protocol/bytes.ts';
+import type { NodeClock } from '../../../runtime/clock/virtualClock.ts';
+import { Lease } from '../../../storage/distributed/ownership/lease.ts';
+import type { MemoryBroker } from '../broker/broker.ts';
+import { memoryNetwork } from '../durable/memoryBroker.ts';
+
+interface Candidate {
+  readonly clock: NodeClock;
+  readonly broker: MemoryBroker;
+  readonly lease: Lease;
+}
+
+const bucketStream = 'KV_b';
+const faultCount = 8;
+const latencyMs = 20;
+/** The takeover timeout, one interval until a standby reads the last renewal, and the round trips of a claim. */
+const failoverMaxMs = 2_500 + 500 + 12 * latencyMs;
+
+const hideStandbys = (broker: MemoryBroker): void => {
+  const openStream = broker.stream.bind(broker);
+  broker.stream = (...args) => {
+    const stream = openStream(...args);
+    const last = stream.last.bind(stream);
+    stream.last = async (subject) => {
+      const message = await last(subject);
+      if (message === undefined) return undefined;
+      const data = utf8(JSON.stringify({ ...JSON.parse(fromUtf8(message.data)), standbys: undefined }));
+      return { ...message, data, header: () => undefined, headers: () => ({}) };
+    };
+    return stream;
+  };
+};
+
+class LeaseSimulation {
+  readonly violations: string[] = [];
+  readonly #network: ReturnType<typeof memoryNetwork>;
+  readonly #candidates = new Set<Candidate>();
+  /** The processes that the holder's count misses, as when the account has no consumer to spare. */
+  readonly #uncounted = new Set<Candidate>();
+  #lastFence = 0;
+
+  constructor(seed: number) {
+    this.#network = memoryNetwork(seed);
+    this.#network.server.faults.latencyMs = latencyMs;
+  }
+
+  get #holders(): readonly Candidate[] {
+    return [...this.#candidates].filter(({ lease }) => lease.fence !== undefined);
+  }
+
+  #expect(isTrue: boolean, violation: string): void {
+    if (!isTrue) this.violations.push(`at ${this.#network.clock.elapsed().toFixed(0)} ms: ${violation}`);
+  }
+
+  #start(isLegacy = false): Candidate {
+    const { random, connect } = this.#network;
+    const clock = this.#network.clock.clockOf({ driftPpm: 1_000 * random.fraction() });
+    const broker = connect(clock);
+    if (isLegacy) hideStandbys(broker);
+    const heartbeats = { subject: 'beat', countCandidates: () => this.#candidates.size - this.#uncounted.size };
+    const onHeld = (fence: number): void => {
+      this.#expect(this.#holders.length <= 1, 'two processes hold the lease');
+      if (lease.fence === undefined) return;
+      this.#expect(fence > this.#lastFence, 'the fence has not increased');
+      this.#lastFence = fence;
+    };
+    const options = { broker, bucket: 'b', key: 'k', holder: 'process', clock, random, onHeld };
+    const lease = new Lease(isLegacy ? options : { ...options, heartbeats });
+    const candidate = { clock, broker, lease };
+    this.#candidates.add(candidate);
+    return candidate;
+  }
+
+  #kill(candidate: Candidate): void {
+    candidate.clock.halt();
+    candidate.broker.close();
+    this.#candidates.delete(candidate);
+    this.#uncounted.delete(candidate);
+  }
+
+  #pick<T>(items: readonly T[]): T {
+    return items[Math.floor(items.length * this.#network.random.fraction())] as T;
+  }
+
+  /** Starts a fault, and returns the function that ends it. */
+  #injectFault(forMs: number): () => unknown {
+    const { server } = this.#network;
+    const target = this.#pick([...this.#candidates, ...this.#holders]);
+    const set = <T extends object>(object: T, fault: Partial<T>, normal: Partial<T>) => {
+      Object.assign(object, fault);
+      return () => Object.assign(object, normal);
+    };
+    const visit = (visitor: Candidate) => () => this.#kill(visitor);
+    return this.#pick<() => () => unknown>([
+      () => set(target.broker, { link: this.#pick(['down', 'minority'] as const) }, { link: 'majority' }),
+      () => set(target.broker, { missesMessages: true }, { missesMessages: false }),
+      () => set(server, { stalledUntilMs: server.elapsed() + forMs }, {}),
+      () => set(server.faults, { lostAckRate: 0.3, lateRate: 0.2 }, { lostAckRate: 0, lateRate: 0 }),
+      () => () => target.clock.stall(forMs),
+      () => visit(this.#start(/* isLegacy */ true)),
+      () => {
+        const stranger = this.#start();
+        stranger.broker.missesMessages = true;
+        this.#uncounted.add(stranger);
+        return visit(stranger);
+      },
+      () => {
+        const outdated = server.log(bucketStream).snapshot();
+        const leaders = [server.cutOffLeaders, server.deposed].map((map) => map.set(bucketStream, outdated));
+        return () => leaders.map((map) => map.delete(bucketStream));
+      },
+      () => {
+        this.#start();
+        void target.lease.close();
+        return visit(target);
+      },
+    ])();
+  }
+
+  async run(): Promise<void> {
+    const { clock, random, server } = this.#network;
+    for (let count = this.#pick([1, 2, 3]); count > 0; count--) this.#start();
+    for (let fault = 0; fault < faultCount; fault++) {
+      await clock.advance(500 + 10_000 * random.fraction());
+      const forMs = 6_000 * random.fraction();
+      const endFaults = Array.from({ length: this.#pick([1, 1, 2]) }, () => this.#injectFault(forMs));
+      await clock.advance(forMs);
+      for (const end of endFaults) end();
+      if (this.#candidates.size === 0) this.#start();
+    }
+    await clock.advance(20_000);
+    const { writes } = server.disk;
+    const fence = this.#lastFence;
+    server.stalledUntilMs = server.elapsed() + 4_000;
+    await clock.advance(5_000 + 500 * random.fraction());
+    this.#expect(server.disk.writes === writes, 'an idle holder writes');
+    this.#expect(this.#holders[0]?.lease.fence === fence, 'a stalled disk has ended an idle lease');
+    for (const holder of this.#holders) this.#kill(holder);
+    // A process manager restarts the holder, which must not delay a standby.
+    clock.after(this.#candidates.size === 0 ? 0 : 1_500 * random.fraction(), () => this.#start());
+    await clock.advance(failoverMaxMs);
+    this.#expect(this.#holders.length === 1, 'the failover is late');
+  }
+}
+
+/** Returns the violated invariants. */
+export const simulateLease = async (seed: number): Promise<readonly string[]> => {
+  const simulation = new LeaseSimulation(seed);
+  await simulation.run();
+  return simulation.violations;
+};
