@@ -96,7 +96,7 @@ export const maintenanceCommands = [
     summary: 'restore a cluster directory or keyed actors from a backup',
     description:
       'A cluster is restored atomically into a new or empty directory. The command then fetches the latest membership from the running nodes, so that revoked members stay revoked. It warns if no node responds.\n\nKeyed actors are restored to a database or NATS server. Stop any application that runs them first. If the command is interrupted, the application refuses to start until you run the command again.',
-    json: '{cluster, dir, madeAt, seq, reached} for a cluster; {place, actors} for keyed actors',
+    json: '{cluster, dir, madeAt, seq, reached} for a cluster; {place, actors, needNamespace?, needSingleton?} for keyed actors',
     args: [
       { name: 'file', summary: 'a file written by isochron backup', required: true, value: text('file', 'file') },
       {
@@ -113,6 +113,11 @@ export const maintenanceCommands = [
         name: 'namespace',
         summary: "the application's namespace on NATS, for actors that have none in the backup",
         value: text('name'),
+      },
+      {
+        name: 'shards',
+        summary: 'the number of shards on NATS for each keyed definition and job pool in the backup',
+        value: choice(...shardCounts.map(String)),
       },
       maxBytesOption('size limit of each new NATS stream'),
     ],

@@ -30,16 +30,21 @@ import { restoreItems } from '../../../runtime/durable/admin/restoreRecords.ts';
 import { isServerUrl } from '../../../runtime/durable/admin/stores.ts';
 import type { StoredItem } from '../../../storage/actorStorage.ts';
 import { namespaceOf, qualifiedName } from '../../../storage/distributed/layout.ts';
+import { unknownProcessName } from '../../../storage/embedded/singletonStore.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { askPassphrase } from '../../passphrase.ts';
-import { formatCount } from '../../render/text.ts';
+import { formatCount, plain } from '../../render/text.ts';
 import { resolveStoreLocation, type StoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
+
+const shardsMisusedError = (): UsageError =>
+  new UsageError('--shards applies only to actors that are restored to NATS');
 
 export const restore = async (context: Context, args: Arguments<'restore'>): Promise<undefined> => {
   const { cwd, output } = context;
   const file = resolve(cwd, args.file);
   if (existsSync(file) && (await isBackup(file))) return restoreActors(context, file, args);
+  if (args.shards !== undefined) throw shardsMisusedError();
   const archive = await openBackup(file, () => askPassphrase(context, basename(file)));
   const dir = resolve(cwd, args.to ?? basename(archive.dir));
   const files = restoreBackup(file, archive, dir);
@@ -84,6 +89,7 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
   const server = login && { ...login, maxBytes: args.maxBytes };
   const replacesExisting = args.replace;
   if (args.deleteExtra && !replacesExisting) throw new UsageError('--delete-extra requires --replace');
+  if (args.shards !== undefined && !isServerUrl(storeLocation)) throw shardsMisusedError();
   const { namespace } = args;
   if (namespace !== undefined && !/^[\w-]{1,32}$/.test(namespace))
     throw new UsageError('--namespace must be at most 32 letters, digits or - _');
@@ -92,6 +98,7 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
     login: server,
     replaces: replacesExisting,
     deletesExtra: args.deleteExtra,
+    shards: args.shards === undefined ? undefined : Number(args.shards),
     onWarning: (text) => output.warn(text),
     clock,
     random,
@@ -105,14 +112,23 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
     output.warn(
       `--namespace applies only to actors without a namespace; the others were restored to their own: ${otherNamespaces.join(', ')}`,
     );
-  const needsNamespaceHint = namespace === undefined && isServerUrl(to) && (await isFromDatabase(file));
-  const hint = needsNamespaceHint
-    ? '\nThey have no namespace. If your application sets `namespace`, restore them again with --namespace.'
-    : '';
+  const { keyedNames = [], unkeyedNames = [] } = isServerUrl(storeLocation) ? await listDatabaseActors(file) : {};
+  const needNamespace = namespace === undefined && isServerUrl(to) ? keyedNames : [];
+  const hints = [
+    needNamespace.length > 0 &&
+      `These actors have no namespace: ${plain(needNamespace.join(', '))}. If your application sets \`namespace\`, it will not find them, so restore them again with --namespace.`,
+    unkeyedNames.length > 0 &&
+      `These actors find their state on NATS only if they run as singletons: ${plain(unkeyedNames.join(', '))}. Any of them that is a plain durable actor starts empty, unless you wrap it in singleton() or keep its \`store\`.`,
+  ].filter((hint) => hint !== false);
   const displayedLocation = isServerUrl(to) ? withoutCredentials(to) : to;
   output.result(
-    { place: displayedLocation, actors },
-    () => `Restored ${formatCount(actors, 'actor')} to ${displayedLocation}.${hint}`,
+    {
+      place: displayedLocation,
+      actors,
+      ...(needNamespace.length > 0 && { needNamespace }),
+      ...(unkeyedNames.length > 0 && { needSingleton: unkeyedNames }),
+    },
+    () => [`Restored ${formatCount(actors, 'actor')} to ${displayedLocation}.`, ...hints].join('\n'),
   );
 };
 
@@ -129,9 +145,17 @@ const findOtherNamespaces = async (file: string, namespace: string): Promise<rea
   return [...namespaces].filter((other) => other !== '' && other !== namespace);
 };
 
-const isFromDatabase = async (file: string): Promise<boolean> => {
-  for await (const { kind } of readBackup(file)) if (kind === 'store') return true;
-  return false;
+/** Lists the definitions in the backup of a database, which stores singletons and plain durable actors alike. */
+const listDatabaseActors = async (file: string): Promise<{ keyedNames: string[]; unkeyedNames: string[] }> => {
+  const keyedNames = new Set<string>();
+  const unkeyedNames = new Set<string>();
+  let isFromDatabase = false;
+  for await (const { kind, actor, name: processName } of readBackup(file)) {
+    isFromDatabase ||= kind === 'store';
+    if (kind === 'record') keyedNames.add(actor);
+    if (kind === 'singleton' && processName !== unknownProcessName) unkeyedNames.add(actor);
+  }
+  return { keyedNames: isFromDatabase ? [...keyedNames] : [], unkeyedNames: [...unkeyedNames] };
 };
 
 /**

@@ -21,7 +21,7 @@ import { hashOf, Inventory } from './restore/inventory.ts';
 import { Comparison, formatKeys } from './restore/plan.ts';
 import { compareWithBackup, type RecordAge } from './restore/recordAge.ts';
 import { ServerTarget } from './restore/serverTarget.ts';
-import type { RestoreSettings, RestoreTarget } from './restore/target.ts';
+import { type RestoreSettings, type RestoreTarget, UnsuitableTargetError } from './restore/target.ts';
 import { RestoreWriter } from './restore/writer.ts';
 import { isServerUrl } from './stores.ts';
 
@@ -61,7 +61,9 @@ class Restore {
     // A target that has lost data or is half restored cannot be read before `prepare`.
     const firstComparison = unfinished.length === 0 && lostSources === undefined ? await this.#compare() : undefined;
     if (!replaces) firstComparison?.checkAbsent(location);
-    const marker = (!replaces && unfinished[0]) || this.#createMarker(lostSources, firstComparison);
+    const marker = this.#withChosenShards(
+      (!replaces && unfinished[0]) || this.#createMarker(lostSources, firstComparison),
+    );
     await target.writeMarker(marker);
     await target.prepare(marker);
     const comparison = firstComparison ?? (await this.#compare());
@@ -102,6 +104,18 @@ class Restore {
       if (shardCount !== undefined && (replaces || comparison?.stored.get(actor).records.size === 0))
         shardCounts[actor] = shardCount;
     return { backupId, namespaces: [...namespaces], replaces, shardCounts, ...(!replaces && { lostSources }) };
+  }
+
+  /** @throws UnsuitableTargetError during a repair, which identifies the lost actors by their current shards */
+  #withChosenShards(marker: RestoreMarker): RestoreMarker {
+    const { location, shards } = this.#settings;
+    if (shards === undefined) return marker;
+    if (marker.lostSources !== undefined)
+      throw new UnsuitableTargetError(
+        location,
+        'it has lost data, so restore without --shards, and then run isochron migrate --shards',
+      );
+    return { ...marker, shardCounts: Object.fromEntries(this.#backup.shardedActors.map((actor) => [actor, shards])) };
   }
 
   /** Writes the items that this mode needs, and returns the number of restored actors. */

@@ -46,6 +46,13 @@ export class Inventory {
     return [...new Set([...this.definitions.keys()].map(namespaceOf))];
   }
 
+  /** The keyed definitions and job pools. */
+  get shardedActors(): readonly string[] {
+    return [...this.definitions].flatMap(([actor, { records, shardCount }]) =>
+      records.size > 0 || shardCount !== undefined ? actor : [],
+    );
+  }
+
   /** Returns an empty inventory for an unknown definition. */
   get(actor: string): DefinitionInventory {
     return this.definitions.get(actor) ?? new DefinitionInventory();

@@ -6,6 +6,7 @@
  * An `Inventory` lists what a backup or a server contains. A *marker* is a stored note that a restore is unfinished,
  * which keeps applications from starting.
  */
+import { ownValue } from '../../../../protocol/ownValue.ts';
 import type { ActorStorage, SingletonItem, StoredItem } from '../../../../storage/actorStorage.ts';
 import { type Broker, BrokerError, undefinedIfMissing } from '../../../../storage/broker.ts';
 import * as commitLogNames from '../../../../storage/commitLog/names.ts';
@@ -65,6 +66,7 @@ export class ServerTarget implements RestoreTarget {
   readonly #cluster: string;
   readonly #markers: RestoreMarkers;
   readonly #addresses = new Map<string, layout.ActorAddress & { readonly usesCommitLog: boolean }>();
+  #shardCounts: RestoreMarker['shardCounts'] = {};
 
   private constructor(broker: Broker, close: () => void, settings: RestoreSettings, backup: Inventory) {
     this.close = close;
@@ -188,6 +190,7 @@ export class ServerTarget implements RestoreTarget {
   async prepare({ shardCounts }: RestoreMarker): Promise<void> {
     const { clock, random } = this.#settings;
     const broker = this.#broker;
+    this.#shardCounts = shardCounts;
     await this.#findLosses({ accepts: true });
     for (const [actor, shardCount] of Object.entries(shardCounts)) {
       const address = this.#addressOf(actor);
@@ -230,15 +233,21 @@ export class ServerTarget implements RestoreTarget {
   }
 
   openStorage(actor: string): Promise<ActorStorage> {
-    const { clock, random } = this.#settings;
+    const { clock, random, shards, onWarning } = this.#settings;
+    const shardCountDiffers = (stored: number): void => {
+      if (shards !== undefined)
+        onWarning?.(
+          `'${actor}' has ${stored} shards despite --shards, because it uses the old storage layout; see isochron migrate --help`,
+        );
+    };
     return createSharedActorStorage({
       broker: this.#broker,
       address: this.#addressOf(actor),
       clock,
       random,
       history,
-      shards: this.#backup.get(actor).shardCount,
-      observer: noopStorageObserver,
+      shards: ownValue(this.#shardCounts, actor) ?? this.#backup.get(actor).shardCount,
+      observer: { ...noopStorageObserver, shardCountDiffers },
     });
   }
 

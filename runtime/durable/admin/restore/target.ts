@@ -21,6 +21,8 @@ export interface RestoreSettings {
   readonly replaces: boolean;
   /** Whether that may delete the actors that the backup lacks. */
   readonly deletesExtra?: boolean | undefined;
+  /** The shard count of all keyed definitions and job pools, instead of the counts in the backup. Only for a server. */
+  readonly shards?: number | undefined;
   readonly onWarning?: (text: string) => void;
   readonly clock: Clock;
   readonly random: Random;

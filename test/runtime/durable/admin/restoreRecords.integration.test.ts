@@ -3,7 +3,17 @@
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { createSystem, defineActor, defineSupervisor, singleton } from '../../../../index.ts';
+import {
+  actor,
+  createClock,
+  createSystem,
+  defineActor,
+  defineSupervisor,
+  keyed,
+  singleton,
+} from '../../../../index.ts';
+import { openServer } from '../../../../runtime/durable/admin/stores.ts';
+import { LayoutRegistry } from '../../../../storage/commitLog/registry.ts';
 import { encodeEntry } from '../../../../storage/entries.ts';
 import { connectJetStream } from '../../../../storage/jetstream/connection.ts';
 import { createSharedCli } from '../../../support/cli.ts';
@@ -89,4 +99,27 @@ test('--namespace moves the actors of a database into a namespace', async () => 
     code: 0,
     stderr: expect.stringContaining('restored to their own: shop'),
   });
+});
+
+test('a restore sets the shard count, and names the actors that may not find their state', async () => {
+  const define = (name: string) => defineActor({ name, durable: { version: 1 }, machine: clerk.machine });
+  const [order, tally] = [define('order'), define('tally')];
+  const [store, file] = [join(cli.root, 'shop.db'), join(cli.root, 'shop.backup')];
+  const system = await createSystem({ children: [keyed(order), actor(tally)], store, attributeErrors: false });
+  await system.actor(order, 'a').send({ type: 'add' });
+  await system.actor(tally).send({ type: 'add' });
+  await system.stop();
+  await cli.call('backup', file, '--from', store);
+  const restoreWith = async (...options: readonly string[]) => {
+    const { stdout } = await cli.call('restore', file, server.url, '--namespace', 'sharded', '--json', ...options);
+    const { broker, close } = await openServer(server.url, undefined, 'test', createClock());
+    const registry = new LayoutRegistry(broker, { cluster: 'local', name: 'sharded=order' }, createClock());
+    return { ...JSON.parse(stdout), shards: await registry.storedShardCount().finally(close) };
+  };
+  expect(await restoreWith('--shards', '8')).toMatchObject({ actors: 2, shards: 8, needSingleton: ['tally'] });
+  expect(await restoreWith('--shards', '2', '--replace')).toMatchObject({ actors: 2, shards: 2 });
+  expect((await cli.call('restore', file, server.url)).stdout).toMatch(
+    /no namespace: order\..*as singletons: tally\./s,
+  );
+  expect((await cli.call('restore', file, join(cli.root, 'new.db'), '--shards', '8')).code).toBe(2);
 });
