@@ -24,6 +24,7 @@ const benchLoaders: Readonly<Record<string, () => Promise<Bench>>> = {
   sim: async () => (await import('./simulation/bench.ts')).simBench,
   skew: async () => (await import('./cluster/skew.ts')).skewBench,
   idle: async () => (await import('./cluster/idle.ts')).idleBench,
+  wear: async () => (await import('./cluster/wear.ts')).wearBench,
 };
 
 const usageExitCode = 2;

@@ -9,6 +9,8 @@ export interface Usage {
   /** The bytes passed to read and write calls, for files and sockets alike. */
   readonly readBytes: number;
   readonly writtenBytes: number;
+  /** The bytes of the file pages that the processes have changed, without the file system's journal. */
+  readonly diskBytes: number;
 }
 
 const readProc = (path: string): string => {
@@ -30,6 +32,7 @@ const readUsage = (pids: readonly number[]): Usage => {
     wakeUps: sum(threads.map((thread) => field(readProc(`${thread}/status`), 'voluntary_ctxt_switches'))),
     readBytes: sum(io.map((text) => field(text, 'rchar'))),
     writtenBytes: sum(io.map((text) => field(text, 'wchar'))),
+    diskBytes: sum(io.map((text) => field(text, 'write_bytes'))),
   };
 };
 
@@ -43,6 +46,7 @@ export const measureUsage = async (pids: readonly number[], work: () => Promise<
     wakeUps: after.wakeUps - before.wakeUps,
     readBytes: after.readBytes - before.readBytes,
     writtenBytes: after.writtenBytes - before.writtenBytes,
+    diskBytes: after.diskBytes - before.diskBytes,
   };
 };
 

@@ -6,6 +6,7 @@ import type { Plan, WorkloadSize } from './plan.ts';
 import { benchmarkRealisticLoads } from './realistic.ts';
 import { benchmarkCompetitors } from './rivals.ts';
 import { scale } from './scale.ts';
+import { benchmarkFlushes, benchmarkSustainedJobs } from './sustained.ts';
 
 const fullSize: WorkloadSize = {
   rounds: 3,
@@ -15,6 +16,7 @@ const fullSize: WorkloadSize = {
   keyCounts: [100_000, 1_000_000],
   scatteredEvents: 20_000,
   overloadMs: 30_000,
+  sustainedMs: 80_000,
   listedKeys: 100_000,
   checkpointWaitMs: 12_000,
 };
@@ -28,6 +30,7 @@ const quickSize: WorkloadSize = {
   keyCounts: [1_000, 4_000],
   scatteredEvents: 500,
   overloadMs: 1_000,
+  sustainedMs: 1_000,
   listedKeys: 2_000,
   checkpointWaitMs: 0,
 };
@@ -39,6 +42,8 @@ const parts = {
   overload: (plan: Plan) => benchmarkOverload('overload', plan),
   capacity: (plan: Plan) => benchmarkOverload('capacity', plan),
   listing: benchmarkListing,
+  sustained: benchmarkSustainedJobs,
+  flushes: benchmarkFlushes,
 };
 
 export const keyedBench = defineBench<Plan>('keyed', parts, (isQuick, logProgress) => ({

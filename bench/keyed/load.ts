@@ -19,6 +19,7 @@ export interface LoadResult {
   readonly count: number;
   readonly perSecond: number;
   readonly medianMs: number;
+  readonly latenciesMs: readonly number[];
 }
 
 /** Each caller makes one call after another until a limit is reached. The calls are numbered from 0. */
@@ -39,7 +40,7 @@ export const runClosedLoop = async (
   };
   await Promise.all(Array.from({ length: callers }, runCaller));
   const seconds = (performance.now() - startMs) / 1_000;
-  return { count: nextCall, perSecond: nextCall / seconds, medianMs: median(latencies) };
+  return { count: nextCall, perSecond: nextCall / seconds, medianMs: median(latencies), latenciesMs: latencies };
 };
 
 /** Warms up, and then measures. */

@@ -12,6 +12,8 @@ export interface WorkloadSize {
   readonly scatteredEvents: number;
   /** The duration of the overload. A full run outlasts the 20-second timeout of an event. */
   readonly overloadMs: number;
+  /** The duration of a sustained load, whose second half is measured. */
+  readonly sustainedMs: number;
   readonly listedKeys: number;
   /** How long a measurement waits for deferred work, such as checkpoints. */
   readonly checkpointWaitMs: number;

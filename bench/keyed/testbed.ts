@@ -91,19 +91,20 @@ export const monitorChild = (name: string, child: ChildProcess): ChildProcess =>
 export const startProcess = (directory: string, command: string, args: readonly string[]): ChildProcess =>
   monitorChild(command, spawn(command, args, { cwd: directory, stdio: ['ignore', 'pipe', 'pipe'] }));
 
-/** Starts a NATS cluster that fsyncs every write. Waits until JetStream is ready, and returns one server's URL. */
-export const startNatsCluster = async (directory: string, size: number): Promise<string> => {
+/** Starts NATS servers that fsync every write. Waits until JetStream is ready, and returns one server's URL. */
+export const startNatsCluster = async (directory: string, size: number, start = startProcess): Promise<string> => {
   const ports = await pickPorts(2 * size);
   const routes = ports.slice(size).map((port) => `nats://127.0.0.1:${port}`);
   for (let index = 0; index < size; index++) {
     const name = `server-${index}`;
+    const cluster = `cluster { name: bench, listen: "127.0.0.1:${ports[size + index]}", routes: ${JSON.stringify(routes)} }`;
     const config = `
       server_name: ${name}
       listen: "127.0.0.1:${ports[index]}"
       jetstream { store_dir: ${JSON.stringify(join(directory, name))}, sync_interval: always }
-      cluster { name: bench, listen: "127.0.0.1:${ports[size + index]}", routes: ${JSON.stringify(routes)} }`;
+      ${size > 1 ? cluster : ''}`;
     writeFileSync(join(directory, `${name}.conf`), config);
-    startProcess(directory, findNatsServer(), ['--config', `${name}.conf`]);
+    start(directory, findNatsServer(), ['--config', `${name}.conf`]);
   }
   const url = `nats://127.0.0.1:${ports[0]}`;
   const createProbeStream = async (): Promise<void> => {

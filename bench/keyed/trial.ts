@@ -6,6 +6,7 @@ import type { TrialResults, WorkloadSize } from './plan.ts';
 import { realisticTrial } from './realistic.ts';
 import { contestants } from './rivals.ts';
 import { scaleTrial } from './scale.ts';
+import { flushesTrial, sustainedTrial } from './sustained.ts';
 import type { Storage } from './systems/isochron.ts';
 import type { Trial } from './trials.ts';
 
@@ -20,6 +21,8 @@ for (const event of ['disconnect', 'SIGINT', 'SIGTERM']) process.once(event, () 
 const run = (): Promise<TrialResults> => {
   if (part === 'rivals') return contestants[system]!.run(directory, size);
   if (part === 'realistic') return realisticTrial(directory, system, size);
+  if (part === 'sustained') return sustainedTrial(directory, system, size);
+  if (part === 'flushes') return flushesTrial(directory, system, size);
   if (part === 'scale') return scaleTrial(directory, system as Storage, size);
   return overloadTrial(directory, system as Storage, size, part === 'capacity' ? serviceQueueCapacity : undefined);
 };

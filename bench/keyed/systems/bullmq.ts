@@ -30,12 +30,12 @@ export const whyBullMqUnavailable = (): string | undefined =>
   (spawnSync('redis-server', ['--version']).status === 0 ? undefined : 'redis-server is not on the PATH');
 
 export const bullMqQueue =
-  (directory: string): OpenQueue =>
+  (directory: string, retentionMs = jobRetentionMs, start = startProcess): OpenQueue =>
   async (work) => {
     const { Queue, QueueEvents, Worker } = loadComparisonPackage<BullMq>('bullmq');
     const [port = 0] = await pickPorts(1);
     const durability = ['--appendonly', 'yes', '--appendfsync', 'always', '--save', ''];
-    startProcess(directory, 'redis-server', ['--bind', '127.0.0.1', '--port', String(port), ...durability]);
+    start(directory, 'redis-server', ['--bind', '127.0.0.1', '--port', String(port), ...durability]);
     await retry('Redis to start', () => {
       const probe = connect(port, '127.0.0.1');
       return once(probe, 'connect').finally(() => probe.destroy());
@@ -50,7 +50,7 @@ export const bullMqQueue =
     // The listener limit is lifted, because every caller that waits for a job adds listeners.
     for (const client of [queue, events, worker]) await client.setMaxListeners(0).waitUntilReady();
     return async (jobId, input) => {
-      const job = await queue.add('echo', { input }, { jobId, removeOnComplete: { age: jobRetentionMs / 1_000 } });
+      const job = await queue.add('echo', { input }, { jobId, removeOnComplete: { age: retentionMs / 1_000 } });
       return job.waitUntilFinished(events, jobTimeoutMs);
     };
   };

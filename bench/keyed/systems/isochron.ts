@@ -119,14 +119,19 @@ export const createIdempotentCartClient = (system: ActorSystem): CartClient => (
 });
 
 /** The jobs run inline in the caller's process, as they do with BullMQ. */
-export const isochronQueue =
-  (directory: string, storage: Storage): OpenQueue =>
+export const openJobQueue =
+  (location: StorageLocation, keepMs: number): OpenQueue =>
   async (work) => {
     const job = defineJob({ name: 'echo', run: work });
-    const children = [jobs(job, { isolation: 'inline', workers: jobConcurrency, keepMs: jobRetentionMs })];
-    const pool = (await startSystem(await prepareStorage(directory, storage), children)).pool(job);
+    const children = [jobs(job, { isolation: 'inline', workers: jobConcurrency, keepMs })];
+    const pool = (await startSystem(location, children)).pool(job);
     return (id, input) => pool.run(input, { id });
   };
+
+export const isochronQueue =
+  (directory: string, storage: Storage): OpenQueue =>
+  async (work) =>
+    openJobQueue(await prepareStorage(directory, storage), jobRetentionMs)(work);
 
 /** Returns the number of JetStream streams after each of `kinds` actor definitions has stored an event. */
 export const countStreams = async (directory: string, kinds: number): Promise<number> => {
