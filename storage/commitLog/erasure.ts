@@ -58,6 +58,8 @@ export class StreamPairEraser implements ShardErasure {
   readonly #eraser: Eraser;
   /** The shards that await the next erasure run, each with the random id in its stored marker. */
   readonly #pendingMarkers = new Map<number, string>();
+  /** Whether the last run was a successful compaction. A long pause after one would only let tombstones pile up. */
+  #wasRunAmortised = false;
   #abortAtMs = Number.POSITIVE_INFINITY;
 
   constructor(context: LayoutContext, pair: number) {
@@ -66,7 +68,12 @@ export class StreamPairEraser implements ShardErasure {
     this.#pairNumber = pair;
     this.#logs = broker.stream(describeLogStream(address, pair).config.name);
     this.#records = broker.stream(describeRecordStream(address, pair).config.name);
-    this.#eraser = new Eraser({ clock, reporter, intervalMs, erase: () => this.#erase() });
+    this.#eraser = new Eraser({
+      clock,
+      reporter,
+      intervalMs: (durationMs) => intervalMs(this.#wasRunAmortised ? 0 : durationMs),
+      erase: () => this.#erase(),
+    });
     this.compaction = new CompactionPolicy(context, pair, () => this.#eraser.schedule());
   }
 
@@ -129,7 +136,10 @@ export class StreamPairEraser implements ShardErasure {
           : this.#retryStep(() => stream.append(message, condition)),
       get: (seq) => this.#retryStep(() => stream.get(seq)),
       last: (subject) => this.#retryStep(() => stream.last(subject)),
-      next: (after, filter) => this.#retryStep(() => stream.next(after, filter)),
+      next: async (after, filter) => {
+        this.#throwIfAborted();
+        return this.#retryStep(() => stream.next(after, filter));
+      },
       purge: (filter, upTo) => this.#retryStep(() => stream.purge(filter, upTo)),
       remove: (seq) => this.#retryStep(() => stream.remove(seq)),
       state: (filter) => this.#retryStep(() => stream.state(filter)),
@@ -140,9 +150,11 @@ export class StreamPairEraser implements ShardErasure {
     const records = this.#withRetries(this.#records);
     const markersAtStart = [...this.#pendingMarkers];
     const isErasure = markersAtStart.length > 0;
+    this.#wasRunAmortised = false;
     // The logs come first, because their checkpoints remove the deleted records from the record stream.
     if (isErasure) await this.#compactLogStream();
     await this.compaction.run(() => this.#compactRecordStream(isErasure), isErasure);
+    this.#wasRunAmortised = !isErasure;
     for (const [shard, id] of markersAtStart) {
       const marker = await records.last(this.#markerSubject(shard));
       // Remove the erasure marker only if it is unchanged. A newer marker belongs to a deletion that this run may not

@@ -151,6 +151,9 @@ export const emptyLogEntry: StoredEntry = {
 /** Whether the entry's `shardCount` can be trusted. It cannot for a damaged entry or an empty log's placeholder. */
 export const hasReliableShardCount = ({ index, damage }: StoredEntry): boolean => index > 0 && damage === undefined;
 
-/** Returns a shard's tombstone count, or 0 if it dates from before the compaction with this sequence number. */
+/**
+ * Returns a shard's tombstone count, or 0 if it belongs to another compaction than the one with this sequence number.
+ * The number 0 voids no count, because a compaction that finds the store full removes its filler again.
+ */
 export const tombstonesSince = (compactionSeq: number, entry: LogEntry | undefined): number =>
-  entry?.tombstones !== undefined && entry.tombstones.compactionSeq >= compactionSeq ? entry.tombstones.count : 0;
+  compactionSeq === 0 || entry?.tombstones?.compactionSeq === compactionSeq ? (entry?.tombstones?.count ?? 0) : 0;

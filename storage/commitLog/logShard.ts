@@ -37,7 +37,7 @@ import { raiseCheckpointWatermark } from './readCheckpointed.ts';
 import { checkShardCount, LayoutRegistry } from './registry.ts';
 import { ShardRecords, shardGeneration } from './shardRecords.ts';
 import type { StreamPair } from './streamPair.ts';
-import { createStreams } from './streams.ts';
+import { createStreams, seedRecordStream } from './streams.ts';
 
 /**
  * Minimum delay from a change to its checkpoint while the log is short. Each shard waits between one and two times this
@@ -146,6 +146,8 @@ export class LogShard implements ShardStore {
   #observer: LogObserver | undefined;
   #isLoaded = false;
   #isSizeLimited = false;
+  /** The first shard of an empty record stream seeds it, once the checks for lost data and the claim have succeeded. */
+  #seedsRecordStream = false;
   #purgedIndex: number;
 
   private constructor(context: LayoutContext, options: LogShardOptions, newestEntry: StoredEntry) {
@@ -253,6 +255,7 @@ export class LogShard implements ShardStore {
     // that claims the shard would then fail.
     await raiseCheckpointWatermark(context, names, newestEntry);
     if (watermarks.acknowledgedSeq(names.checkpointSource) > (checkpointSeq ?? 0)) await shard.verify();
+    shard.#seedsRecordStream = !recordStreamSeq && options.number === streamPairNumber(options.number);
     return shard;
   }
 
@@ -280,6 +283,7 @@ export class LogShard implements ShardStore {
     broker.publish(claimSubject(address, number), utf8(newestEntry.owner));
     await Promise.all([this.#tail.load(newestEntry), this.#applyStreamSizeLimit()]);
     if (this.#isSizeLimited) await this.#purge();
+    if (this.#seedsRecordStream) await seedRecordStream(broker, this.#names);
     await this.#startRollout();
     this.#isLoaded = true;
     for (const damage of this.#tail.decodeErrors) reporter.failed('replay', damage);

@@ -1,5 +1,5 @@
 /** Creates the commit-log streams that all actors of a namespace share, without hiding the loss of a deleted one. */
-import type { StreamConfig } from '../broker.ts';
+import { type Broker, isBrokerFailure, type StreamConfig } from '../broker.ts';
 import { actorsBucket } from '../distributed/layout.ts';
 import {
   loadAllWatermarks,
@@ -7,6 +7,7 @@ import {
   streamExists,
   type WatermarksOptions,
 } from '../distributed/watermarks.ts';
+import type { ShardNames } from './names.ts';
 
 /**
  * Decides whether a stream may be created. If a watermark (the saved sequence number of an acknowledged write) shows
@@ -43,4 +44,20 @@ export const createStreams = async (
     ...configs.filter((_, index) => plans[index] === 'create').map((config) => broker.createStream(config)),
   ]);
   return plans.find((plan) => plan instanceof StorageLostError);
+};
+
+/**
+ * Gives an unused record stream a first message, which looks like the end of a compaction.
+ *
+ * nats-server trusts a stream's index file if its checksum equals the last bytes of the newest message file
+ * (`recoverFullState` in `filestore.go`). That checksum is zero for an empty stream, and a power cut can leave zeros at
+ * the end of a file. The server then ignores the messages that followed the index, and corrupts the file.
+ */
+export const seedRecordStream = async (broker: Broker, { records, filler }: ShardNames): Promise<void> => {
+  try {
+    await broker.stream(records.name).append({ subject: filler, data: new Uint8Array() }, { lastSeq: 0 });
+  } catch (error) {
+    // Another owner may have been first, and a full store must not prevent a claim.
+    if (!isBrokerFailure(error, 'conflict', 'full')) throw error;
+  }
 };

@@ -47,7 +47,8 @@ test('another owner continues the compaction of a process that dies, without new
   onMemoryBroker(1, async (network) => {
     await leaveTombstones(network);
     const first = await joinStorage(network);
-    while (network.server.log(stream).last(filler)?.data.length !== 0) await delay(network.clock, 1);
+    while (network.server.log(stream).last(filler)?.header('Isochron-Filler-Start') === undefined)
+      await delay(network.clock, 1);
     first.kill();
     expect(listRecords(network)).toHaveLength(201);
     const fillers = recordPublished(network, filler);
