@@ -29,7 +29,14 @@ import { Timeout } from '../../timing/timeout.ts';
 import { type Broker, type StoredMessage, type Stream, type StreamState, undefinedIfMissing } from '../broker.ts';
 import { readUntilCurrent } from '../distributed/provenRead.ts';
 import { readNextMessage, removeAll } from '../distributed/readAll.ts';
-import type { ChangeLog, LogEntry, LogLocation, LogSnapshot, LogState } from './tables.ts';
+import {
+  BrokenLogError,
+  type ChangeLog,
+  type LogEntry,
+  type LogLocation,
+  type LogSnapshot,
+  type LogState,
+} from './tables.ts';
 
 /** The message that completes a snapshot. */
 interface SnapshotManifest extends LogLocation {
@@ -238,7 +245,7 @@ export class BrokerChangeLog implements ChangeLog {
       piecesLeft -= 1;
       if (piecesLeft === 0) return;
     }
-    throw new Error(`the change log's snapshot is incomplete: ${piecesLeft} pieces are missing`);
+    throw new BrokenLogError(`its snapshot is incomplete: ${piecesLeft} pieces are missing`);
   }
 
   /**

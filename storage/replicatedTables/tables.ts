@@ -84,8 +84,8 @@ interface PendingWrite {
 
 /** The log does not lead from its snapshot to its newest entry. Only a new snapshot lets a node catch up. */
 export class BrokenLogError extends StoreError {
-  constructor() {
-    super('STORE_UNREADABLE', 'the log', 'entries are missing');
+  constructor(reason: string) {
+    super('STORE_UNREADABLE', 'the log', reason);
   }
 }
 
@@ -307,7 +307,8 @@ export class ReplicatedTables implements Tables {
         await localTables.write(() => this.#setAppliedSeq(snapshot.at, parsePosition(snapshot.position)));
         this.#bytesSinceSnapshot = 0;
       }
-      if (!this.#hasApplied(newest) && !(await this.#applyUpTo(newest))) throw new BrokenLogError();
+      if (!this.#hasApplied(newest) && !(await this.#applyUpTo(newest)))
+        throw new BrokenLogError('entries are missing');
     }
   }
 

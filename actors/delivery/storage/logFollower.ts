@@ -14,6 +14,17 @@ import type { Replicas } from './replicas.ts';
 
 /** An attempt may copy the whole database, so a lasting failure is retried slowly. */
 const retryBackoff = { minMs: 500, maxMs: 30_000 };
+/** While the NATS servers are unreachable, an attempt is cheap, and the health check should recover with them. */
+const outageRetryMs = 1_000;
+
+/** Another validator may be able to serve despite a broken log, so clients get an error that they retry. */
+const toRequestError = (error: unknown): unknown =>
+  error instanceof BrokenLogError
+    ? new DeliveryError(
+        'DELIVERY_AWAY',
+        `this validator is waiting for a snapshot from the last primary, because it cannot replay ${error.message}`,
+      )
+    : error;
 
 interface LogFollowerOptions extends Pick<NodeActorWorld, 'clock' | 'log'> {
   readonly tables: ReplicatedTables;
@@ -39,27 +50,21 @@ export class LogFollower {
     } catch (error) {
       this.#failure = error;
       if (!this.#isRecovering) void this.#recover();
-      throw error;
+      throw toRequestError(error);
     }
   }
 
-  /** @throws DeliveryError if the last catch-up failed. An outage of the log is left to the primary to report. */
+  /** @throws the error of the last catch-up, if it failed */
   assertCaughtUp(): void {
-    const failure = this.#failure;
-    if (failure === undefined || (failure instanceof DeliveryError && failure.code === 'DELIVERY_AWAY')) return;
-    // Other errors keep their codes, from which the health check derives its advice.
-    if (!(failure instanceof BrokenLogError)) throw failure;
-    throw new DeliveryError(
-      'DELIVERY_AWAY',
-      'this validator cannot replay the delivery log, and is waiting for a snapshot from the last primary',
-    );
+    if (this.#failure !== undefined) throw toRequestError(this.#failure);
   }
 
   async #recover(): Promise<void> {
     const { clock } = this.#options;
     this.#isRecovering = true;
     for (let attempt = 1; this.#failure !== undefined; attempt++) {
-      await delay(clock, backoffMs(attempt, retryBackoff));
+      const isOutage = this.#failure instanceof DeliveryError;
+      await delay(clock, isOutage ? outageRetryMs : backoffMs(attempt, retryBackoff));
       // Another standby's request may have repaired the log meanwhile.
       await this.#retry();
       if (this.#failure instanceof BrokenLogError && (await this.#requestSnapshot())) await this.#retry();

@@ -19,7 +19,7 @@ import type { JetStreamAccess } from '../../../storage/jetstream/connection.ts';
 import { LeaderlessStreamReaper } from '../../../storage/jetstream/jetStream.ts';
 import { BrokerChangeLog } from '../../../storage/replicatedTables/changeLog.ts';
 import { formatPosition, parsePosition } from '../../../storage/replicatedTables/logPosition.ts';
-import { type ChangeLog, ReplicatedTables } from '../../../storage/replicatedTables/tables.ts';
+import { BrokenLogError, type ChangeLog, ReplicatedTables } from '../../../storage/replicatedTables/tables.ts';
 import type { Tables } from '../../../storage/store.ts';
 import { delay, pollUntil } from '../../../timing/waiting.ts';
 import { membersFact } from '../../facts.ts';
@@ -519,6 +519,7 @@ async function* withRetryableReadErrors<T>(messages: AsyncIterable<T>): AsyncIte
   try {
     yield* messages;
   } catch (error) {
+    if (error instanceof BrokenLogError) throw error;
     throwUnavailable(error);
   }
 }

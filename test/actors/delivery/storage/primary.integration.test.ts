@@ -3,6 +3,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { jetstreamManager } from '@nats-io/jetstream';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { openPrimary } from '../../../../actors/delivery/storage/primary.ts';
 import { IsochronError } from '../../../../protocol/errors.ts';
@@ -23,8 +24,11 @@ afterEach(async () => {
   for (const end of cleanups.splice(0).reverse()) await end();
 });
 
+const askNobody = (_name: string, _verb: string, _request: object): Promise<object> =>
+  Promise.reject(new IsochronError('NO_RESPONDERS', 503, 'no responders'));
+
 /** A validator that can be made to fail when it opens the deliveries. */
-const validator = async (name: string, { keyByte = 7, validatorNames = [name] } = {}) => {
+const validator = async (name: string, { keyByte = 7, validatorNames = [name], ask = askNobody } = {}) => {
   const dir = mkdtempSync(join(tmpdir(), 'isochron-keeping-'));
   cleanups.push(() => rmSync(dir, { recursive: true, force: true }));
   const seed = server.logins.find((one) => one.name === name)?.storeSeed ?? '';
@@ -44,7 +48,7 @@ const validator = async (name: string, { keyByte = 7, validatorNames = [name] } 
       ...world,
       identity: { ...world.identity, name },
       facts: { get: () => ({ ...members, validators: validatorNames.map((name) => ({ name, ...members.byName() })) }) },
-      bus: { ask: () => Promise.reject(new IsochronError('NO_RESPONDERS', 503, 'no responders')) },
+      bus: { ask },
       metrics: { ...world.metrics, gauge },
       openTables: files.open,
       // Any value other than 1 selects the lease, as in a cluster with several servers.
@@ -54,7 +58,7 @@ const validator = async (name: string, { keyByte = 7, validatorNames = [name] } 
     (work) => work(),
   );
   cleanups.push(() => keeping.handOver());
-  return { fault, keeping };
+  return { connection, fault, keeping };
 };
 
 test('one validator is the primary until it hands over, and competes again only after it resumes', async () => {
@@ -87,4 +91,20 @@ test('a validator refers callers to the former fixed primary until that has shar
   await one.keeping.handOver();
   const other = await validator('validator-2', { keyByte: 8, validatorNames: ['validator-2', 'validator-1'] });
   await expect(other.keeping.requireContext()).rejects.toMatchObject({ details: { keeper: 'validator-1' } });
+});
+
+test('a standby that cannot replay the log is unhealthy until the primary has uploaded a snapshot', {
+  tags: 'slow',
+}, async () => {
+  const one = await validator('validator-1');
+  await one.keeping.requireContext();
+  await (await jetstreamManager(one.connection)).streams.purge('delivery', { filter: 'delivery.log', keep: 1 });
+  const other = await validator('validator-2', {
+    validatorNames: ['validator-2', 'validator-1'],
+    ask: async (_name, _verb, request) => ({ position: await one.keeping.handleFollowRequest(request) }),
+  });
+  await expect(other.keeping.syncWithLog()).rejects.toThrow('entries are missing');
+  await expect(other.keeping.assertCaughtUp()).rejects.toThrow('waiting for a snapshot');
+  await until('the repair', () => other.keeping.assertCaughtUp().then(() => true));
+  expect(await other.keeping.handleFollowRequest({})).toBe(await one.keeping.handleFollowRequest({}));
 });
