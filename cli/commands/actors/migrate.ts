@@ -22,6 +22,7 @@ export const run = async (context: Context, args: Arguments<'migrate'>): Promise
     actor: args.actor,
     shards: args.shards === undefined ? undefined : Number(args.shards),
     random,
+    onWarning: (text) => output.warn(text),
     onResharded: (actor, shards) => {
       resharded.push({ actor, shards });
       output.message(`${plain(actor)}: now has ${formatCount(shards, 'shard')}`);

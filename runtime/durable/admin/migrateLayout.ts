@@ -24,6 +24,7 @@ export interface MigrateOptions {
   readonly shards?: number | undefined;
   readonly clock: Clock;
   readonly random: Random;
+  readonly onWarning?: (text: string) => void;
   readonly onResharded: (actor: string, shards: number) => void;
   readonly onMigrated: (actor: string, counts: MigratedCounts) => void;
 }
@@ -41,8 +42,13 @@ export const migrateLayout = async (options: MigrateOptions): Promise<void> => {
       if (shards === undefined) return reshardingTarget(layoutStates.get(name));
       return layoutStates.get(name) === readyState(shards) ? undefined : shards;
     };
-    const selectedNames = [...new Set([...unmigratedNames, ...layoutStates.keys()])]
-      .sort()
+    const allNames = [...new Set([...unmigratedNames, ...layoutStates.keys()])].sort();
+    const namespaces = [...new Set(allNames.map(namespaceOf))];
+    if (namespace !== undefined && namespaces.length > 0 && !namespaces.includes(namespace))
+      options.onWarning?.(
+        `the namespace '${namespace}' has no keyed actors or durable jobs; the server has these namespaces: '${namespaces.join("', '")}'`,
+      );
+    const selectedNames = allNames
       .filter((name) => actor === undefined || withoutNamespace(name) === actor)
       .filter((name) => namespace === undefined || namespaceOf(name) === namespace);
     if (actor !== undefined && selectedNames.length === 0)

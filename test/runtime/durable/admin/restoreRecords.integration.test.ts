@@ -104,7 +104,7 @@ test('--namespace moves the actors of a database into a namespace', async () => 
 test('a restore sets the shard count, and names the actors that may not find their state', async () => {
   const define = (name: string) => defineActor({ name, durable: { version: 1 }, machine: clerk.machine });
   const [order, tally] = [define('order'), define('tally')];
-  const [store, file] = [join(cli.root, 'shop.db'), join(cli.root, 'shop.backup')];
+  const [store, file] = [join(cli.root, 'orders.db'), join(cli.root, 'orders.backup')];
   const system = await createSystem({ children: [keyed(order), actor(tally)], store, attributeErrors: false });
   await system.actor(order, 'a').send({ type: 'add' });
   await system.actor(tally).send({ type: 'add' });
@@ -122,4 +122,6 @@ test('a restore sets the shard count, and names the actors that may not find the
     /no namespace: order\..*as singletons: tally\./s,
   );
   expect((await cli.call('restore', file, join(cli.root, 'new.db'), '--shards', '8')).code).toBe(2);
+  const misspelt = await cli.call('migrate', server.url, '--namespace', 'shardet', '--shards', '16');
+  expect(misspelt.stderr).toMatch(/'shardet'.*'sharded'/s);
 });
