@@ -142,7 +142,9 @@ class LeaseSimulation {
     for (const holder of this.#holders) this.#kill(holder);
     // A process manager restarts the holder, which must not delay a standby.
     clock.after(this.#candidates.size === 0 ? 0 : 1_500 * random.fraction(), () => this.#start());
-    await clock.advance(failoverMaxMs);
+    // If a candidate registered as the successor during a fault and then lost, it gets a takeover timeout of its own.
+    const hasFormerSuccessor = server.log('KV_b-followers').last(`$KV.b-followers.k.${fence}`) !== undefined;
+    await clock.advance(failoverMaxMs * (hasFormerSuccessor ? 2 : 1));
     this.#expect(this.#holders.length === 1, 'the failover is late');
   }
 }
