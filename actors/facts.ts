@@ -21,7 +21,7 @@ export const membersFact = fact<Members | null>('membership.members');
 /** Whether another machine has taken over this node's name. */
 export const isNodeReplacedFact = fact<boolean>('membership.replaced');
 
-/** The names of the other members that this node can currently reach. */
+/** The names of the other members that this node can currently reach. A device lists only validators. */
 interface PresenceFact {
   readonly connected: readonly string[];
 }

@@ -10,6 +10,7 @@ import { publishNodeFacts } from './application/publishFacts.ts';
 import { publishClusterEvents } from './clusterEvents.ts';
 import { LiveDeliveries, liveDeliveries } from './delivery/liveDeliveries.ts';
 import { clockFact, isNodeReplacedFact } from './facts.ts';
+import { healthSource } from './membership/deviceCondition.ts';
 import { recordConnection } from './membership/duplicateNodes.ts';
 import { enforceRevocations } from './membership/enforcement.ts';
 import { membership } from './membership/membership.ts';
@@ -38,6 +39,7 @@ export const createNode = (options: NodeOptions): System => {
       : createApplicationSystem(systemOptions, application.askOwnNode);
   enforceRevocations({ ...world, facts: system.facts, memory: system.memory });
   system.facts.hear(clockFact, ({ synchronized }) => world.bus.setReady(synchronized));
+  healthSource.set(system, { checks: () => options.checks?.() ?? [], tree: () => system.tree() });
   registerTimeMetrics(world, system.facts);
   registerAuthorisationMetric({ metrics: world.metrics, memory: system.memory });
   publishActorEvents(world, system.notices);

@@ -23,6 +23,7 @@ const benchLoaders: Readonly<Record<string, () => Promise<Bench>>> = {
   scale: async () => (await import('./cluster/scale.ts')).scaleBench,
   sim: async () => (await import('./simulation/bench.ts')).simBench,
   skew: async () => (await import('./cluster/skew.ts')).skewBench,
+  traffic: async () => (await import('./traffic/bench.ts')).trafficBench,
   idle: async () => (await import('./cluster/idle.ts')).idleBench,
   wear: async () => (await import('./cluster/wear.ts')).wearBench,
 };

@@ -41,6 +41,8 @@ interface FailoverOptions {
   readonly offset: number;
   readonly clock: Clock;
   readonly deadlines: Deadlines;
+  /** Returns the time within which this link cannot be expected to deliver a reply. */
+  readonly linkDelayMs: () => number;
   readonly probe: (to: string, timeoutMs: number) => Promise<unknown>;
 }
 
@@ -125,7 +127,8 @@ export class FailoverRequests {
     const { deadlines } = this.#options;
     // Cap each wait at a third of the timeout, so that even a short timeout leaves time to try another validator.
     const waitMsMax = Math.ceil(timeoutMs / 3);
-    const probeTimeoutMs = Math.max(probeTimeoutMinMs, Math.ceil(timeoutMs * probeTimeoutFraction));
+    const linkDelayMs = this.#options.linkDelayMs();
+    const probeTimeoutMs = Math.max(probeTimeoutMinMs, linkDelayMs, Math.ceil(timeoutMs * probeTimeoutFraction));
     return new Promise((resolve) => {
       let isFinished = false;
       const probeValidator = async (): Promise<void> => {
@@ -134,7 +137,7 @@ export class FailoverRequests {
         else resolve();
       };
       const nextProbe: Expirable = {
-        timeoutMs: Math.min(probeDelayMs, waitMsMax),
+        timeoutMs: Math.min(Math.max(probeDelayMs, linkDelayMs), waitMsMax),
         deadline: 0,
         expire: () => void probeValidator(),
       };

@@ -4,8 +4,8 @@
  * each copy as such. A nats-server takes 9 s to notice a hung or disconnected client and keeps routing requests to it
  * until then, so a plain retry could reach the same validator again.
  *
- * Only read-only RPC methods are hedged, because they are safe and cheap to run twice. Trade-off: on a link that is
- * slower than 250 ms, some requests are handled twice.
+ * Only read-only RPC methods are hedged, because they are safe and cheap to run twice. On a slow link, a hedge waits
+ * longer, because it would only queue behind the request that it repeats.
  *
  * A "no responders" status also triggers one round, because nats-server before 2.9.17 may keep choosing a closed route
  * after a member has left, and then returns that status wrongly for every second request.
@@ -37,6 +37,8 @@ interface HedgeOptions {
   /** The validators, in the order in which they are tried. */
   readonly validators: readonly string[];
   readonly timeoutMs: number;
+  /** The time within which this link cannot be expected to deliver a reply. */
+  readonly linkDelayMs: number;
   readonly deadlines: Deadlines;
   readonly publish: (to: string) => void;
 }
@@ -86,11 +88,11 @@ export class HedgedRequest {
   }
 
   #scheduleNext(): void {
-    const { deadlines, timeoutMs } = this.#options;
+    const { deadlines, linkDelayMs, timeoutMs } = this.#options;
     const { length } = this.#targets;
     const isRoundOver = this.#hedgesSent >= length;
     const waitMs = isRoundOver ? retryIntervalMs : Math.ceil(Math.min(hedgeDelayMs, timeoutMs / (length + 1)));
-    this.#nextAttempt = { timeoutMs: waitMs, deadline: 0, expire: () => this.#sendNext() };
+    this.#nextAttempt = { timeoutMs: Math.max(waitMs, linkDelayMs), deadline: 0, expire: () => this.#sendNext() };
     deadlines.add(this.#nextAttempt);
   }
 

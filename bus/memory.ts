@@ -14,9 +14,10 @@ const noRespondersStatus = 503;
 
 /**
  * Models the network between two nodes. For a message of `bytes` bytes, it returns the delay in milliseconds of each
- * copy that arrives: `[]` loses the message, `[0]` is a perfect network, and `[5, 9]` delivers it twice.
+ * copy that arrives: `[]` loses the message, `[0]` is a perfect network, and `[5, 9]` delivers it twice. All
+ * receivers of one broadcast have the same `message` object.
  */
-export type Link = (from: string, to: string, bytes: number) => readonly number[];
+export type Link = (from: string, to: string, bytes: number, message?: object) => readonly number[];
 
 /** A message in transit from one node to another. */
 export interface InTransit {
@@ -147,7 +148,7 @@ export class MemoryHub {
     const originalMessage: InTransit = { from, to, subject, data: frame.data, asks: reply !== undefined, reply };
     const data = alter === undefined ? frame.data : alter(originalMessage);
     if (data === undefined) return;
-    const delaysMs = link(from, to, data.length);
+    const delaysMs = link(from, to, data.length, frame);
     tap?.({ ...originalMessage, data }, delaysMs);
     const sentFrame = data === frame.data ? frame : { ...frame, data };
     const deliver = (): void => receiver.transport.deliver(receiver, sentFrame);

@@ -30,6 +30,9 @@ export const askTimeoutMaxMs = 55_000;
 /** The length of the random inbox token, which distinguishes two connections with the same node name. */
 const inboxTokenLength = 18;
 const noRespondersStatus = 503;
+const roundTripSamplesMax = 4;
+/** A request is neither hedged nor probed before this many round trips have passed. */
+const roundTripsPerRetry = 2;
 
 class PendingRequest implements Expirable {
   deadline = 0;
@@ -91,6 +94,9 @@ export class Requester {
   readonly #pendingRequests = new Map<number, PendingRequest>();
   /** Handlers for additional replies to requests that have already settled. */
   readonly #extraReplyHandlers = new Map<number, (frame: Frame) => void>();
+  /** The durations of the latest reads from a named node. */
+  #roundTripsMs: readonly number[] = [];
+  readonly #clock: Clock;
   #nextRequestId = 0;
   #isClosed = false;
 
@@ -98,6 +104,7 @@ export class Requester {
     this.#transport = transport;
     this.#subjects = subjects;
     this.#verbs = verbs;
+    this.#clock = clock;
     this.#validators = validators;
     this.#deadlines = new Deadlines(clock);
     const token = randomSubjectToken(random, inboxTokenLength);
@@ -107,6 +114,7 @@ export class Requester {
       offset: alphabet.indexOf(token.charAt(0)),
       clock,
       deadlines: this.#deadlines,
+      linkDelayMs: () => this.#linkDelayMs(),
       probe: (to, timeoutMs) => this.#request(to, 'epoch.get', {}, { timeoutMs }),
     });
     // Handlers that are still running during a drain need the replies to their own requests.
@@ -180,6 +188,7 @@ export class Requester {
     if (outgoing.to === 'any' && isSmallEnoughToHedge && spec?.reads)
       pending.hedge = new HedgedRequest({
         validators: this.#validators,
+        linkDelayMs: this.#linkDelayMs(),
         timeoutMs,
         deadlines: this.#deadlines,
         publish: (to) =>
@@ -224,10 +233,21 @@ export class Requester {
       const reply = readReply(outgoing, frame);
       if (outgoing.onExtraReply !== undefined) this.#collectExtraReplies(pending, outgoing.onExtraReply);
       if (hedge?.lastTarget !== undefined) this.#preferValidator(hedge.lastTarget);
+      if (hedge === undefined && this.#verbs[outgoing.verb]?.reads) this.#recordRoundTrip(pending);
       this.#settle(pending).resolve(reply);
     } catch (error) {
       if (!hedge?.onFailure(error)) this.#settle(pending).reject(error);
     }
+  }
+
+  #recordRoundTrip({ deadline, timeoutMs }: PendingRequest): void {
+    const roundTripMs = this.#clock.elapsed() - (deadline - timeoutMs);
+    this.#roundTripsMs = [...this.#roundTripsMs, roundTripMs].slice(-roundTripSamplesMax);
+  }
+
+  /** The shortest recent round trip reflects the link, and not a busy node. */
+  #linkDelayMs(): number {
+    return this.#roundTripsMs.length === 0 ? 0 : Math.ceil(roundTripsPerRetry * Math.min(...this.#roundTripsMs));
   }
 
   /** Passes additional replies to `onExtraReply` until the request's timeout. */

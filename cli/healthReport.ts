@@ -37,15 +37,15 @@ export const pollUntilSettled = async <T extends Pick<HealthReport, 'settling'>>
   return lastReport as T;
 };
 
-/** Timeout for a health request. It includes the second that the node spends waiting for replies from its peers. */
-const timeoutMs = 8_000;
+/** Timeout for a health request. It includes the time that the node spends waiting for replies from its peers. */
+const timeoutsMs = { validator: 12_000, device: 40_000 };
 
 /**
  * Requests the health report from a local node through its service socket.
  * @throws ClusterStoppedError if the node is not running
  * @throws ClusterUnavailableError if it does not respond
  */
-export const fetchNodeReport = async (dir: string, { cluster, name }: NodeConfigJson): Promise<HealthReport> => {
+export const fetchNodeReport = async (dir: string, { cluster, name, role }: NodeConfigJson): Promise<HealthReport> => {
   // This is checked first, because connecting to a systemd-activated socket would start the node.
   if (!isNodeRunning(dir)) {
     // A store that this user cannot open looks unlocked, which is no proof that the node has stopped.
@@ -58,7 +58,12 @@ export const fetchNodeReport = async (dir: string, { cluster, name }: NodeConfig
   if (problem !== undefined)
     throw new ClusterUnavailableError(`${name} cannot be queried, because it has no service.sock: ${problem}`);
   try {
-    const { optionalComponents = [], ...report } = await askService(dir, 'get_health', {}, { timeoutMs });
+    const { optionalComponents = [], ...report } = await askService(
+      dir,
+      'get_health',
+      {},
+      { timeoutMs: timeoutsMs[role] },
+    );
     return { ...report, components: [...report.components, ...optionalComponents] };
   } catch (error) {
     if (!(error instanceof IsochronError)) throw error;

@@ -6,6 +6,7 @@
  */
 import type { Bus } from '../bus/bus.ts';
 import { RemoteError } from '../bus/errors.ts';
+import { downloadMembership } from '../bus/membershipTransfer.ts';
 import { connectNats } from '../bus/nats/transport.ts';
 import { fromBase64, fromHex, toBase64, toHex } from '../protocol/bytes.ts';
 import { computeTokenRequestProof, type FeatureBits, pseudonymOf } from '../protocol/identity/featureKeys.ts';
@@ -255,7 +256,7 @@ export class Client {
   }
 
   #requireKeyRequester(): KeyRequester {
-    const fetchMembership = async () => (await this.#request('membership.get', {})).envelope;
+    const fetchMembership = () => downloadMembership({ bus: this.#bus, clock: createClock() }, this.#node);
     this.#keyRequester ??= createKeyRequester(this.#credentials, fetchMembership);
     return this.#keyRequester;
   }

@@ -3,6 +3,7 @@
 import { askVerb } from '../bus/askVerb.ts';
 import type { Bus } from '../bus/bus.ts';
 import { BusOptionError } from '../bus/errors.ts';
+import { downloadMembership } from '../bus/membershipTransfer.ts';
 import { startPolling } from '../bus/polling.ts';
 import { toHex } from '../protocol/bytes.ts';
 import { errorText } from '../protocol/errors.ts';
@@ -76,7 +77,7 @@ export const openTokenVerifier = async (bus: Bus, options: VerifierOptions): Pro
   if (maxAgeMs !== undefined && !(maxAgeMs >= maxAgeMinMs))
     throw new BusOptionError('maxAgeMs', `at least ${maxAgeMinMs} milliseconds`);
   const { cluster } = bus;
-  const fetchMembership = async (validator: string) => (await askVerb(bus, validator, 'membership.get', {})).envelope;
+  const fetchMembership = (validator: string) => downloadMembership({ bus, clock }, validator);
   const trust = new StateTrust({ cluster, systemKey, membership, fetchMembership });
   const replica = new VerifierStateReplica({
     cluster,

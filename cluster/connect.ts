@@ -5,8 +5,9 @@ import type { Bus } from '../bus/bus.ts';
 import { BusDeniedError, BusUnavailableError } from '../bus/errors.ts';
 import { standaloneClusterName } from '../bus/findProcesses.ts';
 import { isLoopback, withoutCredentials } from '../bus/nats/servers.ts';
+import { toHex } from '../protocol/bytes.ts';
+import { keepAliveMinMs } from '../protocol/intervals.ts';
 import { validatorNamesOf } from '../protocol/membership/types.ts';
-import type { MemberRole } from '../protocol/roles.ts';
 import { verbs } from '../protocol/verbs.ts';
 import { version } from '../runtime/version.ts';
 import type { Clock } from '../timing/clock.ts';
@@ -19,7 +20,7 @@ import { readCurrentServers } from './files/servers/currentServers.ts';
 import { type Caller, commandFor, type FoundCluster, findCluster } from './findCluster.ts';
 import { listApplications } from './serverApplications.ts';
 import { resolveServerLogin } from './serverLogin.ts';
-import { Gatherer } from './status/gather.ts';
+import { Gatherer, type MemberView } from './status/gather.ts';
 import type { NodeView } from './status/view.ts';
 import { isApplication, rejectApplication, type ServerTarget, type TargetCaller, targetOf } from './target.ts';
 
@@ -40,7 +41,9 @@ export interface OperatorConnection {
   /** The record of the local `isochron up` process that runs the cluster, if there is one. */
   readonly record: ClusterRecord | undefined;
   /** Members in the membership file, validators first. The processes of applications are listed as clients. */
-  readonly nodes: readonly { readonly name: string; readonly role: MemberRole }[];
+  readonly nodes: readonly MemberView[];
+  /** The hash of the membership file. */
+  readonly membershipHash?: string;
   /** The names that several processes use. Each of those processes executes every request to that name. */
   readonly duplicateNames?: readonly string[];
   /** The credentials for commands that open their own NATS connection. `server` is empty without NATS. */
@@ -82,7 +85,7 @@ const connectToCluster = async (caller: Caller): Promise<OperatorConnection> => 
   const location = findCluster(caller);
   const files = readClusterFiles(location.dir);
   const { config } = files;
-  const { members } = readMembership(clusterPaths(location.dir).membership, config).snapshot;
+  const { hash, members } = readMembership(clusterPaths(location.dir).membership, config).snapshot;
   const { bus, seed } = await connectWithOperatorKey(caller, location, validatorNamesOf({ members })).catch(
     async (error: unknown) => {
       const defaultUrl = readCurrentServers(files).url;
@@ -105,8 +108,9 @@ const connectToCluster = async (caller: Caller): Promise<OperatorConnection> => 
     cluster: config.cluster,
     dir: location.dir,
     record: location.record,
+    membershipHash: toHex(hash),
     nodes: members
-      .map(({ name, role }) => ({ name, role }))
+      .map(({ mac, name, role }) => ({ name, role, mac: toHex(mac) }))
       .sort((a, b) => Number(b.role === 'validator') - Number(a.role === 'validator')),
     login: { server: connectedServerUrl(bus, location.nats), seed },
     close,
@@ -194,6 +198,7 @@ const connectWithOperatorKey = async (
       random,
       validators,
       service: { version },
+      keepAliveMs: keepAliveMinMs,
     });
     return { bus, seed };
   };
@@ -251,9 +256,9 @@ export interface ClusterObserver {
 /** @throws what `connectTarget` throws */
 export const connectObserver = async (caller: TargetCaller): Promise<ClusterObserver> => {
   const connection = await connectTarget(caller);
-  const { bus, isApplication, nodes } = connection;
-  const probeOtherServers = async (missingNodes: readonly NodeView[]) =>
-    (await import('./status/partitions.ts')).probeOtherServers(caller, connection, missingNodes);
-  const gathererOptions = isApplication ? { isApplication } : { probeOtherServers };
+  const { bus, isApplication, membershipHash, nodes } = connection;
+  const probeOtherServers = async (missingNodes: readonly NodeView[], ownRoundTripMs: number) =>
+    (await import('./status/partitions.ts')).probeOtherServers(caller, connection, missingNodes, ownRoundTripMs);
+  const gathererOptions = isApplication ? { isApplication } : { membershipHash, probeOtherServers };
   return { connection, gatherer: new Gatherer({ bus, clock: caller.clock, members: nodes, ...gathererOptions }) };
 };

@@ -11,6 +11,7 @@ import type { Bus } from '../bus/bus.ts';
 import { isServerNamed, serverName } from '../bus/nats/serverConfig.ts';
 import { withoutCredentials } from '../bus/nats/servers.ts';
 import { IsochronError, ignoreIsochronError } from '../protocol/errors.ts';
+import { routineProbeIntervalMs } from '../protocol/intervals.ts';
 import { toServerUrls } from '../protocol/membership/multiaddr.ts';
 import type { System } from '../runtime/system/system.ts';
 import type { Log, Random } from '../runtime/world/world.ts';
@@ -95,6 +96,8 @@ interface ProbeContext extends ConnectionContext {
   readonly servers: () => readonly string[];
   /** Whether the node runs its own server, which it must keep connected to all other servers. */
   readonly hasServer?: boolean;
+  /** The interval between probes once every validator has been probed on this connection. Devices set it. */
+  readonly restIntervalMs?: number | undefined;
   /** Returns a validator's server URL if that server is running. It is set if servers can miss a membership change. */
   readonly findRunningServer?: ((validator: string) => Promise<string | undefined>) | undefined;
 }
@@ -116,6 +119,7 @@ export const monitorReachability = async (context: ProbeContext, signal: AbortSi
   let lastFailedPeer: string | undefined;
   /** The validators that have replied, or whose server this node has tried, since its last outage. */
   const contactedPeers = new Set<string>();
+  let lastProbe = { atMs: 0, server: '', countOnServer: 0 };
   while (!signal.aborted) {
     const names = peerNames();
     const intervalMs = Math.max(probeIntervalMs, names.length * probeIntervalPerMemberMs);
@@ -125,8 +129,13 @@ export const monitorReachability = async (context: ProbeContext, signal: AbortSi
     if (name === undefined || status.type !== 'connected' || signal.aborted) {
       failures = 0;
       contactedPeers.clear();
+      lastProbe.countOnServer = 0;
       continue;
     }
+    const countOnServer = status.server === lastProbe.server ? lastProbe.countOnServer : 0;
+    const mayRest = failures === 0 && countOnServer >= names.length;
+    if (mayRest && clock.elapsed() - lastProbe.atMs < (context.restIntervalMs ?? 0)) continue;
+    lastProbe = { atMs: clock.elapsed(), server: status.server, countOnServer: countOnServer + 1 };
     const { outcome, wasBlocked } = await probeAndWatchLag(context, name);
     const mayReconnect = clock.elapsed() >= nextReconnectMs;
     if (outcome === 'reachable') contactedPeers.add(name);
@@ -330,8 +339,9 @@ export const maintainConnection = (connection: NodeConnection, signal: AbortSign
   };
   const probeContext = { ...context, peerNames, servers: () => servers };
   const canMissChanges = !connection.hasParent && config.nats.servers !== undefined;
+  const restIntervalMs = config.role === 'device' ? routineProbeIntervalMs(world.config.parameters) : undefined;
   void monitorReachability(
-    { ...probeContext, hasServer, random, ...(canMissChanges && { findRunningServer }) },
+    { ...probeContext, hasServer, random, restIntervalMs, ...(canMissChanges && { findRunningServer }) },
     signal,
   );
   if (canMissChanges && allowsDiscovery) {

@@ -23,6 +23,7 @@ import { tracedBus } from '../bus/traced.ts';
 import { type DatagramTransport, invalidUdpAddressMessage, openUdp, parseUdpAddress } from '../bus/udp.ts';
 import { toHex } from '../protocol/bytes.ts';
 import { IsochronError } from '../protocol/errors.ts';
+import { keepAliveIntervalMs } from '../protocol/intervals.ts';
 import { type Snapshot, validatorNamesOf } from '../protocol/membership/types.ts';
 import { readShareHeader } from '../protocol/tokens/groupKey.ts';
 import { type VerbRequest, verbs } from '../protocol/verbs.ts';
@@ -117,6 +118,7 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
     servers: serverUrls,
     seed: files.natsSeed,
     whenAway: 'wait',
+    ...meteredLinkOptions(files),
     onClockBehind: (validFrom) => logClockBehind(log, clock, validFrom),
     ...tlsOption(files.dir, files.config.nats.tls),
   });
@@ -169,6 +171,10 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
     close,
   };
 };
+
+/** Only a device's link may be metered. A validator must notice a dead server, and return, as soon as possible. */
+const meteredLinkOptions = ({ config, parameters }: NodeFiles): Pick<NatsOptions, 'keepAliveMs' | 'whenRefused'> =>
+  config.role === 'device' ? { keepAliveMs: keepAliveIntervalMs(parameters), whenRefused: 'backOff' } : {};
 
 /** How long to wait for the store lock. `status` and `doctor` hold it while they inspect a node that is not running. */
 const storeLockTimeoutMs = 5_000;

@@ -63,7 +63,7 @@ export const presenceMachine = presence.createMachine({
       on: { 'member.joined': 'monitoring' },
     },
     monitoring: {
-      description: "Sends presence heartbeats and monitors the other members' heartbeats.",
+      description: "Sends presence heartbeats. A validator also monitors the other members' heartbeats.",
       entry: 'trackMembers',
       exit: { type: 'setConnected', params: { connected: [] } },
       invoke: [

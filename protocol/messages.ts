@@ -338,7 +338,7 @@ const bodyLayouts = {
     lateMs: ['late_ms', u32],
     /**
      * The MAC addresses of members that have just become unreachable for the sender. This is only a hint, which
-     * receivers verify themselves.
+     * receivers verify themselves. A device lists itself to request a ping.
      */
     missing: ['missing', macListField(missingMembersMax)],
   },

@@ -170,7 +170,7 @@ export class SimulatedCluster {
     this.#random = random;
     this.clock = clock;
     this.parameters = parseParameters(options.preset, options.parameters);
-    this.network = new VirtualNetwork(random, options.network ?? perfectNetwork);
+    this.network = new VirtualNetwork(random, options.network ?? perfectNetwork, () => clock.elapsed());
     this.#udpNetwork = new MemoryUdpNetwork({ clock, link: this.network.link });
     this.#hub = new MemoryHub({
       clock,

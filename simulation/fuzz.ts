@@ -39,6 +39,8 @@ export interface FuzzOptions {
 const faultPhaseFraction = 0.6;
 const faultsMax = 12;
 const keyRestoreProbability = 0.3;
+const throttleProbability = 0.4;
+const linkRatesKbit = [2.4, 9.6, 9.6, 64] as const;
 /**
  * Probability that a scenario uses threshold signatures. It is low because they are slow, and because the token safety
  * invariants can be checked only with a threshold of 1.
@@ -118,9 +120,11 @@ export const drawScenario = (seed: number, options: FuzzOptions = {}): Scenario 
     return 'forMs' in fault ? { ...fault, forMs: Math.max(1, Math.min(fault.forMs, faultPhaseEndMs - atMs)) } : fault;
   };
   const faults = Array.from({ length: count ?? random.integer(1, faultsMax) }, () => drawFault());
-  // This fault is drawn last, so that the other faults of a seed are the same as in released versions.
+  // These faults are drawn last, so that the other faults of a seed are the same as in released versions.
   const isDefaultMix = options.faults === undefined && count === undefined && faults.length < faultsMax;
   if (isDefaultMix && random.chance(keyRestoreProbability)) faults.push(drawFault('keyRestore'));
+  if (isDefaultMix && faults.length < faultsMax && random.chance(throttleProbability))
+    faults.push(drawFault('throttle'));
   return withoutUnrecoverableFaults({ ...scenario, faults: faults.sort((a, b) => a.atMs - b.atMs) });
 };
 
@@ -196,6 +200,8 @@ const randomFault = (random: RandomPicker, type: FaultType, nodes: readonly stri
       return { type, atMs, forMs, loss: random.upTo(0.6), delayMs: random.upTo(1_500), jitterMs: random.upTo(3_000) };
     case 'slowLink':
       return { type, atMs, forMs, from: node, to: random.pick(nodes), delayMs: random.upTo(6_000) };
+    case 'throttle':
+      return { type, atMs, node, forMs, kbit: random.pick(linkRatesKbit) };
     case 'stepClock':
       return { type, atMs, node, byMs: random.pick(clockStepsMs) };
     case 'serverDown':

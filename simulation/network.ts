@@ -1,10 +1,11 @@
 /**
- * A seeded virtual network with loss, delay, jitter, duplication, slow links and partitions between named nodes. Faults
- * can overlap and can end in any order.
+ * A seeded virtual network with loss, delay, jitter, duplication, rate limits and partitions between named nodes.
+ * Faults can overlap and can end in any order.
  */
 
 import type { Link } from '../bus/memory.ts';
 import type { SeededRandom } from '../runtime/world/random.ts';
+import { AccessLink } from './accessLink.ts';
 
 export interface NetworkConditions {
   /** Probability that a frame is lost, from 0 to 1. */
@@ -45,8 +46,15 @@ export class VirtualNetwork {
   readonly #slowLinks = new Set<SlowLink>();
   readonly #degradations = new Set<NetworkConditions>();
   #conditions: NetworkConditions;
+  readonly #nowMs: () => number;
+  readonly #rateLimits = new Set<{ readonly node: string; readonly kbit: number }>();
+  readonly #accessLinks = new Map<string, { readonly up: AccessLink; readonly down: AccessLink }>();
+  /** A broadcast crosses its sender's link only once, however many nodes receive it. */
+  #lastUpload: { readonly message: object | undefined; readonly doneAtMs: number | undefined } | undefined;
 
-  constructor(random: SeededRandom, conditions: NetworkConditions = perfectNetwork) {
+  /** @param nowMs returns the virtual time, without which the queue of a throttled link never drains */
+  constructor(random: SeededRandom, conditions: NetworkConditions = perfectNetwork, nowMs = (): number => 0) {
+    this.#nowMs = nowMs;
     this.#random = random;
     this.#baseline = conditions;
     this.#conditions = conditions;
@@ -67,6 +75,17 @@ export class VirtualNetwork {
   /** Delays messages from `from` to `to`. */
   slow(from: string, to: string, delayMs: number): EndFault {
     return addWithUndo(this.#slowLinks, [{ from, to, delayMs }]);
+  }
+
+  /** Limits a node's link to `kbit` kbit/s in each direction, so that its messages queue behind each other. */
+  throttle(node: string, kbit: number): EndFault {
+    return addWithUndo(this.#rateLimits, [{ node, kbit }]);
+  }
+
+  /** Returns the bytes that a node has exchanged with other nodes, including an estimate of the protocol headers. */
+  bytesOf(node: string): number {
+    const { up, down } = this.#accessLinksOf(node);
+    return up.bytes + down.bytes;
   }
 
   /** Degrades the network, so that each condition is at least as bad as the given value. */
@@ -101,18 +120,44 @@ export class VirtualNetwork {
   }
 
   /** The link function for a `MemoryHub`. Returns the delay of each copy of a frame, or an empty list if it is lost. */
-  readonly link: Link = (from, to) => {
+  readonly link: Link = (from, to, bytes, message) => {
     if (from === operatorName || to === operatorName) return [0];
     const { loss, duplication } = this.#conditions;
     if (!this.connects(from, to) || this.#random.fraction() < loss) return [];
     const isDuplicated = this.#random.fraction() < duplication;
-    return isDuplicated ? [this.#drawDelayMs(from, to), this.#drawDelayMs(from, to)] : [this.#drawDelayMs(from, to)];
+    const transferMs = this.#transfer(from, to, bytes, message);
+    if (transferMs === undefined) return [];
+    const drawDelayMs = (): number => transferMs + this.#drawDelayMs(from, to);
+    return isDuplicated ? [drawDelayMs(), drawDelayMs()] : [drawDelayMs()];
   };
 
   /** Checks whether messages from `from` can reach `to`. */
   connects(from: string, to: string): boolean {
     for (const cut of this.#blockedLinks) if (cut.from.has(from) && cut.to.has(to)) return false;
     return true;
+  }
+
+  /** Returns the time that a message spends on the links of both nodes, or undefined if a queue drops it. */
+  #transfer(from: string, to: string, bytes: number, message: object | undefined): number | undefined {
+    const nowMs = this.#nowMs();
+    if (message === undefined || message !== this.#lastUpload?.message)
+      this.#lastUpload = { message, doneAtMs: this.#accessLinksOf(from).up.carry(bytes, nowMs, this.#kbitOf(from)) };
+    const { doneAtMs } = this.#lastUpload;
+    if (doneAtMs === undefined) return undefined;
+    const arrivalMs = this.#accessLinksOf(to).down.carry(bytes, doneAtMs, this.#kbitOf(to));
+    return arrivalMs === undefined ? undefined : arrivalMs - nowMs;
+  }
+
+  #accessLinksOf(node: string) {
+    const links = this.#accessLinks.get(node) ?? { up: new AccessLink(), down: new AccessLink() };
+    this.#accessLinks.set(node, links);
+    return links;
+  }
+
+  #kbitOf(node: string): number {
+    let kbit = Number.POSITIVE_INFINITY;
+    for (const limit of this.#rateLimits) if (limit.node === node) kbit = Math.min(kbit, limit.kbit);
+    return kbit;
   }
 
   #drawDelayMs(from: string, to: string): number {

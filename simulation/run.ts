@@ -194,6 +194,8 @@ export class Faults {
         // The request is not awaited, because it completes only when virtual time advances.
         void cluster.killActor(node, fault.actor);
         return noop;
+      case 'throttle':
+        return cluster.network.throttle(node, fault.kbit);
       case 'stall':
         cluster.clockOf(node)?.stall(fault.forMs);
         return noop;

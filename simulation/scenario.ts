@@ -111,6 +111,8 @@ export const faultSchema = z.discriminatedUnion('type', [
     delayMs: delaySchema,
     forMs: durationSchema,
   }),
+  /** Limits the node's link to `kbit` kbit/s in each direction. */
+  defineFaultSchema('throttle', { node: nodeNameSchema, kbit: z.number().positive(), forMs: durationSchema }),
   /** Blocks the event loop of a node. */
   defineFaultSchema('stall', { node: nodeNameSchema, forMs: durationSchema }),
   /** Suspends the machine that a node runs on. */

@@ -8,6 +8,7 @@ import { askVerb, type RequestSender } from '../../bus/askVerb.ts';
 import { startPolling } from '../../bus/polling.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { errorText } from '../../protocol/errors.ts';
+import { presenceIntervalMs } from '../../protocol/intervals.ts';
 import { VerifierStateReplica } from '../../protocol/tokens/verifierState.ts';
 import type { FactBoard } from '../../runtime/core/messaging/facts.ts';
 import { clockFact, currentKeysFact, leaderFact, membersFact } from '../facts.ts';
@@ -47,9 +48,13 @@ const findOwnPseudonym = (
   return keys && toHex(keys.pseudonym);
 };
 
+/** The first poll after a broadcast may reach a validator that does not have the revocation yet. */
+const pollsAfterHint = 3;
+
 /**
  * Polls the revoked token IDs and publishes them as a fact. A validator reads its own list. A device takes no part in
- * gossip, so it fetches the list from the validators. Returns a function that stops the polling.
+ * gossip, so it fetches the list from the validators: after a broadcast or a reconnect, and otherwise once per presence
+ * interval. Returns a function that stops the polling.
  */
 const publishRevocations = ({ askOwnNode, bus, clock, config, facts, identity, log }: PublishingNode): (() => void) => {
   const source: RequestSender =
@@ -59,20 +64,30 @@ const publishRevocations = ({ askOwnNode, bus, clock, config, facts, identity, l
     clock,
     fetchPage: (to, request) => askVerb(source, to, 'mat.state', request),
   });
+  const idleIntervalMs = identity.role === 'validator' ? 0 : presenceIntervalMs(config.parameters);
+  let polledAtMs = 0;
+  let pollsDue = 1;
+  const expectChange = (): void => {
+    pollsDue = pollsAfterHint;
+  };
   const poll = async (): Promise<void> => {
+    if (pollsDue === 0 && clock.elapsed() - polledAtMs < idleIntervalMs) return;
     try {
       const hasChanged = await replica.refresh();
+      polledAtMs = clock.elapsed();
+      pollsDue = Math.max(0, pollsDue - 1);
       if (hasChanged || facts.get(nodeFacts.revocations) === undefined)
         facts.state(nodeFacts.revocations, { matIds: replica.revokedTokenIds() });
     } catch (error) {
       log.debug('revocations_not_fetched', { error: errorText(error) });
     }
   };
-  return startPolling({
-    bus,
-    clock,
-    hintTopic: 'gossip.revoked',
-    intervalMs: config.parameters.beaconIntervalMs,
-    poll,
-  });
+  const stopFunctions = [
+    bus.hear('gossip.revoked', expectChange),
+    bus.onStatus(expectChange),
+    startPolling({ bus, clock, hintTopic: 'gossip.revoked', intervalMs: config.parameters.beaconIntervalMs, poll }),
+  ];
+  return () => {
+    for (const stop of stopFunctions) stop();
+  };
 };

@@ -86,6 +86,11 @@ export class DuplicateDetector {
     return names;
   }
 
+  /** A stopped machine learns only from further pings whether the other one is still running. */
+  hasStoppedMachine(name: string): boolean {
+    return [...(this.#pingedMembers.get(name)?.responders.values() ?? [])].some(({ machine }) => machine.isStopped);
+  }
+
   /**
    * Returns true if several machines have replied under this name but are not yet known to have run at the same time.
    * The next ping decides.

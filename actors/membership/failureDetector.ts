@@ -3,25 +3,26 @@
  * half of the `presence` actor's failure detector. `presence.ts` has the other half, the heartbeats.
  */
 import { askVerb } from '../../bus/askVerb.ts';
+import { askTimeoutMaxMs } from '../../bus/requester.ts';
 import { IsochronError } from '../../protocol/errors.ts';
+import { presenceIntervalMs } from '../../protocol/intervals.ts';
 import { duplicateMachinesMax } from '../../protocol/membership/verbs.ts';
 import { type VerbReply, verbs } from '../../protocol/verbs.ts';
 import { membersFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { duplicateDetector, duplicateNodeText } from './duplicateNodes.ts';
 import { type ClockReadings, peerTable } from './peerTable.ts';
+import { selectPingTargets } from './pingSchedule.ts';
 
-/** Interval between a member's heartbeats. */
-export const heartbeatIntervalMs = 30_000;
-/** A member that has been silent for this long has missed more than two heartbeats, so it is pinged. */
-const silenceTimeoutMs = 2.5 * heartbeatIntervalMs;
-/** Timeout for a ping. */
-const pingTimeoutMs = 3_000;
+/** A member is gone once it has been silent for this many heartbeat intervals, and for at least the minimum time. */
+const silentIntervalsMax = 2.5;
+const silenceTimeoutMinMs = 75_000;
+const pingTimeoutMinMs = 3_000;
+/** On a device's link, a ping may wait behind other messages, so it gets this multiple of `answerTimeoutMs`. */
+const devicePingTimeoutFactor = 4;
 /** Timeout for a reverse ping, which a caller requests to find out whether it is reachable. */
 const reversePingTimeoutMs = 2_000;
 const pingReplySchema = verbs['presence.ping'].reply;
-/** Maximum number of suspected members pinged in one round, so that a large cluster does not ping all at once. */
-const suspectsMax = 16;
 /**
  * Maximum number of updates of the connected members between two rounds. Further changes wait for the next round. Each
  * update copies the whole list, so the start of a large cluster would otherwise cost every node quadratic time.
@@ -30,10 +31,10 @@ const updatesPerRoundMax = 8;
 
 export type MemberNames = readonly string[];
 
-const otherMemberNames = ({ facts, identity }: NodeActorWorld): MemberNames =>
+const watchedNames = ({ facts, identity }: NodeActorWorld): MemberNames =>
   (facts.get(membersFact)?.all ?? [])
-    .filter(({ name, role }) => role !== 'client' && name !== identity.name)
-    .map(({ name }) => name);
+    .filter(({ role }) => role === 'validator' || (role === 'device' && identity.role === 'validator'))
+    .flatMap(({ name }) => (name === identity.name ? [] : name));
 
 export const readClocks = ({ clock }: Pick<NodeActorWorld, 'clock'>): ClockReadings => ({
   nowMs: clock.now(),
@@ -41,22 +42,18 @@ export const readClocks = ({ clock }: Pick<NodeActorWorld, 'clock'>): ClockReadi
 });
 
 /**
- * Pings the members in rounds and updates the peer table. Each round covers the next member in turn, and the suspects:
- * members that have been silent or were reported missing. A node broadcasts a failure only if it found that failure
- * itself.
+ * Pings the members that `pingSchedule.ts` selects, and updates the peer table. A validator broadcasts a failure only
+ * if it found that failure itself.
  */
 export class FailureDetector {
   readonly #world: NodeActorWorld;
   readonly #sendHeartbeat: (missing?: MemberNames) => void;
   readonly #pendingPings = new Set<string>();
-  /** Members that other nodes have reported missing, to be pinged in the next round. */
-  readonly #reportedMissing = new Set<string>();
   /** Members that were suspected by other nodes. This node checks them but does not broadcast the result. */
   readonly #suspectedByOthers = new Set<string>();
   /** The last reported number of machines running under each member name, used to report only changes. */
   readonly #reportedMachineCounts = new Map<string, number>();
-  #nextPingIndex = 0;
-  #isDisconnected = false;
+  readonly #silenceTimeoutMs: number;
   /**
    * False if the server's permissions predate `presence.ping`. Failures are then detected only by missed heartbeats.
    */
@@ -68,15 +65,16 @@ export class FailureDetector {
   constructor(world: NodeActorWorld, sendHeartbeat: (missing?: MemberNames) => void) {
     this.#world = world;
     this.#sendHeartbeat = sendHeartbeat;
+    this.#silenceTimeoutMs = Math.max(
+      silenceTimeoutMinMs,
+      silentIntervalsMax * presenceIntervalMs(world.config.parameters),
+    );
   }
 
   trackMembers(): void {
-    const { facts, identity } = this.#world;
-    const peerNames = otherMemberNames(this.#world);
+    const peerNames = watchedNames(this.#world);
     peerTable.of(this.#world).trackMembers(peerNames, readClocks(this.#world));
     duplicateDetector.of(this.#world).retainMembers(peerNames);
-    // Each node starts at a different index, so that every member is pinged by exactly one node in each round.
-    this.#nextPingIndex = Math.max(0, facts.get(membersFact)?.all.findIndex(({ name }) => name === identity.name) ?? 0);
     this.#reportedVersion = -1;
     this.#updatesThisRound = 0;
     this.publishConnected();
@@ -88,16 +86,14 @@ export class FailureDetector {
     if (peers.version === this.#reportedVersion || this.#updatesThisRound >= updatesPerRoundMax) return;
     this.#updatesThisRound++;
     this.#reportedVersion = peers.version;
-    const connected = peers.connected();
-    this.#world.metrics.gauge('members_connected', connected.length);
-    this.#world.metrics.gauge('members_away', peers.names.length - connected.length);
-    this.#world.self.send({ type: 'connected.changed', connected });
+    this.#world.self.send({ type: 'connected.changed', connected: peers.connected() });
   }
 
   suspect(names: MemberNames): void {
+    const peers = peerTable.of(this.#world);
     for (const name of names) {
-      if (!peerTable.of(this.#world).isConnected(name)) continue;
-      this.#reportedMissing.add(name);
+      if (!peers.isConnected(name)) continue;
+      peers.requestPing(name);
       this.#suspectedByOthers.add(name);
     }
   }
@@ -106,57 +102,46 @@ export class FailureDetector {
     this.#updatesThisRound = 0;
     const peers = peerTable.of(this.#world);
     const clocks = readClocks(this.#world);
-    const wasDisconnected = this.#isDisconnected;
-    this.#isDisconnected = this.#world.bus.status().type !== 'connected';
-    if (this.#isDisconnected) peers.markAllUnknown(clocks);
-    else {
-      if (wasDisconnected) this.#sendHeartbeat();
-      if (this.#canPing) this.#pingRoundTargets(clocks);
-      else for (const name of peers.silentMembers(silenceTimeoutMs, clocks)) peers.markGone(name, clocks);
-    }
+    if (this.#world.bus.status().type !== 'connected') peers.markAllUnknown(clocks);
+    else if (this.#canPing) {
+      for (const name of selectPingTargets(this.#world, this.#pendingPings)) {
+        const isOwnSuspicion = !this.#suspectedByOthers.delete(name);
+        void this.#probe(name, { shouldBroadcast: isOwnSuspicion && this.#world.identity.role === 'validator' });
+      }
+    } else for (const name of peers.silentMembers(this.#silenceTimeoutMs, clocks)) peers.markGone(name, clocks);
     this.publishConnected();
   }
 
-  /** Pings the suspected members, and the next member in turn. */
-  #pingRoundTargets(clocks: ClockReadings): void {
-    const peers = peerTable.of(this.#world);
-    const unresolvedNames = duplicateDetector.of(this.#world).namesToPingAgain();
-    const suspects = [
-      ...new Set([
-        ...this.#reportedMissing,
-        ...unresolvedNames,
-        ...this.#selectSuspects(peers.suspects(silenceTimeoutMs, clocks)),
-      ]),
-    ].slice(0, suspectsMax);
-    this.#reportedMissing.clear();
-    const nextName = peers.names[this.#nextPingIndex++ % Math.max(1, peers.names.length)];
-    for (const name of suspects)
-      void this.#probe(name, { shouldBroadcast: unresolvedNames.includes(name) && !this.#suspectedByOthers.has(name) });
-    if (nextName === undefined || suspects.includes(nextName)) return;
-    this.#suspectedByOthers.delete(nextName);
-    void this.#probe(nextName, { shouldBroadcast: true });
+  #isBetweenValidators(name: string): boolean {
+    const { facts, identity } = this.#world;
+    return identity.role === 'validator' && facts.get(membersFact)?.byName(name)?.role === 'validator';
   }
 
-  /**
-   * Selects the suspected members to ping in this round. The selection varies by node and by round. Otherwise every
-   * node would keep pinging the same few hung members, and the other suspects would never be checked.
-   */
-  #selectSuspects(names: MemberNames): MemberNames {
-    if (names.length <= suspectsMax) return names;
-    const start = (this.#nextPingIndex * suspectsMax) % names.length;
-    return [...names.slice(start), ...names.slice(0, start)].slice(0, suspectsMax);
+  #pingTimeoutMs(name: string): number {
+    const factor = this.#isBetweenValidators(name) ? 1 : devicePingTimeoutFactor;
+    return Math.min(
+      askTimeoutMaxMs,
+      Math.max(pingTimeoutMinMs, factor * this.#world.config.parameters.answerTimeoutMs),
+    );
   }
 
   async #probe(name: string, { shouldBroadcast }: { readonly shouldBroadcast: boolean }): Promise<void> {
     if (this.#pendingPings.has(name)) return;
     this.#pendingPings.add(name);
     const peers = peerTable.of(this.#world);
+    peers.recordPingSent(name, readClocks(this.#world));
     try {
-      const { lateMs } = await this.#ping(name, shouldBroadcast);
+      const { condition, lateMs } = await this.#ping(name, shouldBroadcast);
       peers.recordResponse(name, lateMs, readClocks(this.#world));
+      peers.recordPingReply(name, condition, readClocks(this.#world));
     } catch (error) {
-      const isLost = this.#onPingFailed(name, error);
-      if (isLost && shouldBroadcast) this.#sendHeartbeat([name]);
+      const wasConnected = peers.isConnected(name);
+      this.#onPingFailed(name, error);
+      if (wasConnected && !peers.isConnected(name) && this.#isBetweenValidators(name)) {
+        // The devices on that validator's server may have been lost with it.
+        peers.requestAllPings();
+        if (shouldBroadcast) this.#sendHeartbeat([name]);
+      }
     } finally {
       this.#pendingPings.delete(name);
     }
@@ -185,7 +170,7 @@ export class FailureDetector {
     const machines = duplicates.findDuplicates(name).slice(0, duplicateMachinesMax);
     const request = machines.length > 0 ? { machines } : {};
     const reply = await askVerb(this.#world.bus, name, 'presence.ping', request, {
-      timeoutMs: pingTimeoutMs,
+      timeoutMs: this.#pingTimeoutMs(name),
       also: onExtraReply,
     });
     onReply(reply);
@@ -210,31 +195,27 @@ export class FailureDetector {
     this.#world.clock.after(0, () => void this.#probe(name, { shouldBroadcast }));
   }
 
-  /**
-   * Updates a member's status after a failed ping.
-   * @returns true if the member has just changed from connected to gone
-   */
-  #onPingFailed(name: string, error: unknown): boolean {
+  #onPingFailed(name: string, error: unknown): void {
     if (!(error instanceof IsochronError)) throw error;
     const peers = peerTable.of(this.#world);
     const clocks = readClocks(this.#world);
-    const wasConnected = peers.isConnected(name);
     switch (error.code) {
       case 'NO_RESPONDERS':
         peers.markGone(name, clocks);
-        return wasConnected;
+        break;
       case 'ASK_TIMEOUT':
-        peers.recordTimeout(name, clocks, silenceTimeoutMs);
-        return false;
+        peers.recordTimeout(name, clocks, this.#silenceTimeoutMs);
+        break;
       case 'BUS_DENIED':
         this.#canPing = false;
-        return false;
+        break;
       case 'BUS_UNAVAILABLE':
-        return false;
+        peers.requestPing(name);
+        break;
       default:
         // A node of version 0.1 does not support the ping, but its error reply shows that it is alive.
         peers.recordResponse(name, 0, clocks);
-        return false;
+        peers.recordPingReply(name, undefined, clocks);
     }
   }
 }

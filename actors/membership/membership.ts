@@ -2,9 +2,10 @@
  * The `membership` actor (effects of `machines/membership.ts`). It keeps this node's snapshot, the signed list of the
  * cluster's members, up to date. It publishes the members to the other actors and serves the `membership.*` requests.
  *
- * Snapshots spread by gossip: a node that adopts a new one offers it to a few others, which fetch it and do the same.
- * Every node also compares its snapshot with some validators periodically, to catch up after downtime. `host` is the
- * process that runs local nodes and servers, and is offered every snapshot too.
+ * Snapshots spread among the validators by gossip: one that adopts a new snapshot offers it to a few others, which fetch
+ * it and do the same. Each also offers it to its share of the devices. Every node compares its snapshot with a
+ * validator's periodically, to catch up after downtime. `host` is the process that runs local nodes and servers, and is
+ * offered every snapshot too.
  *
  * A removed member loses the following:
  * - Its NATS credentials. The servers reload without them: those of `up` (cluster/host/servers/clusterServers.ts),
@@ -26,16 +27,20 @@
  */
 import { askVerb } from '../../bus/askVerb.ts';
 import { membershipMachine } from '../../machines/membership.ts';
+import { toHex } from '../../protocol/bytes.ts';
 import { ignoreIsochronError } from '../../protocol/errors.ts';
-import { formatRfc3339Nano } from '../../protocol/membership/envelope.ts';
-import { conflictsWith, mayBeNewer, snapshotSummaryOf } from '../../protocol/membership/successor.ts';
-import { MembershipError, type Snapshot } from '../../protocol/membership/types.ts';
-import type { VerbReply } from '../../protocol/verbs.ts';
+import { presenceIntervalMs } from '../../protocol/intervals.ts';
+import { envelopeSchema, formatRfc3339Nano } from '../../protocol/membership/envelope.ts';
+import { conflictsWith, diffMemberships, mayBeNewer, snapshotSummaryOf } from '../../protocol/membership/successor.ts';
+import { MembershipError, type Snapshot, validatorNamesOf } from '../../protocol/membership/types.ts';
+import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { memo } from '../../runtime/world/memory.ts';
+import { backoffMs } from '../../timing/backoff.ts';
 import { everyAligned } from '../../timing/waiting.ts';
 import type { AnswersOf } from '../answers.ts';
 import { clusterNow, isNodeReplacedFact, membersFact, presenceFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
+import { checkIns } from './checkIn.ts';
 import {
   adoptSnapshot,
   currentSnapshot,
@@ -44,7 +49,13 @@ import {
   type SignedSnapshot,
 } from './currentSnapshot.ts';
 import { lastConnectedAtMs, takeStopReasonChange, tryResume } from './duplicateNodes.ts';
-import { fetchOfferedSnapshot, handleOffer, handlePush, type SnapshotReceiver } from './snapshotUpdates.ts';
+import {
+  fetchOfferedSnapshot,
+  handleOffer,
+  handlePush,
+  type OfferQueue,
+  type SnapshotReceiver,
+} from './snapshotUpdates.ts';
 
 /** @throws MembershipError if the snapshot does not list this node with its current key */
 const assertMember = (world: NodeActorWorld, localSnapshot: SignedSnapshot): void => {
@@ -84,22 +95,55 @@ export const membership = defineNodeActor({
   ],
 
   answers: (world): AnswersOf<typeof membershipMachine> => ({
-    'membership.get': () => ({ envelope: currentSnapshot(world)?.envelope ?? world.config.membership }),
-    'membership.status': ({ context }) => buildStatus(world, context.snapshot, context.reason),
+    'membership.get': (_, { payload }) => serveEnvelope(world, payload),
+    'membership.status': ({ context }, { payload }) => {
+      const build = (): Status => buildStatus(world, context.snapshot, context.reason, payload.brief === true);
+      const needsCount = world.identity.role === 'device' && context.snapshot !== null && payload.brief !== true;
+      return needsCount ? checkIns.of(world).refresh(world).then(build) : build();
+    },
     'membership.push': (_, request) => handlePush(createSnapshotReceiver(world), request),
     'membership.offer': (_, request) => handleOffer(createSnapshotReceiver(world), request),
   }),
   operable: ['operator.verify'],
 });
 
+// ── Serving a snapshot ──
+
+const envelopeTexts = new WeakMap<SignedSnapshot, string>();
+
+const serveEnvelope = (
+  world: NodeActorWorld,
+  { range }: VerbRequest<'membership.get'>,
+): VerbReply<'membership.get'> => {
+  const current = currentSnapshot(world);
+  if (current === undefined || range === undefined) return { envelope: current?.envelope ?? world.config.membership };
+  // Parsing puts the fields into the same order on every node, so that their pieces fit together.
+  const fullText = envelopeTexts.get(current) ?? JSON.stringify(envelopeSchema.parse(current.envelope));
+  envelopeTexts.set(current, fullText);
+  const text = fullText.slice(range.offset, range.offset + range.length);
+  const hash = toHex(current.snapshot.hash);
+  return { envelope: null, piece: { node: world.identity.name, hash, totalLength: fullText.length, text } };
+};
+
 // ── Receiving a snapshot ──
 
-const snapshotSources = memo('membership.holders', () => new Map<string, string[]>());
+const offerQueues = memo('membership.holders', () => new Map<string, OfferQueue>());
+
+/**
+ * A device downloads one membership at a time, however many changes are offered. Validators have their own queue, so
+ * that a slow or malicious device cannot hold up a revocation.
+ */
+const chooseDeviceQueue = (world: NodeActorWorld, source: string): string | undefined => {
+  if (validatorNamesOf(currentSnapshot(world)?.snapshot ?? { members: [] }).includes(source)) return 'validators';
+  return offerQueues.of(world).get('validators')?.offers.size ? undefined : 'others';
+};
 
 const createSnapshotReceiver = (world: NodeActorWorld): SnapshotReceiver => ({
   bus: world.bus,
   log: world.log,
-  sourcesByHash: snapshotSources.of(world),
+  clock: world.clock,
+  offerQueues: offerQueues.of(world),
+  chooseQueue: world.identity.role === 'device' ? (source) => chooseDeviceQueue(world, source) : undefined,
   getCurrentSnapshot: () => currentSnapshot(world)?.snapshot,
   adoptSnapshot: (envelope, from) => adoptAndAnnounce(world, envelope, from),
 });
@@ -111,7 +155,7 @@ const createSnapshotReceiver = (world: NodeActorWorld): SnapshotReceiver => ({
 const adoptAndAnnounce = (world: NodeActorWorld, envelope: unknown, from: 'admin' | 'member'): boolean => {
   const previousSnapshot = currentSnapshot(world);
   const newSnapshot = adoptSnapshot(world, envelope, from);
-  if (newSnapshot !== undefined) announceSnapshot(world, newSnapshot, previousSnapshot);
+  if (newSnapshot !== undefined) announceSnapshot(world, newSnapshot, previousSnapshot, from);
   return newSnapshot !== undefined;
 };
 
@@ -120,6 +164,7 @@ const announceSnapshot = (
   world: NodeActorWorld,
   newSnapshot: SignedSnapshot,
   previousSnapshot: SignedSnapshot | undefined,
+  from: 'admin' | 'member',
 ): void => {
   const { log, self } = world;
   const { snapshot } = newSnapshot;
@@ -127,8 +172,14 @@ const announceSnapshot = (
   const removedNames = nonClientNames(previousSnapshot?.snapshot ?? { members: [] }).filter(
     (name) => name !== world.identity.name && indexedMembers(snapshot).byName(name) === undefined,
   );
-  for (const name of [...removedNames, ...gossipTargets(world, nonClientNames(snapshot)), 'host'])
-    offerSnapshotTo(world, name, newSnapshot);
+  const isValidator = world.identity.role === 'validator';
+  const targets = [
+    ...(isValidator ? removedNames : []),
+    ...(isValidator || from === 'admin' ? gossipTargets(world, validatorNamesOf(snapshot)) : []),
+    'host',
+    ...(isValidator ? devicesToNotify(world, snapshot, previousSnapshot?.snapshot) : []),
+  ];
+  for (const name of targets) offerSnapshotTo(world, name, newSnapshot);
   if (previousSnapshot !== undefined && conflictsWith(snapshot, previousSnapshot.snapshot))
     log.warn('membership_superseded', { seq: snapshot.seq, lostSeq: previousSnapshot.snapshot.seq });
   log.info('membership_changed', { seq: snapshot.seq, members: snapshot.members.length, removed: removedNames.length });
@@ -142,18 +193,26 @@ const isListed = ({ identity }: NodeActorWorld, localSnapshot: SignedSnapshot | 
 
 // ── Spreading a snapshot ──
 
-/** Interval between comparisons with other nodes. */
-const comparisonIntervalMs = 30_000;
-/** How often to check whether a snapshot comparison is due. A node that is not a member compares at every check. */
+/** Validators compare at least this often even if epochs are long, because they enforce revocations. */
+const validatorComparisonMaxMs = 30_000;
+/** How often to check whether a snapshot comparison is due. */
 const checkIntervalMs = 2_000;
 
 /**
- * Compares the snapshot with those of a few validators after connecting, and periodically after that. While this node
- * is not a member, it compares at every check.
+ * Compares the snapshot with the validators' after connecting, and periodically after that. A validator that is not a
+ * member compares at every check. A device that is out of date or degraded retries with a backoff.
  */
 const syncWithMembers = (world: NodeActorWorld, signal: AbortSignal): void => {
   const { bus, clock } = world;
   let comparedAtMs = Number.NEGATIVE_INFINITY;
+  const intervalMs = presenceIntervalMs(world.config.parameters);
+  let waitMs = 0;
+  let retries = 0;
+  const compareAsDevice = async (): Promise<void> => {
+    waitMs = intervalMs;
+    if (await checkInAndSync(world)) retries = 0;
+    else waitMs = backoffMs(retries++, { minMs: checkIntervalMs, maxMs: intervalMs });
+  };
   const compareIfDue = (): void => {
     // A reason means that another machine has just taken this node's name, and null that this machine has resumed.
     const reason = takeStopReasonChange(world);
@@ -163,29 +222,66 @@ const syncWithMembers = (world: NodeActorWorld, signal: AbortSignal): void => {
     if (bus.status().type !== 'connected' || localSnapshot === undefined) return;
     // A change may have been missed during even the shortest disconnection.
     const hasReconnected = lastConnectedAtMs(world) > comparedAtMs;
-    const isDue = hasReconnected || clock.elapsed() >= comparedAtMs + comparisonIntervalMs;
-    if (!isDue && isListed(world, localSnapshot)) return;
+    const isDevice = world.identity.role === 'device';
+    // The margin keeps timer jitter from postponing a comparison to the next check.
+    const isDue = hasReconnected || clock.elapsed() >= comparedAtMs + waitMs - checkIntervalMs / 2;
+    if (!isDue && (isDevice || isListed(world, localSnapshot))) return;
     comparedAtMs = clock.elapsed();
-    const validators = localSnapshot.snapshot.members.filter(({ role }) => role === 'validator');
-    for (const name of gossipTargets(world, nonClientNames({ members: validators })))
-      void syncSnapshotWith(world, name).catch(ignoreIsochronError);
-    offerSnapshotTo(world, 'host', localSnapshot);
+    if (hasReconnected) retries = 0;
+    if (hasReconnected || !isDevice) offerSnapshotTo(world, 'host', localSnapshot);
+    if (isDevice) return void compareAsDevice();
+    waitMs = Math.min(intervalMs, validatorComparisonMaxMs);
+    for (const name of gossipTargets(world, validatorNamesOf(localSnapshot.snapshot)))
+      void askVerb(bus, name, 'membership.status', { brief: true })
+        .then((status) => syncSnapshotWith(world, name, status))
+        .catch(ignoreIsochronError);
   };
   clock.after(0, () => signal.aborted || compareIfDue());
   everyAligned(clock, checkIntervalMs, compareIfDue, signal);
 };
 
-const syncSnapshotWith = async (world: NodeActorWorld, name: string): Promise<void> => {
-  const { snapshot } = await askVerb(world.bus, name, 'membership.status', {});
+/** Returns whether this device is a healthy member with the same snapshot as the validator. */
+const checkInAndSync = async (world: NodeActorWorld): Promise<boolean> => {
+  const result = await checkIns.of(world).run(world, true);
+  if (result === undefined) return false;
+  const { status, validator } = result;
+  await syncSnapshotWith(world, validator, status).catch(ignoreIsochronError);
+  const localSnapshot = currentSnapshot(world);
+  const isCurrent = localSnapshot !== undefined && toHex(localSnapshot.snapshot.hash) === status.snapshot?.hash;
+  return isCurrent && status.state === 'healthy' && isListed(world, localSnapshot);
+};
+
+const syncSnapshotWith = async (world: NodeActorWorld, name: string, { snapshot }: Status): Promise<void> => {
   if (snapshot !== null && mayBeNewer(snapshot, currentSnapshot(world)?.snapshot))
     await fetchOfferedSnapshot(createSnapshotReceiver(world), name, snapshot);
   const localSnapshot = currentSnapshot(world);
   if (localSnapshot === undefined || snapshotSummaryOf(localSnapshot.snapshot).hash === snapshot?.hash) return;
+  // A download of the other node's newer snapshot is still running, or has failed.
+  if (snapshot !== null && snapshot.seq > localSnapshot.snapshot.seq && mayBeNewer(snapshot, localSnapshot.snapshot))
+    return;
   await askVerb(world.bus, name, 'membership.offer', snapshotSummaryOf(localSnapshot.snapshot));
 };
 
 const nonClientNames = ({ members }: Pick<Snapshot, 'members'>): readonly string[] =>
   members.flatMap(({ name, role }) => (role === 'client' ? [] : [name]));
+
+/**
+ * Selects the devices to which this validator offers a snapshot. The validators divide the devices among themselves, to
+ * share the uploads. Each offers a change of the validators to all devices, which must stop trusting a revoked one at
+ * once.
+ */
+const devicesToNotify = (world: NodeActorWorld, snapshot: Snapshot, previous = snapshot): readonly string[] => {
+  const { added, changed, removed } = diffMemberships(previous, snapshot);
+  const validators = validatorNamesOf(snapshot);
+  const affectsValidators =
+    [...added, ...removed].some(({ role }) => role === 'validator') ||
+    changed.some(({ name }) => validators.includes(name));
+  const onlineNames = new Set(world.facts.get(presenceFact)?.connected).add(world.identity.name);
+  const senders = validators.filter((name) => onlineNames.has(name));
+  return indexedMembers(snapshot)
+    .devices.filter((_, index) => affectsValidators || senders[index % senders.length] === world.identity.name)
+    .map(({ name }) => name);
+};
 
 /**
  * Selects the nodes at distances 1, 2, 4, … in membership order. If every node notifies these, an update reaches all
@@ -240,8 +336,8 @@ interface AbsentMembers {
 const absentMembersCache = memo('membership.absent', (): AbsentMembers | undefined => undefined);
 
 /**
- * Lists the unreachable members. The result is cached, because every member requests a validator's status twice a
- * minute.
+ * Lists the unreachable members. The result is cached, because every member requests a validator's status once per
+ * epoch.
  */
 const absentMembers = (world: StatusWorld, snapshot: Snapshot): readonly string[] => {
   const connected = world.facts.get(presenceFact)?.connected;
@@ -257,18 +353,31 @@ const absentMembers = (world: StatusWorld, snapshot: Snapshot): readonly string[
  * Builds the membership status.
  * @param current the current snapshot, or null if this node is not a member, in which case `reason` says why
  */
-const buildStatus = (world: StatusWorld, current: Snapshot | null, reason: string | null): Status => {
+const buildStatus = (
+  world: NodeActorWorld,
+  current: Snapshot | null,
+  reason: string | null,
+  isBrief: boolean,
+): Status => {
   const localSnapshot = currentSnapshot(world)?.snapshot;
-  const absentNames = current === null ? [] : absentMembers(world, current);
+  const relayedCount = current === null ? undefined : checkIns.of(world).count(world);
+  const absentNames = relayedCount?.absent ?? (current === null ? [] : absentMembers(world, current));
   const members = current?.members.length ?? 0;
-  const onlineCount = members - absentNames.length;
+  const onlineCount = Math.min(members, relayedCount?.online ?? members - absentNames.length);
+  const isValidator = (name: string): boolean =>
+    current !== null && indexedMembers(current).byName(name)?.role === 'validator';
+  // Validators come first, so that the limit never hides one.
+  const listedNames = [
+    ...absentNames.filter(isValidator),
+    ...(isBrief ? [] : absentNames.filter((name) => !isValidator(name))),
+  ];
   return {
     ...(current === null
       ? { state: 'unconfigured', reason: reason ?? 'the membership is being verified' }
       : membershipHealth(world, current, onlineCount)),
     online: onlineCount,
     members,
-    absent: absentNames.slice(0, absentNamesMax),
+    absent: listedNames.slice(0, absentNamesMax),
     snapshot: localSnapshot === undefined ? null : describeSnapshot(localSnapshot),
   };
 };

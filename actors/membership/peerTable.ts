@@ -1,17 +1,20 @@
 /**
  * A node's table of peer statuses: when each member last responded, and its state. The states are `here` (up), `busy`
- * (up, but its event loop lags), `hung` (connected, but not replying), `gone` (disconnected) and `unknown`.
+ * (up, but its event loop lags), `hung` (connected, but not replying), `gone` (disconnected) and `unknown`. A
+ * validator tracks all other nodes, and a device tracks only the validators.
  */
-import type { PeerState, PeerStatusReport } from '../../protocol/membership/verbs.ts';
+import type { DeviceCondition, PeerState, PeerStatusReport } from '../../protocol/membership/verbs.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import type { Store, StoreValue } from '../../storage/store.ts';
 
-/** Interval between ping rounds. Each member pings the others round-robin. */
+/** Interval between ping rounds. A round sends nothing unless a ping is due. */
 export const pingIntervalMs = 2_000;
 /** A member whose event loop lags by more than this is busy. The `loop_busy` log event uses the same threshold. */
 const busyLagThresholdMs = 200;
 /** A member is considered hung after this many consecutive unanswered pings. A single ping may simply be lost. */
 const missedPingsMax = 2;
+/** The shortest of this many round trips is reported, so that a moment of load does not look like a slow link. */
+const roundTripSamplesMax = 5;
 const peerTableKey = 'presence.seen';
 
 /** Simultaneous readings of this node's two clocks. */
@@ -21,7 +24,7 @@ export interface ClockReadings {
   readonly elapsedMs: number;
 }
 
-interface PeerStatus {
+export interface PeerStatus {
   state: PeerState;
   sinceMs: number;
   /** Wall-clock time of the member's last response, for reports. */
@@ -31,6 +34,12 @@ interface PeerStatus {
   /** Sequence number of the member's last heartbeat. */
   heartbeatSeq: number;
   missedPings: number;
+  /** Whether something suggests that the member's state or condition has changed since its last ping was sent. */
+  needsPing: boolean;
+  /** Monotonic time at which the last ping was sent. */
+  pingedAtMs: number;
+  roundTripsMs: readonly number[];
+  condition: DeviceCondition | undefined;
   /** The member's state before it became `unknown`. */
   lastKnown: { readonly state: PeerState; readonly sinceMs: number } | undefined;
 }
@@ -90,9 +99,50 @@ class PeerTable {
     if (peer === undefined) return;
     peer.heardMs = clocks.nowMs;
     peer.lastResponseAtMs = clocks.elapsedMs;
+    // A heartbeat does not say what has changed while the member was unreachable.
+    if (heartbeatSeq !== undefined && (peer.missedPings > 0 || !connectedStates.has(peer.state))) peer.needsPing = true;
     peer.missedPings = 0;
     if (heartbeatSeq !== undefined) peer.heartbeatSeq = heartbeatSeq;
     this.#setState(peer, lateMs > busyLagThresholdMs ? 'busy' : 'here', clocks);
+  }
+
+  get(name: string): Readonly<PeerStatus> | undefined {
+    return this.#peers.get(name);
+  }
+
+  /** Returns the round-trip time to a connected member, once there is more than one sample. */
+  roundTripMs(name: string): number | undefined {
+    const samples = this.#peers.get(name)?.roundTripsMs ?? [];
+    return samples.length > 1 && this.isConnected(name) ? Math.min(...samples) : undefined;
+  }
+
+  /** Makes a ping due, and distrusts the member's last condition until it replies. */
+  requestPing(name: string): void {
+    const peer = this.#peers.get(name);
+    if (peer === undefined) return;
+    peer.needsPing = true;
+    peer.condition = undefined;
+  }
+
+  recordPingSent(name: string, { elapsedMs }: ClockReadings): void {
+    const peer = this.#peers.get(name);
+    if (peer === undefined) return;
+    peer.needsPing = false;
+    peer.pingedAtMs = elapsedMs;
+  }
+
+  recordPingReply(name: string, condition: DeviceCondition | undefined, { elapsedMs }: ClockReadings): void {
+    const peer = this.#peers.get(name);
+    if (peer === undefined) return;
+    const roundTripMs = Math.round(elapsedMs - peer.pingedAtMs);
+    // A device is pinged so rarely that its own measurement is a better second sample than an earlier ping.
+    const otherSamples = condition === undefined ? peer.roundTripsMs : [condition.roundTripMs || roundTripMs];
+    peer.roundTripsMs = [...otherSamples, roundTripMs].slice(-roundTripSamplesMax);
+    if (!peer.needsPing) peer.condition = condition;
+  }
+
+  requestAllPings(): void {
+    for (const name of this.#peers.keys()) this.requestPing(name);
   }
 
   /**
@@ -101,7 +151,9 @@ class PeerTable {
    */
   recordTimeout(name: string, clocks: ClockReadings, silenceTimeoutMs: number): void {
     const peer = this.#peers.get(name);
-    if (peer === undefined || ++peer.missedPings < missedPingsMax) return;
+    if (peer === undefined) return;
+    peer.condition = undefined;
+    if (++peer.missedPings < missedPingsMax) return;
     this.#setState(peer, clocks.elapsedMs - peer.lastResponseAtMs > silenceTimeoutMs ? 'gone' : 'hung', clocks);
   }
 
@@ -119,14 +171,6 @@ class PeerTable {
   isConnected(name: string): boolean {
     const state = this.#peers.get(name)?.state;
     return state !== undefined && connectedStates.has(state);
-  }
-
-  /** Returns the members whose state is unknown, that missed a ping, or that have been silent for too long. */
-  suspects(silenceMsMax: number, { elapsedMs }: ClockReadings): readonly string[] {
-    return this.#namesWhere(
-      ({ state, missedPings, lastResponseAtMs }) =>
-        state === 'unknown' || (state !== 'gone' && (missedPings > 0 || elapsedMs - lastResponseAtMs > silenceMsMax)),
-    );
   }
 
   /** Returns the members that are not gone but have been silent for too long. */
@@ -148,7 +192,14 @@ class PeerTable {
 
   list(): PeerStatusReport[] {
     return [...this.#peers]
-      .map(([name, { state, sinceMs, heardMs }]) => ({ name, state, sinceMs, heardMs }))
+      .map(([name, { state, sinceMs, heardMs, condition }]) => ({
+        name,
+        state,
+        sinceMs,
+        heardMs,
+        roundTripMs: this.roundTripMs(name),
+        condition,
+      }))
       .sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
@@ -159,6 +210,7 @@ class PeerTable {
     if (state === 'unknown') peer.lastKnown = { state: peer.state, sinceMs: peer.sinceMs };
     peer.sinceMs = peer.state === 'unknown' && lastKnown?.state === state ? lastKnown.sinceMs : nowMs;
     peer.state = state;
+    if (!connectedStates.has(state)) peer.condition = undefined;
     this.version++;
   }
 
@@ -210,6 +262,10 @@ const unknownPeer = ({ nowMs, elapsedMs }: ClockReadings): PeerStatus => ({
   lastResponseAtMs: elapsedMs,
   heartbeatSeq: 0,
   missedPings: 0,
+  needsPing: false,
+  pingedAtMs: Number.NEGATIVE_INFINITY,
+  roundTripsMs: [],
+  condition: undefined,
   lastKnown: undefined,
 });
 

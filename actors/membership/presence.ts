@@ -1,12 +1,13 @@
 /**
  * Effects of `machines/presence.ts`: a failure detector that combines heartbeats with round-robin pings, similar to
- * SWIM. Every member periodically broadcasts one heartbeat, regardless of the cluster size. In between, each node pings
- * the other members in turn. The bus replies immediately for a member that has no connection, so a failure is detected
- * long before a heartbeat is missed.
+ * SWIM. Every member periodically broadcasts one heartbeat, but only validators subscribe to them, so a device's traffic
+ * does not depend on the cluster size. In between, the validators ping each other in turn. The bus replies immediately
+ * for a member that has no connection, so a validator's failure is detected long before a heartbeat is missed.
  */
 
 import type { BusMessage } from '../../bus/bus.ts';
 import { type PresenceHeartbeatParams, presenceMachine } from '../../machines/presence.ts';
+import { presenceIntervalMs } from '../../protocol/intervals.ts';
 import { missingMembersMax } from '../../protocol/messages.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import { type EffectsOf, hears, type Refusal, refuse } from '../../runtime/core/definition/define.ts';
@@ -16,12 +17,16 @@ import { clusterNow, membersFact, presenceFact } from '../facts.ts';
 import { verifyBusMessage } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import { describeLocalMachine, duplicateDetector, resolveDuplicate } from './duplicateNodes.ts';
-import { FailureDetector, heartbeatIntervalMs, isReachable, type MemberNames, readClocks } from './failureDetector.ts';
+import { conditionReporter } from './deviceCondition.ts';
+import { describeLocalMachine, duplicateDetector, lastConnectedAtMs, resolveDuplicate } from './duplicateNodes.ts';
+import { FailureDetector, isReachable, type MemberNames, readClocks } from './failureDetector.ts';
 import { peerTable, pingIntervalMs } from './peerTable.ts';
+import { devicePresenceReport, setPresenceGauges, validatorPresenceReport } from './presenceReport.ts';
 
 /** Maximum difference between a heartbeat's signed timestamp and the local cluster time. */
 const clockToleranceMs = 5 * 60_000;
+/** How often a device checks its own condition. It shares the wake-up of a ping round. */
+const conditionCheckIntervalMs = 2 * pingIntervalMs;
 /** Interval between writes to the store. */
 const saveIntervalMs = 60_000;
 
@@ -32,7 +37,9 @@ const createHeartbeatSender = (world: NodeActorWorld) => {
   const peers = peerTable.of(world);
   const { bus, facts, identity } = world;
   return (missingMembers: MemberNames = []): void => {
-    const macs = missingMembers.flatMap((name) => facts.get(membersFact)?.byName(name)?.mac ?? []);
+    const requestsPing = identity.role === 'device' && conditionReporter.of(world).takeRequest(world);
+    const names = requestsPing ? [identity.name] : missingMembers;
+    const macs = names.flatMap((name) => facts.get(membersFact)?.byName(name)?.mac ?? []);
     const heartbeat = {
       type: 'presence',
       from: identity.mac,
@@ -45,8 +52,39 @@ const createHeartbeatSender = (world: NodeActorWorld) => {
   };
 };
 
+/** Sends a heartbeat periodically, after each connection, and when a device's condition changes. */
+const runHeartbeats = (world: NodeActorWorld, sendHeartbeat: () => void, signal: AbortSignal): void => {
+  const { bus, clock, config, identity, random } = world;
+  const intervalMs = presenceIntervalMs(config.parameters);
+  const reporter = conditionReporter.of(world);
+  // The pings that follow also find a second machine with this name, and confirm a shutdown.
+  const announce = (): void => {
+    reporter.requestPings();
+    if (bus.status().type === 'connected') sendHeartbeat();
+  };
+  announce();
+  let connectedAtMs = lastConnectedAtMs(world);
+  const announceIfReconnected = (): void => {
+    if (lastConnectedAtMs(world) === connectedAtMs) return;
+    connectedAtMs = lastConnectedAtMs(world);
+    // Requests for a ping may have been missed.
+    if (identity.role === 'validator') peerTable.of(world).requestAllPings();
+    announce();
+  };
+  everyAligned(clock, pingIntervalMs, announceIfReconnected, signal);
+  // Start at a random offset. Otherwise nodes that started together would always send at the same moment.
+  void sleepUnlessAborted(clock, random.fraction() * intervalMs, signal).then(() => {
+    if (signal.aborted) return;
+    sendHeartbeat();
+    every(clock, intervalMs, () => sendHeartbeat(), signal);
+  });
+  if (identity.role !== 'device') return;
+  signal.addEventListener('abort', announce, { once: true });
+  everyAligned(clock, conditionCheckIntervalMs, () => reporter.hasNews(world) && sendHeartbeat(), signal);
+};
+
 const presenceEffects = (world: NodeActorWorld): EffectsOf<typeof presenceMachine> => {
-  const { clock, random, store } = world;
+  const { clock, store } = world;
   const peers = peerTable.of(world);
   const sendHeartbeat = createHeartbeatSender(world);
   const detector = new FailureDetector(world, sendHeartbeat);
@@ -57,19 +95,16 @@ const presenceEffects = (world: NodeActorWorld): EffectsOf<typeof presenceMachin
       detector.suspect(missingMembers);
       detector.publishConnected();
     },
-    sendHeartbeats: (_input, signal) => {
-      sendHeartbeat();
-      // Start at a random offset. Otherwise nodes that started together would always send at the same moment.
-      void sleepUnlessAborted(clock, random.fraction() * heartbeatIntervalMs, signal).then(() => {
-        if (signal.aborted) return;
-        sendHeartbeat();
-        every(clock, heartbeatIntervalMs, () => sendHeartbeat(), signal);
-      });
-    },
+    sendHeartbeats: (_input, signal) => runHeartbeats(world, sendHeartbeat, signal),
     detectFailures: (_input, signal) => {
-      const stopReporting = world.metrics.beforeRead(() => reportDuplicates(world));
+      const stopReporting = world.metrics.beforeRead(() => {
+        setPresenceGauges(world);
+        reportDuplicates(world);
+      });
       const cleanUp = (): void => {
         stopReporting();
+        // Nothing keeps the devices' conditions current from now on.
+        peers.requestAllPings();
         duplicateDetector.of(world).retainMembers([]);
         reportDuplicates(world);
       };
@@ -132,7 +167,7 @@ export const presence = defineNodeActor({
   name: 'presence',
   machine: presenceMachine,
   effects: presenceEffects,
-  receives: (world) => ({ 'presence.here': receiveHeartbeat(world) }),
+  receives: (world) => (world.identity.role === 'validator' ? { 'presence.here': receiveHeartbeat(world) } : {}),
   hears: ({ identity }) => [
     hears(membersFact, (members) =>
       members?.byName(identity.name) === undefined ? { type: 'member.left' } : { type: 'member.joined' },
@@ -148,9 +183,13 @@ export const presence = defineNodeActor({
       return {
         lateMs: peerTable.of(world).lateMs,
         ...(machine === undefined ? {} : { machine }),
+        ...(world.identity.role === 'device' && { condition: conditionReporter.of(world).reportTo(world, from) }),
         ...(isCallerReachable === undefined ? {} : { heard: isCallerReachable }),
       };
     },
-    'presence.status': () => ({ atMs: world.clock.now(), members: peerTable.of(world).list() }),
+    'presence.status': (_, { payload }) =>
+      world.identity.role === 'validator'
+        ? validatorPresenceReport(world, payload.brief === true)
+        : devicePresenceReport(world),
   }),
 });

@@ -3,8 +3,8 @@
  * administrator pushes a snapshot, or a node offers one and it is fetched from that node.
  */
 
-import { askVerb, type RequestSender } from '../../bus/askVerb.ts';
 import type { BusRequest } from '../../bus/bus.ts';
+import { downloadMembership, type TransferLink, type TransferProgress } from '../../bus/membershipTransfer.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { mayBeNewer, type SnapshotSummary } from '../../protocol/membership/successor.ts';
 import { extensionFields, type Snapshot } from '../../protocol/membership/types.ts';
@@ -12,8 +12,12 @@ import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { audit } from '../../runtime/observability/audit.ts';
 import type { Log } from '../../runtime/world/world.ts';
 
-export interface SnapshotReceiver {
-  readonly bus: RequestSender;
+/** The offers that are fetched one after another, by the name of the node that made each. */
+export interface OfferQueue extends TransferProgress {
+  readonly offers: Map<string, SnapshotSummary>;
+}
+
+export interface SnapshotReceiver extends TransferLink {
   readonly log: Log;
   /** Returns the current snapshot. */
   readonly getCurrentSnapshot: () => Snapshot | undefined;
@@ -22,11 +26,12 @@ export interface SnapshotReceiver {
    * @throws IsochronError if it must not replace the current snapshot, or could not be stored
    */
   readonly adoptSnapshot: (envelope: unknown, from: 'admin' | 'member') => boolean;
+  readonly offerQueues: Map<string, OfferQueue>;
   /**
-   * The nodes that have offered each snapshot being fetched, keyed by snapshot hash. Several nodes may offer the same
-   * snapshot at once.
+   * Chooses the queue for a node's offer, or returns undefined to ignore the offer. By default, each snapshot has its
+   * own queue. A chosen queue also retains an interrupted download, so the number of such queues must be small.
    */
-  readonly sourcesByHash: Map<string, string[]>;
+  readonly chooseQueue?: ((node: string) => string | undefined) | undefined;
 }
 
 /**
@@ -61,44 +66,50 @@ export const handleOffer = (
   return { wanted: isNewer };
 };
 
-/**
- * Fetches a snapshot from the nodes that offered it. The first node is tried twice, because a server that is reloading
- * may drop a reply.
- */
+/** Fetches a snapshot from the nodes that offered it, one at a time, for as long as their offers are newer. */
 export const fetchOfferedSnapshot = async (
   receiver: SnapshotReceiver,
   name: string,
-  { hash }: SnapshotSummary,
+  summary: SnapshotSummary,
 ): Promise<void> => {
-  const { sourcesByHash } = receiver;
-  const pendingSources = sourcesByHash.get(hash);
-  if (pendingSources !== undefined) return void pendingSources.push(name);
-  const names = [name, name];
-  sourcesByHash.set(hash, names);
+  const { chooseQueue, offerQueues } = receiver;
+  const key = chooseQueue === undefined ? summary.hash : chooseQueue(name);
+  if (key === undefined) return;
+  const queue: OfferQueue = offerQueues.get(key) ?? { offers: new Map() };
+  const { offers } = queue;
+  const isRunning = offers.size > 0;
+  offerQueues.set(key, queue);
+  offers.set(name, summary);
+  if (isRunning) return;
   try {
-    // Nodes that offer the same snapshot during the loop are appended to `names`, and are tried too.
-    for (const source of names) if (await tryFetch(receiver, source)) break;
+    // The loop also visits the offers that are added while it is running.
+    for (const [source, offer] of offers) {
+      await tryFetch(receiver, source, offer, queue);
+      const latestOffer = offers.get(source) ?? offer;
+      offers.delete(source);
+      if (latestOffer.hash !== offer.hash) offers.set(source, latestOffer);
+    }
   } finally {
-    sourcesByHash.delete(hash);
+    offers.clear();
+    if (chooseQueue === undefined) offerQueues.delete(key);
   }
 };
 
-/** Timeout for fetching a snapshot, which is about half a megabyte for 1,000 members. */
-const fetchTimeoutMs = 5_000;
-
 /** Fetches and adopts a node's snapshot. Problems are logged, because bad input must not crash the actor. */
 const tryFetch = async (
-  { bus, log, getCurrentSnapshot, adoptSnapshot }: SnapshotReceiver,
+  receiver: SnapshotReceiver,
   name: string,
-): Promise<boolean> => {
+  offer: SnapshotSummary,
+  progress: TransferProgress,
+): Promise<void> => {
+  const { log, getCurrentSnapshot, adoptSnapshot } = receiver;
   try {
-    const { envelope } = await askVerb(bus, name, 'membership.get', {}, { timeoutMs: fetchTimeoutMs });
+    if (!mayBeNewer(offer, getCurrentSnapshot())) return;
+    const envelope = await downloadMembership(receiver, name, progress);
     if (adoptSnapshot(envelope, 'member'))
       log.info('apply_snapshot_pull', { from: name, seq: getCurrentSnapshot()?.seq });
-    return true;
   } catch (error) {
     if (!(error instanceof IsochronError)) throw error;
     log.warn('refuse_snapshot_pull', { from: name, code: error.code, reason: error.message });
-    return false;
   }
 };

@@ -8,7 +8,8 @@
  * `electionTimeoutMs`, therefore ask the other validators and up to eight devices for the latest term they know. A
  * validator that learns of a later term claims the round after it. Validators also report the term of their last
  * accepted beacon, because their clock may have accepted a beacon that their election never saw. A leader whose term is
- * older than a known one does not count as alive. Trade-off: these extra requests.
+ * older than a known one does not count as alive. Trade-off: these extra requests, which a leader spares the devices
+ * that report being synchronised.
  *
  * Full disks. A validator persists its term before it leads, unless no other validator can lead. It may then claim the
  * same term again after a restart, which it detects when a node rejects its beacons. All other time-related writes are
@@ -46,7 +47,7 @@ import { clockFact, clusterNow, type LeaderFact, leaderFact, membersFact } from 
 import { type VerifiedMessage, verifyBusMessage } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import { highestTerm, otherValidators, pollElections, pollLeaderAndTerms, pollPeerTerms } from './electionPolls.ts';
+import { highestTerm, otherValidators, pollAsLeader, pollElections, pollLeaderAndTerms } from './electionPolls.ts';
 import { isEpochTooFarAhead, measureEpochsAhead } from './epochAhead.ts';
 import { FitnessMonitor } from './fitness.ts';
 import { LeaderProbe } from './leaderProbe.ts';
@@ -196,7 +197,7 @@ interface Leadership {
 const reviewLeadership = async (world: NodeActorWorld, leadership: Leadership, fitness: Fitness): Promise<void> => {
   const { clock, config, log } = world;
   const { term, sinceMs, signal, send } = leadership;
-  const [replies, successor] = await Promise.all([pollPeerTerms(world), findFitterValidator(world, fitness)]);
+  const [replies, successor] = await Promise.all([pollAsLeader(world), findFitterValidator(world, fitness)]);
   if (signal.aborted) return;
   if (successor !== undefined) {
     log.warn('leader_stepped_down', { term, successor });
@@ -208,7 +209,7 @@ const reviewLeadership = async (world: NodeActorWorld, leadership: Leadership, f
   const isTermReused =
     !isTermStored(world) &&
     leadingMs > config.parameters.beaconTimeoutMs &&
-    replies.some((reply) => reply?.term === term && !reply.synchronized);
+    replies.some((reply) => reply.term === term && !reply.synchronized);
   const highestSeenTerm = Math.max(highestTerm(world, replies), isTermReused ? term + 1 : 0);
   if (highestSeenTerm <= term || leadingMs < preemptionDelayMs(world)) return;
   // Wait for two heartbeats first. If the leader of the later term is alive, this node then follows it instead.

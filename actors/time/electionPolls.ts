@@ -9,8 +9,9 @@ import type { PollResult } from '../../machines/election.ts';
 import type { Member } from '../../protocol/membership/types.ts';
 import type { ElectionReply, EpochReply } from '../../protocol/time/verbs.ts';
 import { membersFact } from '../facts.ts';
+import { peerTable } from '../membership/peerTable.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { polledClocks } from './leaderTime.ts';
+import { needsWitnesses, type PolledClock, polledClocks } from './leaderTime.ts';
 import { canClaimNextTerm, knownTerm } from './terms.ts';
 
 export const otherValidators = (world: NodeActorWorld): readonly Member[] =>
@@ -34,23 +35,39 @@ const replyOf = (outcome: ElectionReply | 'absent' | undefined) => (outcome === 
 export const pollElections = (world: NodeActorWorld, names: readonly string[]) =>
   Promise.all(names.map((name) => askElection(world, name).then(replyOf)));
 
-/**
- * Asks members for the term of their last accepted beacon, and records their clocks. Validators are asked too, because
- * their `epoch` actor may know a later term than their `election` actor.
- */
-export const pollPeerTerms = async (world: NodeActorWorld): Promise<readonly (EpochReply | undefined)[]> => {
+const pollClocks = async (world: NodeActorWorld, members: readonly Member[]): Promise<readonly PolledClock[]> => {
   const timeoutMs = world.config.parameters.answerTimeoutMs;
   const results = await Promise.all(
-    [...otherValidators(world), ...sampleDevices(world)].map(async (member) => {
+    members.map(async (member) => {
       const reply = await ignoreFailure(askVerb(world.bus, member.name, 'epoch.get', {}, { timeoutMs }));
       return reply && { member, reply, atMs: world.clock.elapsed() };
     }),
   );
-  polledClocks.set(
-    world,
-    results.filter((result) => result !== undefined),
-  );
-  return results.map((result) => result?.reply);
+  return results.filter((result) => result !== undefined);
+};
+
+const recordClocks = (world: NodeActorWorld, clocks: readonly PolledClock[]): readonly EpochReply[] => {
+  polledClocks.set(world, clocks);
+  return clocks.map(({ reply }) => reply);
+};
+
+/**
+ * Asks members for the term of their last accepted beacon, and records their clocks. Validators are asked too, because
+ * their `epoch` actor may know a later term than their `election` actor.
+ */
+const pollPeerTerms = async (world: NodeActorWorld): Promise<readonly EpochReply[]> =>
+  recordClocks(world, await pollClocks(world, [...otherValidators(world), ...sampleDevices(world, () => true)]));
+
+/**
+ * The leader's periodic form of `pollPeerTerms`. A device that follows the leader has nothing to add, unless its system
+ * clock is needed as a witness.
+ */
+export const pollAsLeader = async (world: NodeActorWorld): Promise<readonly EpochReply[]> => {
+  const isFollower = ({ name }: Member): boolean => peerTable.of(world).get(name)?.condition?.followsLeader === true;
+  const members = [...otherValidators(world), ...sampleDevices(world, (device) => !isFollower(device))];
+  const clocks = await pollClocks(world, members);
+  const witnesses = needsWitnesses(world, clocks) ? sampleDevices(world, (device) => !members.includes(device)) : [];
+  return recordClocks(world, [...clocks, ...(await pollClocks(world, witnesses))]);
 };
 
 /** Returns the highest term that this validator knows or the replies report, ignoring implausibly high ones. */
@@ -64,8 +81,11 @@ export const highestTerm = (
 };
 
 /** Returns a few devices, starting at a random position. */
-const sampleDevices = ({ facts, random }: NodeActorWorld): readonly Member[] => {
-  const devices = facts.get(membersFact)?.devices ?? [];
+const sampleDevices = (
+  { facts, random }: NodeActorWorld,
+  isEligible: (device: Member) => boolean,
+): readonly Member[] => {
+  const devices = facts.get(membersFact)?.devices.filter(isEligible) ?? [];
   const startIndex = Math.floor(random.fraction() * devices.length);
   return [...devices.slice(startIndex), ...devices.slice(0, startIndex)].slice(0, polledDevicesMax);
 };

@@ -103,6 +103,15 @@ const findAgreedTime = (world: NodeActorWorld, nodes: readonly NodeClocks[], now
   return undefined;
 };
 
+/** Checks whether a validator's system clock is so far ahead that the second rule depends on the devices' clocks. */
+export const needsWitnesses = (world: NodeActorWorld, clocks: readonly PolledClock[]): boolean => {
+  const nowMs = earliestTime(world);
+  const peerTimesMs = clocks.flatMap(({ member, reply }) =>
+    member.role === 'validator' ? (reply.clocks?.systemMs ?? []) : [],
+  );
+  return Math.max(world.clock.now(), ...peerTimesMs) > nowMs + allowedClockStepMs(world, nowMs);
+};
+
 /** Applies the third rule: returns the time of a device that is ahead, unless a validator confirms the current time. */
 const findDeviceTime = (world: NodeActorWorld, nodes: readonly NodeClocks[], nowMs: number): LeaderTime | undefined => {
   const { parameters } = world.config;

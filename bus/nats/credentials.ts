@@ -2,14 +2,16 @@
 import { type Authenticator, errors, type NatsConnection } from 'nats';
 import { fromUtf8, toBase64, utf8 } from '../../protocol/bytes.ts';
 import { errorText } from '../../protocol/errors.ts';
+import { keepAliveMinMs } from '../../protocol/intervals.ts';
 import { encodeNkeyPublic, nkeySigner } from '../../protocol/nkeys.ts';
 import { BusDeniedError, BusOptionError, BusUnavailableError } from '../errors.ts';
 import { checkInboxPrefix } from '../subjects.ts';
 import { openConnection } from './natsPrivate.ts';
+import type { RefusalBackoff } from './refusals.ts';
 import { type BusTls, checkServers, loginTimeoutMs } from './servers.ts';
 
-/** The ping interval. After two unanswered pings the connection counts as lost, which takes less than 10 s. */
-const pingIntervalMs = 3_000;
+/** nats.js cannot turn its pings off, so a connection with its own keep-alive sends one a day. */
+const unusedPingIntervalMs = 86_400_000;
 /**
  * The expected format of a server nonce, which is currently 11 characters long. Nonces are checked so that a server
  * cannot trick this node into signing an arbitrary message.
@@ -44,6 +46,9 @@ interface ConnectorOptions extends ServerLogin {
   readonly node: string;
   /** Whether the connection receives its own messages. */
   readonly echo: boolean;
+  /** Whether the caller detects a dead connection itself. */
+  readonly hasKeepAlive?: boolean;
+  readonly refusals?: RefusalBackoff | undefined;
 }
 
 /**
@@ -68,7 +73,7 @@ export const createConnector = (options: ConnectorOptions, delayMs: () => number
     // reject valid credentials for a while.
     ignoreAuthErrorAbort: true,
     timeout: loginTimeoutMs,
-    pingInterval: pingIntervalMs,
+    pingInterval: options.hasKeepAlive ? unusedPingIntervalMs : keepAliveMinMs,
     authenticator,
     ...(user === undefined ? {} : { user, pass: pass ?? '' }),
     ...(token === undefined ? {} : { token }),
@@ -76,7 +81,7 @@ export const createConnector = (options: ConnectorOptions, delayMs: () => number
     ...(tls === undefined ? {} : { tls }),
   };
   return () =>
-    openConnection(settings, delayMs).catch((cause: unknown) => {
+    openConnection(settings, delayMs, options.refusals).catch((cause: unknown) => {
       if (cause instanceof BusDeniedError) throw cause;
       if (cause instanceof errors.AuthorizationError)
         throw new BusDeniedError(

@@ -26,6 +26,7 @@ import type { HeaderList, Transport } from '../bus.ts';
 import { contentTypeHeader, contentTypes, copiedMessageBytesMax } from '../codec.ts';
 import { chainsToTrustedCa, fingerprintOf, splitPemCertificates } from './certificateChain.ts';
 import { type Handlers, MessageReader, type Parser } from './messageReader.ts';
+import type { RefusalBackoff } from './refusals.ts';
 import type { ServerTlsOptions } from './servers.ts';
 
 /** The private parts of a connection. If one is missing, the slower public API is used instead. */
@@ -65,7 +66,11 @@ export type ConnectionSettings = Omit<ConnectionOptions, 'servers' | 'tls' | 're
  * Opens a connection that reconnects indefinitely.
  * @param delayMs returns the backoff before a server is retried
  */
-export const openConnection = async (settings: ConnectionSettings, delayMs: () => number): Promise<NatsConnection> => {
+export const openConnection = async (
+  settings: ConnectionSettings,
+  delayMs: () => number,
+  refusals?: RefusalBackoff,
+): Promise<NatsConnection> => {
   const { servers } = settings;
   let serverPool: ServerPool | undefined;
   const skipRepeatedWait = limitReconnectWait(() => serverPool?.getServers() ?? []);
@@ -78,7 +83,8 @@ export const openConnection = async (settings: ConnectionSettings, delayMs: () =
   };
   const connection = await connectToFirst(servers, (server) => {
     installTransportFactory();
-    return NatsConnectionImpl.connect({ ...settings, servers: [server], reconnectDelayHandler });
+    const logIn = () => NatsConnectionImpl.connect({ ...settings, servers: [server], reconnectDelayHandler });
+    return refusals === undefined ? logIn() : refusals.attempt(server, logIn);
   });
   serverPool = natsInternals(connection).servers;
   addServers(connection, servers);

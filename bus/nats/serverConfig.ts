@@ -11,6 +11,7 @@
  */
 import { toHex, utf8 } from '../../protocol/bytes.ts';
 import type { RpcMethodTable } from '../../protocol/declaration.ts';
+import { keepAliveMinMs } from '../../protocol/intervals.ts';
 import type { Role } from '../../protocol/roles.ts';
 import { BusOptionError, TlsRequiredError } from '../errors.ts';
 import { permissionsFor } from '../permissions.ts';
@@ -105,6 +106,8 @@ export interface ServerConfig {
   /** JetStream's memory and disk limits. */
   readonly storeMemoryMb?: number;
   readonly storeFileMb?: number;
+  /** The interval between pings to an idle client. Default: three seconds. */
+  readonly keepAliveMs?: number;
   readonly routes?: ServerRoutes;
   /** Replaces the accounts of a cluster, for a folder server. It does not sync each write, since replicas refill it. */
   readonly accounts?: readonly ServerAccount[];
@@ -148,7 +151,7 @@ export const natsConfig = (config: ServerConfig): string => {
     ...optionalLines(storeDirectory, (directory) => jetStreamLines(directory + generationSuffix, config)),
     ...accountsBlock(config.accounts ?? clusterAccounts(config)),
     ...optionalLines(config.tags, (tags) => [`server_tags: ${inlineList(tags)}`]),
-    ...(config.accounts === undefined ? pingLines : slowClientLines),
+    ...(config.accounts === undefined ? pingLines(config) : slowClientLines),
     ...optionalLines(routes, (settings) => [...reconnectLogLines, ...routeLines(config, host, settings)]),
     ...optionalLines(config.websocketPort, (websocketPort) => websocketLines(websocketPort, host, config)),
     ...configBlock('authorization', [
@@ -173,10 +176,18 @@ export const isServerNamed = (server: string, name: string): boolean =>
   name === server || (name.startsWith(`${server}-`) && /^\d+$/.test(name.slice(server.length + 1)));
 
 /**
- * Detects a dead client or route after 9 s instead of the default eight minutes, during which the server would still
- * route requests to it. A lost route is then retried every second.
+ * Detects a dead client or route after three intervals instead of the default eight minutes, during which the server
+ * would still route requests to it. A lost route is then retried every second.
  */
-const pingLines = ['ping_interval: "3s"', 'ping_max: 2'];
+const pingLines = ({ keepAliveMs = keepAliveMinMs }: ServerConfig) => [pingIntervalLine(keepAliveMs), 'ping_max: 2'];
+
+const pingIntervalLine = (intervalMs: number): string => `ping_interval: "${intervalMs / 1_000}s"`;
+
+/** Keeps the pings on routes frequent when those to clients are rare. `syncLines` explains the second line. */
+const routePingLines = [
+  pingIntervalLine(keepAliveMinMs),
+  'name: $ping_interval # overridden below; lets an older nats-server ignore the previous line',
+];
 
 /**
  * A folder server's client can need a minute to transfer one message. It cannot answer a ping while it is sending, and
@@ -243,11 +254,12 @@ const routeUser = 'server';
 const voterOnlyLines = ['permissions { export { deny: ["$SYS.JSC.STREAM.ASSIGNMENT.RESULT"] } }'];
 
 const routeLines = (
-  { cluster, tls, isVoterOnly }: ServerConfig,
+  { cluster, tls, isVoterOnly, keepAliveMs = keepAliveMinMs }: ServerConfig,
   host: string,
   { advertise, port, secret, others: peerRoutes }: ServerRoutes,
 ): readonly string[] =>
   configBlock('cluster', [
+    ...(keepAliveMs > keepAliveMinMs ? routePingLines : []),
     `name: ${quote(`isochron-${cluster}`)}`,
     `host: ${quote(withoutBrackets(host))}`,
     `port: ${checkPort('routes.port', port)}`,

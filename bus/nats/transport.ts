@@ -12,7 +12,9 @@ import type { BusRandom, BusStatus, FrameHandler, Transport, Unsubscribe } from 
 import { BusCore, type BusOptions } from '../core.ts';
 import { BusUnavailableError } from '../errors.ts';
 import { createConnector, type ServerLogin } from './credentials.ts';
-import { createPublisher, installReader } from './natsPrivate.ts';
+import { keepAlive } from './keepAlive.ts';
+import { createPublisher, installReader, takeOverLiveness } from './natsPrivate.ts';
+import { isRefusal, RefusalBackoff } from './refusals.ts';
 import { retryAcrossReloads } from './reloads.ts';
 
 /** The default `max_payload` of nats-server, used until the server reports its own limit. */
@@ -35,6 +37,13 @@ export interface NatsOptions extends BusOptions, ServerLogin {
    * `fail` rejects. Default: `fail`.
    */
   readonly whenAway?: 'wait' | 'fail';
+  /** @internal Pings only after this long without received data, instead of every three seconds. */
+  readonly keepAliveMs?: number;
+  /**
+   * @internal What happens if the servers refuse the key. `backOff` retries ever more rarely, and `fail` makes a single
+   * attempt, for a caller that retries by itself. By default, a refusal is retried like any other failure.
+   */
+  readonly whenRefused?: 'backOff' | 'fail';
 }
 
 export class NatsBus extends BusCore {
@@ -62,7 +71,7 @@ export const connectNats = async (options: NatsOptions): Promise<NatsBus> => {
   const transport = new NatsTransport(options);
   const bus = new NatsBus(transport, options);
   try {
-    await retryAcrossReloads(() => transport.open());
+    await (options.whenRefused === 'fail' ? transport.open() : retryAcrossReloads(() => transport.open()));
   } catch (error) {
     if (options.whenAway !== 'wait') {
       await transport.close();
@@ -95,6 +104,7 @@ class NatsTransport implements Transport {
   #state: BusStatus = { type: 'reconnecting' };
   #maxPayload = maxPayloadDefault;
   readonly #retryTimer: Timeout;
+  #keepAliveController: AbortController | undefined;
   /** Whether the server failed to respond while the connection was being closed. */
   #isUnresponsive = false;
   connected = false;
@@ -109,7 +119,12 @@ class NatsTransport implements Transport {
   }
 
   #createConnector(servers: NatsOptions['servers']): () => Promise<NatsConnection> {
-    return createConnector({ ...this.#options, servers, echo: false }, () => this.#backoff.delayMs());
+    const { keepAliveMs, random, whenRefused } = this.#options;
+    const refusals = whenRefused === 'backOff' ? new RefusalBackoff(this.#clock, random) : undefined;
+    const hasKeepAlive = keepAliveMs !== undefined;
+    return createConnector({ ...this.#options, servers, echo: false, hasKeepAlive, refusals }, () =>
+      this.#backoff.delayMs(),
+    );
   }
 
   get maxPayload(): number {
@@ -142,6 +157,21 @@ class NatsTransport implements Transport {
     for (const subscription of this.#subscriptions) this.#subscribe(connection, subscription);
     this.#markConnected(connection);
     void this.#watchStatus(connection);
+    if (this.#options.keepAliveMs !== undefined) this.#keepAlive(connection, this.#options.keepAliveMs);
+  }
+
+  #keepAlive(connection: NatsConnection, intervalMs: number): void {
+    const { receivedBytes } = takeOverLiveness(connection);
+    this.#keepAliveController?.abort();
+    this.#keepAliveController = new AbortController();
+    const isUp = (): boolean => this.connected && !connection.isClosed();
+    const watched = {
+      receivedBytes: () => (isUp() ? receivedBytes() : undefined),
+      // A ping fails only if the connection is lost, which the status reports.
+      ping: () => void connection.flush().catch(() => undefined),
+      reconnect: () => void connection.reconnect(),
+    };
+    keepAlive(this.#clock, intervalMs, watched, this.#keepAliveController.signal);
   }
 
   /** Retries until it connects or the bus is closed. `failure` is the error of the last attempt. */
@@ -201,6 +231,7 @@ class NatsTransport implements Transport {
   async close(): Promise<void> {
     if (this.#state.type === 'closed') return;
     this.#retryTimer.cancel();
+    this.#keepAliveController?.abort();
     const wasConnected = this.connected;
     this.#setStatus({ type: 'closed' });
     if (this.#connection === undefined || this.#connection.isClosed()) return;
@@ -269,6 +300,8 @@ class NatsTransport implements Transport {
         this.#markConnected(connection);
         break;
       case 'error':
+        // The reconnect loop of nats.js cannot back off from single servers, so `retryUntilConnected` takes over.
+        if (this.#options.whenRefused === 'backOff' && isRefusal(status.error)) void connection.close();
         this.#onError(status.error);
         break;
     }

@@ -17,12 +17,13 @@ export const componentChecks = (
   formatCommand: (words: readonly string[]) => string,
 ): readonly CheckResult[] =>
   components.flatMap(({ name, status, detail, findings, warnings = [] }) => {
-    if (status === 'ok' && warnings.length > 0) return warnings.map((warning) => warn(name, warning));
-    if (status === 'ok') return ok(name, detail);
+    const warningResults = warnings.map((warning) => warn(name, warning));
+    if (status === 'ok') return warnings.length > 0 ? warningResults : ok(name, detail);
     if (status === 'unknown') return warn(name, `unknown: ${detail}`);
-    return findings.map((finding) =>
+    const findingResults = findings.map((finding) =>
       (finding.status === 'failed' ? fail : warn)(name, `${finding.cause}; ${fixText(finding.fix, formatCommand)}`),
     );
+    return [...findingResults, ...warningResults];
   });
 
 export const copiesCheck = ({ tolerance = unknownTolerance }: HealthReport): CheckResult =>
@@ -36,7 +37,7 @@ export const clusterHealthChecks = async (
 ): Promise<readonly CheckResult[]> => {
   const { view, ...report } = await pollUntilSettled(context, async () => {
     const [clusterView, undeliveredMembership] = await Promise.all([
-      gatherer.gather({ trees: true, partitions: true }),
+      gatherer.gather({ trees: true, partitions: true, summarizesDevices: true }),
       findUndeliveredMembership(connection),
     ]);
     const hostPid = connection.record?.pid;

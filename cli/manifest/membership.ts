@@ -35,11 +35,12 @@ const membershipSubcommands = [
   },
   {
     name: 'add',
-    summary: 'add a node',
-    description: `Given a name, it generates the keys and directory of a new node, or reuses those of a removed node with that name. Given the join request printed by isochron join, it adds a device that generated its own keys. ${confirmationNote}`,
+    summary: 'add a validator, or one or more devices',
+    description: `Given a name, it generates the keys and directory of a new node, or reuses those of a removed node with that name. Given the join request printed by isochron join, it adds a device that generated its own keys. Several devices are added in one change, or not at all. ${confirmationNote}`,
     json: changeJsonHelp,
-    args: [{ name: 'name', summary: 'the name of the new node, or its join request', required: true }],
+    args: [{ name: 'names', summary: 'the names of the new nodes, or their join requests', variadic: true }],
     options: [
+      { name: 'file', summary: 'a file with one device name or join request per line', value: text('file') },
       {
         name: 'role',
         summary: 'a validator can become leader; a device only follows',
@@ -58,7 +59,10 @@ const membershipSubcommands = [
       },
       ...signingOptions,
     ],
-    examples: { 'isochron membership add device-2 --role device': 'add a device to the running cluster' },
+    examples: {
+      'isochron membership add device-2 --role device': 'add a device to the running cluster',
+      'isochron membership add --file devices.txt --role device': 'add many devices in one change',
+    },
   },
   {
     name: 'remove',
@@ -90,7 +94,7 @@ const membershipSubcommands = [
   {
     name: 'push',
     summary: 'distribute a membership that was signed elsewhere',
-    description: `Sends a signed membership to all nodes. It must be based on the current membership. ${confirmationNote}`,
+    description: `Sends a signed membership to the validators, which pass it on to the devices. It must be based on the current membership. ${confirmationNote}`,
     json: changeJsonHelp,
     args: [{ name: 'file', summary: 'a signed membership file', required: true }],
     examples: { 'isochron membership push membership.json': 'apply a change that was signed offline' },
@@ -199,7 +203,11 @@ export const membershipCommands = [
     description:
       'Shows and changes the members of a cluster without stopping it. Changes are signed with keys/admin.nk, which never leaves this process.',
     subcommands: membershipSubcommands,
-    args: [actionArgument(membershipSubcommands), { name: 'operand', summary: 'a member, join request or file' }],
+    args: [
+      actionArgument(membershipSubcommands),
+      { name: 'operand', summary: 'a member, join request or file' },
+      { name: 'more', summary: 'further devices to add', variadic: true },
+    ],
     examples: {
       'isochron membership list': 'list the members',
       'isochron membership add device-2 --role device': 'add a device',

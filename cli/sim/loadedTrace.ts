@@ -143,6 +143,7 @@ const faultLabels: Readonly<Record<Exclude<Fault['type'], 'traitor'>, string>> =
   powerCut: 'no power',
   diskLoss: 'disk lost',
   keyRestore: 'keys restored',
+  throttle: 'link throttled',
   brokenLink: 'broken link',
   killActor: 'actor killed',
   partition: 'cut off',

@@ -10,6 +10,7 @@ import { version } from '../../runtime/version.ts';
 import type { MetricFamily, Metrics } from '../../runtime/world/world.ts';
 import type { LoadedCluster } from '../files/readCluster.ts';
 import type { Caller } from '../findCluster.ts';
+import { watchingDevices } from '../status/deviceViews.ts';
 import { Gatherer } from '../status/gather.ts';
 import { healthReportOf } from '../status/health.ts';
 import { type ClusterView, isNatsServer, type NodeView } from '../status/view.ts';
@@ -72,10 +73,12 @@ export const serveHostHealth = async (
     const refreshCounters = async (): Promise<void> => {
       nodeCounters = await fetchNodeCounters(cluster.bus, nodes);
     };
-    const [view] = await Promise.all([gatherer.gather({ trees: true }), refreshCounters()]).catch((error: unknown) => {
-      reportUnknownHealth();
-      throw error;
-    });
+    const [view] = await Promise.all([gatherer.gather({ trees: true, ...watchingDevices }), refreshCounters()]).catch(
+      (error: unknown) => {
+        reportUnknownHealth();
+        throw error;
+      },
+    );
     const { components, tolerance } = healthReportOf(view);
     setHealthGauges(metrics, components);
     setToleranceGauges(metrics, tolerance);

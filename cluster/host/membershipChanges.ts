@@ -72,7 +72,8 @@ export const followMembership = ({ loadedCluster, bus, clock, log, onChange }: F
     log,
     getCurrentSnapshot: () => currentSnapshot,
     adoptSnapshot: applySnapshot,
-    sourcesByHash: new Map(),
+    clock,
+    offerQueues: new Map(),
   };
   bus.answer('membership.push', (request) =>
     handlePush(receiver, request as BusRequest<VerbRequest<'membership.push'>>),

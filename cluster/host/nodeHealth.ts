@@ -8,6 +8,7 @@ import { oldFormPeers, refusesOldForm } from '../../actors/identity/keyExchange.
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
 import { duplicateDetector, duplicateNodeText, duplicateStopReason } from '../../actors/membership/duplicateNodes.ts';
 import { findLostRevocations } from '../../actors/membership/lostRevocations.ts';
+import { peerTable } from '../../actors/membership/peerTable.ts';
 import { isCurrentGroupKeyRevoked } from '../../actors/tokens/groupKeys.ts';
 import type { NodeWorld } from '../../actors/world.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
@@ -173,6 +174,7 @@ export const runNodeChecks = (
     ...checkLostRevocations(system),
     ...checkAuthorisation(world, system),
     ...checkRouteSecret(system),
+    ...checkValidatorLinks(world, system, members),
     // Keys cannot be late any more, but monitoring systems may expect the check.
     checkResult('keys', undefined),
     ...checkForwardSecrecy(world, system),
@@ -186,6 +188,23 @@ const checkRouteSecret = (system: NodeSystem): readonly HealthCheck[] => {
   if (snapshot === undefined || formerHolders.length === 0) return [];
   const routeSecret = { formerHolders, validatorSet: validatorSetId(snapshot) };
   return [{ name: 'route secret', ready: true, reason: 'a removed validator knows the route secret', routeSecret }];
+};
+
+/** A write takes two round trips between servers, and a lease renewal must finish within 500 ms. */
+const storageRoundTripMaxMs = 250;
+
+const checkValidatorLinks = (
+  world: HealthCheckWorld,
+  { memory }: NodeSystem,
+  members: Members | undefined,
+): readonly HealthCheck[] => {
+  const peers = peerTable.of({ ...world, memory });
+  const slowNames = (members?.validators ?? []).flatMap(({ name }) =>
+    (peers.roundTripMs(name) ?? 0) > storageRoundTripMaxMs ? name : [],
+  );
+  if (slowNames.length === 0) return [];
+  const warning = `the link to ${formatNameList(slowNames)} is too slow for stored data: its round trip exceeds ${storageRoundTripMaxMs} ms, so keyed actors, singletons and deliveries may time out`;
+  return [{ name: 'links', ready: true, warning }];
 };
 
 const checkAuthorisation = ({ clock }: HealthCheckWorld, system: NodeSystem): readonly HealthCheck[] => {
@@ -209,7 +228,7 @@ const checkForwardSecrecy = (world: HealthCheckWorld, { memory }: NodeSystem): r
 const checkResult = (name: string, reason: string | undefined): Check =>
   reason === undefined ? { name, ready: true } : { name, ready: false, reason };
 
-/** Warns about two machines with the same node name. Every node reports this, not just the two duplicates. */
+/** Warns about two machines with the same node name. Every validator reports this. */
 const checkDuplicateNames = ({ memory }: NodeSystem): readonly Check[] =>
   duplicateDetector
     .of({ memory })

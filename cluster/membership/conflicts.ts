@@ -33,7 +33,7 @@ const statusTimeoutMs = 1_000;
 /** Returns the membership summaries of the nodes that reply. */
 export const fetchSummaries = async (bus: Requester, names: readonly string[]) => {
   const fetchStatus = (name: string) =>
-    askVerb(bus, name, 'membership.status', {}, { timeoutMs: statusTimeoutMs }).catch(ignoreIsochronError);
+    askVerb(bus, name, 'membership.status', { brief: true }, { timeoutMs: statusTimeoutMs }).catch(ignoreIsochronError);
   return (await Promise.all(names.map(fetchStatus))).flatMap((status) => status?.snapshot ?? []);
 };
 

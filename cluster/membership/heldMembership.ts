@@ -5,11 +5,14 @@
 import { z } from 'zod';
 import { askVerb } from '../../bus/askVerb.ts';
 import type { Bus } from '../../bus/bus.ts';
+import { downloadMembership, fetchMembershipHash, type TransferLink } from '../../bus/membershipTransfer.ts';
+import { toHex } from '../../protocol/bytes.ts';
 import { IsochronError, ignoreIsochronError } from '../../protocol/errors.ts';
-import { compareSnapshots } from '../../protocol/membership/successor.ts';
+import { compareSnapshots, diffMemberships } from '../../protocol/membership/successor.ts';
 import {
   type ExtensionField,
   extensionFields,
+  type Member,
   type Snapshot,
   validatorNamesOf,
 } from '../../protocol/membership/types.ts';
@@ -27,15 +30,35 @@ export interface VerifiedMembership {
 
 /** Number of validators to query. One of them has the newest snapshot unless most are unreachable. */
 const queriedValidatorsMax = 4;
-const fetchTimeoutMs = 5_000;
+const replyTimeoutMs = 5_000;
 
 export const fetchMembership = async (
-  bus: Requester,
+  link: TransferLink,
   node: string,
   expectations: SnapshotExpectations,
 ): Promise<VerifiedMembership> => {
-  const { envelope } = await askVerb(bus, node, 'membership.get', {}, { timeoutMs: fetchTimeoutMs });
+  const envelope = await downloadMembership(link, node);
   return { envelope, snapshot: verifySnapshot(envelope, expectations) };
+};
+
+/** Returns the valid memberships of the validators that reply. Each unknown version is downloaded only once. */
+export const fetchValidatorMemberships = async (
+  link: TransferLink,
+  validators: readonly string[],
+  localMembership: VerifiedMembership,
+  expectations: SnapshotExpectations,
+): Promise<readonly VerifiedMembership[]> => {
+  const replies = await Promise.allSettled(
+    validators.map(async (name) => ({ name, hash: await fetchMembershipHash(link.bus, name, replyTimeoutMs) })),
+  );
+  const memberships: VerifiedMembership[] = [];
+  for (const { name, hash } of replies.flatMap((reply) => (reply.status === 'fulfilled' ? reply.value : []))) {
+    const membership =
+      [localMembership, ...memberships].find(({ snapshot }) => toHex(snapshot.hash) === hash) ??
+      (await fetchMembership(link, name, expectations).catch(ignoreIsochronError));
+    if (membership !== undefined) memberships.push(membership);
+  }
+  return memberships;
 };
 
 /**
@@ -43,16 +66,13 @@ export const fetchMembership = async (
  * its signing time is so far in the future that nodes would reject it.
  */
 export const fetchNewestMembership = async (
-  bus: Requester,
+  link: TransferLink,
   localMembership: VerifiedMembership,
   expectations: SnapshotExpectations,
   time?: ClusterTime,
 ): Promise<VerifiedMembership> => {
-  const validators = localMembership.snapshot.members
-    .filter(({ role }) => role === 'validator')
-    .slice(0, queriedValidatorsMax);
-  const replies = await Promise.allSettled(validators.map(({ name }) => fetchMembership(bus, name, expectations)));
-  const nodeMemberships = replies.flatMap((reply) => (reply.status === 'fulfilled' ? [reply.value] : []));
+  const validators = validatorNamesOf(localMembership.snapshot).slice(0, queriedValidatorsMax);
+  const nodeMemberships = await fetchValidatorMemberships(link, validators, localMembership, expectations);
   const issuedAtMs = Number(localMembership.snapshot.issuedAtNs / 1_000_000n);
   const isFromFuture = time !== undefined && issuedAtMs > time.toMs + issuerClockSkewMs;
   const candidates =
@@ -118,12 +138,19 @@ export const pushToNode = async (
   bus: Requester,
   node: string,
   { envelope, by: sender }: Pick<MembershipPush, 'envelope' | 'by'>,
+  timeoutMs = replyTimeoutMs,
 ): Promise<PushResult> => {
   try {
-    const { taken: isAccepted, knows: supportedFields = [] } = await askVerb(bus, node, 'membership.push', {
-      envelope,
-      by: sender,
-    });
+    const { taken: isAccepted, knows: supportedFields = [] } = await askVerb(
+      bus,
+      node,
+      'membership.push',
+      {
+        envelope,
+        by: sender,
+      },
+      { timeoutMs },
+    );
     return {
       node,
       taken: isAccepted,
@@ -171,14 +198,15 @@ export const isRejection = ({ error }: PushResult): boolean =>
   error !== null && /^(MEMBERSHIP|ADMIN_PROOF|STORE)_/.test(error.code);
 
 /**
- * Returns an error if the node is not connected. This small request precedes a push, because a large membership is
+ * Returns a failure if the node is not connected. This small request precedes a push, because a large membership is
  * almost a megabyte.
  */
-const findConnectionError = async (bus: Requester, node: string): Promise<IsochronError | undefined> => {
+const findConnectionError = async (bus: Requester, node: string): Promise<PushResult | undefined> => {
   try {
     await askVerb(bus, node, 'epoch.get', {}, { timeoutMs: connectionCheckTimeoutMs });
   } catch (error) {
-    if (error instanceof IsochronError && error.code === 'NO_RESPONDERS') return error;
+    if (error instanceof IsochronError && error.code === 'NO_RESPONDERS')
+      return { node, taken: false, error: { code: error.code, message: error.message } };
   }
   return undefined;
 };
@@ -215,29 +243,51 @@ const retryAfterDisconnect = (clock: Clock, push: Push): Push => {
   };
 };
 
+/** The slowest uplink that a push allows for, which is 512 kbit/s. */
+const uploadBytesPerMs = 64;
+const pushTimeoutMaxMs = 50_000;
+
 /**
- * Pushes a snapshot to all nodes. Removed nodes go first, while their server still accepts them. `host`, which runs the
- * local servers and nodes under `up`, goes last. The push counts as refused if a node rejected it and none has it.
+ * Pushes a snapshot to the validators, and to the devices that it removes or changes. The other devices fetch it from a
+ * validator, and are sent it only if no validator can relay it. Removed nodes go first, while their server still
+ * accepts them. `host`, which runs the local servers and nodes under `up`, goes last. The push counts as refused if a
+ * node rejected it and none has it.
  * @param retryClock enables retries after a lost connection. Omit it if the push revokes the connection's own key.
  */
 export const pushMembership = async (
   bus: Requester,
-  { envelope, currentSnapshot, next, by: sender }: MembershipPush,
+  change: MembershipPush,
   retryClock?: Clock,
 ): Promise<{ readonly nodes: readonly PushResult[]; readonly hasHost: boolean; readonly isRefused: boolean }> => {
+  const { currentSnapshot, envelope, next } = change;
+  const { changed, removed } = diffMemberships(currentSnapshot, next);
+  const removedNames = removed.flatMap(({ name, role }) => (role === 'client' ? [] : name));
+  const changedNames = new Set(changed.map(({ name }) => name));
+  const remainingNodes = currentSnapshot.members.filter(
+    ({ name, role }) => role !== 'client' && !removedNames.includes(name),
+  );
+  const relays = remainingNodes.flatMap(({ name, role }) =>
+    role === 'validator' && !changedNames.has(name) ? name : [],
+  );
+  const isTarget = ({ name }: Member): boolean =>
+    relays.length === 0 || relays.includes(name) || changedNames.has(name);
+  const targets = remainingNodes.filter(isTarget).map(({ name }) => name);
+  const otherDevices = remainingNodes.filter((node) => !isTarget(node)).map(({ name }) => name);
+  const uploadMs = (targets.length * JSON.stringify(envelope).length) / uploadBytesPerMs;
   const pushOnce: Push = async (node) => {
-    const error = await findConnectionError(bus, node);
-    if (error === undefined) return pushToNode(bus, node, { envelope, by: sender });
-    return { node, taken: false, error: { code: error.code, message: error.message } };
+    // A removed node gets no extra time, because the validators are waiting for their turn.
+    const timeoutMs = Math.min(pushTimeoutMaxMs, replyTimeoutMs + (removedNames.includes(node) ? 0 : uploadMs));
+    return (await findConnectionError(bus, node)) ?? pushToNode(bus, node, change, timeoutMs);
   };
   const push = retryClock === undefined ? pushOnce : retryAfterDisconnect(retryClock, pushOnce);
-  const remainingNames = new Set(next.members.map(({ name }) => name));
-  const names = currentSnapshot.members.flatMap(({ name, role }) => (role === 'client' ? [] : [name]));
-  const removedNodeResults = await Promise.all(names.filter((name) => !remainingNames.has(name)).map(push));
-  const nodes = [
-    ...removedNodeResults,
-    ...(await Promise.all(names.filter((name) => remainingNames.has(name)).map(push))),
-  ];
+  const losesAddress =
+    removed.some(({ addresses }) => addresses.length > 0) || changed.some(({ fields }) => fields.includes('addresses'));
+  // A device that misses the loss of an address may need help to return, so the disconnected ones are reported.
+  const absences = Promise.all(losesAddress ? otherDevices.map((name) => findConnectionError(bus, name)) : []);
+  const nodes = [...(await Promise.all(removedNames.map(push))), ...(await Promise.all(targets.map(push)))];
+  const hasRelay = nodes.some(({ error, node }) => relays.includes(node) && error?.code !== 'NO_RESPONDERS');
+  const deviceResults = await (hasRelay ? absences : Promise.all(otherDevices.map(push)));
+  nodes.push(...deviceResults.flatMap((result) => result ?? []));
   const isRefused = nodes.some(isRejection) && nodes.every(({ error }) => error !== null);
   const host = isRefused ? undefined : await push('host');
   return { nodes, hasHost: host?.error === null || (host !== undefined && isRejection(host)), isRefused };

@@ -5,10 +5,11 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { askVerb } from '../../bus/askVerb.ts';
 import { BusDeniedError, BusUnavailableError } from '../../bus/errors.ts';
+import { downloadMembership, type TransferProgress } from '../../bus/membershipTransfer.ts';
 import { type BusTls, splitServerUrls } from '../../bus/nats/servers.ts';
 import { IsochronError } from '../../protocol/errors.ts';
+import { keepAliveMinMs } from '../../protocol/intervals.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
 import { verifyAllowingSlowClock } from '../../protocol/membership/verify.ts';
 import { verbs } from '../../protocol/verbs.ts';
@@ -44,7 +45,6 @@ export const readJoinRequest = (dir: string): string => readText(joinRequestFile
 
 /** The backoff between join attempts. A node may wait for days until an administrator adds it. */
 const joinBackoff = { minMs: 1_000, maxMs: 5_000 };
-const requestTimeoutMs = 3_000;
 
 interface JoinContext {
   /** The node directory. */
@@ -98,9 +98,10 @@ const awaitMembership = async (
 ): Promise<VerifiedMembership | undefined> => {
   const { clock, onWait, signal } = context;
   let lastReason = '';
+  const progress: TransferProgress = {};
   for (let retries = 0; !signal.aborted; retries++) {
     try {
-      return await fetchOwnMembership(context, config, trust);
+      return await fetchOwnMembership(context, config, trust, progress);
     } catch (error) {
       if (!(error instanceof IsochronError)) throw error;
       const reason = describeJoinFailure(error);
@@ -128,6 +129,7 @@ const fetchOwnMembership = async (
   { clock, dir, random }: JoinContext,
   config: NodeConfigJson,
   { hasCaCertificate }: TlsTrust,
+  progress: TransferProgress,
 ): Promise<VerifiedMembership> => {
   const problems: string[] = [];
   const servers = await resolveServers(config, undefined, (problem) => problems.push(problem));
@@ -137,12 +139,13 @@ const fetchOwnMembership = async (
   const tlsOptions = lacksCa ? { tls: tlsBeforeJoining(dir) } : tlsOption(dir, config.nats.tls);
   const busOptions = { cluster, node: name, role, clock, random, verbs, ...tlsOptions };
   const { connectNats } = await import('../../bus/nats/transport.ts');
-  const bus = await connectNats({ ...busOptions, servers, seed }).catch((error: unknown) => {
+  const linkOptions = { keepAliveMs: keepAliveMinMs, whenRefused: 'fail' } as const;
+  const bus = await connectNats({ ...busOptions, ...linkOptions, servers, seed }).catch((error: unknown) => {
     if (!(error instanceof BusUnavailableError) || problems.length === 0) throw error;
     throw new BusUnavailableError([error.message, ...problems].join('; '), { cause: error });
   });
   try {
-    const { envelope } = await askVerb(bus, 'any', 'membership.get', {}, { timeoutMs: requestTimeoutMs });
+    const envelope = await downloadMembership({ bus, clock }, 'any', progress);
     const snapshot = verifyAllowingSlowClock(envelope, { systemKey, clusterId: cluster, nowMs: clock.now() });
     const isMember = snapshot.members.some((member) => member.name === name && member.natsKey === publicKey);
     if (!isMember) throw new BusDeniedError('not a member yet');

@@ -33,8 +33,8 @@ import {
 import {
   type ClusterTime,
   fetchClusterTime,
-  fetchMembership,
   fetchNewestMembership,
+  fetchValidatorMemberships,
   isRejection,
   type MembershipPush,
   type PushResult,
@@ -71,7 +71,7 @@ export const openMembership = async (caller: Caller): Promise<Membership> => {
   const time = await fetchClusterTime(connection.bus, caller.clock.now());
   return {
     files,
-    currentMembership: await fetchNewestMembership(connection.bus, storedMembership, expectations, time),
+    currentMembership: await fetchNewestMembership(connection, storedMembership, expectations, time),
     stored,
     connection,
     time,
@@ -82,13 +82,8 @@ export const openMembership = async (caller: Caller): Promise<Membership> => {
 export const isConfirmedByNodes = async ({ connection, currentMembership, files }: Membership): Promise<boolean> => {
   if (connection === undefined) return false;
   const expectations = { systemKey: files.config.systemKey, clusterId: files.config.cluster };
-  const replies = validatorNamesOf(currentMembership.snapshot).map((name) =>
-    fetchMembership(connection.bus, name, expectations),
-  );
-  return Promise.any(replies).then(
-    () => true,
-    () => false,
-  );
+  const validators = validatorNamesOf(currentMembership.snapshot);
+  return (await fetchValidatorMemberships(connection, validators, currentMembership, expectations)).length > 0;
 };
 
 /** Updates the cluster directory if its membership is older than the nodes' membership. Returns whether it did. */

@@ -6,6 +6,7 @@ import { membersFact } from '../../actors/facts.ts';
 import type { ServedNode } from '../../actors/service/methods.ts';
 import type { Bus } from '../../bus/bus.ts';
 import { BusUnavailableError } from '../../bus/errors.ts';
+import { toHex } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { isCoreComponent, type LocalHealthReport } from '../../protocol/health.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -29,8 +30,11 @@ export const gatherHealthReport = async (node: ServedNode, clock: Clock): Promis
   const members = facts.get(membersFact)?.all.map(({ name, role }) => ({ name, role })) ?? [];
   const ownMember = { name: identity.name, role: identity.role === 'validator' ? 'validator' : 'device' } as const;
   const listNodes = async () => (members.some(({ name }) => name === ownMember.name) ? members : [ownMember]);
-  const gatherer = new Gatherer({ bus: { ask, cluster: bus.cluster }, clock, find: listNodes });
-  const report = healthReportOf(await gatherer.gather({ trees: true, elections: true }));
+  const hash = facts.get(membersFact)?.hash;
+  const membershipHash = hash && toHex(hash);
+  const gatherer = new Gatherer({ bus: { ask, cluster: bus.cluster }, clock, find: listNodes, membershipHash });
+  const selection = { trees: true, elections: true, summarizesDevices: true, focus: identity.name };
+  const report = healthReportOf(await gatherer.gather(selection));
   return {
     ...report,
     components: report.components.filter(isCoreComponent),

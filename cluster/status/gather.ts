@@ -1,11 +1,13 @@
 /**
- * Collects the state of the whole cluster. It asks `host` (the `isochron up` process) for its children, and asks all
- * nodes in parallel for their supervision tree, epoch and election state. Requests have a short timeout, so an
- * unresponsive node causes little delay. The address `any` reaches any one ready validator.
+ * Collects the state of the whole cluster. It asks `host` (the `isochron up` process) for its children, and asks the
+ * nodes in parallel for their supervision tree, epoch and election state. A validator can report on the devices instead.
+ * Timeouts follow the measured round trips, so an unresponsive node causes little delay, and a slow one is not mistaken
+ * for dead. The address `any` reaches any one ready validator.
  */
 
 import { askVerb, type RequestSender } from '../../bus/askVerb.ts';
 import type { Bus } from '../../bus/bus.ts';
+import { downloadMembership, fetchMembershipHash } from '../../bus/membershipTransfer.ts';
 import { fromBase64, fromUtf8 } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { envelopeSchema } from '../../protocol/membership/envelope.ts';
@@ -13,6 +15,9 @@ import { snapshotSchema } from '../../protocol/membership/types.ts';
 import type { MemberRole } from '../../protocol/roles.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { VerbRequest } from '../../protocol/verbs.ts';
+import { type DeviceSelection, DeviceViews, type ListedNode } from './deviceViews.ts';
+import { type FleetReport, fetchFleetReport } from './fleetReport.ts';
+import { OwnLink } from './ownLink.ts';
 import {
   asApplicationRoot,
   type ClusterView,
@@ -23,18 +28,24 @@ import {
   type TimedEpoch,
 } from './view.ts';
 
-/** Timeout for one request. A healthy node replies within milliseconds, and the user waits for the slowest node. */
+/** Timeout for one request on a fast link. The user waits for the slowest node. */
 export const gatherTimeoutMsDefault = 1_000;
-/** The membership rarely changes, so it is refetched only after this many rounds. */
+/** A device that a validator sees online gets this multiple, because its link may have a low bit rate. */
+const deviceTimeoutFactor = 3;
+const roundTripsPerRequest = 4;
+const timeoutMaxMs = 50_000;
+/** How often a round is repeated because the observer's own link was congested. */
+const repeatsMax = 2;
+/** The membership rarely changes, so its hash is checked only after this many rounds. */
 const roundsPerMembershipFetch = 20;
-/** Maximum number of nodes to ask for the membership. A reply with 1,000 members is almost a megabyte. */
+/** Maximum number of nodes to ask for the membership. */
 const membershipSourcesMax = 4;
 /** The roles that run a node. Clients are members but run none. */
 const nodeRoles: ReadonlySet<MemberRole> = new Set(['validator', 'device']);
 const roleOrder: readonly (MemberRole | undefined)[] = ['validator', 'device', 'client', undefined];
 
 /** The member fields that a cluster view needs. */
-interface MemberView {
+export interface MemberView {
   readonly name: string;
   readonly role: MemberRole;
   /** The MAC address as 12 lower-case hex digits. Binary messages identify their sender by it. */
@@ -51,19 +62,21 @@ export interface GatherOptions {
   readonly host?: () => TreeNode;
   /** The initial members, used until a node replies with the current membership. */
   readonly members?: readonly MemberView[];
+  /** The hash of the membership that lists `members`, which is downloaded only if the nodes have another. */
+  readonly membershipHash?: string | undefined;
   /** Discovers the current members when there is no membership. */
   readonly find?: (() => Promise<readonly MemberView[]>) | undefined;
   readonly timeoutMs?: number;
   /** Set if `members` are the processes of applications, which have a supervision tree but no role, epoch or host. */
   readonly isApplication?: true;
   /** Looks for missing nodes through the cluster's other servers, to detect a network partition. */
-  readonly probeOtherServers?: (missingNodes: readonly NodeView[]) => Promise<PartitionView>;
+  readonly probeOtherServers?: (missingNodes: readonly NodeView[], ownRoundTripMs: number) => Promise<PartitionView>;
 }
 
 export type PartitionView = Pick<ClusterView, 'remotePartitions' | 'unreachableServers'>;
 
 /** What to request from each node in addition to its epoch. */
-export interface GatherSelection {
+export interface GatherSelection extends DeviceSelection {
   readonly trees?: boolean;
   readonly elections?: boolean;
   /** Whether the trees include the memory and CPU use of each process. */
@@ -77,40 +90,101 @@ export interface GatherSelection {
 /** Gathers cluster views, caching the members between rounds. */
 export class Gatherer {
   readonly #options: GatherOptions;
-  readonly #timeoutMs: number;
+  readonly #ownLink: OwnLink;
+  readonly #deviceViews = new DeviceViews();
+  #report: FleetReport | undefined;
+  #membershipHash: string | undefined;
   #members: readonly MemberView[];
   #roundsUntilRefetch = 0;
 
   constructor(options: GatherOptions) {
     this.#options = options;
-    this.#timeoutMs = options.timeoutMs ?? gatherTimeoutMsDefault;
+    this.#ownLink = new OwnLink(options.bus, options.clock);
+    this.#membershipHash = options.membershipHash;
     this.#members = options.members ?? [];
   }
 
   /** @throws BusUnavailableError when the server cannot be reached */
   async gather(selection: GatherSelection = {}): Promise<ClusterView> {
     if (this.#options.isApplication) return this.#gatherApplications(selection);
+    const isOnServerMachine = this.#options.host !== undefined;
+    if (!isOnServerMachine) await this.#ownLink.measure();
+    let view = await this.#gatherRound(selection);
+    for (let repeats = 0; repeats < repeatsMax && !isOnServerMachine; repeats++) {
+      if (!view.nodes.some(({ trouble }) => trouble?.code === 'ASK_TIMEOUT') || !(await this.#ownLink.drain())) break;
+      view = await this.#gatherRound(selection);
+    }
+    // Only remote nodes are looked for through other servers, because `host` knows why a local node is not responding.
+    const missingNodes = view.nodes.filter((node) => node.process === undefined && !isResponding(node));
+    if (selection.partitions !== true || missingNodes.length === 0) return view;
+    return { ...view, ...(await this.#options.probeOtherServers?.(missingNodes, this.#ownLink.roundTripMs)) };
+  }
+
+  /** Queries these nodes, and nothing else. */
+  queryNodes(nodes: readonly ListedNode[], selection: GatherSelection): Promise<readonly NodeView[]> {
+    return Promise.all(nodes.map((node) => this.#fetchNodeView(node, selection)));
+  }
+
+  async #gatherRound(selection: GatherSelection): Promise<ClusterView> {
+    const { bus, clock } = this.#options;
     const [host] = await Promise.all([this.#fetchHostTree(selection), this.members()]);
     const processes = host.value?.children ?? [];
     if (this.#members.length === 0) {
-      this.#members = await this.#fetchMembers(
+      await this.#updateMembers(
         filterNodeProcesses(processes)
           .slice(0, membershipSourcesMax)
           .map(({ id }) => id),
       );
     }
-    const nodes = await Promise.all(this.#listNodes(processes).map((node) => this.#fetchNodeView(node, selection)));
-    // Only remote nodes are looked for through other servers, because `host` knows why a local node is not responding.
-    const missingNodes = nodes.filter((node) => node.process === undefined && !isResponding(node));
-    const shouldProbeOtherServers = selection.partitions === true && missingNodes.length > 0;
+    const hasRemoteNodes = this.#listNodes(processes).some(({ process }) => process === undefined);
+    const report = hasRemoteNodes ? await this.#fetchReport() : undefined;
+    this.#report = report;
+    const listedNodes = this.#listNodes(processes);
+    const validators = this.queryNodes(
+      listedNodes.filter((node) => !isRemoteDevice(node)),
+      selection,
+    );
+    const query = (device: ListedNode) => this.#fetchNodeView(device, selection);
+    const round = { report, selection, validators, query, nowMs: clock.now() };
+    const nodes = await Promise.all([validators, this.#deviceViews.gather(listedNodes.filter(isRemoteDevice), round)]);
     return {
-      cluster: this.#options.bus.cluster,
-      atMs: this.#options.clock.now(),
+      cluster: bus.cluster,
+      atMs: clock.now(),
       host: host.value,
       hostFailure: host.trouble,
-      nodes: nodes.sort(byRoleThenName),
-      ...(shouldProbeOtherServers ? await this.#options.probeOtherServers?.(missingNodes) : {}),
+      ownRoundTripMs: this.#ownLink.roundTripMs,
+      nodes: nodes
+        .flat()
+        .map((node) => ({ ...node, roundTripMs: report?.roundTripMs(node.name) }))
+        .sort(byRoleThenName),
     };
+  }
+
+  /** Returns a validator's report on the current members. */
+  async #fetchReport(): Promise<FleetReport | undefined> {
+    // Applications have no membership, and their processes do not watch each other.
+    if (this.#membershipHash === undefined) return undefined;
+    const report = await fetchFleetReport(this.#options.bus, this.#validatorNames(), this.#timeoutMs('any'));
+    const isCurrent = (): boolean => (report?.membershipHash ?? this.#membershipHash) === this.#membershipHash;
+    if (!isCurrent() && this.#options.find === undefined) await this.#updateMembers(this.#membershipSources());
+    return isCurrent() ? report : undefined;
+  }
+
+  #validatorNames(): readonly string[] {
+    return this.#members.flatMap(({ name, role }) => (role === 'validator' ? name : []));
+  }
+
+  /** Validators are also queried by name, because the address `any` has no responder until one of them is ready. */
+  #membershipSources(): readonly string[] {
+    return ['any', ...this.#validatorNames().slice(0, membershipSourcesMax)];
+  }
+
+  #timeoutMs(node: string): number {
+    const { timeoutMs = gatherTimeoutMsDefault } = this.#options;
+    const isOnlineDevice =
+      this.#report?.isOnline(node) && this.#members.some(({ name, role }) => name === node && role === 'device');
+    const linksMs = this.#ownLink.allowanceMs + roundTripsPerRequest * (this.#report?.roundTripMs(node) ?? 0);
+    return Math.min(timeoutMaxMs, (isOnlineDevice ? deviceTimeoutFactor : 1) * timeoutMs + linksMs);
   }
 
   async #gatherApplications(selection: GatherSelection): Promise<ClusterView> {
@@ -133,32 +207,37 @@ export class Gatherer {
     const { find: discoverMembers } = this.#options;
     if (discoverMembers !== undefined) this.#members = await discoverMembers();
     if (discoverMembers !== undefined || this.#roundsUntilRefetch-- > 0) return this.#members;
-    // Also query nodes by name, because the load-balanced address `any` has no responder until a validator is ready.
-    const sources = this.#members.slice(0, membershipSourcesMax).map(({ name }) => name);
-    const members = await this.#fetchMembers(['any', ...sources]);
-    if (members.length > 0) this.#members = members;
+    await this.#updateMembers(this.#membershipSources());
     this.#roundsUntilRefetch = this.#members.length > 0 ? roundsPerMembershipFetch : 0;
     return this.#members;
   }
 
-  /** Requests the members from several nodes. The first reply wins, so a hung node causes no delay. */
-  #fetchMembers(names: readonly string[]): Promise<readonly MemberView[]> {
-    return new Promise((resolve, reject) => {
-      const requests = names.map(async (name) => {
-        const { value } = await settleRequest(this.#request(name, 'membership.get'));
-        const members = parseMembers(value?.envelope);
-        if (members.length > 0) resolve(members);
-      });
-      Promise.all(requests).then(() => resolve([]), reject);
+  /** Downloads the membership if it has changed. The first node to reply is used, so a hung one causes no delay. */
+  async #updateMembers(names: readonly string[]): Promise<void> {
+    const fetchHash = async (name: string) => ({
+      name,
+      ...(await settleRequest(fetchMembershipHash(this.#options.bus, name, this.#timeoutMs(name)))),
     });
+    const pendingReplies = new Map(names.map((name) => [name, fetchHash(name)]));
+    while (pendingReplies.size > 0) {
+      const { name, trouble, value: hash } = await Promise.race(pendingReplies.values());
+      pendingReplies.delete(name);
+      if (trouble !== undefined) continue;
+      if (hash !== undefined && hash === this.#membershipHash) return;
+      const members = parseMembers((await settleRequest(downloadMembership(this.#options, name))).value);
+      if (members.length === 0) continue;
+      this.#members = members;
+      this.#membershipHash = hash;
+      return;
+    }
   }
 
-  #request<V extends 'supervisor.tree' | 'epoch.get' | 'election.get' | 'membership.get'>(
+  #request<V extends 'supervisor.tree' | 'epoch.get' | 'election.get'>(
     to: string,
     verb: V,
     request = {} as VerbRequest<V>,
   ) {
-    return askVerb(this.#options.bus, to, verb, request, { timeoutMs: this.#timeoutMs });
+    return askVerb(this.#options.bus, to, verb, request, { timeoutMs: this.#timeoutMs(to) });
   }
 
   async #fetchHostTree({ usage }: GatherSelection): Promise<RequestResult<TreeNode>> {
@@ -168,7 +247,7 @@ export class Gatherer {
   }
 
   /** Lists the members that run a node. Until the membership is known, lists the nodes run by `host`. */
-  #listNodes(processes: readonly TreeNode[]): Pick<NodeView, 'name' | 'role' | 'process'>[] {
+  #listNodes(processes: readonly TreeNode[]): ListedNode[] {
     const findProcess = (name: string) => processes.find(({ id }) => id === name);
     if (this.#members.length === 0) {
       return filterNodeProcesses(processes).map((process) => ({ name: process.id, role: undefined, process }));
@@ -178,10 +257,7 @@ export class Gatherer {
       .filter(({ role, process }) => nodeRoles.has(role) || process !== undefined);
   }
 
-  async #fetchNodeView(
-    node: Pick<NodeView, 'name' | 'role' | 'process'>,
-    selection: GatherSelection,
-  ): Promise<NodeView> {
+  async #fetchNodeView(node: ListedNode, selection: GatherSelection): Promise<NodeView> {
     const { name, role } = node;
     const needsElection = selection.elections === true && (role === undefined || role === 'validator');
     const [epoch, tree, election] = await Promise.all([
@@ -256,6 +332,8 @@ export const parseMembers = (envelope: unknown): readonly MemberView[] => {
 /** Filters out the nats-servers, which `host` also runs. */
 const filterNodeProcesses = (processes: readonly TreeNode[]): readonly TreeNode[] =>
   processes.filter(({ id }) => !isNatsServer(id));
+
+const isRemoteDevice = ({ process, role }: ListedNode): boolean => role === 'device' && process === undefined;
 
 const byRoleThenName = (a: NodeView, b: NodeView): number =>
   roleOrder.indexOf(a.role) - roleOrder.indexOf(b.role) || (sortKey(a.name) < sortKey(b.name) ? -1 : 1);

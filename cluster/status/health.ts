@@ -37,6 +37,7 @@ import {
   leaderTenureMs,
   type NodeView,
   partitionProblems,
+  slowLinkNotices,
   timeDisagreements,
 } from './view.ts';
 
@@ -115,10 +116,13 @@ interface ReportedCheck extends HealthCheck {
   readonly reporter: string;
 }
 
+const checksOf = ({ passingChecks = [], tree }: Pick<NodeView, 'passingChecks' | 'tree'>): readonly HealthCheck[] =>
+  tree?.checks ?? passingChecks.map((name) => ({ name, ready: true }));
+
 const collectReports = ({ host, nodes }: ClusterView, component: ComponentName): readonly ReportedCheck[] =>
-  [...nodes.map(({ name, tree }) => ({ name, tree })), { name: 'host', tree: host }].flatMap(({ name, tree }) =>
-    (tree?.checks ?? []).flatMap((check) =>
-      componentForCheck(check) === component ? { ...check, reporter: name } : [],
+  [...nodes, { name: 'host', tree: host }].flatMap((node) =>
+    checksOf(node).flatMap((check) =>
+      componentForCheck(check) === component ? { ...check, reporter: node.name } : [],
     ),
   );
 
@@ -230,8 +234,8 @@ const nodesHealth = (view: ClusterView, includeErrorCodes: boolean): ComponentRe
   }
   // A process that keeps crashing is already a finding whenever it is down.
   const crashLoops = view.host === undefined ? [] : crashLoopsOf(view.host).map(({ text }) => text);
-  const reports = collectReports(view, 'nodes').filter(({ name }) => name === 'jetstream' || name === 'restarts');
-  const warnings = [...crashLoops, ...(groupWarnings(reports).warnings ?? [])];
+  const reports = collectReports(view, 'nodes').filter(({ name }) => ['jetstream', 'links', 'restarts'].includes(name));
+  const warnings = [...crashLoops, ...(groupWarnings(reports).warnings ?? []), ...slowLinkNotices(view)];
   return {
     ...toComponentResult(findings, { status: 'ok', detail: `${nodes.length} of ${nodes.length} responding` }),
     ...(warnings.length > 0 && { warnings }),

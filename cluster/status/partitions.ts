@@ -9,11 +9,16 @@ import { messageOf } from '../errors.ts';
 import { readClusterFiles, tlsOption } from '../files/clusterFiles.ts';
 import { readCurrentServers } from '../files/servers/currentServers.ts';
 import type { Caller } from '../findCluster.ts';
-import { Gatherer, type PartitionView } from './gather.ts';
+import { Gatherer, gatherTimeoutMsDefault, type PartitionView } from './gather.ts';
 import { isResponding, type NodeView, type RemotePartition } from './view.ts';
 
 /** Connection timeout. It is short because a user is waiting, and a reachable server responds well within it. */
 const connectTimeoutMs = 2_000;
+
+/** TCP, TLS and the login take about five round trips, and more if a packet is lost. */
+const roundTripsPerLogin = 8;
+/** The second look through our own server waits longer, so that a slow node cannot pass for a partitioned one. */
+const secondLookFactor = 3;
 
 const unreachablePattern = /timeout|EHOSTUNREACH|ENETUNREACH/i;
 
@@ -31,11 +36,14 @@ export const probeOtherServers = async (
   caller: Caller,
   connection: OperatorLink,
   missingNodes: readonly NodeView[],
+  ownRoundTripMs: number,
 ): Promise<PartitionView> => {
   const { servers = [] } = readCurrentServers(readClusterFiles(connection.dir));
   const otherServers = servers.filter((url) => new URL(url).host !== new URL(connection.login.server).host);
   const results = await Promise.all(
-    otherServers.map((server) => probeServer(caller, connection, server, missingNodes)),
+    otherServers.map((server) =>
+      probeServer(caller, connection, server, missingNodes, roundTripsPerLogin * ownRoundTripMs),
+    ),
   );
   const partitions = results.flatMap((result) => (result !== undefined && 'nodes' in result ? [result] : []));
   const partitionKeys = partitions.map(({ nodes }) => nodes.map(({ name }) => name).join());
@@ -56,6 +64,7 @@ const probeServer = async (
   { bus: ownBus, dir, login }: OperatorLink,
   server: string,
   missingNodes: readonly NodeView[],
+  allowanceMs: number,
 ): Promise<ProbeResult | undefined> => {
   const { clock, random } = caller;
   const { connectNats } = await import('../../bus/nats/transport.ts');
@@ -74,17 +83,15 @@ const probeServer = async (
   // Close the connection even if it is established after the timeout.
   caller.onExit(() => void pendingBus.then((bus) => bus.drain()).catch(() => undefined));
   try {
-    const bus = await deadline(clock, connectTimeoutMs, () => pendingBus);
-    const members = missingNodes.flatMap(({ name, role }) => (role === undefined ? [] : [{ name, role }]));
-    const respondingNodes = async (queryBus: Bus): Promise<readonly NodeView[]> => {
-      const { nodes } = await new Gatherer({ bus: queryBus, clock, members }).gather({ trees: true });
-      return nodes.filter((node) => isResponding(node) && members.some(({ name }) => name === node.name));
-    };
-    const remoteNodes = await respondingNodes(bus);
+    const bus = await deadline(clock, connectTimeoutMs + allowanceMs, () => pendingBus);
+    const respondingNodes = async (queryBus: Bus, nodes: readonly NodeView[], timeoutMs: number) =>
+      (await new Gatherer({ bus: queryBus, clock, timeoutMs }).queryNodes(nodes, { trees: true })).filter(isResponding);
+    const timeoutMs = gatherTimeoutMsDefault + allowanceMs;
+    const remoteNodes = await respondingNodes(bus, missingNodes, timeoutMs);
     if (remoteNodes.length === 0) return undefined;
     // Excludes nodes that now respond through our own server, because they were slow rather than partitioned.
-    const slowNodes = new Set((await respondingNodes(ownBus)).map(({ name }) => name));
-    const nodes = remoteNodes.filter(({ name }) => !slowNodes.has(name));
+    const slowNodes = await respondingNodes(ownBus, remoteNodes, secondLookFactor * timeoutMs);
+    const nodes = remoteNodes.filter(({ name }) => !slowNodes.some((node) => node.name === name));
     return nodes.length === 0 ? undefined : { server, nodes };
   } catch (error) {
     // A server that rejects the credentials is still reachable.

@@ -1,5 +1,5 @@
 /**
- * Determines which members are online. Several nodes (the observers) report the state of every member as they see it,
+ * Determines which members are online. The validators (the observers) report the state of every member as they see it,
  * and the majority decides.
  */
 
@@ -43,7 +43,7 @@ interface PresenceOptions {
 }
 
 /**
- * Asks members for their view of each other and merges the replies.
+ * Asks the validators for their view of the members and merges the replies.
  * @throws BusUnavailableError if the server cannot be reached
  */
 export const gatherPresence = async ({
@@ -52,9 +52,9 @@ export const gatherPresence = async ({
   timeoutMs = gatherTimeoutMsDefault,
 }: PresenceOptions): Promise<PresenceView> => {
   const nodes = members.filter(({ role }) => role !== 'client');
-  const validatorsFirst = [...nodes].sort((a, b) => Number(b.role === 'validator') - Number(a.role === 'validator'));
+  const validators = nodes.filter(({ role }) => role === 'validator');
   const replies = await Promise.all(
-    validatorsFirst.slice(0, observersMax).map(async ({ name }) => {
+    validators.slice(0, observersMax).map(async ({ name }) => {
       // An unreachable node, or one running version 0.1, provides no view.
       const { value: status } = await settleRequest(askVerb(bus, name, 'presence.status', {}, { timeoutMs }));
       return { name, status };

@@ -7,6 +7,7 @@
  * `host` is the `isochron up` process, which supervises the local nodes.
  */
 import type { Finding } from '../../protocol/health.ts';
+import { slowRoundTripMs } from '../../protocol/intervals.ts';
 import type { MemberRole } from '../../protocol/roles.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { ElectionReply, EpochReply } from '../../protocol/time/verbs.ts';
@@ -44,6 +45,10 @@ export interface NodeView {
   readonly election: ElectionReply | undefined;
   /** How far the node's system clock is ahead of this machine's. Undefined if its tree was not requested. */
   readonly aheadMs?: number | undefined;
+  /** The round-trip time between a validator and this node, if it was reported. */
+  readonly roundTripMs?: number | undefined;
+  /** The optional checks that a healthy device passes. It is set if a validator has reported on the device's behalf. */
+  readonly passingChecks?: readonly string[] | undefined;
   /** The failure of a request to the node, or undefined if it replied to every request. */
   readonly trouble: RequestFailure | undefined;
 }
@@ -63,6 +68,8 @@ export interface ClusterView {
   readonly host: TreeNode | undefined;
   /** Why `host` did not reply. */
   readonly hostFailure: RequestFailure | undefined;
+  /** The round-trip time between this machine and its NATS server. */
+  readonly ownRoundTripMs?: number | undefined;
   /** The PID of the `up` that should be running this cluster on this machine, if known. */
   readonly hostPid?: number | undefined;
   /** Set if the cluster directory has a membership change that the validators lack. */
@@ -295,6 +302,23 @@ export const isTruncated = (problem: string): boolean => /and \d+ more\b/.test(p
 export const formatNameList = (names: readonly string[]): string => {
   const omittedCount = names.length - listedNamesMax;
   return names.slice(0, listedNamesMax).join(', ') + (omittedCount > 0 ? ` and ${omittedCount} more` : '');
+};
+
+// ── Slow links ──
+
+const secondsText = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;
+
+/** Names the slow links, including this machine's. They are not faults, but they explain delays. */
+export const slowLinkNotices = ({ nodes, ownRoundTripMs = 0 }: ClusterView): readonly string[] => {
+  const slowNodes = nodes.flatMap(({ name, roundTripMs = 0 }) =>
+    roundTripMs < slowRoundTripMs ? [] : `${name} (round trip ${secondsText(roundTripMs)})`,
+  );
+  return [
+    ...(ownRoundTripMs < slowRoundTripMs
+      ? []
+      : [`slow link from this machine to the cluster (round trip ${secondsText(ownRoundTripMs)})`]),
+    ...(slowNodes.length === 0 ? [] : [`slow link to ${formatNameList(slowNodes)}`]),
+  ];
 };
 
 // ── Clocks and absent nodes ─────────────────────────────────────────────────

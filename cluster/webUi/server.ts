@@ -22,6 +22,7 @@ import { configuredServerNames } from '../files/servers/serverFile.ts';
 import type { Caller } from '../findCluster.ts';
 import { LogReader } from '../logs/logReader.ts';
 import { hasLoopbackHost, isSameOrigin, toHttpErrorResponse } from '../service/requests.ts';
+import { watchingDevices } from '../status/deviceViews.ts';
 import type { Gatherer } from '../status/gather.ts';
 import { keyProof, Timeline } from '../status/timeline.ts';
 import type { LogLine } from '../status/view.ts';
@@ -101,7 +102,9 @@ const recordTimeline = (clock: Clock, gatherer: Pick<Gatherer, 'gather'>) => {
   let isStopped = false;
   const poll = async (): Promise<void> => {
     // A failed poll only leaves a gap in the timeline.
-    const view = await gatherer.gather({ elections: true, trees: true, background: true }).catch(() => undefined);
+    const view = await gatherer
+      .gather({ elections: true, trees: true, background: true, ...watchingDevices })
+      .catch(() => undefined);
     if (view !== undefined) timeline.add(view);
     if (!isStopped) timer = clock.after(pollMs + pollMsPerNode * (view?.nodes.length ?? 0), poll);
   };

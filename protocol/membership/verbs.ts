@@ -6,7 +6,6 @@ import { z } from 'zod';
 import {
   allRoles,
   callerSchema,
-  emptySchema,
   hex,
   nodeName,
   nodeRoles,
@@ -25,16 +24,36 @@ const summaryFields = {
   hash: hex(32).describe('SHA-256 of the signed payload.'),
 };
 
+/** An envelope must fit into one NATS message, in which an administrator pushes it. */
+const envelopeCharsMax = 1_048_576;
+
 export const membershipMethods = {
   'membership.get': {
     summary: 'Returns the current signed membership envelope.',
-    request: emptySchema,
-    reply: z.object({ envelope: z.unknown() }),
+    request: z.object({
+      range: z
+        .object({ offset: z.int().min(0), length: z.int().min(1) })
+        .optional()
+        .describe("Requests only these characters of the envelope's JSON text. Versions up to 0.8 ignore it."),
+    }),
+    reply: z.object({
+      envelope: z.unknown().describe('Null if the reply has a `piece`.'),
+      piece: z
+        .object({
+          node: nodeName.describe('The node that replied.'),
+          hash: summaryFields.hash,
+          totalLength: z.int().min(1).max(envelopeCharsMax),
+          text: z.string(),
+        })
+        .optional()
+        .describe('The requested range. Pieces belong together if their `hash` and `totalLength` are equal.'),
+    }),
     ...publicQueryOptions,
   },
   'membership.status': {
-    summary: "Returns this node's membership snapshot and how many members it can reach.",
-    request: emptySchema,
+    summary:
+      "Returns this node's membership snapshot and how many members it can reach. A device reports a validator's count.",
+    request: z.object({ brief: z.boolean().optional().describe('Lists only validators in `absent`.') }),
     reply: z.object({
       state: z
         .enum(['unconfigured', 'degraded', 'healthy'])
@@ -94,6 +113,16 @@ export const membershipMethods = {
 export const peerStates = ['here', 'busy', 'hung', 'gone', 'unknown'] as const;
 export type PeerState = (typeof peerStates)[number];
 
+const conditionSchema = z.object({
+  followsLeader: z.boolean().describe('Whether the device is synchronised, and its epoch matches the cluster time.'),
+  isHealthy: z.boolean().describe('Whether it follows the leader and has no problem or warning to report.'),
+  components: z.array(z.string().max(32)).max(8).describe('The health checks of its optional components.'),
+  offsetMs: z.int().describe('Its cluster clock minus its system clock.'),
+  roundTripMs: z.int().describe('The round-trip time of its clock calibrations, or 0 if it has none.'),
+});
+/** What the validators remember about a device, so that nobody has to poll it. */
+export type DeviceCondition = z.infer<typeof conditionSchema>;
+
 const peerStatusSchema = z.object({
   name: nodeName,
   state: z
@@ -106,6 +135,8 @@ const peerStatusSchema = z.object({
     .number()
     .nullable()
     .describe('When this node last received a message from the member, in Unix ms, or null if never.'),
+  roundTripMs: z.int().optional().describe('The recent round-trip time to the member, if it was measured.'),
+  condition: conditionSchema.optional().describe("A device's own report, unless it may be outdated."),
 });
 export type PeerStatusReport = z.infer<typeof peerStatusSchema>;
 
@@ -127,6 +158,13 @@ export type DuplicateMachine = z.infer<typeof machineSchema>;
 const presenceStatusSchema = z.object({
   atMs: z.number().describe("When this report was created, in Unix ms on this node's clock."),
   members: z.array(peerStatusSchema).describe('All other members that run a node, sorted by name.'),
+  omitted: z
+    .object({
+      membership: hex(32).describe('The hash of the membership that lists these devices.'),
+      components: z.array(z.string()).describe('The health checks of their optional components.'),
+    })
+    .optional()
+    .describe('Describes the devices that a `brief` reply leaves out.'),
 });
 
 export type PresenceStatus = z.infer<typeof presenceStatusSchema>;
@@ -154,6 +192,7 @@ export const presenceMethods = {
         .optional()
         .describe('Whether the caller replied to the `back` ping. Absent if that could not be determined.'),
       machine: machineSchema.optional().describe('Absent in version 0.1.'),
+      condition: conditionSchema.optional().describe('Sent by devices after version 0.8.'),
     }),
     askedBy: nodeRoles,
     answeredBy: nodeRoles,
@@ -161,7 +200,12 @@ export const presenceMethods = {
   },
   'presence.status': {
     summary: 'Returns the state of each member as seen by this node.',
-    request: emptySchema,
+    request: z.object({
+      brief: z
+        .boolean()
+        .optional()
+        .describe('Lets a validator leave out the healthy devices that have a fast link and a correct clock.'),
+    }),
     reply: presenceStatusSchema,
     ...publicQueryOptions,
   },

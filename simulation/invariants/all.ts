@@ -21,6 +21,7 @@ import {
   termsPersist,
 } from './time.ts';
 import { keysExpire, revokedStaysRevoked, tokensExpire } from './tokens.ts';
+import { idleDevicesAreCheap } from './traffic.ts';
 
 export * from './actors.ts';
 export * from './field.ts';
@@ -32,6 +33,7 @@ export * from './secrecy.ts';
 export * from './theft.ts';
 export * from './time.ts';
 export * from './tokens.ts';
+export * from './traffic.ts';
 
 /** The built-in invariants, which a simulation checks by default. */
 export const invariants: readonly Invariant[] = [
@@ -60,4 +62,5 @@ export const invariants: readonly Invariant[] = [
   noClearSecrets,
   noSilentDowngrade,
   secretsAreErased,
+  idleDevicesAreCheap,
 ];

@@ -10,26 +10,9 @@ import type { Mat } from '../../protocol/messages.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
 import type { SimulatedCluster } from '../cluster.ts';
 import type { Fault } from '../scenario.ts';
-import type { TraceEntry } from '../trace.ts';
+import { ActiveFaults } from './activeFaults.ts';
 import type { Invariant } from './invariant.ts';
 import { readClusterTime, runningValidators, TestTokens } from './testTokens.ts';
-
-/** Tracks the faults that have begun and not yet ended. */
-class ActiveFaults {
-  readonly faults = new Set<Fault>();
-  changedAtMs = 0;
-
-  update(entry: TraceEntry): void {
-    if (entry.type !== 'fault') return;
-    this.changedAtMs = entry.atMs;
-    if (entry.phase === 'begins' && 'forMs' in entry.value) this.faults.add(entry.value);
-    else this.faults.delete(entry.value);
-  }
-
-  has(isMatch: (fault: Fault) => boolean): boolean {
-    return [...this.faults].some(isMatch);
-  }
-}
 
 // ── Cluster time is never reused ──
 

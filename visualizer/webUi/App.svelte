@@ -91,6 +91,12 @@ $effect(() => {
   document.title = [router.actor, subject, 'Isochron'].filter(Boolean).join(' · ');
 });
 
+$effect(() => {
+  const watch = session.connected?.watch;
+  const listsAllActors = isSearching || (view === 'actors' && router.actor === undefined);
+  if (watch !== undefined) watch.devices = { summarizesDevices: !listsAllActors, focus: router.actor?.split('/')[0] };
+});
+
 const theme = new ThemeChoice();
 $effect.pre(() => {
   document.documentElement.dataset.theme = theme.current;

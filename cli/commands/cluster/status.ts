@@ -74,7 +74,7 @@ export const run = async (context: Context, args: Arguments<'status'>): Promise<
       );
     const report = await fetchHealthReport(context, args, inspectStorage, async () => {
       const [view, undeliveredMembership] = await Promise.all([
-        gatherer.gather({ trees: true, elections: true, partitions: true }),
+        gatherer.gather({ trees: true, elections: true, partitions: true, summarizesDevices: true }),
         findUndeliveredMembership(connection),
       ]);
       const health = healthReportOf({ ...view, hostPid: record?.pid, undeliveredMembership });
@@ -82,8 +82,9 @@ export const run = async (context: Context, args: Arguments<'status'>): Promise<
     });
     return showReport(context, args, report, (words) => commandFor(context, dir, words));
   }
-  const view = await gatherer.gather({ trees: true });
-  const row = findRow(view, connection, await resolveAddress(connection, id));
+  const address = await resolveAddress(connection, id);
+  const view = await gatherer.gather({ trees: true, summarizesDevices: true, focus: address.id.split('/')[0] });
+  const row = findRow(view, connection, address);
   const tree = view.nodes.map((node) => findInTree(node.tree, row.id)).find(Boolean);
   const lastExit = (row.role === null && tree !== undefined ? lastExitText(tree) : undefined) ?? row.lastExit;
   const health = await checkActors(context, connection, tree === undefined ? [] : [tree]);

@@ -158,7 +158,7 @@ const showTable = async (
   ]);
   if (signal.aborted) return;
   const gatherer = new Gatherer({ bus: cluster.bus, clock, host: () => cluster.tree() });
-  const gather = () => gatherer.gather();
+  const gather = () => gatherer.gather({ summarizesDevices: true });
   const table = new LiveTable({ out: output, paint: output.paint, clock, gather });
   output.write('\n');
   table.start();

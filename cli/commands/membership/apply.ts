@@ -106,7 +106,7 @@ const haveValidatorsChanged = async (
 ): Promise<boolean> => {
   const expectations = { systemKey: config.systemKey, clusterId: config.cluster };
   const time = await fetchClusterTime(bus, clock.now());
-  const { snapshot } = await fetchNewestMembership(bus, currentMembership, expectations, time);
+  const { snapshot } = await fetchNewestMembership({ bus, clock }, currentMembership, expectations, time);
   return validatorSetId(snapshot) !== validatorSetId(currentMembership.snapshot);
 };
 

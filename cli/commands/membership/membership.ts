@@ -34,9 +34,11 @@ export const run: Handler<'membership'> = async (context, args) => {
 };
 
 /** @throws UsageError for an unexpected argument */
-const loadSubcommand = async ({ action, operand }: Arguments<'membership'>): Promise<Handler<'membership'>> => {
+const loadSubcommand = async ({ action, more, operand }: Arguments<'membership'>): Promise<Handler<'membership'>> => {
   if (actionsWithoutOperand.includes(action) && operand !== undefined)
     throw new UsageError(`membership ${action} takes no arguments, got '${operand}'`);
+  if (action !== 'add' && more.length > 0)
+    throw new UsageError(`too many arguments: membership ${action} takes one, got ${more.length + 1}`);
   if (action === 'show') return showMembership;
   if (action === 'status') return showStatus;
   return (await import('./membershipChange.ts')).changeActions[action];

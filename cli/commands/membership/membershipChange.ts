@@ -1,5 +1,5 @@
 /**
- * Subcommands that sign a new membership: `membership add|remove|revoke|push|renew|hand-over|new-logins`.
+ * Subcommands that sign a new membership: `membership remove|revoke|push|renew|hand-over|new-logins`.
  *
  * Validators know two secrets that may have to be rotated with a change: their shares of the token key, which signs
  * admission tokens, and the route secret, with which their nats-servers authenticate each other. Changed files are
@@ -8,16 +8,10 @@
 
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { isLoopback } from '../../../bus/nats/servers.ts';
 import { commandText } from '../../../cluster/commandText.ts';
 import { FileError, UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths, readMembership } from '../../../cluster/files/clusterFiles.ts';
-import { normalizeServerUrl } from '../../../cluster/files/configSchema.ts';
-import { loadOrGenerateKeys, prepareNewNodeFiles } from '../../../cluster/files/newNode.ts';
-import type { Administrator, LoginKeys } from '../../../cluster/files/nextMembership.ts';
-import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
-import { planNewServer } from '../../../cluster/files/servers/newServer.ts';
-import { thresholdAdvice } from '../../../cluster/files/tokenKey.ts';
+import type { LoginKeys } from '../../../cluster/files/nextMembership.ts';
 import { secretFile } from '../../../cluster/files/write.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import { canWatchHandover, findShrinkObstacle } from '../../../cluster/membership/departure.ts';
@@ -27,31 +21,20 @@ import {
   pushCommandWords,
   runsFromDirectory,
 } from '../../../cluster/membership/undelivered.ts';
-import { fromHex, readMac } from '../../../protocol/bytes.ts';
+import { readMac } from '../../../protocol/bytes.ts';
 import { generateNkey } from '../../../protocol/identity/identity.ts';
-import { toPublicMember } from '../../../protocol/material.ts';
 import { envelopeSchema } from '../../../protocol/membership/envelope.ts';
-import { decodeJoinRequest, isJoinRequest } from '../../../protocol/membership/joinRequest.ts';
 import {
   assertExtendsSnapshot,
   isSuccessor,
-  withMember,
   withoutMember,
   withRevokedMember,
 } from '../../../protocol/membership/successor.ts';
-import {
-  type ExtensionField,
-  MembershipError,
-  type Snapshot,
-  validatorNamesOf,
-} from '../../../protocol/membership/types.ts';
-import { isName, reservedNames } from '../../../protocol/roles.ts';
-import { defaultThreshold } from '../../../protocol/tokens/groupKey.ts';
+import { type ExtensionField, MembershipError, type Snapshot } from '../../../protocol/membership/types.ts';
 import type { Arguments } from '../../arguments.ts';
-import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
-import { parseMacOption } from '../../manifest/values.ts';
+import { add } from './add.ts';
 import { applyDueSteps } from './apply.ts';
 import { assertKeepsData, observeDeparture } from './departure.ts';
 import { confirmAndApplyMembership } from './signedChange.ts';
@@ -59,150 +42,15 @@ import {
   checkedSigningTime,
   findOutdatedNodes,
   loadAdministrator,
-  observeThreshold,
   planValidatorChange,
   rejectIfOutdated,
   signChange,
 } from './signing.ts';
 
-/** Checks the name of a new member. ¶ @throws UsageError if the name is invalid, reserved or already in use */
-const assertNameAvailable = (name: string, { members }: Snapshot): void => {
-  if (!isName(name) || reservedNames.has(name))
-    throw new UsageError(
-      `expected a name of up to 32 characters from a-z, 0-9 and -, other than ${[...reservedNames].join(', ')}; got '${name}'`,
-    );
-  if (members.some((member) => member.name === name)) throw new UsageError(`${name} is already a member`);
-};
-
 /** @throws UsageError if the subcommand has no argument */
 const requireOperand = ({ action, operand }: Arguments<'membership'>, expected: string): string => {
   if (operand === undefined) throw new UsageError(`membership ${action} needs ${expected}`);
   return operand;
-};
-
-/** The arguments of `membership add`, whose operand is a node name or a join request. */
-type AddArguments = Arguments<'membership'> & { readonly operand: string };
-
-const add = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
-  const operand = requireOperand(args, 'the name of the new node, or the join request printed by isochron join');
-  const membership = await openMembership(context);
-  const admin = loadAdministrator(context, args, membership);
-  if (args.server !== undefined && (isJoinRequest(operand) || args.role === 'device'))
-    context.output.warn('--server has no effect, because only validators run a nats-server');
-  if (args.threshold !== undefined && args.role !== 'validator')
-    throw new UsageError('--threshold applies only when you add a validator');
-  const addNode = isJoinRequest(operand) ? addFromJoinRequest : addWithNewKeys;
-  return addNode(context, membership, admin, { ...args, operand });
-};
-
-/**
- * Adds a node that generated its own keys with `isochron join`.
- * @throws UsageError, JoinRequestError
- */
-const addFromJoinRequest = (context: Context, membership: Membership, admin: Administrator, args: AddArguments) => {
-  const { config } = membership.files;
-  const { clusterId, member, systemKey } = decodeJoinRequest(args.operand);
-  if (clusterId !== config.cluster || systemKey !== config.systemKey)
-    throw new UsageError(
-      `${member.name} is requesting to join cluster ${clusterId} with system key ${systemKey}, but this is cluster ${config.cluster} with system key ${config.systemKey}`,
-    );
-  if (args.mac !== undefined || (args.role ?? member.role) !== member.role)
-    throw new UsageError(`${member.name}'s join request already specifies its role and MAC; omit --role and --mac`);
-  const advice = 'create it with membership add <name> --role validator';
-  if (member.role === 'validator') throw new UsageError(`a validator needs a share of the token key: ${advice}`);
-  const { snapshot } = membership.currentMembership;
-  assertNameAvailable(member.name, snapshot);
-  return confirmAndApplyMembership(
-    context,
-    membership,
-    signChange(context, membership, admin, withMember(snapshot, member)),
-  );
-};
-
-/**
- * Adds a node whose keys are generated here.
- * @throws UsageError
- */
-const addWithNewKeys = async (context: Context, membership: Membership, admin: Administrator, args: AddArguments) => {
-  const { files, currentMembership } = membership;
-  const { operand: name, role } = args;
-  if (role === undefined) throw new UsageError('membership add needs --role validator or --role device');
-  assertNameAvailable(name, currentMembership.snapshot);
-  const macHex = parseMacOption('--mac', args.mac);
-  const mac = macHex === undefined ? undefined : fromHex(macHex);
-  const nodeKeys = loadOrGenerateKeys(files, currentMembership.snapshot, { name, role, mac }, context.random);
-  const server = role === 'validator' ? await planServer(context, args, membership, name) : undefined;
-  const change = withMember(currentMembership.snapshot, {
-    ...toPublicMember(nodeKeys),
-    addresses: server?.addresses ?? [],
-  });
-  if (role === 'validator') await rejectIfOutdated(membership, 'token_shares');
-  const threshold = role === 'validator' ? await chooseThreshold(context, membership, args.threshold) : undefined;
-  const { plan, tokenKey } =
-    role === 'validator' ? await planValidatorChange(context, membership, { ...change, threshold }) : {};
-  const nextMembership = signChange(context, membership, admin, change, { tokenKey });
-  const node = { ...nodeKeys, groupShare: tokenKey?.shares.get(name) };
-  const dir = clusterPaths(files.dir).node(name);
-  if (nodeKeys.isReused)
-    context.output.warn(
-      `${name} gets its earlier keys from ${dir}, so its earlier machine can log in again. If that machine is not trusted, use another name, or follow up with: ${commandFor(context, files.dir, ['replace', name, '--revoke'])}`,
-    );
-  const isRemote = !isLoopback(hostAndPort(server?.url ?? files.config.nats.url).host);
-  const copyInstruction = `copy ${dir}/ to ${name}'s machine and start it there: sudo systemctl enable --now isochron@${name}, or isochron node ${name}`;
-  const signers = tokenKey && { threshold: tokenKey.threshold, validators: tokenKey.shares.size };
-  const thresholdHint = signers && thresholdAdvice(signers, (words) => commandFor(context, files.dir, words));
-  return confirmAndApplyMembership(context, membership, {
-    ...nextMembership,
-    drafts: [...nextMembership.drafts, ...prepareNewNodeFiles(files, node, server)],
-    next: [
-      ...(isRemote ? [copyInstruction] : []),
-      ...(thresholdHint === undefined ? [] : [`once ${name} is running: ${thresholdHint}`]),
-    ],
-    followUp: plan && { admin, plan, newValidator: name },
-    ...(!isRemote && { nodeToStart: { name, command: commandText(['node', dir]) } }),
-    ...(signers && { notes: [`Tokens are now signed by ${signers.threshold} of ${signers.validators} validators.`] }),
-  });
-};
-
-/** On a terminal, offers to raise a threshold of 1 once there are enough validators to tolerate a failure. */
-const chooseThreshold = async (context: Context, membership: Membership, requestedThreshold: number | undefined) => {
-  if (requestedThreshold === 1 || (await observeThreshold(membership)) !== 1) return requestedThreshold;
-  if (requestedThreshold !== undefined) {
-    await rejectIfOutdated(membership, 'storage');
-    return requestedThreshold;
-  }
-  const validatorCount = validatorNamesOf(membership.currentMembership.snapshot).length + 1;
-  const majority = defaultThreshold(validatorCount);
-  if (majority === 1 || context.globals.yes || context.stdin.isTTY !== true) return undefined;
-  if ((await findOutdatedNodes(membership, 'storage')).length > 0) return undefined;
-  const offer = `Any one validator can sign tokens alone. Require ${majority} of ${validatorCount} from now on?`;
-  return (await confirm(context, offer)) ? majority : undefined;
-};
-
-/**
- * Plans the nats-server of a new validator.
- * @throws UsageError, FileError
- */
-const planServer = async (
-  { output, random }: Context,
-  args: Arguments<'membership'>,
-  membership: Membership,
-  name: string,
-) => {
-  const { files, currentMembership } = membership;
-  const requestedUrl = args.server;
-  const url = requestedUrl === undefined ? undefined : normalizeServerUrl(requestedUrl);
-  if (
-    requestedUrl !== undefined &&
-    (url === undefined || (url.startsWith('nats:') && !isLoopback(new URL(url).hostname)))
-  )
-    throw new UsageError(
-      `--server: expected a tls://host:port URL that the other machines can reach, got '${requestedUrl}'`,
-    );
-  const server = await planNewServer(files, currentMembership.snapshot, name, url, random);
-  if (server !== undefined || files.config.nats.servers === undefined) return server;
-  output.message(`${name} will not have its own nats-server; to give it one, use --server tls://host:port`);
-  return undefined;
 };
 
 /** The membership has no record of former members, so their keys cannot be revoked by name. @throws MembershipError */

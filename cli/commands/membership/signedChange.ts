@@ -23,8 +23,8 @@ import { isRevocation, revocationWarnings } from './revocationWarnings.ts';
 export interface MembershipChange extends SignedMembership {
   /** Commands or instructions that the user must follow next. */
   readonly next?: readonly string[];
-  /** A new local node, which `host` starts if it is running. */
-  readonly nodeToStart?: { readonly name: string; readonly command: string };
+  /** New local nodes, which `host` starts if it is running. */
+  readonly nodesToStart?: readonly { readonly name: string; readonly command: string }[];
   /** Consequences of the change that the diff does not show. */
   readonly notes?: readonly string[];
   /** A final line that describes what happens automatically. */
@@ -81,7 +81,14 @@ const lostAddressLines = (dir: string, before: Snapshot, after: Snapshot, absent
       ];
 };
 
-/** Shows the difference, asks for confirmation, writes the files and sends the membership to all nodes. */
+const relayLines = ({ members }: Snapshot, pushResults: readonly PushResult[]): readonly string[] => {
+  const { length } = members.filter(
+    ({ name, role }) => role === 'device' && !pushResults.some(({ node }) => node === name),
+  );
+  return length === 0 ? [] : [`The validators pass it on to ${formatCount(length, 'device')}.`];
+};
+
+/** Shows the difference, asks for confirmation, writes the files and sends the membership to the nodes. */
 export const confirmAndApplyMembership = async (
   context: Context,
   membership: Membership,
@@ -139,6 +146,7 @@ export const confirmAndApplyMembership = async (
     () =>
       [
         ...pushResultLines({ nodes: reportedResults, isUndelivered }, isRunning, returnLines),
+        ...(isRunning && !isUndelivered ? relayLines(currentMembership.snapshot, pushResults) : []),
         ...(change.notes ?? []),
         ...(waits ? [] : nextLines),
         ...outcome.lines,
@@ -214,11 +222,13 @@ const serverHint = (dir: string): string =>
   `copy ${clusterPaths(dir).natsConf} to the server's machine, and reload it there: nats-server --signal reload`;
 
 const nextStepLines = (
-  { closingLine, next: nextSteps = [], nodeToStart }: MembershipChange,
+  { closingLine, next: nextSteps = [], nodesToStart = [] }: MembershipChange,
   hasHost: boolean,
 ): readonly string[] => {
   if (closingLine !== undefined) return [closingLine];
-  const startNotice = nodeToStart !== undefined && hasHost ? [`${nodeToStart.name} is starting now.`] : [];
-  const commands = nodeToStart === undefined || hasHost ? nextSteps : [nodeToStart.command, ...nextSteps];
+  const names = nodesToStart.map(({ name }) => name);
+  const startNotice =
+    hasHost && names.length > 0 ? [`${formatNameList(names)} ${names.length === 1 ? 'is' : 'are'} starting now.`] : [];
+  const commands = hasHost ? nextSteps : [...nodesToStart.map(({ command }) => command), ...nextSteps];
   return [...startNotice, ...(commands.length === 0 ? [] : ['Next:', ...commands.map((line) => `  ${line}`)])];
 };

@@ -19,6 +19,7 @@ import { isLoopback } from '../../../bus/nats/servers.ts';
 import { utf8 } from '../../../protocol/bytes.ts';
 import { sha256 } from '../../../protocol/crypto.ts';
 import { type Nkey, nkeyOf } from '../../../protocol/identity/identity.ts';
+import { keepAliveIntervalMs } from '../../../protocol/intervals.ts';
 import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
 import type { Logins, Snapshot } from '../../../protocol/membership/types.ts';
 import { decodeNkeySeed } from '../../../protocol/nkeys.ts';
@@ -225,11 +226,16 @@ export const listServers = (dir: string): readonly KnownServer[] => {
   });
 };
 
-/** Returns the JetStream settings for a server whose files are in `dir`. */
-const jetStreamSettings = (
+/** Returns the settings that follow from the cluster parameters, for a server whose files are in `dir`. */
+const parameterSettings = (
   dir: string,
-  { storeMemoryMb, storeFileMb }: Pick<Parameters, 'storeMemoryMb' | 'storeFileMb'>,
-): Pick<ServerConfig, 'storeDirectory' | 'storeMemoryMb' | 'storeFileMb'> => ({
+  {
+    beaconIntervalMs,
+    storeMemoryMb,
+    storeFileMb,
+  }: Pick<Parameters, 'beaconIntervalMs' | 'storeMemoryMb' | 'storeFileMb'>,
+): Pick<ServerConfig, 'keepAliveMs' | 'storeDirectory' | 'storeMemoryMb' | 'storeFileMb'> => ({
+  keepAliveMs: keepAliveIntervalMs({ beaconIntervalMs }),
   storeDirectory: join(dir, 'jetstream'),
   storeMemoryMb,
   storeFileMb,
@@ -254,7 +260,7 @@ export const clusteredServerConfig = (
   return {
     cluster: options.cluster,
     users: serverUsers(options.membership, { ...logins, store: options.storeKey }),
-    ...jetStreamSettings(options.dir, options.parameters),
+    ...parameterSettings(options.dir, options.parameters),
     ...resolveListenAddress(url),
     routes: { ...fileRoutes, others: currentRoutes(options.membership, fileRoutes) },
     ...(websocketPort === undefined ? {} : { websocketPort }),
@@ -283,7 +289,7 @@ export const singleServerConfig = (
     cluster: config.cluster,
     users,
     ...(hostSeed !== undefined && { systemKey: deriveSystemAccountKey(hostSeed).publicKey }),
-    ...jetStreamSettings(dir, parameters),
+    ...parameterSettings(dir, parameters),
     ...resolveListenAddress(url),
     ...(websocketPort === undefined ? {} : { websocketPort }),
     ...(tls === undefined ? {} : { tls }),

@@ -136,7 +136,8 @@ test('a snapshot that failed with an unexpected error is fetched again when it i
     log: recordingLog([]),
     getCurrentSnapshot: () => undefined,
     adoptSnapshot,
-    sourcesByHash: new Map(),
+    clock: { now: () => 0 },
+    offerQueues: new Map(),
   };
   for (const count of [1, 2]) {
     const fetched = fetchOfferedSnapshot(follower as never, 'validator-1', { hash: 'a' } as never);

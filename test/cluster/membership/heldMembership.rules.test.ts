@@ -34,7 +34,9 @@ test.each([
   ],
 ])("if one validator's membership %s, a command that knows version 2 builds on version %i", async (_, seq, offered) => {
   const ask = async (node: string) => ({ envelope: node === 'validator-2' ? offered : envelope });
-  expect((await fetchNewestMembership({ ask }, known, expected)).snapshot.seq).toBe(seq);
+  expect((await fetchNewestMembership({ bus: { ask }, clock: { now: () => 0 } }, known, expected)).snapshot.seq).toBe(
+    seq,
+  );
 });
 
 test.each([
@@ -45,7 +47,9 @@ test.each([
   async (aheadMs, seq) => {
     const ask = async () => ({ envelope: envelopeOf(versionOf(1)) });
     const time = { fromMs: 0, toMs: nowMs + 2 - aheadMs, offsetMs: 0 };
-    expect((await fetchNewestMembership({ ask }, known, expected, time)).snapshot.seq).toBe(seq);
+    expect(
+      (await fetchNewestMembership({ bus: { ask }, clock: { now: () => 0 } }, known, expected, time)).snapshot.seq,
+    ).toBe(seq);
   },
 );
 

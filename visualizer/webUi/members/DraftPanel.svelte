@@ -142,7 +142,8 @@ const publish = async (): Promise<void> => {
   {#if publishResult !== undefined && edits.length === 0}
     <p role="status">
       {publishResult.nodes.filter(({ error }) => error === null).length}
-      of {publishResult.nodes.length} nodes have received version {publishResult.seq}.
+      of {publishResult.nodes.length} nodes have received version {publishResult.seq}. Devices fetch it from the
+      validators.
     </p>
     {#if publishResult.outdatedNodes.length > 0}
       <p class="warn">

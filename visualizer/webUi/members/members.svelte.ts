@@ -8,6 +8,7 @@ import {
 } from '../../../cluster/membership/heldMembership.ts';
 import { type MembershipStep, nextMembershipStep } from '../../../cluster/membership/nextStep.ts';
 import { fetchChecks } from '../../../cluster/membership/placement.ts';
+import { fetchFleetReport } from '../../../cluster/status/fleetReport.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import type { Signer } from '../../../protocol/cryptoTypes.ts';
 import { errorText, ignoreIsochronError } from '../../../protocol/errors.ts';
@@ -22,6 +23,7 @@ import {
   withRevokedMember,
 } from '../../../protocol/membership/successor.ts';
 import type { Member, SnapshotFields } from '../../../protocol/membership/types.ts';
+import { validatorNamesOf } from '../../../protocol/membership/types.ts';
 import { verifyAdminProof, verifySuccessor } from '../../../protocol/membership/verify.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
@@ -35,8 +37,9 @@ export interface ClusterIdentity {
 
 type MembershipStatusReply = VerbReply<'membership.status'>;
 
+const reportTimeoutMs = 5_000;
 const pollIntervalMs = 2_000;
-/** Each member is queried separately, so larger clusters are polled less often. */
+/** Outdated and absent members are queried separately, so larger clusters are polled less often. */
 const pollIntervalMsPerMember = 20;
 
 export class MembershipWatcher {
@@ -62,8 +65,9 @@ export class MembershipWatcher {
   /** @throws IsochronError if no node has a valid membership */
   async read(): Promise<VerifiedMembership> {
     const { cluster: clusterId, systemKey } = this.#expectedIdentity;
-    const current = this.membership ?? (await fetchMembership(this.#bus, 'any', { clusterId, systemKey }));
-    const newest = await fetchNewestMembership(this.#bus, current, { clusterId, systemKey });
+    const link = { bus: this.#bus, clock: Date };
+    const current = this.membership ?? (await fetchMembership(link, 'any', { clusterId, systemKey }));
+    const newest = await fetchNewestMembership(link, current, { clusterId, systemKey });
     if (newest !== this.membership) this.membership = newest;
     return newest;
   }
@@ -73,15 +77,34 @@ export class MembershipWatcher {
     clearTimeout(this.#timer);
   }
 
+  /** A device reports a validator's count, so one that is online is queried only until it has this membership. */
+  async #fetchStatuses(snapshot: Snapshot): Promise<ReadonlyMap<string, MembershipStatusReply>> {
+    const query = async (name: string) => {
+      const status = await askVerb(this.#bus, name, 'membership.status', { brief: true }).catch(ignoreIsochronError);
+      return status === undefined ? [] : [[name, status] as const];
+    };
+    const validators = validatorNamesOf(snapshot);
+    const [report, ...replies] = await Promise.all([
+      fetchFleetReport(this.#bus, validators, reportTimeoutMs),
+      ...validators.map(query),
+    ]);
+    const isCurrent = (status?: MembershipStatusReply): boolean =>
+      status?.snapshot?.hash === toHex(snapshot.hash) && status.state !== 'unconfigured';
+    const relayedStatus = replies.flat().find(([, status]) => isCurrent(status))?.[1];
+    const deviceReplies = snapshot.members
+      .filter(({ role }) => role === 'device')
+      .map(({ name }) =>
+        relayedStatus && report?.isOnline(name) && isCurrent(this.statuses?.get(name))
+          ? [[name, relayedStatus] as const]
+          : query(name),
+      );
+    return new Map([...replies, ...(await Promise.all(deviceReplies))].flat());
+  }
+
   async #poll(): Promise<void> {
     try {
       const { snapshot } = this.membership ?? (await this.read());
-      const nodes = snapshot.members.filter(({ role }) => role !== 'client');
-      const requests = nodes.map(async ({ name }) => {
-        const status = await askVerb(this.#bus, name, 'membership.status', {}).catch(ignoreIsochronError);
-        return status === undefined ? [] : [[name, status] as const];
-      });
-      const statuses = new Map((await Promise.all(requests)).flat());
+      const statuses = await this.#fetchStatuses(snapshot);
       this.statuses = statuses;
       const hash = toHex(snapshot.hash);
       if (statuses.size === 0 || [...statuses.values()].some((status) => status.snapshot?.hash !== hash))

@@ -102,7 +102,7 @@ const tone = (node: NodeView): string => {
           class="number"
           title="Process restarts: {restartsOf(node)}. Actor restarts: {totalRestartsOf(node) - restartsOf(node)}."
         >
-          {totalRestartsOf(node)}
+          {node.passingChecks === undefined ? totalRestartsOf(node) : '–'}
         </td>
         <td class="number" title="Resident memory">{usage ? fileSizeText(usage.memoryBytes) : '–'}</td>
         <td class="number cpu" title="100% is one core">

@@ -1,5 +1,5 @@
 /** Polls the cluster state, once per second while the tab is visible. */
-import { Gatherer } from '../../../cluster/status/gather.ts';
+import { Gatherer, type GatherSelection } from '../../../cluster/status/gather.ts';
 import { Timeline, type TimelineHistory } from '../../../cluster/status/timeline.ts';
 import { type ClusterView, describeAbsence, isResponding, nodeStatusOf } from '../../../cluster/status/view.ts';
 import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
@@ -22,6 +22,8 @@ export class ClusterWatch {
   revision = $state(0);
   readonly timeline = new Timeline();
   readonly connection = new ConnectionMonitor(silenceMsMax);
+  /** What the current page shows of the devices. The validators' report is enough for the others. */
+  devices: Pick<GatherSelection, 'focus' | 'summarizesDevices'> = { summarizesDevices: true };
   readonly #bus: BrowserBus;
   readonly #gatherer: Gatherer;
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -78,7 +80,7 @@ export class ClusterWatch {
     // If the poll fails, the last view stays on screen and is marked as stale.
     const suspendDetector = new SuspendDetector();
     const latestView = await this.#gatherer
-      .gather({ trees: true, elections: true, usage: !document.hidden })
+      .gather({ trees: true, elections: true, usage: !document.hidden, reusesReplies: true, ...this.devices })
       .catch(() => undefined);
     const wasSuspended = suspendDetector.stop();
     const failures = [latestView?.hostFailure, ...(latestView?.nodes ?? []).map(({ trouble: failure }) => failure)];

@@ -1,6 +1,6 @@
 /** Collects the warnings about a cluster or a program, most severe first. */
 import { fixText } from '../../../cluster/status/health.ts';
-import type { ClusterView, NodeView } from '../../../cluster/status/view.ts';
+import { type ClusterView, type NodeView, slowLinkNotices } from '../../../cluster/status/view.ts';
 import type { HealthReport } from '../../../protocol/health.ts';
 import { type ActorRow, severityOf } from '../tree/rows.ts';
 
@@ -63,7 +63,8 @@ export const clusterWarnings = (
     const node = view.nodes.find(({ name }) => name === warning.name);
     return node === undefined ? warning : { ...warning, id: mainActorIdOf(node) };
   });
-  return [...clusterLevelWarnings, ...actorLevelWarnings];
+  const linkNotices = slowLinkNotices(view).map((text) => ({ id: undefined, name: '', text, isFailure: false }));
+  return [...clusterLevelWarnings, ...actorLevelWarnings, ...linkNotices];
 };
 
 /** Returns the id of the actor that best represents a node's role. */

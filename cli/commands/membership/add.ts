@@ -1,0 +1,236 @@
+/** `isochron membership add` signs one membership with a new validator, or with any number of new devices. */
+
+import { resolve } from 'node:path';
+import { isLoopback } from '../../../bus/nats/servers.ts';
+import { commandText } from '../../../cluster/commandText.ts';
+import { UsageError } from '../../../cluster/errors.ts';
+import { type ClusterFiles, clusterPaths } from '../../../cluster/files/clusterFiles.ts';
+import { normalizeServerUrl } from '../../../cluster/files/configSchema.ts';
+import { loadOrGenerateKeys, prepareNewNodeFiles } from '../../../cluster/files/newNode.ts';
+import type { Administrator } from '../../../cluster/files/nextMembership.ts';
+import { readText } from '../../../cluster/files/read.ts';
+import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
+import { planNewServer } from '../../../cluster/files/servers/newServer.ts';
+import { thresholdAdvice } from '../../../cluster/files/tokenKey.ts';
+import { commandFor } from '../../../cluster/findCluster.ts';
+import { type Membership, openMembership } from '../../../cluster/membership/members.ts';
+import { fromHex } from '../../../protocol/bytes.ts';
+import { toPublicMember } from '../../../protocol/material.ts';
+import { decodeJoinRequest, isJoinRequest } from '../../../protocol/membership/joinRequest.ts';
+import { withMember } from '../../../protocol/membership/successor.ts';
+import { type Member, membersMax, type Snapshot, validatorNamesOf } from '../../../protocol/membership/types.ts';
+import { isName, reservedNames } from '../../../protocol/roles.ts';
+import { defaultThreshold } from '../../../protocol/tokens/groupKey.ts';
+import type { Arguments } from '../../arguments.ts';
+import { confirm } from '../../confirm.ts';
+import type { Context } from '../../context.ts';
+import type { ExitCode } from '../../exitCodes.ts';
+import { parseMacOption } from '../../manifest/values.ts';
+import { confirmAndApplyMembership, type MembershipChange } from './signedChange.ts';
+import {
+  findOutdatedNodes,
+  loadAdministrator,
+  observeThreshold,
+  planValidatorChange,
+  rejectIfOutdated,
+  signChange,
+} from './signing.ts';
+
+/** @throws UsageError if the name is invalid, reserved or already in use */
+const assertNameAvailable = (name: string, { members }: Snapshot): void => {
+  if (!isName(name) || reservedNames.has(name))
+    throw new UsageError(
+      `expected a name of up to 32 characters from a-z, 0-9 and -, other than ${[...reservedNames].join(', ')}; got '${name}'`,
+    );
+  if (members.some((member) => member.name === name)) throw new UsageError(`${name} is already a member`);
+};
+
+type AddArguments = Arguments<'membership'>;
+
+/** Returns the names and join requests on the command line and in the file. @throws UsageError, FileError */
+const readEntries = ({ cwd }: Context, { file, mac, more, operand, role }: AddArguments): readonly string[] => {
+  const lines = file === undefined ? [] : readText(resolve(cwd, file)).split('\n');
+  const fileEntries = lines.map((line) => line.trim()).filter((line) => line !== '' && !line.startsWith('#'));
+  const entries = [...(operand === undefined ? [] : [operand]), ...more, ...fileEntries];
+  if (entries.length === 0)
+    throw new UsageError(
+      file === undefined
+        ? 'membership add needs the name of the new node, or the join request printed by isochron join'
+        : `${file} contains no name or join request`,
+    );
+  if (entries.length > 1 && role === 'validator') throw new UsageError('add validators one at a time');
+  if (entries.length > 1 && mac !== undefined) throw new UsageError('--mac applies only when you add one node');
+  return entries;
+};
+
+export const add = async (context: Context, args: AddArguments): Promise<ExitCode> => {
+  const entries = readEntries(context, args);
+  const [first = ''] = entries;
+  const membership = await openMembership(context);
+  const admin = loadAdministrator(context, args, membership);
+  if (args.server !== undefined && (isJoinRequest(first) || args.role === 'device'))
+    context.output.warn('--server has no effect, because only validators run a nats-server');
+  if (args.threshold !== undefined && args.role !== 'validator')
+    throw new UsageError('--threshold applies only when you add a validator');
+  const change =
+    args.role === 'validator' && !isJoinRequest(first)
+      ? await planValidator(context, membership, admin, args, first)
+      : planDevices(context, membership, admin, args, entries);
+  return confirmAndApplyMembership(context, membership, change);
+};
+
+/**
+ * Returns a device that generated its own keys with `isochron join`.
+ * @throws UsageError, JoinRequestError
+ */
+const readJoiningMember = ({ config }: ClusterFiles, args: AddArguments, request: string): Member => {
+  const { clusterId, member, systemKey } = decodeJoinRequest(request);
+  if (clusterId !== config.cluster || systemKey !== config.systemKey)
+    throw new UsageError(
+      `${member.name} is requesting to join cluster ${clusterId} with system key ${systemKey}, but this is cluster ${config.cluster} with system key ${config.systemKey}`,
+    );
+  if (args.mac !== undefined || (args.role ?? member.role) !== member.role)
+    throw new UsageError(`${member.name}'s join request already specifies its role and MAC; omit --role and --mac`);
+  const advice = 'create it with membership add <name> --role validator';
+  if (member.role === 'validator') throw new UsageError(`a validator needs a share of the token key: ${advice}`);
+  return member;
+};
+
+/** @throws UsageError, FileError */
+const generateKeys = (context: Context, files: ClusterFiles, snapshot: Snapshot, args: AddArguments, name: string) => {
+  const { role } = args;
+  if (role === undefined) throw new UsageError('membership add needs --role validator or --role device');
+  assertNameAvailable(name, snapshot);
+  const macHex = parseMacOption('--mac', args.mac);
+  const mac = macHex === undefined ? undefined : fromHex(macHex);
+  const nodeKeys = loadOrGenerateKeys(files, snapshot, { name, role, mac }, context.random);
+  const dir = clusterPaths(files.dir).node(name);
+  if (nodeKeys.isReused)
+    context.output.warn(
+      `${name} gets its earlier keys from ${dir}, so its earlier machine can log in again. If that machine is not trusted, use another name, or follow up with: ${commandFor(context, files.dir, ['replace', name, '--revoke'])}`,
+    );
+  return nodeKeys;
+};
+
+/** Says how to start the nodes whose directories were created here. */
+const startInstructions = (
+  files: ClusterFiles,
+  names: readonly string[],
+  serverUrl = files.config.nats.url,
+): Pick<MembershipChange, 'next' | 'nodesToStart'> => {
+  const { node: dirOf, nodes: nodesDir } = clusterPaths(files.dir);
+  if (isLoopback(hostAndPort(serverUrl).host))
+    return { nodesToStart: names.map((name) => ({ name, command: commandText(['node', dirOf(name)]) })) };
+  const [name] = names;
+  if (name === undefined) return {};
+  const instruction =
+    names.length === 1
+      ? `copy ${dirOf(name)}/ to ${name}'s machine and start it there: sudo systemctl enable --now isochron@${name}, or isochron node ${name}`
+      : `copy each new directory in ${nodesDir}/ to its machine and start it there, for example: sudo systemctl enable --now isochron@${name}`;
+  return { next: [instruction] };
+};
+
+/** @throws UsageError, JoinRequestError, MembershipError */
+const planDevices = (
+  context: Context,
+  membership: Membership,
+  admin: Administrator,
+  args: AddArguments,
+  entries: readonly string[],
+): MembershipChange => {
+  const { files } = membership;
+  let { snapshot } = membership.currentMembership;
+  const memberCount = snapshot.members.length + entries.length;
+  if (entries.length > 1 && memberCount > membersMax)
+    throw new UsageError(`the cluster would have ${memberCount} members, but the limit is ${membersMax}`);
+  const joiningMembers = entries.filter(isJoinRequest).map((request) => readJoiningMember(files, args, request));
+  const names = entries.filter((entry) => !isJoinRequest(entry));
+  const allNames = [...joiningMembers.map(({ name }) => name), ...names];
+  const repeatedName = allNames.find((name, index) => allNames.indexOf(name) !== index);
+  if (repeatedName !== undefined) throw new UsageError(`${repeatedName} is listed twice`);
+  for (const member of joiningMembers) {
+    assertNameAvailable(member.name, snapshot);
+    snapshot = { ...snapshot, ...withMember(snapshot, member) };
+  }
+  const nodeFiles = names.flatMap((name) => {
+    const nodeKeys = generateKeys(context, files, snapshot, args, name);
+    snapshot = { ...snapshot, ...withMember(snapshot, { ...toPublicMember(nodeKeys), addresses: [] }) };
+    return prepareNewNodeFiles(files, nodeKeys);
+  });
+  const nextMembership = signChange(context, membership, admin, { members: snapshot.members });
+  return { ...nextMembership, drafts: [...nextMembership.drafts, ...nodeFiles], ...startInstructions(files, names) };
+};
+
+/** @throws UsageError */
+const planValidator = async (
+  context: Context,
+  membership: Membership,
+  admin: Administrator,
+  args: AddArguments,
+  name: string,
+): Promise<MembershipChange> => {
+  const { files, currentMembership } = membership;
+  const nodeKeys = generateKeys(context, files, currentMembership.snapshot, args, name);
+  const server = await planServer(context, args, membership, name);
+  const change = withMember(currentMembership.snapshot, {
+    ...toPublicMember(nodeKeys),
+    addresses: server?.addresses ?? [],
+  });
+  await rejectIfOutdated(membership, 'token_shares');
+  const threshold = await chooseThreshold(context, membership, args.threshold);
+  const { plan, tokenKey } = await planValidatorChange(context, membership, { ...change, threshold });
+  const nextMembership = signChange(context, membership, admin, change, { tokenKey });
+  const node = { ...nodeKeys, groupShare: tokenKey.shares.get(name) };
+  const signers = { threshold: tokenKey.threshold, validators: tokenKey.shares.size };
+  const thresholdHint = thresholdAdvice(signers, (words) => commandFor(context, files.dir, words));
+  const { next = [], nodesToStart = [] } = startInstructions(files, [name], server?.url);
+  return {
+    ...nextMembership,
+    drafts: [...nextMembership.drafts, ...prepareNewNodeFiles(files, node, server)],
+    next: [...next, ...(thresholdHint === undefined ? [] : [`once ${name} is running: ${thresholdHint}`])],
+    followUp: { admin, plan, newValidator: name },
+    nodesToStart,
+    notes: [`Tokens are now signed by ${signers.threshold} of ${signers.validators} validators.`],
+  };
+};
+
+/** On a terminal, offers to raise a threshold of 1 once there are enough validators to tolerate a failure. */
+const chooseThreshold = async (context: Context, membership: Membership, requestedThreshold: number | undefined) => {
+  if (requestedThreshold === 1 || (await observeThreshold(membership)) !== 1) return requestedThreshold;
+  if (requestedThreshold !== undefined) {
+    await rejectIfOutdated(membership, 'storage');
+    return requestedThreshold;
+  }
+  const validatorCount = validatorNamesOf(membership.currentMembership.snapshot).length + 1;
+  const majority = defaultThreshold(validatorCount);
+  if (majority === 1 || context.globals.yes || context.stdin.isTTY !== true) return undefined;
+  if ((await findOutdatedNodes(membership, 'storage')).length > 0) return undefined;
+  const offer = `Any one validator can sign tokens alone. Require ${majority} of ${validatorCount} from now on?`;
+  return (await confirm(context, offer)) ? majority : undefined;
+};
+
+/**
+ * Plans the nats-server of a new validator.
+ * @throws UsageError, FileError
+ */
+const planServer = async (
+  { output, random }: Context,
+  args: Arguments<'membership'>,
+  membership: Membership,
+  name: string,
+) => {
+  const { files, currentMembership } = membership;
+  const requestedUrl = args.server;
+  const url = requestedUrl === undefined ? undefined : normalizeServerUrl(requestedUrl);
+  if (
+    requestedUrl !== undefined &&
+    (url === undefined || (url.startsWith('nats:') && !isLoopback(new URL(url).hostname)))
+  )
+    throw new UsageError(
+      `--server: expected a tls://host:port URL that the other machines can reach, got '${requestedUrl}'`,
+    );
+  const server = await planNewServer(files, currentMembership.snapshot, name, url, random);
+  if (server !== undefined || files.config.nats.servers === undefined) return server;
+  output.message(`${name} will not have its own nats-server; to give it one, use --server tls://host:port`);
+  return undefined;
+};
