@@ -86,7 +86,7 @@ const requestPiece = async ({ bus, clock }: TransferLink, node: string, offset: 
     }
     window.recordTimeout();
     // Replies arrive in order. After this one, the piece is no longer queued, so its retry cannot wait behind it.
-    await askVerb(bus, node, 'membership.status', { brief: true }, { timeoutMs: drainTimeoutMs });
+    await fetchMembershipHash(bus, node, drainTimeoutMs);
   }
 };
 

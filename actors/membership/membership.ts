@@ -267,20 +267,17 @@ const nonClientNames = ({ members }: Pick<Snapshot, 'members'>): readonly string
 
 /**
  * Selects the devices to which this validator offers a snapshot. The validators divide the devices among themselves, to
- * share the uploads. Each offers a change of the validators to all devices, which must stop trusting a revoked one at
- * once.
+ * share the uploads. A change that may revoke something must not depend on one validator, so each then also offers it
+ * to the other devices.
  */
 const devicesToNotify = (world: NodeActorWorld, snapshot: Snapshot, previous = snapshot): readonly string[] => {
-  const { added, changed, removed } = diffMemberships(previous, snapshot);
-  const validators = validatorNamesOf(snapshot);
-  const affectsValidators =
-    [...added, ...removed].some(({ role }) => role === 'validator') ||
-    changed.some(({ name }) => validators.includes(name));
+  const { changed, removed, revoked } = diffMemberships(previous, snapshot);
+  const mayRevoke = changed.length + removed.length + revoked.length > 0;
   const onlineNames = new Set(world.facts.get(presenceFact)?.connected).add(world.identity.name);
-  const senders = validators.filter((name) => onlineNames.has(name));
-  return indexedMembers(snapshot)
-    .devices.filter((_, index) => affectsValidators || senders[index % senders.length] === world.identity.name)
-    .map(({ name }) => name);
+  const senders = validatorNamesOf(snapshot).filter((name) => onlineNames.has(name));
+  const devices = indexedMembers(snapshot).devices.map(({ name }) => name);
+  const ownShare = devices.filter((_, index) => senders[index % senders.length] === world.identity.name);
+  return mayRevoke ? [...new Set([...ownShare, ...devices])] : ownShare;
 };
 
 /**

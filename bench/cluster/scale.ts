@@ -20,14 +20,15 @@ const windowSeconds = windowMs / 1_000;
  */
 const network = { loss: 0, duplication: 0, delayMs: 1, jitterMs: 1 };
 
-/** @throws BenchError unless every node has the cluster time and can reach all other members */
+/** @throws BenchError unless every node has the cluster time and can reach the members that it watches */
 const assertHealthy = (cluster: SimulatedCluster): void => {
   const { nodes, failures } = cluster;
   if (failures.length > 0) throw new BenchError(`a node has exited: ${failures[0]}`);
   for (const node of nodes) {
     const peerCount = cluster.facts(node).get(presenceFact)?.connected.length;
     if (!cluster.isSynchronized(node)) throw new BenchError(`${node} is not synchronised`);
-    if (peerCount !== nodes.length - 1) throw new BenchError(`${node} can reach only ${peerCount} members`);
+    const watchedCount = cluster.member(node).role === 'validator' ? nodes.length - 1 : validatorCount;
+    if (peerCount !== watchedCount) throw new BenchError(`${node} can reach only ${peerCount} members`);
   }
 };
 
@@ -55,7 +56,7 @@ const measureCluster = async (memberCount: number): Promise<Readonly<Record<stri
     return figure('/s', rates);
   };
   return {
-    'presence heartbeats received by a node': messageRate(heartbeats, 'device'),
+    'presence heartbeats received by a validator': messageRate(heartbeats, 'validator'),
     'other messages received by a device': messageRate(otherMessages, 'device'),
     'other messages received by a validator': messageRate(otherMessages, 'validator'),
     'CPU time per node': figure('ms/s', [steadyCpuMs / memberCount / windowSeconds]),

@@ -25,7 +25,8 @@ const measure = async ({ gbPerMonthMax, name }: TrafficScenario, minutes: number
 const simulateSubjects = async (): Promise<Record<string, Figure>> => {
   const cluster = await SimulatedCluster.create({ seed: 1, preset: 'field' });
   cluster.startAll();
-  await cluster.clock.advance(60_000);
+  // The start-up ends in the middle of an epoch, when no request is waiting for its reply.
+  await cluster.clock.advance(75_500);
   const steps = new MessageSteps();
   const bytesBySubject = new Map<string, number>();
   const countedData = new WeakSet<Uint8Array>();

@@ -16,15 +16,15 @@ const windowIntervals = 3;
 const recoveryIntervals = 2;
 /** With more packet loss, a device is busy recovering and does not count as idle. */
 const packetLossMax = 0.03;
-/** Keys and tokens are left out, because the simulated operator requests them in the name of devices. */
-const idleStepPattern = /^(beacon|config|election|epoch|membership|presence|resync)\./;
+/** The simulated operator requests keys and tokens in the name of devices, and changes the membership. */
+const idleStepPattern = /^(beacon|config|election|epoch|membership\.status|presence|resync)/;
 
 const budgetBytesPerMs = (parameters: Parameters): number =>
   beaconBytes / parameters.beaconIntervalMs +
   calibrationBytes / parameters.calibrationIntervalMs +
   presenceBytes / presenceIntervalMs(parameters);
 
-/** Checks the traffic of each device, apart from keys and tokens, during every long enough period without faults. */
+/** Checks the traffic of each device, apart from keys, tokens and membership changes, while there are no faults. */
 export const idleDevicesAreCheap: Invariant = {
   promise: "an idle device's traffic stays within a budget that does not depend on the number of members",
   watch: ({ cluster, nowMs, operator, traitors }, reportViolation) => {

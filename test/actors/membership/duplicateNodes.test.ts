@@ -14,13 +14,13 @@ const machinesSeenBy = (cluster: SimulatedCluster, node: string, name = 'device-
     .map(({ isStopped, place }) => `${place}${isStopped ? ' stopped' : ''}`)
     .sort();
 
-test('every node detects a cloned disk, the clone stops, and the original keeps running', {
+test('every validator detects a cloned disk, the clone stops, and the original keeps running', {
   tags: 'slow',
 }, async () => {
   const cluster = await startSimulatedCluster({ validators: 3, devices: 3 }, 20_000);
   cluster.startCopy('device-1', copy);
   await cluster.clock.advance(soonMs);
-  for (const node of cluster.nodes.filter((name) => name !== 'device-1'))
+  for (const node of cluster.nodes.filter((name) => name.startsWith('validator')))
     expect(machinesSeenBy(cluster, node), node).toEqual([`${copy} stopped`, 'device-1']);
   expect(duplicateStopReason(cluster.world(copy))).toContain(
     'device-1 is also running as device-1 and it connected first',
@@ -33,9 +33,9 @@ test('every node detects a cloned disk, the clone stops, and the original keeps 
   for (let asked = 0; asked < 5; asked++)
     expect(await ask(cluster, 'device-1', 'membership.status', {})).toMatchObject({ state: 'healthy' });
 
-  cluster.system('device-2').supervisor('device-2').command('command.stop', 'presence');
+  cluster.system('validator-2').supervisor('validator-2').command('command.stop', 'presence');
   await cluster.clock.advance(1_000);
-  expect(duplicateDetector.of(cluster.world('device-2')).listDuplicates(), 'after presence was stopped').toEqual([]);
+  expect(duplicateDetector.of(cluster.world('validator-2')).listDuplicates(), 'after presence was stopped').toEqual([]);
   cluster.stopCopy(copy);
   await cluster.clock.advance(60_000);
   for (const node of cluster.nodes)
@@ -124,4 +124,19 @@ test('restarts, stalls, wrong clocks and late messages are never mistaken for a 
     for (const node of cluster.nodes)
       expect(duplicateDetector.of(cluster.world(node)).listDuplicates(), node).toEqual([]);
   }
+});
+
+test('a cloned device is found within seconds even if heartbeats are minutes apart', { tags: 'slow' }, async () => {
+  const cluster = await startSimulatedCluster({ parameters: { epochDurationMs: 3_600_000 } }, 20_000);
+  cluster.startCopy('device-1', copy);
+  await cluster.clock.advance(soonMs);
+  expect(duplicateStopReason(cluster.world(copy))).toContain('it connected first');
+});
+
+test('the devices find the clone of a sole validator', { tags: 'slow' }, async () => {
+  const cluster = await startSimulatedCluster({ validators: 1, devices: 3 }, 20_000);
+  cluster.startCopy('validator-1', copy);
+  await cluster.clock.advance(2 * soonMs);
+  expect(duplicateStopReason(cluster.world(copy))).toContain('it connected first');
+  expect(duplicateStopReason(cluster.world('validator-1'))).toBeUndefined();
 });

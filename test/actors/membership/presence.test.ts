@@ -60,7 +60,8 @@ test('a disconnected node sees no members, and sees all of them again after it r
 });
 
 test('a lagging member is busy, an unresponsive one is hung, and a killed one is gone', { tags: 'slow' }, async () => {
-  const cluster = await startSimulatedCluster({}, soonMs);
+  // A member reports its lag until its next heartbeat, which follows after one epoch.
+  const cluster = await startSimulatedCluster({ parameters: { epochDurationMs: 30_000 } }, soonMs);
   cluster.clockOf(second)?.stall(2_500);
   await cluster.clock.advance(soonMs);
   expect(await stateOf(cluster, first, second)).toBe('busy');

@@ -97,6 +97,8 @@ test.each([
   };
   const push = { envelope, currentSnapshot: known.snapshot, next: known.snapshot, by: 'ada' };
   const [{ nodes, hasHost }] = await Promise.all([pushMembership({ ask }, push, clock), clock.advance(11_000)]);
-  expect(nodes.map(({ error }) => error?.code)).toEqual([errorCode, errorCode, errorCode]);
+  // The device is addressed only if no validator is connected.
+  const nodeCount = errorCode === 'NO_RESPONDERS' ? 3 : 2;
+  expect(nodes.map(({ error }) => error?.code)).toEqual(Array(nodeCount).fill(errorCode));
   expect(hasHost).toBe(errorCode === undefined);
 });

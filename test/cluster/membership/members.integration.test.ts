@@ -78,7 +78,7 @@ test('members can be added, joined, removed and revoked while the cluster is run
     );
   await until('the end of device-2', isGone);
   const removed = await cli.call('--dir', dir, '--yes', 'membership', 'remove', 'device-2');
-  expect(removed.stdout).toBe('3 of 3 nodes have the new membership.\n');
+  expect(removed.stdout).toBe('2 of 2 nodes have the new membership.\nThe validators pass it on to 1 device.\n');
   await healthy(...nodes);
   // The servers re-establish their routes shortly after a user is removed.
   await until('the command to say so', async () => (await membership('status')).code === 0 || undefined);
@@ -127,7 +127,7 @@ test('rejected changes leave no files behind, and a replaced operator key no lon
 
   // Version 0.1 left such a rejected change in the directory.
   writeFileSync(join(dir, 'membership.json'), JSON.stringify(future.envelope));
-  expect((await run('membership', 'renew')).stdout).toBe('3 of 3 nodes have the new membership.\n');
+  expect((await run('membership', 'renew')).stdout).toBe('2 of 2 nodes have the new membership.\nThe validators pass it on to 1 device.\n');
   expect((await run('membership', 'remove', 'validator-1')).code).toBe(0);
   for (const action of ['remove', 'revoke'])
     expect((await run('membership', action, 'validator-2')).stderr).toContain('validator-2 is the last validator');

@@ -171,7 +171,7 @@ describe('gathering', () => {
     const { gather, clock } = lab({
       ...everyone,
       'device-1': hung,
-      'validator-1': { ...hung, 'membership.get': never },
+      'validator-1': { ...hung, 'membership.get': never, 'membership.status': never },
     });
     const startMs = clock.elapsed();
     const view = await gather({ trees: true }, { timeoutMs: 300, members: parseMembers(envelopeOf()) });
@@ -223,8 +223,8 @@ describe('gathering', () => {
     const { operator, clock, asked, outcome } = lab();
     const gatherer = new Gatherer({ bus: operator, clock });
     for (let i = 0; i < 25; i++) await outcome(gatherer.gather());
-    // One request to `any` at first, and later one to `any` and one to each node by name.
-    expect(asked.filter((one) => one.endsWith('membership.get'))).toHaveLength(1 + 4);
+    // These nodes report no hash, so each check downloads the membership from one of them.
+    expect(asked.filter((one) => one.endsWith('membership.get'))).toHaveLength(2);
   });
 
   it('throws if the server is unreachable', async () => {
@@ -392,5 +392,5 @@ test('a running cluster reports a crashed member as gone', { tags: 'slow' }, asy
     gatherPresence({ bus: cluster.connect('operator', 'operator'), members: presenceMembers }),
   );
   expect(view.members.map(({ state }) => state)).toEqual(['here', 'here', 'gone']);
-  expect(view.silent).toEqual(['device-1']);
+  expect(view.observers).toEqual(['validator-1', 'validator-2']);
 });

@@ -1,0 +1,47 @@
+// @module-tag slow
+/** `membership add` adds a batch of devices in one change, or none of them. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeEach, expect, test } from 'vitest';
+import { run } from '../../../../cli/commands/membership/membership.ts';
+import { clusterPaths, readClusterFiles, readClusterMembership } from '../../../../cluster/files/clusterFiles.ts';
+import { readFilesToStart } from '../../../../cluster/files/nodeFiles.ts';
+import { argumentsOf, commandContext, initCluster } from '../../../support/commandContext.ts';
+import { startClosingServer } from '../../../support/servers/closingServer.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
+import { treeOf } from '../../../support/trees.ts';
+
+type Values = Parameters<typeof argumentsOf<'membership'>>[1];
+let dir: string;
+
+beforeEach(async () => {
+  dir = join(temporaryDirectory(), 'lab');
+  await initCluster(dir);
+});
+
+const add = async (values: Values) => {
+  const { context, release } = commandContext({ globals: { dir, nats: `nats://${await startClosingServer()}`, yes: true } });
+  return run(context, argumentsOf('membership', { action: 'add', role: 'device', operand: 'a', ...values })).finally(release);
+};
+
+test('devices from the arguments and a file are added in one change, and each can start', async () => {
+  const file = join(temporaryDirectory(), 'devices.txt');
+  writeFileSync(file, '# Pumps\r\nc\r\n\r\n d\n');
+  expect(await add({ more: ['b'], file })).toBe(0);
+  expect(readClusterMembership(readClusterFiles(dir)).snapshot.seq).toBe(2);
+  for (const name of ['a', 'b', 'c', 'd']) expect((await readFilesToStart(clusterPaths(dir).node(name))).member.name).toBe(name);
+});
+
+test.each<[string, Values]>([
+  ['a is listed twice', { more: ['a'] }],
+  ['device-1 is already a member', { more: ['device-1'] }],
+  ["got 'B'", { more: ['B'] }],
+  ['add validators one at a time', { more: ['b'], role: 'validator' }],
+  ['--mac applies only', { more: ['b'], mac: '020000000099' }],
+  ['the limit is 1000', { more: Array.from({ length: 997 }, (_, index) => `b${index}`) }],
+  ['too many arguments', { action: 'remove', operand: 'device-1', more: ['b'] }],
+])('a batch that is refused with "%s" changes nothing', async (message, values) => {
+  const before = treeOf(dir);
+  await expect(add(values)).rejects.toThrow(message);
+  expect(treeOf(dir)).toEqual(before);
+});

@@ -1,0 +1,100 @@
+// @module-tag slow
+/** Watching a simulated fleet costs its healthy devices nothing, and tells slow nodes from dead ones. */
+import { expect, test } from 'vitest';
+import { watchingDevices } from '../../../cluster/status/deviceViews.ts';
+import { Gatherer, type GatherSelection } from '../../../cluster/status/gather.ts';
+import { healthReportOf } from '../../../cluster/status/health.ts';
+import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
+import { delay } from '../../../timing/waiting.ts';
+import { runNodeChecks } from '../../../cluster/host/nodeHealth.ts';
+
+const startFleet = async () => {
+  const cluster = await startSimulatedCluster({ preset: 'field', devices: 3 }, 30_000);
+  const { clock } = cluster;
+  const gatherer = new Gatherer({ bus: cluster.connect('desk', 'operator'), clock });
+  const look = async (selection: GatherSelection = { summarizesDevices: true }) => {
+    const addressees = new Set<string>();
+    let downloads = 0;
+    const stopListening = cluster.listen(({ from, subject, to }) => {
+      if (from === 'desk' && to.startsWith('device')) addressees.add(to);
+      if (subject.endsWith('membership.get')) downloads++;
+    });
+    let isDone = false;
+    const view = gatherer.gather({ trees: true, ...selection }).finally(() => {
+      isDone = true;
+    });
+    await clock.runUntil(() => isDone, 60_000, 'a view');
+    stopListening();
+    return { ...healthReportOf(await view), queried: [...addressees], downloads };
+  };
+  return { cluster, look };
+};
+
+test('healthy devices are counted without a query unless named, and an unchanged membership is fetched once', async () => {
+  const { look } = await startFleet();
+  expect(await look()).toMatchObject({ health: 'healthy', answering: 5, synchronized: 5, queried: [] });
+  for (let round = 0; round < 25; round++) expect(await look()).toMatchObject({ downloads: 0, queried: [] });
+  expect((await look({ summarizesDevices: true, focus: 'device-2' })).queried).toEqual(['device-2']);
+});
+
+test('a device with a problem is queried, but not at every poll', async () => {
+  const { cluster, look } = await startFleet();
+  await Promise.all([cluster.killActor('device-2', 'resync'), cluster.clock.advance(7_000)]);
+  expect((await look(watchingDevices)).queried).toEqual(['device-2']);
+  expect((await look(watchingDevices)).queried).toEqual([]);
+});
+
+test('a wrong clock is reported without a query', async () => {
+  const { cluster, look } = await startFleet();
+  cluster.stepClock('device-1', 600_000);
+  await cluster.clock.advance(7_000);
+  expect(await look()).toMatchObject({ queried: [], problems: ["device-1's clock is 10 minutes ahead of the others"] });
+});
+
+test('a device that shuts down is reported at once, and one that loses power after its next heartbeat is due', async () => {
+  const { cluster, look } = await startFleet();
+  cluster.system('device-1').stop();
+  await cluster.clock.advance(100);
+  cluster.crash('device-1');
+  expect((await look()).problems).toEqual(['device-1 is not connected']);
+  cluster.crash('device-2');
+  await cluster.clock.advance(35_000);
+  expect((await look()).problems).toEqual(['device-1 is not connected', 'device-2 is not connected']);
+});
+
+test('a slow device is named as slow, and replies to a query in time', async () => {
+  const { cluster, look } = await startFleet();
+  cluster.network.throttle('device-1', 9.6);
+  await cluster.clock.advance(100_000);
+  const { components, health } = await look({});
+  expect(health).toBe('healthy');
+  expect(components[0]?.warnings).toEqual([expect.stringContaining('slow link to device-1 (round trip')]);
+});
+
+test("the observer's own slow link is named, and is not blamed on the nodes", async () => {
+  const cluster = await startSimulatedCluster({}, 10_000);
+  const { clock } = cluster;
+  const bus = cluster.connect('desk', 'operator');
+  for (const node of cluster.nodes) cluster.network.slow(node, 'desk', 1_500);
+  // The simulated server's own replies bypass the network, so they are delayed here.
+  const ask: typeof bus.ask = (...request) =>
+    bus.ask(...request).catch((error: unknown) => delay(clock, 1_500).then(() => Promise.reject(error)));
+  const gatherer = new Gatherer({ bus: { ask, cluster: 'sim' }, clock });
+  const [view] = await Promise.all([gatherer.gather({ summarizesDevices: true }), clock.advance(30_000)]);
+  const { components, problems } = healthReportOf(view);
+  expect(problems).toEqual([]);
+  expect(components[0]?.warnings).toEqual(['slow link from this machine to the cluster (round trip 1.5 s)']);
+});
+
+test('a validator warns while its link to another validator is too slow for stored data', async () => {
+  const cluster = await startSimulatedCluster({ preset: 'field' }, 10_000);
+  const warningAfter = async (ms: number) => {
+    await cluster.clock.advance(ms);
+    const checks = runNodeChecks(cluster.world('validator-1'), cluster.system('validator-1'), {});
+    return checks.find(({ name }) => name === 'links')?.warning;
+  };
+  const repair = cluster.network.slow('validator-1', 'validator-2', 600);
+  expect(await warningAfter(15_000)).toContain('the link to validator-2 is too slow for stored data');
+  repair();
+  expect(await warningAfter(5_000)).toBeUndefined();
+});
