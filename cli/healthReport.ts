@@ -11,6 +11,7 @@ import { socketPathProblem } from '../cluster/service/listen.ts';
 import { isNodeRunning } from '../cluster/status/localNode.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import type { HealthReport } from '../protocol/health.ts';
+import { healthTimeoutMs } from '../protocol/service/methods.ts';
 import { pollUntil } from '../timing/waiting.ts';
 import type { Context } from './context.ts';
 
@@ -38,7 +39,7 @@ export const pollUntilSettled = async <T extends Pick<HealthReport, 'settling'>>
 };
 
 /** Timeout for a health request. It includes the time that the node spends waiting for replies from its peers. */
-const timeoutsMs = { validator: 12_000, device: 40_000 };
+const timeoutsMs = { validator: 12_000, device: healthTimeoutMs + 2_000 };
 
 /**
  * Requests the health report from a local node through its service socket.

@@ -548,7 +548,7 @@ channels:
         $ref: "#/components/messages/error"
   ask.membership.status:
     address: iso.v1.{cluster}.ask.{to}.{from}.membership.status
-    summary: Returns this node's membership snapshot and how many members it can reach.
+    summary: Returns this node's membership snapshot and how many members it can reach. A device reports a validator's count.
     parameters:
       cluster:
         $ref: "#/components/parameters/cluster"
@@ -3195,7 +3195,7 @@ operations:
     x-audited: false
   membership.status:
     action: receive
-    summary: Returns this node's membership snapshot and how many members it can reach.
+    summary: Returns this node's membership snapshot and how many members it can reach. A device reports a validator's count.
     channel:
       $ref: "#/channels/ask.membership.status"
     messages:
@@ -5985,16 +5985,56 @@ components:
         - headSilentMs
     MembershipGetRequest:
       type: object
-      properties: {}
+      properties:
+        range:
+          description: Requests only these characters of the envelope's JSON text. Versions up to 0.8 ignore it.
+          type: object
+          properties:
+            offset:
+              type: integer
+              minimum: 0
+            length:
+              type: integer
+              minimum: 1
+          required:
+            - offset
+            - length
     MembershipGetReply:
       type: object
       properties:
-        envelope: {}
+        envelope:
+          description: Null if the reply has a `piece`.
+        piece:
+          description: The requested range. Pieces belong together if their `hash` and `totalLength` are equal.
+          type: object
+          properties:
+            node:
+              type: string
+              pattern: ^[a-z0-9-]{1,32}$
+              description: The node that replied.
+            hash:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: SHA-256 of the signed payload.
+            totalLength:
+              type: integer
+              minimum: 1
+              maximum: 1048576
+            text:
+              type: string
+          required:
+            - node
+            - hash
+            - totalLength
+            - text
       required:
         - envelope
     MembershipStatusRequest:
       type: object
-      properties: {}
+      properties:
+        brief:
+          description: Lists only validators in `absent`.
+          type: boolean
     MembershipStatusReply:
       type: object
       properties:
@@ -6200,11 +6240,43 @@ components:
             - upMs
             - isMeant
             - isStopped
+        condition:
+          description: Sent by devices after version 0.8.
+          type: object
+          properties:
+            followsLeader:
+              type: boolean
+              description: Whether the device is synchronised, and its epoch matches the cluster time.
+            isHealthy:
+              type: boolean
+              description: Whether it follows the leader and has no problem or warning to report.
+            components:
+              maxItems: 8
+              type: array
+              items:
+                type: string
+                maxLength: 32
+              description: The health checks of its optional components.
+            offsetMs:
+              type: integer
+              description: Its cluster clock minus its system clock.
+            roundTripMs:
+              type: integer
+              description: The round-trip time of its clock calibrations, or 0 if it has none.
+          required:
+            - followsLeader
+            - isHealthy
+            - components
+            - offsetMs
+            - roundTripMs
       required:
         - lateMs
     PresenceStatusRequest:
       type: object
-      properties: {}
+      properties:
+        brief:
+          description: Lets a validator leave out the healthy devices that have a fast link and a correct clock.
+          type: boolean
     PresenceStatusReply:
       type: object
       properties:
@@ -6237,12 +6309,60 @@ components:
                 type:
                   - number
                   - "null"
+              roundTripMs:
+                description: The recent round-trip time to the member, if it was measured.
+                type: integer
+              condition:
+                description: A device's own report, unless it may be outdated.
+                type: object
+                properties:
+                  followsLeader:
+                    type: boolean
+                    description: Whether the device is synchronised, and its epoch matches the cluster time.
+                  isHealthy:
+                    type: boolean
+                    description: Whether it follows the leader and has no problem or warning to report.
+                  components:
+                    maxItems: 8
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 32
+                    description: The health checks of its optional components.
+                  offsetMs:
+                    type: integer
+                    description: Its cluster clock minus its system clock.
+                  roundTripMs:
+                    type: integer
+                    description: The round-trip time of its clock calibrations, or 0 if it has none.
+                required:
+                  - followsLeader
+                  - isHealthy
+                  - components
+                  - offsetMs
+                  - roundTripMs
             required:
               - name
               - state
               - sinceMs
               - heardMs
           description: All other members that run a node, sorted by name.
+        omitted:
+          description: Describes the devices that a `brief` reply leaves out.
+          type: object
+          properties:
+            membership:
+              type: string
+              pattern: ^[0-9a-f]{64}$
+              description: The hash of the membership that lists these devices.
+            components:
+              type: array
+              items:
+                type: string
+              description: The health checks of their optional components.
+          required:
+            - membership
+            - components
       required:
         - atMs
         - members

@@ -20,7 +20,7 @@ const presenceIntervalsPerProbe = 8;
 export const routineProbeIntervalMs = (parameters: Pick<Parameters, 'epochDurationMs'>): number =>
   presenceIntervalsPerProbe * presenceIntervalMs(parameters);
 
-/** Three silent intervals end a connection, so a dead one is normally noticed in less than 10 s. */
+/** Three silent intervals end a connection, so a dead one is noticed after about 10 s. */
 export const keepAliveMinMs = 3_000;
 /** Some NATs forget a flow that has been idle for a minute. */
 const keepAliveMaxMs = 30_000;

@@ -19,7 +19,13 @@ const sitePath = fileURLToPath(new URL('site.js', import.meta.url));
 const measure = async ({ gbPerMonthMax, name }: TrafficScenario, minutes: number) => {
   const command = ['-rn', process.execPath, sitePath, name, String(minutes)];
   const { stdout: bytesPerSecond } = await promisify(execFile)('unshare', command);
-  return checkThreshold(name, (Number(bytesPerSecond) * secondsPerMonth) / 1e6, 'MB a month', '<=', 1_000 * gbPerMonthMax);
+  return checkThreshold(
+    name,
+    (Number(bytesPerSecond) * secondsPerMonth) / 1e6,
+    'MB a month',
+    '<=',
+    1_000 * gbPerMonthMax,
+  );
 };
 
 const simulateSubjects = async (): Promise<Record<string, Figure>> => {

@@ -96,7 +96,10 @@ const awaitSynchronized = async (timeoutMs: number): Promise<void> => {
 };
 
 const measure = async ({ devices, isRevoked, parameters = {}, validators }: TrafficScenario, seconds: number) => {
-  configureNetwork(process.pid, ['link add lan address 02:78:00:00:00:fe up type bridge', `addr add ${addressOf(254)}/24 dev lan`]);
+  configureNetwork(process.pid, [
+    'link add lan address 02:78:00:00:00:fe up type bridge',
+    `addr add ${addressOf(254)}/24 dev lan`,
+  ]);
   const machines = Array.from({ length: validators }, (_, index) => index + 1);
   const settings = Object.entries(parameters).flatMap(([name, value]) => ['--set', `${name}=${value}ms`]);
   const size = ['--validators', String(validators), '--devices', String(devices)];

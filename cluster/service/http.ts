@@ -8,6 +8,7 @@ import { utf8 } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import {
+  healthTimeoutMs,
   httpMethodOf,
   type ServiceMethodName,
   serviceBodyBytesMax,
@@ -69,7 +70,8 @@ const createRoutes = ({ node, clock, token }: HttpServiceOptions): readonly Rout
       if (!serviceMethods[name].isOpen) requireToken(request.headers, token);
       const input = parseValidatedJson<unknown>(serviceMethods[name].request, await body());
       const handler = handlers[name] as (input: unknown) => Promise<object>;
-      return jsonResponse(200, await deadline(clock, serviceTimeoutMs, () => handler(input), { what: name }));
+      const timeoutMs = name === 'get_health' ? healthTimeoutMs : serviceTimeoutMs;
+      return jsonResponse(200, await deadline(clock, timeoutMs, () => handler(input), { what: name }));
     },
   }));
 };

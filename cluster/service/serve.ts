@@ -21,9 +21,11 @@ import { type NodeFiles, nodePaths } from '../files/nodeFiles.ts';
 import { secretFile, writeFileAtomic } from '../files/write.ts';
 import type { BearerToken } from './http.ts';
 import { isPortTaken, listenOnFd, listenOnSocket, portRetryMs, serviceHostDefault } from './listen.ts';
+import { healthTimeoutMs } from '../../protocol/service/methods.ts';
 
-/** The request timeout, which is longer than any reply takes. */
 const requestMsMax = 15_000;
+/** This is longer than any reply takes. */
+const responseMsMax = healthTimeoutMs + 1_000;
 const tokenBytes = 32;
 const tokenPattern = /^[0-9a-f]{64}$/;
 
@@ -116,7 +118,7 @@ const createListener = ({ world, system, askOwnNode }: NodeServiceOptions, token
       () => socket.destroy(),
     );
   });
-  const connections = new Connections(server, { clock, requestMsMax, responseMsMax: requestMsMax });
+  const connections = new Connections(server, { clock, requestMsMax, responseMsMax });
   return { server, close: () => connections.close() };
 };
 

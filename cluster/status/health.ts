@@ -25,6 +25,7 @@ import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { reloadCheckName, routeSecretFindings } from '../membership/nextStep.ts';
 import { ledgerQuorum, toleranceOf } from './tolerance.ts';
 import {
+  allRespondingText,
   type ClusterView,
   describeAbsentNodes,
   epochAndPhaseAt,
@@ -117,7 +118,7 @@ interface ReportedCheck extends HealthCheck {
 }
 
 const checksOf = ({ passingChecks = [], tree }: Pick<NodeView, 'passingChecks' | 'tree'>): readonly HealthCheck[] =>
-  tree?.checks ?? passingChecks.map((name) => ({ name, ready: true }));
+  tree?.checks ?? passingChecks.map((name) => ({ name, ready: true, detail: 'running' }));
 
 const collectReports = ({ host, nodes }: ClusterView, component: ComponentName): readonly ReportedCheck[] =>
   [...nodes, { name: 'host', tree: host }].flatMap((node) =>
@@ -237,7 +238,7 @@ const nodesHealth = (view: ClusterView, includeErrorCodes: boolean): ComponentRe
   const reports = collectReports(view, 'nodes').filter(({ name }) => ['jetstream', 'links', 'restarts'].includes(name));
   const warnings = [...crashLoops, ...(groupWarnings(reports).warnings ?? []), ...slowLinkNotices(view)];
   return {
-    ...toComponentResult(findings, { status: 'ok', detail: `${nodes.length} of ${nodes.length} responding` }),
+    ...toComponentResult(findings, { status: 'ok', detail: allRespondingText(view) }),
     ...(warnings.length > 0 && { warnings }),
   };
 };

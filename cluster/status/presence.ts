@@ -5,9 +5,10 @@
 
 import { askVerb } from '../../bus/askVerb.ts';
 import type { Bus } from '../../bus/bus.ts';
+import { askTimeoutDefaultMs } from '../../bus/requester.ts';
 import { type PeerState, type PresenceStatus, peerStates } from '../../protocol/membership/verbs.ts';
 import type { MemberRole } from '../../protocol/roles.ts';
-import { gatherTimeoutMsDefault, settleRequest } from './gather.ts';
+import { settleRequest } from './gather.ts';
 
 /** The maximum number of nodes to query. A sample is enough, because each reply lists every member. */
 const observersMax = 32;
@@ -49,7 +50,7 @@ interface PresenceOptions {
 export const gatherPresence = async ({
   bus,
   members,
-  timeoutMs = gatherTimeoutMsDefault,
+  timeoutMs = askTimeoutDefaultMs,
 }: PresenceOptions): Promise<PresenceView> => {
   const nodes = members.filter(({ role }) => role !== 'client');
   const validators = nodes.filter(({ role }) => role === 'validator');

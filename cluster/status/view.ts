@@ -7,7 +7,7 @@
  * `host` is the `isochron up` process, which supervises the local nodes.
  */
 import type { Finding } from '../../protocol/health.ts';
-import { slowRoundTripMs } from '../../protocol/intervals.ts';
+import { presenceIntervalMs, slowRoundTripMs } from '../../protocol/intervals.ts';
 import type { MemberRole } from '../../protocol/roles.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { ElectionReply, EpochReply } from '../../protocol/time/verbs.ts';
@@ -114,6 +114,14 @@ export const isEpochActorDown = ({ trouble: failure }: NodeView): boolean => fai
 
 export const isResponding = (node: NodeView): boolean =>
   node.tree !== undefined || node.epoch !== undefined || isEpochActorDown(node);
+
+/** Describes a cluster without absent nodes, and says how old that knowledge may be. */
+export const allRespondingText = ({ nodes }: ClusterView): string => {
+  const text = `${nodes.length} of ${nodes.length} responding`;
+  const epoch = nodes.find(({ passingChecks }) => passingChecks !== undefined)?.epoch;
+  if (epoch === undefined) return text;
+  return `${text}; devices as of their last heartbeat, up to ${Math.ceil(presenceIntervalMs(epoch) / 1_000)} s ago`;
+};
 
 /** Returns the leader that most nodes follow in the highest term, or null if none follows one. */
 export const leaderOf = ({ nodes }: ClusterView): { readonly leader: string | null; readonly term: number } => {

@@ -108,3 +108,5 @@ export const httpMethodOf = ({ request }: ServiceMethod): 'GET' | 'POST' => (req
 export const serviceBodyBytesMax = 65_536;
 /** The reply timeout. A threshold-signed token can take several seconds. */
 export const serviceTimeoutMs = 10_000;
+/** A health report needs several kilobytes from each validator, which may have to cross a narrowband link. */
+export const healthTimeoutMs = 28_000;

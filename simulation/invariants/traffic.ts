@@ -14,10 +14,14 @@ const presenceBytes = 4_000;
 /** The length of a measurement, and of the recovery that precedes the first one, in presence intervals. */
 const windowIntervals = 3;
 const recoveryIntervals = 2;
-/** With more packet loss, a device is busy recovering and does not count as idle. */
+/** The validators limit the rate of their pings, so a larger fleet takes longer to settle. */
+const recoveryMsPerDevice = 250;
+/** Beyond these limits, a device is busy retrying or serving as a clock witness, and does not count as idle. */
 const packetLossMax = 0.03;
+const delayPerAnswerTimeoutMax = 0.25;
+const clockErrorMaxMs = 12 * 3_600_000;
 /** The simulated operator requests keys and tokens in the name of devices, and changes the membership. */
-const idleStepPattern = /^(beacon|config|election|epoch|membership\.status|presence|resync)/;
+const idleStepPattern = /^(beacon\.beacon|epoch\.get|membership\.status|presence\.(here|ping)|resync\.re)/;
 
 const budgetBytesPerMs = (parameters: Parameters): number =>
   beaconBytes / parameters.beaconIntervalMs +
@@ -32,6 +36,9 @@ export const idleDevicesAreCheap: Invariant = {
     const active = new ActiveFaults();
     const steps = new MessageSteps();
     const bytesByNode = new Map<string, number>();
+    const recoveryMs = recoveryIntervals * intervalMs + recoveryMsPerDevice * operator.devices.length;
+    const delayMaxMs = delayPerAnswerTimeoutMax * cluster.parameters.answerTimeoutMs;
+    let disturbedAtMs = 0;
     let startMs = 0;
     let lastData: Uint8Array | undefined;
     const count = (node: string, { length }: Uint8Array): void =>
@@ -40,10 +47,12 @@ export const idleDevicesAreCheap: Invariant = {
       active.faults.size === 0 &&
       traitors.size === 0 &&
       cluster.network.loss <= packetLossMax &&
-      nowMs() - active.changedAtMs >= recoveryIntervals * intervalMs;
+      cluster.clockErrorMs <= clockErrorMaxMs &&
+      nowMs() - Math.max(active.changedAtMs, disturbedAtMs) >= recoveryMs;
     return {
       entry: (entry) => active.update(entry),
-      heard: (message) => {
+      heard: (message, delaysMs) => {
+        if (delaysMs.some((delayMs) => delayMs > delayMaxMs)) disturbedAtMs = nowMs();
         const { data, from, to } = message;
         if (from === operatorName || to === operatorName) return;
         if (!operator.devices.includes(from) && !operator.devices.includes(to)) return;
@@ -54,6 +63,7 @@ export const idleDevicesAreCheap: Invariant = {
         lastData = data;
       },
       look: () => {
+        if (cluster.nodes.some((node) => !cluster.isRunning(node) || !cluster.isSynchronized(node))) disturbedAtMs = nowMs();
         const elapsedMs = nowMs() - startMs;
         if (isQuiet() && elapsedMs < windowIntervals * intervalMs) return;
         const budget = Math.round(elapsedMs * budgetBytesPerMs(cluster.parameters));

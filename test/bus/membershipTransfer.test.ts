@@ -26,7 +26,10 @@ const setUp = (kbit: number, delayMs = 0, lostReply = -1) => {
     const fullText = JSON.stringify(envelopeOf(source.digit));
     const text = fullText.slice(offset, offset + length);
     source.sentChars += text.length;
-    return { envelope: null, piece: { node: 'validator-1', hash: source.digit.repeat(64), totalLength: fullText.length, text } };
+    return {
+      envelope: null,
+      piece: { node: 'validator-1', hash: source.digit.repeat(64), totalLength: fullText.length, text },
+    };
   });
   const bus = connect('device-1');
   const download = async (progress?: TransferProgress) => {

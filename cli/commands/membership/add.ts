@@ -15,6 +15,7 @@ import { thresholdAdvice } from '../../../cluster/files/tokenKey.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import { type Membership, openMembership } from '../../../cluster/membership/members.ts';
 import { fromHex } from '../../../protocol/bytes.ts';
+import { IsochronError } from '../../../protocol/errors.ts';
 import { toPublicMember } from '../../../protocol/material.ts';
 import { decodeJoinRequest, isJoinRequest } from '../../../protocol/membership/joinRequest.ts';
 import { withMember } from '../../../protocol/membership/successor.ts';
@@ -37,7 +38,7 @@ import {
 } from './signing.ts';
 
 /** @throws UsageError if the name is invalid, reserved or already in use */
-const assertNameAvailable = (name: string, { members }: Snapshot): void => {
+const assertNameAvailable = (name: string, { members }: Pick<Snapshot, 'members'>): void => {
   if (!isName(name) || reservedNames.has(name))
     throw new UsageError(
       `expected a name of up to 32 characters from a-z, 0-9 and -, other than ${[...reservedNames].join(', ')}; got '${name}'`,
@@ -47,10 +48,26 @@ const assertNameAvailable = (name: string, { members }: Snapshot): void => {
 
 type AddArguments = Arguments<'membership'>;
 
+/** @throws FileError, or the error of the first malformed entry with its line number */
+const readEntryFile = (file: string): readonly string[] =>
+  readText(file)
+    .split('\n')
+    .flatMap((line, index) => {
+      const entry = line.trim();
+      if (entry === '' || entry.startsWith('#')) return [];
+      try {
+        if (isJoinRequest(entry)) decodeJoinRequest(entry);
+        else assertNameAvailable(entry, { members: [] });
+      } catch (error) {
+        if (error instanceof IsochronError) error.message = `${file}:${index + 1}: ${error.message}`;
+        throw error;
+      }
+      return entry;
+    });
+
 /** Returns the names and join requests on the command line and in the file. @throws UsageError, FileError */
 const readEntries = ({ cwd }: Context, { file, mac, more, operand, role }: AddArguments): readonly string[] => {
-  const lines = file === undefined ? [] : readText(resolve(cwd, file)).split('\n');
-  const fileEntries = lines.map((line) => line.trim()).filter((line) => line !== '' && !line.startsWith('#'));
+  const fileEntries = file === undefined ? [] : readEntryFile(resolve(cwd, file));
   const entries = [...(operand === undefined ? [] : [operand]), ...more, ...fileEntries];
   if (entries.length === 0)
     throw new UsageError(

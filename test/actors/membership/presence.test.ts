@@ -3,6 +3,7 @@
  */
 import { expect, test } from 'vitest';
 import { presenceFact } from '../../../actors/facts.ts';
+import { peerTable } from '../../../actors/membership/peerTable.ts';
 import { createSigner } from '../../../protocol/crypto.ts';
 import type { PresenceStatus } from '../../../protocol/membership/verbs.ts';
 import { decodeNkeySeed } from '../../../protocol/nkeys.ts';
@@ -60,10 +61,11 @@ test('a disconnected node sees no members, and sees all of them again after it r
 });
 
 test('a lagging member is busy, an unresponsive one is hung, and a killed one is gone', { tags: 'slow' }, async () => {
-  // A member reports its lag until its next heartbeat, which follows after one epoch.
-  const cluster = await startSimulatedCluster({ parameters: { epochDurationMs: 30_000 } }, soonMs);
+  const cluster = await startSimulatedCluster({}, soonMs);
   cluster.clockOf(second)?.stall(2_500);
-  await cluster.clock.advance(soonMs);
+  // A member reports its lag only until its next heartbeat.
+  const isBusy = () => peerTable.of(cluster.world(first)).get(second)?.state === 'busy';
+  await cluster.clock.runUntil(isBusy, soonMs, 'the lag to be reported');
   expect(await stateOf(cluster, first, second)).toBe('busy');
   expect(connected(cluster, first)).toContain(second);
   const answers = cluster.network.cut([second], [first, device]);

@@ -249,7 +249,12 @@ describe('a NATS bus and its server', () => {
 
 it('a device connects to a server whose routes are pinged more often than its clients', async () => {
   const routes = { server: 'validator-1', port: -1, secret: 'secret', others: [] };
-  const server = await startTestServer({ verbs: contractVerbs, keepAliveMs: 30_000, routes, isJetStreamDisabled: true });
+  const server = await startTestServer({
+    verbs: contractVerbs,
+    keepAliveMs: 30_000,
+    routes,
+    isJetStreamDisabled: true,
+  });
   servers.push(server);
   const bus = await start(server, 'device-1', { role: 'device', keepAliveMs: 30_000, whenRefused: 'backOff' });
   expect(bus.status().type).toBe('connected');

@@ -127,7 +127,9 @@ test('rejected changes leave no files behind, and a replaced operator key no lon
 
   // Version 0.1 left such a rejected change in the directory.
   writeFileSync(join(dir, 'membership.json'), JSON.stringify(future.envelope));
-  expect((await run('membership', 'renew')).stdout).toBe('2 of 2 nodes have the new membership.\nThe validators pass it on to 1 device.\n');
+  expect((await run('membership', 'renew')).stdout).toBe(
+    '2 of 2 nodes have the new membership.\nThe validators pass it on to 1 device.\n',
+  );
   expect((await run('membership', 'remove', 'validator-1')).code).toBe(0);
   for (const action of ['remove', 'revoke'])
     expect((await run('membership', action, 'validator-2')).stderr).toContain('validator-2 is the last validator');

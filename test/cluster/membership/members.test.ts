@@ -6,9 +6,8 @@ import { readClusterFiles, readClusterMembership } from '../../../cluster/files/
 import { readAdministrator, signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { replaceMembership } from '../../../cluster/membership/members.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
-import { snapshotSummaryOf } from '../../../protocol/membership/successor.ts';
-import type { Snapshot } from '../../../protocol/membership/types.ts';
 import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
+import { statusOf } from '../../support/cluster/membership.ts';
 import { commandContext } from '../../support/commandContext.ts';
 import { treeOf } from '../../support/trees.ts';
 
@@ -45,11 +44,6 @@ test('of two changes to a stopped cluster that have the same base, the second fa
   const outcomes = await Promise.allSettled([first.apply(), second.apply()]);
   expect(outcomes).toMatchObject([{ status: 'fulfilled' }, { reason: { code: 'MEMBERSHIP_FORKED' } }]);
   expect(readClusterMembership(readClusterFiles(dir)).snapshot.hash).toEqual(first.next.snapshot.hash);
-});
-
-const statusOf = (snapshot: Snapshot) => ({
-  ...{ state: 'healthy', reason: null, online: 2, members: 2, absent: [] },
-  snapshot: { ...snapshotSummaryOf(snapshot), expiresAt: null, adminUntil: '' },
 });
 
 test('a change is not pushed if a validator has received another one in the meantime', async () => {

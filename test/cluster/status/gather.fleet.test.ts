@@ -1,12 +1,12 @@
 // @module-tag slow
 /** Watching a simulated fleet costs its healthy devices nothing, and tells slow nodes from dead ones. */
 import { expect, test } from 'vitest';
+import { runNodeChecks } from '../../../cluster/host/nodeHealth.ts';
 import { watchingDevices } from '../../../cluster/status/deviceViews.ts';
 import { Gatherer, type GatherSelection } from '../../../cluster/status/gather.ts';
 import { healthReportOf } from '../../../cluster/status/health.ts';
-import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 import { delay } from '../../../timing/waiting.ts';
-import { runNodeChecks } from '../../../cluster/host/nodeHealth.ts';
+import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const startFleet = async () => {
   const cluster = await startSimulatedCluster({ preset: 'field', devices: 3 }, 30_000);

@@ -3,7 +3,13 @@
 import { expect, test } from 'vitest';
 import { currentKeysFact } from '../../../actors/facts.ts';
 import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
-import { idleDevicesAreCheap, parseScenario, runScenario, SimulatedCluster, type SimulationOptions } from '../../../simulation/index.ts';
+import {
+  idleDevicesAreCheap,
+  parseScenario,
+  runScenario,
+  SimulatedCluster,
+  type SimulationOptions,
+} from '../../../simulation/index.ts';
 import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const idleBytes = async (options: Partial<SimulationOptions>): Promise<number> => {
@@ -20,7 +26,7 @@ test('a device costs the same in a larger fleet, and less with longer epochs', a
 });
 
 test("the invariant holds, and detects devices that subscribe to each other's heartbeats", async () => {
-  const scenario = parseScenario({ preset: 'lab', devices: 20, durationMs: 30_000 });
+  const scenario = parseScenario({ preset: 'lab', devices: 20, durationMs: 40_000 });
   const watched = [idleDevicesAreCheap];
   const replace = (definition: AnyDefinition): AnyDefinition =>
     definition.name === 'presence'

@@ -5,6 +5,7 @@ import { createSigner } from '../../../protocol/crypto.ts';
 import { generateKexKey, generateNkey } from '../../../protocol/identity/identity.ts';
 import { type Envelope, signEnvelope } from '../../../protocol/membership/envelope.ts';
 import { signAdminProof, signSnapshot } from '../../../protocol/membership/sign.ts';
+import { snapshotSummaryOf } from '../../../protocol/membership/successor.ts';
 import {
   type Member,
   MembershipError,
@@ -102,3 +103,9 @@ export const firstMember = (json: Record<string, unknown>): Record<string, unkno
   (json.members as Record<string, unknown>[])[0] as Record<string, unknown>;
 export const withMembers = (...changes: Partial<Member>[]): Envelope =>
   envelopeOf({ members: members.map((member, i) => ({ ...member, ...changes[i] })) });
+
+/** Returns the `membership.status` reply of a healthy node that has this snapshot. */
+export const statusOf = (snapshot: Snapshot) => ({
+  ...{ state: 'healthy', reason: null, online: 2, members: 2, absent: [] },
+  snapshot: { ...snapshotSummaryOf(snapshot), expiresAt: null, adminUntil: '' },
+});

@@ -39,17 +39,18 @@ const laneWidth = $derived(Math.max(laneWidthMin, Math.max(lanesWidthMin, width 
 const laneXs = $derived(Array.from({ length: laneCount }, (_, i) => timeWidth + laneWidth * (i + 0.5)));
 const lanes = $derived(new Map(laneNodes.map(({ name }, i) => [name, laneXs[i] ?? 0])));
 
-/** The nodes whose whole flight recorder has been read, and whether each was synchronised at the last read. */
-const readNodes = new Map<string, boolean | undefined>();
+/** The nodes whose whole flight recorder has been read. */
+const readNodes = new Set<string>();
+/** A remote device's link may be metered, so it is read once while synchronised, and otherwise once per epoch. */
+const lastReadPhases = new Map<string, string>();
 $effect(() => {
   for (const node of laneNodes.filter(isResponding)) {
-    // A remote device's lane changes only with its synchronisation, and its link may be metered.
-    const isSynchronized = node.epoch?.synchronized;
-    const isRemoteDevice = node.role === 'device' && node.process === undefined;
-    if (isRemoteDevice && isSynchronized && readNodes.get(node.name)) continue;
+    const phase = node.epoch?.synchronized ? 'synchronized' : `epoch ${node.epoch?.epoch}`;
+    if (node.role === 'device' && node.process === undefined && lastReadPhases.get(node.name) === phase) continue;
+    lastReadPhases.set(node.name, phase);
     void messages
       .readStates(node, { isFirstRead: !readNodes.has(node.name) })
-      .then((hasReplied) => hasReplied && readNodes.set(node.name, isSynchronized));
+      .then((hasReplied) => (hasReplied ? readNodes.add(node.name) : lastReadPhases.delete(node.name)));
   }
 });
 

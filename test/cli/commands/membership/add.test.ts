@@ -20,8 +20,12 @@ beforeEach(async () => {
 });
 
 const add = async (values: Values) => {
-  const { context, release } = commandContext({ globals: { dir, nats: `nats://${await startClosingServer()}`, yes: true } });
-  return run(context, argumentsOf('membership', { action: 'add', role: 'device', operand: 'a', ...values })).finally(release);
+  const { context, release } = commandContext({
+    globals: { dir, nats: `tls://${await startClosingServer()}`, yes: true },
+  });
+  return run(context, argumentsOf('membership', { action: 'add', role: 'device', operand: 'a', ...values })).finally(
+    release,
+  );
 };
 
 test('devices from the arguments and a file are added in one change, and each can start', async () => {
@@ -29,7 +33,8 @@ test('devices from the arguments and a file are added in one change, and each ca
   writeFileSync(file, '# Pumps\r\nc\r\n\r\n d\n');
   expect(await add({ more: ['b'], file })).toBe(0);
   expect(readClusterMembership(readClusterFiles(dir)).snapshot.seq).toBe(2);
-  for (const name of ['a', 'b', 'c', 'd']) expect((await readFilesToStart(clusterPaths(dir).node(name))).member.name).toBe(name);
+  for (const name of ['a', 'b', 'c', 'd'])
+    expect((await readFilesToStart(clusterPaths(dir).node(name))).member.name).toBe(name);
 });
 
 test.each<[string, Values]>([
@@ -44,4 +49,10 @@ test.each<[string, Values]>([
   const before = treeOf(dir);
   await expect(add(values)).rejects.toThrow(message);
   expect(treeOf(dir)).toEqual(before);
+});
+
+test('a damaged entry in a file is reported with its line', async () => {
+  const file = join(temporaryDirectory(), 'devices.txt');
+  writeFileSync(file, 'b\n\nisochron-join://abc\n');
+  await expect(add({ file })).rejects.toThrow('devices.txt:3: join request');
 });

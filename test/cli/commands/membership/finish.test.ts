@@ -10,6 +10,7 @@ import { isConfirmedByNodes } from '../../../../cluster/membership/members.ts';
 import { IsochronError } from '../../../../protocol/errors.ts';
 import { createVirtualClock } from '../../../../runtime/clock/virtualClock.ts';
 import { sharedCluster } from '../../../support/cluster/clusterFiles.ts';
+import { statusOf } from '../../../support/cluster/membership.ts';
 import { firstSnapshot } from '../../../support/cluster/testNode.ts';
 import { commandContext } from '../../../support/commandContext.ts';
 
@@ -30,14 +31,14 @@ const prepareCommand = (replies: Record<string, object> = {}) => {
   const files = readClusterFiles(dir);
   const ask = async (_: string, verb: string) =>
     replies[verb] ?? Promise.reject(new IsochronError('NO_RESPONDERS', 503, 'down'));
-  const membership = { files, currentMembership: readClusterMembership(files), connection: { bus: { ask } } };
+  const membership = { files, currentMembership: readClusterMembership(files), connection: { bus: { ask }, clock } };
   return { clock, context: { ...context, clock }, membership, messages };
 };
 
 test('a server without a responding validator does not confirm a membership', async () => {
-  const { envelope } = readClusterMembership(readClusterFiles(dir));
+  const status = statusOf(readClusterMembership(readClusterFiles(dir)).snapshot);
   expect(await isConfirmedByNodes(prepareCommand().membership as never)).toBe(false);
-  expect(await isConfirmedByNodes(prepareCommand({ 'membership.get': { envelope } }).membership as never)).toBe(true);
+  expect(await isConfirmedByNodes(prepareCommand({ 'membership.status': status }).membership as never)).toBe(true);
 });
 
 test('a validator that accepts a change and then falls silent does not count as reloaded', async () => {
@@ -76,6 +77,7 @@ test('waiting ends when another administrator has changed the validators', async
     isAwaited: () => true,
   });
   await clock.advance(30_000);
+  replies['membership.status'] = statusOf(snapshot);
   replies['membership.get'] = { envelope, seq: snapshot.seq };
   await clock.advance(40_000);
   expect(await step).toMatchObject({ type: 'repair' });
