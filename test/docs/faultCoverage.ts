@@ -60,7 +60,7 @@ Membership | A disk is lost | cli/commands/membership/replace | recreates a lost
 Membership | A disk is lost | cluster/files/backup | a restore recreates the cluster files but not the node stores or logs
 Membership | A clock is wrong or jumps | protocol/membership/verify | a machine whose clock is years behind uses the issue time, and still rejects an expired snapshot
 Membership | A stale process or old data returns | cluster/files/backup | a restored directory adopts the newest membership, so revoked members do not return
-Membership | A stale process or old data returns | actors/membership/duplicateNodes | every node detects a cloned disk, the clone stops, and the original keeps running
+Membership | A stale process or old data returns | actors/membership/duplicateNodes | every validator detects a cloned disk, the clone stops, and the original keeps running
 Membership | An input causes a hang or crash | protocol/membership/envelope | any mutated envelope yields the original snapshot or a MembershipError
 
 Ledger | A server stalls | actors/ledger/ledger | a stalled validator does not block the other three, and catches up afterwards

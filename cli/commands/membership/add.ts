@@ -65,15 +65,15 @@ const readEntryFile = (file: string): readonly string[] =>
       return entry;
     });
 
-/** Returns the names and join requests on the command line and in the file. @throws UsageError, FileError */
-const readEntries = ({ cwd }: Context, { file, mac, more, operand, role }: AddArguments): readonly string[] => {
-  const fileEntries = file === undefined ? [] : readEntryFile(resolve(cwd, file));
+/** Returns the names and join requests on the command line and in the files. @throws UsageError, FileError */
+const readEntries = ({ cwd }: Context, { file: files, mac, more, operand, role }: AddArguments): readonly string[] => {
+  const fileEntries = files.flatMap((file) => readEntryFile(resolve(cwd, file)));
   const entries = [...(operand === undefined ? [] : [operand]), ...more, ...fileEntries];
   if (entries.length === 0)
     throw new UsageError(
-      file === undefined
+      files.length === 0
         ? 'membership add needs the name of the new node, or the join request printed by isochron join'
-        : `${file} contains no name or join request`,
+        : `there is no name or join request in ${files.join(', ')}`,
     );
   if (entries.length > 1 && role === 'validator') throw new UsageError('add validators one at a time');
   if (entries.length > 1 && mac !== undefined) throw new UsageError('--mac applies only when you add one node');

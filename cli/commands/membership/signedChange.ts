@@ -229,6 +229,10 @@ const nextStepLines = (
   const names = nodesToStart.map(({ name }) => name);
   const startNotice =
     hasHost && names.length > 0 ? [`${formatNameList(names)} ${names.length === 1 ? 'is' : 'are'} starting now.`] : [];
-  const commands = hasHost ? nextSteps : [...nodesToStart.map(({ command }) => command), ...nextSteps];
+  const startCommands = [
+    ...nodesToStart.slice(0, 1).map(({ command }) => command),
+    ...(names.length > 1 ? [`and likewise for ${formatNameList(names.slice(1))}`] : []),
+  ];
+  const commands = hasHost ? nextSteps : [...startCommands, ...nextSteps];
   return [...startNotice, ...(commands.length === 0 ? [] : ['Next:', ...commands.map((line) => `  ${line}`)])];
 };

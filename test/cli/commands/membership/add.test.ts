@@ -31,7 +31,7 @@ const add = async (values: Values) => {
 test('devices from the arguments and a file are added in one change, and each can start', async () => {
   const file = join(temporaryDirectory(), 'devices.txt');
   writeFileSync(file, '# Pumps\r\nc\r\n\r\n d\n');
-  expect(await add({ more: ['b'], file })).toBe(0);
+  expect(await add({ more: ['b'], file: [file] })).toBe(0);
   expect(readClusterMembership(readClusterFiles(dir)).snapshot.seq).toBe(2);
   for (const name of ['a', 'b', 'c', 'd'])
     expect((await readFilesToStart(clusterPaths(dir).node(name))).member.name).toBe(name);
@@ -54,5 +54,5 @@ test.each<[string, Values]>([
 test('a damaged entry in a file is reported with its line', async () => {
   const file = join(temporaryDirectory(), 'devices.txt');
   writeFileSync(file, 'b\n\nisochron-join://abc\n');
-  await expect(add({ file })).rejects.toThrow('devices.txt:3: join request');
+  await expect(add({ file: [file] })).rejects.toThrow('devices.txt:3: join request');
 });
