@@ -2,7 +2,7 @@
  * The `membership` actor (effects of `machines/membership.ts`). It keeps this node's snapshot, the signed list of the
  * cluster's members, up to date. It publishes the members to the other actors and serves the `membership.*` requests.
  *
- * Snapshots spread among the validators by gossip: one that adopts a new snapshot offers it to a few others, which fetch
+ * Snapshots spread among the validators by gossip: one that adopts a snapshot offers it to a few others, which fetch
  * it and do the same. Each also offers it to its share of the devices. Every node compares its snapshot with a
  * validator's periodically, to catch up after downtime. `host` is the process that runs local nodes and servers, and is
  * offered every snapshot too.

@@ -1,6 +1,6 @@
 /**
  * Effects of `machines/presence.ts`: a failure detector that combines heartbeats with round-robin pings, similar to
- * SWIM. Every member periodically broadcasts one heartbeat, but only validators subscribe to them, so a device's traffic
+ * SWIM. Every member periodically broadcasts one heartbeat, but only validators subscribe, so a device's traffic
  * does not depend on the cluster size. In between, the validators ping each other in turn. The bus replies immediately
  * for a member that has no connection, so a validator's failure is detected long before a heartbeat is missed.
  */

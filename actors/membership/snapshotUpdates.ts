@@ -12,7 +12,7 @@ import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { audit } from '../../runtime/observability/audit.ts';
 import type { Log } from '../../runtime/world/world.ts';
 
-/** The offers that are fetched one after another, by the name of the node that made each. */
+/** The offers that are fetched one after another, keyed by the offering node. */
 export interface OfferQueue extends TransferProgress {
   readonly offers: Map<string, SnapshotSummary>;
 }

@@ -1,5 +1,5 @@
 /**
- * `bench -- traffic` measures the IP bytes of an idle `field` device with TLS, in both directions, and scales them to 30
+ * `bench -- traffic` measures the IP bytes of an idle `field` device with TLS, in both directions, scaled to 30
  * days. The scenarios run side by side for `--minutes` (default 15), after a warm-up. It needs Linux with `unshare`,
  * `nsenter` and `ip`, but not root. A simulation estimates how the bytes divide among the subjects.
  */

@@ -1,6 +1,6 @@
 /**
  * Collects the state of the whole cluster. It asks `host` (the `isochron up` process) for its children, and asks the
- * nodes in parallel for their supervision tree, epoch and election state. A validator can report on the devices instead.
+ * nodes in parallel for their supervision tree, epoch and election state. A validator can report for the devices.
  * Timeouts follow the measured round trips, so an unresponsive node causes little delay, and a slow one is not mistaken
  * for dead. The address `any` reaches any one ready validator.
  */
