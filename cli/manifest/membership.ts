@@ -40,7 +40,12 @@ const membershipSubcommands = [
     json: changeJsonHelp,
     args: [{ name: 'names', summary: 'the names of the new nodes, or their join requests', variadic: true }],
     options: [
-      { name: 'file', summary: 'a file with one device name or join request per line', value: text('file'), repeatable: true },
+      {
+        name: 'file',
+        summary: 'a file with one device name or join request per line',
+        value: text('file'),
+        repeatable: true,
+      },
       {
         name: 'role',
         summary: 'a validator can become leader; a device only follows',

@@ -12,6 +12,7 @@ import { createServer, type Server } from 'node:net';
 import type { ServedNode } from '../../actors/service/methods.ts';
 import type { NodeWorld } from '../../actors/world.ts';
 import { toHex } from '../../protocol/bytes.ts';
+import { healthTimeoutMs } from '../../protocol/service/methods.ts';
 import { addressText, Connections, listenOnPort } from '../../runtime/observability/http.ts';
 import type { System } from '../../runtime/system/system.ts';
 import type { Random } from '../../runtime/world/world.ts';
@@ -21,7 +22,6 @@ import { type NodeFiles, nodePaths } from '../files/nodeFiles.ts';
 import { secretFile, writeFileAtomic } from '../files/write.ts';
 import type { BearerToken } from './http.ts';
 import { isPortTaken, listenOnFd, listenOnSocket, portRetryMs, serviceHostDefault } from './listen.ts';
-import { healthTimeoutMs } from '../../protocol/service/methods.ts';
 
 const requestMsMax = 15_000;
 /** This is longer than any reply takes. */

@@ -63,7 +63,8 @@ export const idleDevicesAreCheap: Invariant = {
         lastData = data;
       },
       look: () => {
-        if (cluster.nodes.some((node) => !cluster.isRunning(node) || !cluster.isSynchronized(node))) disturbedAtMs = nowMs();
+        if (cluster.nodes.some((node) => !cluster.isRunning(node) || !cluster.isSynchronized(node)))
+          disturbedAtMs = nowMs();
         const elapsedMs = nowMs() - startMs;
         if (isQuiet() && elapsedMs < windowIntervals * intervalMs) return;
         const budget = Math.round(elapsedMs * budgetBytesPerMs(cluster.parameters));

@@ -23,7 +23,7 @@ import {
   withRevokedMember,
 } from '../../../protocol/membership/successor.ts';
 import type { Member, SnapshotFields } from '../../../protocol/membership/types.ts';
-import { validatorNamesOf } from '../../../protocol/membership/types.ts';
+import { type Snapshot, validatorNamesOf } from '../../../protocol/membership/types.ts';
 import { verifyAdminProof, verifySuccessor } from '../../../protocol/membership/verify.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
