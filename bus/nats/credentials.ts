@@ -2,7 +2,6 @@
 import { type Authenticator, errors, type NatsConnection } from 'nats';
 import { fromUtf8, toBase64, utf8 } from '../../protocol/bytes.ts';
 import { errorText } from '../../protocol/errors.ts';
-import { keepAliveMinMs } from '../../protocol/intervals.ts';
 import { encodeNkeyPublic, nkeySigner } from '../../protocol/nkeys.ts';
 import { BusDeniedError, BusOptionError, BusUnavailableError } from '../errors.ts';
 import { checkInboxPrefix } from '../subjects.ts';
@@ -10,6 +9,8 @@ import { openConnection } from './natsPrivate.ts';
 import type { RefusalBackoff } from './refusals.ts';
 import { type BusTls, checkServers, loginTimeoutMs } from './servers.ts';
 
+/** The ping interval. After two unanswered pings the connection counts as lost, which takes less than 10 s. */
+const pingIntervalMs = 3_000;
 /** nats.js cannot turn its pings off, so a connection with its own keep-alive sends one a day. */
 const unusedPingIntervalMs = 86_400_000;
 /**
@@ -73,7 +74,7 @@ export const createConnector = (options: ConnectorOptions, delayMs: () => number
     // reject valid credentials for a while.
     ignoreAuthErrorAbort: true,
     timeout: loginTimeoutMs,
-    pingInterval: options.hasKeepAlive ? unusedPingIntervalMs : keepAliveMinMs,
+    pingInterval: options.hasKeepAlive ? unusedPingIntervalMs : pingIntervalMs,
     authenticator,
     ...(user === undefined ? {} : { user, pass: pass ?? '' }),
     ...(token === undefined ? {} : { token }),
