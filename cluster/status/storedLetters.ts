@@ -41,7 +41,11 @@ export const findDurableChildren = (trees: readonly TreeNode[]): readonly TreeNo
 };
 
 /** Returns up to `limit` of the oldest letters of each child in these trees. */
-export const gatherStoredLetters = async (bus: Requester, trees: readonly TreeNode[], limit: number): Promise<StoredLetters> => {
+export const gatherStoredLetters = async (
+  bus: Requester,
+  trees: readonly TreeNode[],
+  limit: number,
+): Promise<StoredLetters> => {
   // A singleton's name does not show which processes share it, so each is asked, and equal letters are merged.
   const singletons = trees.flatMap((tree) => findDurableChildren([tree])).filter(({ isSingleton }) => isSingleton);
   const children = [...findDurableChildren(trees).filter(({ hasKeys }) => hasKeys), ...singletons];

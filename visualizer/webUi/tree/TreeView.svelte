@@ -1,8 +1,8 @@
 <script lang="ts">
 /** The Actors view: the supervision trees, the stop and restart controls, and the dead letters. */
 import { askVerb } from '../../../bus/askVerb.ts';
-import { isResponding } from '../../../cluster/status/view.ts';
 import { gatherStoredLetters, type UnresolvedLetter } from '../../../cluster/status/storedLetters.ts';
+import { isResponding } from '../../../cluster/status/view.ts';
 import type { BrowserBus } from '../bus.ts';
 import { KeyedActorClient } from '../keys/keys.ts';
 import type { ClusterWatch } from '../overview/clusterWatch.svelte.ts';
@@ -70,7 +70,11 @@ const loadDeadLetters = async (): Promise<void> => {
     askVerb(bus, name, 'supervisor.deadLetters', { limit: 50, unstored: true }).catch(() => undefined),
   );
   const replies = (await Promise.all(requests)).filter((reply) => reply !== undefined);
-  const stored = await gatherStoredLetters(bus, nodes.flatMap(({ tree }) => tree ?? []), 50);
+  const stored = await gatherStoredLetters(
+    bus,
+    nodes.flatMap(({ tree }) => tree ?? []),
+    50,
+  );
   notes = stored.notes;
   total = replies.reduce((sum, reply) => sum + reply.total, stored.letters.length);
   letters = [...stored.letters, ...replies.flatMap((reply) => reply.letters)]
