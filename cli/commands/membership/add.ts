@@ -48,6 +48,9 @@ const assertNameAvailable = (name: string, { members }: Pick<Snapshot, 'members'
 
 type AddArguments = Arguments<'membership'>;
 
+/** The usual column titles are valid names too, and would become devices. */
+const titlePattern = /^(name|id|device|node|member|host|hostname|sensor)s?$/i;
+
 /** @throws FileError, or the error of the first malformed entry with its line number */
 const readEntryFile = (file: string): readonly string[] =>
   readText(file)
@@ -56,6 +59,8 @@ const readEntryFile = (file: string): readonly string[] =>
       const entry = line.trim();
       if (entry === '' || entry.startsWith('#')) return [];
       try {
+        if (index === 0 && titlePattern.test(entry))
+          throw new UsageError(`'${entry}' looks like a title row; remove it, or pass that name as an argument`);
         if (isJoinRequest(entry)) decodeJoinRequest(entry);
         else assertNameAvailable(entry, { members: [] });
       } catch (error) {

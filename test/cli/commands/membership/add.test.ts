@@ -51,8 +51,11 @@ test.each<[string, Values]>([
   expect(treeOf(dir)).toEqual(before);
 });
 
-test('a damaged entry in a file is reported with its line', async () => {
+test.each([
+  ['b\n\nisochron-join://abc\n', 'devices.txt:3: join request'],
+  ['name\nb\n', "devices.txt:1: 'name' looks like a title row"],
+])('a wrong entry in the file %j is reported with its line', async (text, message) => {
   const file = join(temporaryDirectory(), 'devices.txt');
-  writeFileSync(file, 'b\n\nisochron-join://abc\n');
-  await expect(add({ file: [file] })).rejects.toThrow('devices.txt:3: join request');
+  writeFileSync(file, text);
+  await expect(add({ file: [file] })).rejects.toThrow(message);
 });
