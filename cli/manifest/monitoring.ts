@@ -214,7 +214,7 @@ export const monitoringCommands = [
     summary: 'list, resend or discard undelivered and failed events',
     description:
       'Lists the unresolved dead letters in time order, with their receiver, reason and event.\n\nFailed events of keyed actors and singletons, and failed jobs that have an id, are stored in full under a number, until you use --resend or --discard. Of the others, each node retains the most recent in memory. A resent event is removed once it is handled. If it fails or is refused, for example by its guards, it stays stored and the command exits 1. The command prints what each event did. A task or job counts as handled once it has started again; the command waits up to two seconds for its result, and exits 1 if it fails again.',
-    json: '{cluster, unresolved: [{node, atMs, to, key?, number?, event, reason, error?, stack?}], total, dropped, letters: [{node, atMs, to, key?, incarnation, event, reason, stack?}]}, where the last three describe all failures since the nodes started; with --kept, {total, letters: [{number, atMs, key, event, cut?, reason, error?}]}; with --resend, {handled, left, letters: [{number, outcome, report?, rerun?}]}',
+    json: '{cluster, total, dropped, letters: [{node, atMs, to, key?, incarnation, event, reason, stack?}], unresolved: [{node, atMs, to, key?, number?, event, reason, error?, stack?}]}, where total, dropped and letters describe all failures since the nodes started; with --kept, {total, letters: [{number, atMs, key, event, cut?, reason, error?}]}; with --resend, {handled, left, letters: [{number, outcome, report?, rerun?}]}',
     args: [optionalIdArgument],
     options: [
       {
