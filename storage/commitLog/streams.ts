@@ -50,7 +50,7 @@ export const createStreams = async (
  * Gives an unused record stream a first message, which looks like the end of a compaction.
  *
  * nats-server trusts a stream's index file if its checksum equals the last bytes of the newest message file
- * (`recoverFullState` in `filestore.go`). That checksum is zero for an empty stream, and a power cut can leave zeros at
+ * (see the recovery in its filestore.go). That checksum is zero for an empty stream, and a power cut can leave zeros at
  * the end of a file. The server then ignores the messages that followed the index, and corrupts the file.
  */
 export const seedRecordStream = async (broker: Broker, { records, filler }: ShardNames): Promise<void> => {
