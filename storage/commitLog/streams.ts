@@ -49,9 +49,8 @@ export const createStreams = async (
 /**
  * Gives an unused record stream a first message, which looks like the end of a compaction.
  *
- * nats-server trusts a stream's index file if its checksum equals the last bytes of the newest message file
- * (see the recovery in its filestore.go). That checksum is zero for an empty stream, and a power cut can leave zeros at
- * the end of a file. The server then ignores the messages that followed the index, and corrupts the file.
+ * A power cut can corrupt a stream that nats-server has indexed while it was empty, as
+ * `cluster/host/servers/staleIndexes.ts` explains. This message also protects the records on servers that others run.
  */
 export const seedRecordStream = async (broker: Broker, { records, filler }: ShardNames): Promise<void> => {
   try {

@@ -21,6 +21,7 @@ import { secretFile, writeFileAtomic } from '../../files/write.ts';
 import { findNatsServer } from '../../install/findNatsServer.ts';
 import { DiskRecovery } from './diskRecovery.ts';
 import { type ReloadStatus, renderNatsConf, ServerReloader } from './serverReloader.ts';
+import { removeStaleIndexes } from './staleIndexes.ts';
 
 /** The startup timeout. JetStream needs several seconds to recover a full store. */
 const startTimeoutMs = 15_000;
@@ -77,7 +78,7 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
   // An unchanged configuration is not rewritten, so that the server can start even on a full disk.
   if (previousContent?.toString() !== text) writeConfig(text);
   const storeDirectory = typeof config === 'string' ? undefined : config.storeDirectory;
-  if (storeDirectory !== undefined) migrateLegacyStreams(storeDirectory);
+  if (storeDirectory !== undefined) prepareStore(storeDirectory, options.onLog);
   const diskRecovery = new DiskRecovery(options.clock, storeDirectory ?? directory, () => {
     options.onLog?.('nats-server: restarting, because JetStream has stopped and the disk accepts writes again');
     void serverProcess.stop();
@@ -149,6 +150,16 @@ const migrateLegacyStreams = (storeDirectory: string): void => {
   const oldDirectory = join(storeDirectory, 'jetstream', '$G');
   const newDirectory = join(storeDirectory, 'jetstream', storeAccount);
   if (existsSync(oldDirectory) && !existsSync(newDirectory)) renameSync(oldDirectory, newDirectory);
+};
+
+const prepareStore = (storeDirectory: string, onLog: ManagedServerOptions['onLog']): void => {
+  migrateLegacyStreams(storeDirectory);
+  try {
+    removeStaleIndexes(storeDirectory);
+  } catch (error) {
+    // The server must still start on a failing disk, because it also carries the cluster's messages.
+    onLog?.(`nats-server: cannot check the indexes of the streams: ${errorText(error)}`);
+  }
 };
 
 /** Creates only the last path component, because a missing parent indicates a mistyped path. */

@@ -1,4 +1,4 @@
-/** One of the owners that share a record stream compacts it, whoever has left the tombstones. */
+/** One of the owners that share a record stream compacts it, no matter which owner has left the tombstones. */
 import { expect, test } from 'vitest';
 import { delay } from '../../../timing/waiting.ts';
 import {

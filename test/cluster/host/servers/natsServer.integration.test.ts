@@ -1,7 +1,7 @@
 /** The managed nats-server, as a real process: it starts, reloads and stops, and never outlives its parent. */
 // @module-tag slow
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { connect as connectSocket, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -13,6 +13,7 @@ import { connect } from 'nats';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { MemoryHub } from '../../../../bus/memory.ts';
 import type { ServerConfig } from '../../../../bus/nats/serverConfig.ts';
+import { storeAccount } from '../../../../bus/nats/servers.ts';
 import { connectNats } from '../../../../bus/nats/transport.ts';
 import {
   type ManagedServer,
@@ -191,6 +192,25 @@ describe('the managed nats-server', () => {
     const connection = await connectJetStream({ servers: url, node: user.name, seed: user.storeSeed });
     expect((await (await new Kvm(jetstream(connection)).open('kept')).get('key'))?.string()).toBe('value');
     await connection.close();
+  });
+
+  it("keeps a stream's first messages if a power cut leaves zeros after them", async () => {
+    const [user] = clusterLogins() as [TestLogin];
+    const open = async () => {
+      const server = await start({ users: [user] });
+      const connection = await connectJetStream({ servers: server.url, node: user.name, seed: user.storeSeed });
+      onTestFinished(() => connection.close());
+      return { server, bucket: await new Kvm(jetstream(connection)).create('kept') };
+    };
+    // A graceful stop indexes the empty stream.
+    await (await open()).server.stop();
+    const { server, bucket } = await open();
+    await bucket.put('key', 'value');
+    process.kill(server.pid, 'SIGKILL');
+    await server.exited;
+    const file = join(directory, 'jetstream/jetstream', storeAccount, 'streams/KV_kept/msgs/1.blk');
+    appendFileSync(file, Buffer.alloc(300));
+    expect((await (await open()).bucket.get('key'))?.string()).toBe('value');
   });
 
   it('accepts WebSocket connections only from the configured origins', async () => {
