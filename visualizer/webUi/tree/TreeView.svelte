@@ -65,9 +65,11 @@ let total = $state(0);
 
 const loadDeadLetters = async (): Promise<void> => {
   const nodes = watch.view?.nodes.filter(isResponding) ?? [];
+  const failures: string[] = [];
   const requests = nodes.map(({ name }) =>
-    // A node that does not reply is skipped until the next refresh.
-    askVerb(bus, name, 'supervisor.deadLetters', { limit: 50, unstored: true }).catch(() => undefined),
+    askVerb(bus, name, 'supervisor.deadLetters', { limit: 50, unstored: true }).catch(() => {
+      failures.push(`${name} did not reply, so its dead letters may be missing.`);
+    }),
   );
   const replies = (await Promise.all(requests)).filter((reply) => reply !== undefined);
   const stored = await gatherStoredLetters(
@@ -75,7 +77,7 @@ const loadDeadLetters = async (): Promise<void> => {
     nodes.flatMap(({ tree }) => tree ?? []),
     50,
   );
-  notes = stored.notes;
+  notes = [...failures, ...stored.notes];
   total = replies.reduce((sum, reply) => sum + reply.total, stored.letters.length);
   letters = [...stored.letters, ...replies.flatMap((reply) => reply.letters)]
     .sort((a, b) => b.atMs - a.atMs)
