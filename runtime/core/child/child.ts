@@ -7,7 +7,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { CompletionPolicy, PersistedState } from '../machine/persistedState.ts';
 import type { MachineView } from '../machine/view.ts';
-import type { DeadLetterSource } from '../messaging/deadLetterQueue.ts';
+import type { SingletonDeadLetters } from '../messaging/deadLetterQueue.ts';
 import type { Envelope, EventFailure } from '../messaging/envelope.ts';
 import type { KeyedActors } from '../messaging/keyedActors.ts';
 import type { ActorRouter, StoredEvent } from '../messaging/recipient.ts';
@@ -84,7 +84,7 @@ export interface ChildHandle extends LegacyChildHandle {
   /** @internal The inner child that runs the machine, if this child is only a wrapper. */
   readonly machine?: ChildHandle | undefined;
   /** @internal The stored dead letters of a singleton. */
-  readonly deadLetters?: DeadLetterSource | undefined;
+  readonly deadLetters?: SingletonDeadLetters | undefined;
   /** Returns the current state of the child's machine, if it has one. */
   look?(): MachineView | Promise<MachineView>;
   /** @internal The machine's final state, if it is stored outside this process. */

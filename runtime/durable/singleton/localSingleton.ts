@@ -19,7 +19,7 @@ import type { Store } from '../../../storage/store.ts';
 import { type ChildHandle, type ChildView, reportFailedEvent, returnEnvelopes } from '../../core/child/child.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import type { MachineView } from '../../core/machine/view.ts';
-import { type DeadLetterSource, toStoppedDeadLetter } from '../../core/messaging/deadLetterQueue.ts';
+import { type SingletonDeadLetters, toStoppedDeadLetter } from '../../core/messaging/deadLetterQueue.ts';
 import {
   type Envelope,
   type EventOutcome,
@@ -37,6 +37,7 @@ import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { restoredSenderPrefix } from '../activation/deduplication.ts';
 import { StorageMonitor } from '../openStorage.ts';
 import { RecordTooLargeError } from '../record.ts';
+import { withRequestMethod } from './deadLetterCompat.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 
 /**
@@ -47,7 +48,7 @@ const processIds = new WeakMap<Store, string>();
 
 export class LocalSingleton implements ChildHandle {
   readonly id: string;
-  readonly deadLetters: DeadLetterSource;
+  readonly deadLetters: SingletonDeadLetters;
   readonly #settings: SingletonSettings;
   readonly #actor: SingletonActor;
   readonly #store: LocalSingletonStore;
@@ -89,13 +90,13 @@ export class LocalSingleton implements ChildHandle {
       followsCrash: false,
     };
     const deadLetters = new DeadLetterStore(new LocalDeadLetterLog(store, name), world, definition.name);
-    this.deadLetters = {
+    this.deadLetters = withRequestMethod({
       letters: deadLetters,
       definition,
       // If the actor ends first, the outcome is unknown (`away`), and the dead letter stays.
       post: (_token, _key, event, { sender = this.#sender, resent, onReport } = {}) =>
         this.#handle({ sender, number: 1, events: [event], resent }, onReport).catch(() => failed('away')),
-    };
+    });
     this.#actor = new SingletonActor({
       ...settings,
       ownership,
