@@ -50,6 +50,7 @@ export const healthCheckSchema = z.object({
   sharesServer: z.boolean().optional().describe('Whether all nodes use one nats-server.'),
   threshold: z.int().optional().describe('The number of validators that must sign a token.'),
   needsRecovery: z.boolean().optional().describe('Whether the ledger is waiting for an administrator.'),
+  needsNewCa: z.boolean().optional().describe('Whether the CA is waiting to be replaced by an administrator.'),
   routeSecret: z
     .object({ formerHolders: namesSchema, validatorSet: z.string() })
     .optional()

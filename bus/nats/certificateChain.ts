@@ -35,7 +35,7 @@ export const chainsToTrustedCa = (certificate: X509Certificate, pems: readonly s
 export const fingerprintOf = (certificate: X509Certificate | undefined): string | undefined =>
   certificate?.fingerprint256.replaceAll(':', '').toLowerCase();
 
-const isSignedBy = (certificate: X509Certificate, issuer: X509Certificate): boolean =>
+export const isSignedBy = (certificate: X509Certificate, issuer: X509Certificate): boolean =>
   certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
 
 const validityPeriodsOverlap = (chain: readonly X509Certificate[]): boolean => {

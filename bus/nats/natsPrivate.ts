@@ -25,6 +25,7 @@ import { NodeTransport, nodeResolveHost } from 'nats/lib/node_transport.js';
 import type { HeaderList, Transport } from '../bus.ts';
 import { contentTypeHeader, contentTypes, copiedMessageBytesMax } from '../codec.ts';
 import { chainsToTrustedCa, fingerprintOf, splitPemCertificates } from './certificateChain.ts';
+import { type ClusterTrust, readClusterTrust, trustedNamesOf } from './clusterTrust.ts';
 import { type Handlers, MessageReader, type Parser } from './messageReader.ts';
 import type { RefusalBackoff } from './refusals.ts';
 import type { ServerTlsOptions } from './servers.ts';
@@ -221,38 +222,53 @@ class ClockTolerantTransport extends NodeTransport {
   }
 
   /**
-   * Starts TLS. If the certificate is pinned or this machine's clock is behind, this method verifies the certificate
-   * itself, because Node cannot disable the CA or date check without disabling all verification.
+   * Starts TLS. If the certificate is pinned, the cluster has replaced its CA, or this machine's clock is behind, this
+   * method verifies the certificate itself, because Node cannot relax one check without disabling all verification.
    */
   override async startTLS(): Promise<TLSSocket> {
     const { tls } = this.options;
-    const fingerprints = (tls as ServerTlsOptions | null | undefined)?.fingerprints;
-    if (!tls || (!this.#isClockBehind && fingerprints === undefined)) return super.startTLS();
-    const strictOptions = this.options;
-    this.options = { ...strictOptions, tls: { ...tls, ...{ rejectUnauthorized: false } } };
+    if (!tls) return super.startTLS();
+    const { ca, caFile, fingerprints } = tls as ServerTlsOptions;
+    // nats.js reports an unreadable file when it reads it again.
+    const pem = caFile === undefined ? ca : await this.loadFile(caFile).catch(() => '');
+    const trust = 'onClockBehind' in tls ? readClusterTrust(pem) : undefined;
+    if (!this.#isClockBehind && fingerprints === undefined && trust === undefined) return super.startTLS();
+    this.options = { ...this.options, tls: { ...tls, ...{ rejectUnauthorized: false } } };
     const socket = await super.startTLS();
-    if (fingerprints !== undefined) {
-      if (fingerprints.includes(fingerprintOf(socket.getPeerX509Certificate()) ?? '')) return socket;
-      socket.destroy();
-      throw new Error("the server's certificate does not have the expected fingerprint");
-    }
-    const { ca, caFile } = tls;
-    const pem = caFile === undefined ? ca : await this.loadFile(caFile);
-    const caCertificates = pem === undefined ? rootCertificates : splitPemCertificates(pem);
-    const { checkServerIdentity, onClockBehind } = tls as ServerTlsOptions;
-    const certificate = socket.getPeerX509Certificate();
-    const error =
-      certificate !== undefined && chainsToTrustedCa(certificate, caCertificates)
-        ? checkServerIdentity(this.tlsName, certificate.toLegacyObject())
-        : new Error("the server's certificate is not signed by a certificate authority that this machine trusts");
-    if (certificate === undefined || error !== undefined) {
+    try {
+      this.#verifyServer(socket, tls as ServerTlsOptions, pem, trust);
+      return socket;
+    } catch (error) {
       socket.destroy();
       throw error;
     }
-    onClockBehind(new Date(certificate.validFrom));
-    return socket;
+  }
+
+  #verifyServer(socket: TLSSocket, tls: ServerTlsOptions, pem: unknown, trust: ClusterTrust | undefined): void {
+    const certificate = socket.getPeerX509Certificate();
+    if (tls.fingerprints !== undefined) {
+      if (tls.fingerprints.includes(fingerprintOf(certificate) ?? '')) return;
+      throw new Error("the server's certificate does not have the expected fingerprint");
+    }
+    if (socket.authorized) return;
+    if (certificate === undefined) throw untrustedServerError(socket);
+    const trustedNames = trust && trustedNamesOf(certificate, trust);
+    const caCertificates = pem === undefined ? rootCertificates : splitPemCertificates(pem);
+    if (trustedNames === undefined && !(this.#isClockBehind && chainsToTrustedCa(certificate, caCertificates)))
+      throw untrustedServerError(socket);
+    const peer = certificate.toLegacyObject();
+    const provenNames = trustedNames && { subject: { ...peer.subject, CN: '' }, subjectaltname: trustedNames };
+    const error = tls.checkServerIdentity(this.tlsName, { ...peer, ...provenNames });
+    if (error !== undefined) throw error;
+    if (this.#isClockBehind) tls.onClockBehind(new Date(certificate.validFrom));
   }
 }
+
+/** Node.js reports OpenSSL's error code in `authorizationError`. */
+const untrustedServerError = ({ authorizationError: code }: TLSSocket): Error => {
+  const message = `the server's certificate is not signed by a certificate authority that this machine trusts, or is invalid (${code})`;
+  return Object.assign(new Error(message), { code });
+};
 
 // ── Messages ────────────────────────────────────────────────────────────────
 

@@ -20,7 +20,7 @@ import { nodePaths, readNodeFiles } from '../../cluster/files/nodeFiles.ts';
 import { readBytes } from '../../cluster/files/read.ts';
 import { mergeClusterConfig } from '../../cluster/files/readCluster.ts';
 import { hostAndPort } from '../../cluster/files/servers/addresses.ts';
-import { certificatesNeedRenewal } from '../../cluster/files/servers/certificateFiles.ts';
+import { certificatesNeedRenewal, linksOf } from '../../cluster/files/servers/certificateFiles.ts';
 import { readServerFile } from '../../cluster/files/servers/serverFile.ts';
 import { thresholdAdvice } from '../../cluster/files/tokenKey.ts';
 import { isPortFree } from '../../cluster/host/servers/ports.ts';
@@ -36,6 +36,7 @@ import { openTables } from '../../storage/sqlite/tables.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { nodeCommandFormatter } from '../healthReport.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
+import { deployedKeysCheck } from './deployedKeys.ts';
 
 /** Minimum free space for a node's store and logs. */
 const freeBytesMin = 256 * 1_048_576;
@@ -56,10 +57,12 @@ export const directoryChecks = async (
   } catch (error) {
     return [fail('isochron.json', messageOf(error))];
   }
+  const { snapshot } = tryRead(() => readClusterMembership(files)) ?? {};
   return [
     ok('isochron.json', `cluster ${files.config.cluster}, preset ${files.config.preset}`),
     membershipCheck(files, clock.now()),
     ...certificatesCheck(files),
+    ...chainCheck(dir, snapshot),
     ...revokedKeysCheck(files),
     ...backupCheck(files),
     await keysCheck(dir),
@@ -67,6 +70,7 @@ export const directoryChecks = async (
     ...formerValidatorChecks(files),
     ...clusterThresholdCheck(files),
     clusterSecretsCheck(files, locallyRunningNodes(files)),
+    ...(snapshot === undefined ? [] : deployedKeysCheck(files, snapshot, reachableUrl !== undefined)),
     diskCheck(dir),
     ...(reachableUrl !== undefined && isClusterServer(files, reachableUrl) ? [] : await portChecks(files)),
   ];
@@ -119,6 +123,17 @@ const certificatesCheck = (files: ClusterFiles): readonly CheckResult[] => {
   if (!tryRead(() => certificatesNeedRenewal(files))) return [];
   const command = commandText(['upgrade', '--certificates', '--dir', files.dir]);
   return [warn('certificates', `strict clients such as Python 3.13 reject them; renew them with: ${command}`)];
+};
+
+/** rustls accepts at most six intermediate certificates, and other TLS libraries accept more. */
+const linksBeforeWarning = 5;
+
+const chainCheck = (dir: string, snapshot: Snapshot | undefined): readonly CheckResult[] => {
+  const { length } = linksOf(snapshot?.settings ?? {});
+  if (length < linksBeforeWarning) return [];
+  const command = commandText(['upgrade', '--certificates', '--keep-links', '2', '--dir', dir]);
+  const risk = `it has ${length} links to earlier CAs, and some TLS clients reject more than 6`;
+  return [warn('certificate chain', `${risk}; give all clients the current ca.pem, and then run: ${command}`)];
 };
 
 /** Warns when the list of revoked keys approaches its limit. */

@@ -1,6 +1,7 @@
 /** Commands for upgrades, backups and disaster recovery. */
 
 import { sharesMax, sharesMin } from '../../protocol/delivery/limits.ts';
+import { caLinksMax } from '../../protocol/membership/limits.ts';
 import { shardCounts } from '../../storage/shardCounts.ts';
 import { deputyOption, maxBytesOption } from './shared.ts';
 import type { CommandSpec } from './spec.ts';
@@ -24,7 +25,12 @@ export const maintenanceCommands = [
       },
       {
         name: 'certificates',
-        summary: 'renew the CA and server certificates of a running cluster, using keys/ca.key',
+        summary: 'renew the CA and server certificates of a running cluster, keeping their keys',
+      },
+      {
+        name: 'keep-links',
+        summary: 'with --certificates, support only copies of ca.pem that have missed at most this many CA changes',
+        value: integerInRange(0, caLinksMax),
       },
       { name: 'one-server', summary: 'switch back to a single nats-server, before downgrading to version 0.1' },
     ],

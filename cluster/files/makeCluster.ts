@@ -26,8 +26,7 @@ import { prepareMembershipFiles } from './membershipFiles.ts';
 import { prepareKeyFiles, prepareNodeConfigFile } from './newNode.ts';
 import { nodePaths, tlsFiles } from './nodeFiles.ts';
 import { hostAndPort } from './servers/addresses.ts';
-import { prepareCertificateFiles } from './servers/certificateFiles.ts';
-import { type Authority, createAuthority } from './servers/certificates.ts';
+import { createCertificates } from './servers/certificateFiles.ts';
 import {
   clusteredServerConfig,
   hostStoreKey,
@@ -35,6 +34,7 @@ import {
   type ServerJson,
   serverUsers,
   singleServerConfig,
+  initialValidatorNames,
 } from './servers/serverFile.ts';
 import {
   createServerFiles,
@@ -80,7 +80,7 @@ export const makeCluster = async (plan: NewCluster, clock: Clock, random: Random
   const cluster = plan.cluster ?? toClusterName(basename(dir));
   const randomBytes = (length: number): Uint8Array => random.bytes(length);
   // The cluster gets a private certificate authority that only its own nodes trust.
-  const authority = nats.servers !== undefined && isTls(nats) ? createAuthority(cluster) : undefined;
+  const certificates = nats.servers !== undefined && isTls(nats) ? createCertificates(cluster, nameServers(nats.servers)) : undefined;
   const material = await generateClusterMaterial({
     cluster,
     validators: plan.validators,
@@ -93,7 +93,7 @@ export const makeCluster = async (plan: NewCluster, clock: Clock, random: Random
     ),
     genesisMs: Math.floor(clock.now()),
     deltaTMs: parseParameters(preset, parameters).epochDurationMs,
-    settings: { preset, parameters, ...(authority === undefined ? {} : { ca: authority.cert }) },
+    settings: { preset, parameters, ...certificates?.settings },
     random: randomBytes,
   });
   const credentials = {
@@ -102,7 +102,7 @@ export const makeCluster = async (plan: NewCluster, clock: Clock, random: Random
     viewer: generateNkey(randomBytes),
   };
   const servers = createServerFiles(nats.servers ?? [], toPublicKeys(credentials), randomBytes);
-  writeCluster({ dir, cluster, preset, parameters, nats, material, credentials, servers, authority });
+  writeCluster({ dir, cluster, preset, parameters, nats, material, credentials, servers, certificates });
   const nodes = material.nodes.map(({ name }) => name);
   return { dir, cluster, preset, nats: nats.url, systemKey: material.system.publicKey, nodes };
 };
@@ -170,8 +170,8 @@ interface ClusterToWrite extends Pick<NewCluster, 'dir' | 'preset' | 'nats'> {
   readonly servers: readonly ServerJson[];
   /** The generated keys of the cluster and its nodes, and the first signed membership. */
   readonly material: ClusterMaterial;
-  /** The CA of the servers' certificates, or undefined if the cluster needs none of its own. */
-  readonly authority: Authority | undefined;
+  /** The CA and the servers' certificates, or undefined if the cluster needs none of its own. */
+  readonly certificates: ReturnType<typeof createCertificates> | undefined;
   /** NATS credentials for `up`, the operator and the viewer, which are not members. */
   readonly credentials: { readonly host: Nkey; readonly operator: Nkey; readonly viewer: Nkey };
 }
@@ -198,18 +198,12 @@ const prepareClusterFiles = (cluster: ClusterToWrite): readonly PendingFile[] =>
   const { dir, material, credentials } = cluster;
   const paths = clusterPaths(dir);
   const keys: Readonly<Record<ClusterKey, Nkey>> = { system: material.system, admin: material.admin, ...credentials };
+  const nodeNames = material.nodes.map(({ name }) => name);
   const pendingFiles = [
     ...Object.entries(keys).map(([name, { seed }]) => secretFile(paths.key(name as ClusterKey), `${seed}\n`)),
     ...material.nodes.flatMap((node) => prepareNodeFiles(cluster, node)),
     ...cluster.servers.map((server, index) => prepareServerFile(paths.node(material.nodes[index]?.name ?? ''), server)),
-    ...(cluster.authority === undefined
-      ? []
-      : prepareCertificateFiles(
-          dir,
-          cluster.authority,
-          listValidatorServers(cluster),
-          material.nodes.map(({ name }) => name),
-        )),
+    ...(cluster.certificates?.prepareFiles(dir, nodeNames) ?? []),
     secretFile(paths.natsConf, natsConfText(cluster)),
     secretFile(paths.adminBundle, `${buildAdminBundle(cluster)}\n`),
     readableFile(paths.dns, sampleDnsRecords(cluster)),
@@ -235,8 +229,8 @@ const prepareNodeFiles = (cluster: ClusterToWrite, node: NodeMaterial): readonly
   ];
 };
 
-const listValidatorServers = ({ material, nats }: ClusterToWrite) =>
-  (nats.servers ?? []).map(({ url }, index) => ({ name: material.nodes[index]?.name ?? '', url }));
+const nameServers = (servers: readonly { readonly url: string }[]) =>
+  initialValidatorNames(servers.length).map((name, index) => ({ name, url: servers[index]?.url ?? '' }));
 
 const toPublicKeys = ({ host, operator, viewer }: ClusterToWrite['credentials']) => ({
   host: host.publicKey,

@@ -18,7 +18,8 @@ import { openRouteSecret } from '../../protocol/tokens/groupKey.ts';
 import { FileError } from '../errors.ts';
 import { type ClusterFiles, clusterPaths, readNkey } from './clusterFiles.ts';
 import { nodePaths } from './nodeFiles.ts';
-import { readText } from './read.ts';
+import { readText, readTextIfExists, type TextReader } from './read.ts';
+import { prepareCertificateUpdates } from './servers/certificateFiles.ts';
 import {
   hostStoreKey,
   isCurrentHostKey,
@@ -32,7 +33,7 @@ import {
 } from './servers/serverFile.ts';
 import { jsonText, type PendingFile, readableFile, secretFile } from './write.ts';
 
-type MembershipSecrets = Pick<Partial<Snapshot>, 'logins' | 'tokenShares'>;
+type MembershipSecrets = Pick<Partial<Snapshot>, 'logins' | 'settings' | 'tokenShares'>;
 
 /**
  * Returns a validator's `server.json`, updated to match the membership.
@@ -67,9 +68,6 @@ const decryptRouteSecret = (
     throw error;
   }
 };
-
-type TextReader = (file: string) => string | undefined;
-const readTextIfExists: TextReader = (file) => (existsSync(file) ? readText(file) : undefined);
 
 type MembershipInfo = MembershipSecrets & { readonly members: readonly Pick<Member, 'name'>[] };
 
@@ -129,8 +127,8 @@ const prepareServerFileUpdates = (
 };
 
 /**
- * Prepares `membership.json` for the cluster and for each node directory in it, and the resulting `server.json`
- * updates.
+ * Prepares `membership.json` for the cluster and for each node directory in it, and the resulting updates of the
+ * certificates and `server.json`.
  * @param pendingFiles pending files that are written first and may create a node directory
  */
 export const prepareMembershipFiles = (
@@ -148,6 +146,7 @@ export const prepareMembershipFiles = (
   const files = [paths.membership, ...nodes.map(({ name }) => nodePaths(paths.node(name)).membership)];
   return [
     ...files.map((file) => ({ ...readableFile(file, content), isShared: true })),
+    ...prepareCertificateUpdates(dir, nodes, snapshot.settings, pendingFiles),
     ...prepareServerFileUpdates(dir, snapshot, pendingFiles, routeSecret),
   ];
 };

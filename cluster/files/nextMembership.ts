@@ -10,6 +10,7 @@ import type { IsochronError } from '../../protocol/errors.ts';
 import { type Nkey, nkeyOf } from '../../protocol/identity/identity.ts';
 import { issueAdminProof } from '../../protocol/material.ts';
 import { type Envelope, envelopeSchema } from '../../protocol/membership/envelope.ts';
+import { isCaExposed } from '../../protocol/membership/plan.ts';
 import {
   type AdminBundle,
   decodeAdminBundle,
@@ -18,10 +19,9 @@ import {
   signSnapshot,
 } from '../../protocol/membership/sign.ts';
 import { isSuccessor, nextSnapshot, withRevokedGroupKey } from '../../protocol/membership/successor.ts';
-import { type Logins, type Settings, type SnapshotFields, snapshotSchema } from '../../protocol/membership/types.ts';
+import { type Logins, type SnapshotFields, snapshotSchema } from '../../protocol/membership/types.ts';
 import { verifySuccessor } from '../../protocol/membership/verify.ts';
 import { decodeNkeySeed, nkeySigner } from '../../protocol/nkeys.ts';
-import { ownValue } from '../../protocol/ownValue.ts';
 import { groupKeyOverlapEpochs, validatorsOf } from '../../protocol/tokens/groupKey.ts';
 import { FileError } from '../errors.ts';
 import type { VerifiedMembership } from '../membership/heldMembership.ts';
@@ -29,6 +29,8 @@ import { type ClusterFiles, clusterPaths, readNkey } from './clusterFiles.ts';
 import { readLoginPublicKeys } from './membershipFiles.ts';
 import { nodePaths } from './nodeFiles.ts';
 import { readText, withFileErrors } from './read.ts';
+import { type CertificateOptions, nextCertificates } from './servers/nextCertificates.ts';
+import { configuredServerNames } from './servers/serverFile.ts';
 import type { DealtShares } from './tokenKey.ts';
 import { type PendingFile, secretFile } from './write.ts';
 
@@ -60,12 +62,16 @@ export interface SignedMembership extends VerifiedMembership {
   readonly routeSecret?: string | undefined;
   /** The new seed of `keys/host.nk`, if the membership replaces that key. */
   readonly hostSeed?: string | undefined;
+  /** Whether the membership replaces the CA. */
+  readonly hasNewCa?: boolean;
+  /** What the administrator must know about the certificates. */
+  readonly warnings?: readonly string[];
 }
 
 /** New NATS keys for the operator and the viewer, and optionally for `isochron up`. */
 export type LoginKeys = { readonly [Role in keyof Logins]: Nkey };
 
-interface SigningRequest {
+interface SigningRequest extends CertificateOptions {
   readonly files: ClusterFiles;
   /** The current membership. */
   readonly currentMembership: VerifiedMembership;
@@ -75,8 +81,8 @@ interface SigningRequest {
   readonly isHandOver?: boolean;
   /** Keys that replace the current operator and viewer keys, which are revoked. */
   readonly people?: LoginKeys;
-  /** Settings that override those in the files. */
-  readonly settings?: Partial<Settings>;
+  /** Replaces the CA as a hand-over does. The token key must come with a new route secret. */
+  readonly replacesCa?: boolean;
   /** A new token signing key, split into one share for each validator of the next membership. */
   readonly tokenKey?: DealtShares | undefined;
 }
@@ -87,18 +93,19 @@ interface SigningRequest {
  * @throws MembershipError if a handover has revoked this administrator
  */
 export const signNextMembership = (request: SigningRequest, change: Partial<SnapshotFields>): SignedMembership => {
-  const { admin, files, nowMs, people: userKeys, currentMembership, settings, tokenKey } = request;
+  const { admin, files, nowMs, people: userKeys, currentMembership, tokenKey } = request;
   const paths = clusterPaths(files.dir);
   const changedFields = {
     ...change,
     ...(tokenKey && { groupKey: tokenKey.groupKey, tokenShares: tokenKey.tokenShares }),
     ...credentialFields(request, change),
-    settings: { ...collectSettings(files, currentMembership), ...settings },
   };
   const fields = nextSnapshot(currentMembership.snapshot, nowMs, changedFields);
   const newProof = renewAdminProof(request, fields.issuedAtNs);
   const proof = newProof ?? admin.proof ?? extractAdminProof(paths.membership, currentMembership.envelope);
-  const envelope = signSnapshot(fields, proof, nkeySigner(admin.seed));
+  const certificates = planCertificates(request, fields);
+  const settings = { preset: files.config.preset, parameters: files.config.parameters, ...certificates.settings };
+  const envelope = signSnapshot({ ...fields, settings }, proof, nkeySigner(admin.seed));
   const expectations = { systemKey: files.config.systemKey, clusterId: files.config.cluster, nowMs };
   const snapshot = checkNextMembership(paths, admin.file, () =>
     verifySuccessor(envelope, expectations, currentMembership.snapshot),
@@ -114,26 +121,25 @@ export const signNextMembership = (request: SigningRequest, change: Partial<Snap
   return {
     envelope,
     snapshot,
-    drafts: [...credentialFiles, ...prepareAdminBundle(paths.adminBundle, bundleChanges), ...(tokenKey?.drafts ?? [])],
+    drafts: [...credentialFiles, ...prepareAdminBundle(paths.adminBundle, bundleChanges), ...(tokenKey?.drafts ?? []), ...certificates.drafts],
+    hasNewCa: certificates.hasNewCa === true,
+    warnings: certificates.warnings,
     routeSecret: tokenKey?.routeSecret,
     hostSeed: userKeys?.host?.seed,
   };
 };
 
-/** Collects the settings that joining nodes receive with the membership. */
-const collectSettings = (
-  { config: { parameters, preset }, dir }: ClusterFiles,
-  { snapshot }: VerifiedMembership,
-): Settings => {
-  const { authority: caFile, node } = clusterPaths(dir);
-  if (!existsSync(caFile)) return { preset, parameters };
-  const certificates = snapshot.members.flatMap(({ name, role }) => {
-    const file = nodePaths(node(name)).tls('certFile');
-    // If a node's directory has been moved to its own machine, its certificate comes from the current membership.
-    const text = existsSync(file) ? readText(file) : ownValue(snapshot.settings?.certificates, name);
-    return role === 'validator' && text !== undefined ? [[name, text] as const] : [];
+const planCertificates = (request: SigningRequest, next: SnapshotFields) => {
+  const { currentMembership, files, isHandOver, replacesCa, tokenKey } = request;
+  const current = currentMembership.snapshot;
+  return nextCertificates({
+    ...request,
+    current,
+    next,
+    system: hasSystemKey(files) ? loadSystemKey(files) : undefined,
+    isCaExposed: isCaExposed(current, { ...next, isHandOver: isHandOver || replacesCa }, configuredServerNames(files)),
+    hasNewRouteSecret: tokenKey?.keepsRouteSecret === false,
   });
-  return { preset, parameters, ca: readText(caFile), certificates: Object.fromEntries(certificates) };
 };
 
 /**

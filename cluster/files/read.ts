@@ -1,7 +1,7 @@
 /**
  * Reads user-supplied files and standard input. Each error is one line with the file, the field and what was expected.
  */
-import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
+import { closeSync, fstatSync, openSync, readSync, existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { z } from 'zod';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -185,3 +185,6 @@ export const withFileErrors = <T>(file: string, check: () => T): T => {
 
 const withoutPrefix = (text: string, prefix: string): string =>
   text.startsWith(prefix) ? text.slice(prefix.length) : text;
+
+export type TextReader = (file: string) => string | undefined;
+export const readTextIfExists: TextReader = (file) => (existsSync(file) ? readText(file) : undefined);

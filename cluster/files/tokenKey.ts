@@ -24,7 +24,7 @@ import { readBytes } from './read.ts';
 import { routeSecretBytes } from './servers/serverPlan.ts';
 import { type PendingFile, secretFile } from './write.ts';
 
-export interface DealtShares extends DealtTokenKey {
+export interface DealtShares extends DealtTokenKey, Pick<SecretsPlan, 'keepsRouteSecret'> {
   /** The previous threshold, or undefined if it is unknown. */
   readonly thresholdBefore: number | undefined;
   /**
@@ -58,7 +58,8 @@ export const dealShares = async (
     .filter(({ name }) => existsSync(clusterPaths(dir).node(name)))
     .map(({ name }) => secretFile(shareFile(dir, name), tokenKey.shares.get(name) ?? ''));
   const routeSecret = tokenShares.routes === tokenKey.tokenShares.routes ? dealtSecret : undefined;
-  return { ...tokenKey, tokenShares, thresholdBefore: plan.thresholdBefore, drafts, routeSecret };
+  const { keepsRouteSecret, thresholdBefore } = plan;
+  return { ...tokenKey, tokenShares, keepsRouteSecret, thresholdBefore, drafts, routeSecret };
 };
 
 const shareFile = (dir: string, name: string): string => nodePaths(clusterPaths(dir).node(name)).matShare;

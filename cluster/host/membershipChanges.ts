@@ -24,7 +24,6 @@ import { type ClusterFiles, clusterPaths } from '../files/clusterFiles.ts';
 import { prepareMembershipFiles } from '../files/membershipFiles.ts';
 import { type NodeFiles, nodePaths } from '../files/nodeFiles.ts';
 import { type LoadedCluster, mergeClusterConfig, readNode, saveClusterModules } from '../files/readCluster.ts';
-import { installCertificates } from '../files/servers/certificateFiles.ts';
 import { writeFilesAtomic } from '../files/write.ts';
 import { defineHostChild } from './hostSystem.ts';
 import type { StoppedNodes } from './stoppedNodes.ts';
@@ -61,7 +60,7 @@ export const followMembership = ({ loadedCluster, bus, clock, log, onChange }: F
     if (from === 'admin') assertExtendsSnapshot(nextSnapshot, currentSnapshot);
     if (!isSuccessor(nextSnapshot, currentSnapshot)) return false;
     // Persist the snapshot before applying it, because restarts and later membership changes read it from disk.
-    storeMembership(loadedCluster.dir, nextSnapshot, envelope, log);
+    storeMembership(loadedCluster.dir, nextSnapshot, envelope);
     const previous = currentSnapshot;
     currentSnapshot = nextSnapshot;
     onChange(nextSnapshot, previous);
@@ -84,7 +83,7 @@ export const followMembership = ({ loadedCluster, bus, clock, log, onChange }: F
 };
 
 /** @throws StoreError; the old membership then stays in effect, and the nodes offer the new one again */
-const storeMembership = (dir: string, nextSnapshot: Snapshot, envelope: unknown, log: Log): void => {
+const storeMembership = (dir: string, nextSnapshot: Snapshot, envelope: unknown): void => {
   try {
     writeFilesAtomic(dir, prepareMembershipFiles(dir, nextSnapshot, envelopeSchema.parse(envelope)));
   } catch (error) {
@@ -94,15 +93,6 @@ const storeMembership = (dir: string, nextSnapshot: Snapshot, envelope: unknown,
       messageOf(error),
       error,
     );
-  }
-  for (const { name } of nextSnapshot.members) {
-    const nodeDir = clusterPaths(dir).node(name);
-    try {
-      if (existsSync(nodeDir)) installCertificates(nodeDir, name, nextSnapshot.settings);
-    } catch (error) {
-      // The error is only logged, because the change must still take effect: a revoked member must lose its access.
-      log.error('certificates_not_stored', { name, ...errorLogFields(error) });
-    }
   }
 };
 

@@ -174,6 +174,7 @@ export const runNodeChecks = (
     ...checkLostRevocations(system),
     ...checkAuthorisation(world, system),
     ...checkRouteSecret(system),
+    ...checkCa(system),
     ...checkValidatorLinks(world, system, members),
     // Keys cannot be late any more, but monitoring systems may expect the check.
     checkResult('keys', undefined),
@@ -188,6 +189,12 @@ const checkRouteSecret = (system: NodeSystem): readonly HealthCheck[] => {
   if (snapshot === undefined || formerHolders.length === 0) return [];
   const routeSecret = { formerHolders, validatorSet: validatorSetId(snapshot) };
   return [{ name: 'route secret', ready: true, reason: 'a removed validator knows the route secret', routeSecret }];
+};
+
+const checkCa = (system: NodeSystem): readonly HealthCheck[] => {
+  if (!currentSnapshot(system)?.snapshot.settings?.isCaExposed) return [];
+  const reason = 'a revoked certificate stays valid until the CA is replaced';
+  return [{ name: 'certificates', ready: true, reason, needsNewCa: true }];
 };
 
 /** A write takes two round trips between servers, and a lease renewal must finish within 500 ms. */

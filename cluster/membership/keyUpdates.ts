@@ -1,6 +1,6 @@
 /**
  * Installs the keys that a running node receives with a new version of the signed member list (a membership snapshot):
- * its share of the token key, which is the threshold key that signs admission tokens, and renewed TLS certificates.
+ * its share of the token key, which is the threshold key that signs admission tokens.
  */
 
 import { membersFact } from '../../actors/facts.ts';
@@ -13,7 +13,6 @@ import { actor } from '../../runtime/supervisor/tree.ts';
 import type { System } from '../../runtime/system/system.ts';
 import { messageOf } from '../errors.ts';
 import { decryptKeyShare, type NodeFiles, nodePaths } from '../files/nodeFiles.ts';
-import { installCertificates } from '../files/servers/certificateFiles.ts';
 import { jsonText, readableFile, secretFile, writeFilesAtomic } from '../files/write.ts';
 
 /**
@@ -47,19 +46,6 @@ export const followTokenKey = (files: NodeFiles, { identity, log }: NodeWorld, s
     else if (initialThreshold === 1 && readShareHeader(currentShare).threshold > 1) {
       root.add(actor(signer));
       hasAddedSigner = true;
-    }
-  });
-};
-
-/** Installs renewed server and CA certificates from the membership. It must run before the server is reloaded. */
-export const followCertificates = ({ config, dir }: NodeFiles, { log }: NodeWorld, system: System): void => {
-  system.facts.hear(membersFact, () => {
-    const membership = currentSnapshot(system);
-    try {
-      if (installCertificates(dir, config.name, membership?.snapshot.settings))
-        log.info('certificates_taken', { seq: membership?.snapshot.seq });
-    } catch (error) {
-      log.error('certificates_not_stored', { reason: messageOf(error) });
     }
   });
 };

@@ -30,9 +30,15 @@ const ledgerStep = (checks: readonly ValidatorCheck[]): MembershipStep | undefin
     ? { type: 'recoverLedger', reason: 'the ledger is paused until its new validators are authorised' }
     : undefined;
 
+/** The CA is replaced together with the route secret. */
+const caStep = (checks: readonly ValidatorCheck[]) => {
+  const reason = checks.find(({ needsNewCa }) => needsNewCa)?.reason;
+  return reason === undefined ? undefined : ({ type: 'rotateRouteSecret', reason } as const);
+};
+
 const routeSecretStep = (checks: readonly ValidatorCheck[]) => {
   const exposure = checks.find(({ routeSecret }) => routeSecret !== undefined)?.routeSecret;
-  if (exposure === undefined) return undefined;
+  if (exposure === undefined) return caStep(checks);
   const reason = `the route secret is still known to the removed ${formatNameList(exposure.formerHolders)}`;
   const placements = checks.filter(({ name }) => name === 'jetstream').map(({ placement }) => placement);
   // A new secret disconnects the removed server, so its data must have moved first.
@@ -68,6 +74,6 @@ export const nextMembershipStep = (
 /** Returns the finding for a due rotation. The other steps come from checks that are findings themselves. */
 export const routeSecretFindings = (checks: readonly ValidatorCheck[]): readonly Finding[] => {
   const step = routeSecretStep(checks);
-  const fix = { advice: 'finish the removal on the admin workstation', command: ['membership', 'apply'] };
+  const fix = { advice: 'finish the change on the admin workstation', command: ['membership', 'apply'] };
   return step === undefined ? [] : [{ status: 'warning', cause: step.reason, fix }];
 };

@@ -54,6 +54,7 @@ const componentByCheckName = new Map<string, ComponentName>([
   ['server version', 'routes'],
   ['routes', 'routes'],
   ['route secret', 'routes'],
+  ['certificates', 'routes'],
   [reloadCheckName, 'routes'],
   ['signing', 'tokens'],
   ['revocations', 'tokens'],
@@ -282,7 +283,7 @@ const routesHealth = (view: ClusterView): ComponentResult => {
     });
   const findings = [
     ...serverFindings,
-    ...groupFindings(reports.filter(({ routeSecret }) => routeSecret === undefined)),
+    ...groupFindings(reports.filter(({ needsNewCa, routeSecret }) => routeSecret === undefined && !needsNewCa)),
     ...routeSecretFindings([...reports, ...collectReports(view, 'nodes')]),
   ];
   const routeReports = reports.filter(({ name }) => name === 'routes');

@@ -1,8 +1,9 @@
 /**
- * Decides what a membership change does to the token key, the route secret and the ledger. The CLI, the web UI and the
- * simulator all use this plan. The route secret authenticates the validators' nats-servers to each other.
+ * Decides what a membership change does to the token key, the route secret, the CA and the ledger. The CLI, the web UI
+ * and the simulator all use this plan. The route secret authenticates the validators' nats-servers to each other.
  */
 import { changeNeedsRecovery } from '../ledger/recovery.ts';
+import { encodeNkeyPublic } from '../nkeys.ts';
 import { adjustThreshold, GroupKeyError, thresholdOfShares, validatorsOf } from '../tokens/groupKey.ts';
 import { assertKeepsServer, validatorSetId, validatorsWithServer } from './servers.ts';
 import type { SnapshotFields, TokenShares } from './types.ts';
@@ -48,6 +49,24 @@ export const currentThreshold = (
   return validatorsOf(current.members).length === 1 ? 1 : observedThreshold;
 };
 
+const revokesValidator = ({ members }: SnapshotFields, { revoked }: Pick<SnapshotFields, 'revoked'>): boolean =>
+  validatorsOf(members).some(({ peerId }) => revoked?.includes(peerId));
+
+/**
+ * Checks whether the CA must be replaced, because its key or one of its certificates may be in the wrong hands. Revoking
+ * the token key declares that of the removed validators. A single shared server's certificate belongs to no validator.
+ */
+export const isCaExposed = (
+  current: SnapshotFields,
+  change: Pick<SnapshotFields, 'revoked'> & { readonly isHandOver?: boolean | undefined },
+  configuredNames: readonly string[],
+): boolean =>
+  configuredNames.length > 0 &&
+  (current.settings?.isCaExposed === true ||
+    change.isHandOver === true ||
+    revokesValidator(current, change) ||
+    change.revoked?.includes(encodeNkeyPublic(current.groupKey)) === true);
+
 /** @throws MembershipError if no nats-server would remain; GroupKeyError if the threshold is needed but unknown */
 export const planChange = (current: SnapshotFields, intent: ChangeIntent, facts: ChangeFacts): ChangePlan => {
   const { configuredNames, isLocal, observedThreshold } = facts;
@@ -66,7 +85,7 @@ export const planChange = (current: SnapshotFields, intent: ChangeIntent, facts:
 
   const leaving = validatorsBefore.filter(({ name }) => !validators.some((validator) => validator.name === name));
   const leavingServers = validatorsWithServer({ members: leaving }, configuredNames).map(({ name }) => name);
-  const isRevocation = validatorsBefore.some(({ peerId }) => intent.revoked?.includes(peerId));
+  const isRevocation = revokesValidator(current, intent);
   // A revocation never waits for a handover, and a validator without a server has nothing to hand over.
   const keepsRouteSecret =
     !intent.rotatesSecrets && !isRevocation && (leaving.length === 0 || leavingServers.length > 0);

@@ -19,6 +19,7 @@ import {
   type Member,
   type MemberJson,
   membershipPayloadType,
+  type Settings,
   type SnapshotFields,
   type SnapshotJson,
   type TokenShares,
@@ -62,6 +63,12 @@ const sharesJson = ({
   ...(formerHolders?.length ? { former_holders: [...formerHolders] } : {}),
 });
 
+const settingsJson = ({ caKeys, isCaExposed, ...settings }: Settings): NonNullable<SnapshotJson['settings']> => ({
+  ...settings,
+  ...(caKeys === undefined ? {} : { ca_keys: caKeys }),
+  ...(isCaExposed ? { ca_exposed: true } : {}),
+});
+
 const sealedJson = (sealed: ReadonlyMap<string, Uint8Array>): Record<string, string> =>
   Object.fromEntries([...sealed].map(([name, bytes]) => [name, toBase64(bytes)]));
 
@@ -85,7 +92,7 @@ export const signSnapshot = (fields: SnapshotFields, adminProof: Envelope, admin
     ...(fields.rankMax === undefined ? {} : { rank_max: fields.rankMax }),
     ...(fields.logins === undefined ? {} : { logins: fields.logins }),
     ...(fields.tokenShares === undefined ? {} : { token_shares: sharesJson(fields.tokenShares) }),
-    ...(fields.settings === undefined ? {} : { settings: fields.settings }),
+    ...(fields.settings === undefined ? {} : { settings: settingsJson(fields.settings) }),
     admin_proof: adminProof,
   };
   return signEnvelope(membershipPayloadType, encodeJson(payload), adminSigner);

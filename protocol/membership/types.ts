@@ -105,9 +105,9 @@ export type MemberJson = z.infer<typeof memberSchema>;
  * Membership fields that older nodes may ignore. A node lists those it supports in its reply to `membership.push`.
  * `revocation` means that the node also ends the keys and tokens of revoked members, which nodes up to 0.6 do not.
  * `host_login` is the field `host` of `logins`. `storage` means that replicas follow the membership, which they do
- * not up to 0.7.
+ * not up to 0.7. `ca` means that the node stops trusting a replaced CA, which nodes up to 0.8 do not.
  */
-export type ExtensionField = 'logins' | 'token_shares' | 'routes' | 'revocation' | 'host_login' | 'storage';
+export type ExtensionField = 'logins' | 'token_shares' | 'routes' | 'revocation' | 'host_login' | 'storage' | 'ca';
 export const extensionFields: ExtensionField[] = [
   'logins',
   'token_shares',
@@ -115,6 +115,7 @@ export const extensionFields: ExtensionField[] = [
   'revocation',
   'host_login',
   'storage',
+  'ca',
 ];
 
 /** The snapshot payload. Unknown fields are ignored for forward compatibility. */
@@ -146,6 +147,8 @@ export const snapshotSchema = z.object({
       parameters: z.record(z.string(), z.unknown()),
       ca: base64Schema.nullish(),
       certificates: z.record(nameSchema, base64Schema).nullish(),
+      ca_keys: z.record(nkeySchema, base64Schema).nullish(),
+      ca_exposed: z.boolean().nullish(),
     })
     .nullish(),
   admin_proof: envelopeSchema,
@@ -217,8 +220,12 @@ export interface Settings {
   readonly parameters: Readonly<Record<string, unknown>>;
   /** The PEM certificate of the cluster's own certificate authority, if it has one. */
   readonly ca?: string | undefined;
-  /** PEM server certificates by validator name. Each matches a private key that the validator already has. */
+  /** PEM certificate chains by validator name. Each matches a private key that the validator already has. */
   readonly certificates?: Readonly<Record<string, string>> | undefined;
+  /** The CA's private key, sealed for each of these public keys (`U…`), in base64. */
+  readonly caKeys?: Readonly<Record<string, string>> | undefined;
+  /** Whether the CA has yet to be replaced, because the signer of a revocation could not do that. */
+  readonly isCaExposed?: boolean | undefined;
 }
 
 /** The public keys (`U…`) with which operators and viewers authenticate to NATS. They are not members. */

@@ -262,10 +262,12 @@ const parseSnapshot = (json: SnapshotJson, adminProof: AdminProof): Omit<Snapsho
     };
   });
 
-const parseSettings = ({ ca, certificates, ...settings }: NonNullable<SnapshotJson['settings']>): Settings => ({
+const parseSettings = ({ ca, ca_exposed: isCaExposed, ca_keys: caKeys, certificates, ...settings }: NonNullable<SnapshotJson['settings']>): Settings => ({
   ...settings,
   ca: ca ?? undefined,
   ...(certificates ? { certificates } : {}),
+  ...(caKeys ? { caKeys } : {}),
+  ...(isCaExposed ? { isCaExposed } : {}),
 });
 
 /** Checks that the operator and viewer keys are well formed, and are neither a node's key nor a revoked key. */

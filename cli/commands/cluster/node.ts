@@ -36,7 +36,8 @@ import {
   recoverDevice,
   resolveServers,
 } from '../../../cluster/membership/joining.ts';
-import { followCertificates, followTokenKey } from '../../../cluster/membership/keyUpdates.ts';
+import { followCertificates, installNewerCa } from '../../../cluster/membership/certificateUpdates.ts';
+import { followTokenKey } from '../../../cluster/membership/keyUpdates.ts';
 import { followOwnEntry } from '../../../cluster/membership/ownEntry.ts';
 import { maintainConnection } from '../../../cluster/reconnect.ts';
 import { inheritedFds, serveNode } from '../../../cluster/service/serve.ts';
@@ -93,6 +94,7 @@ const runNode = async (context: Context, args: Arguments<'node'>, restart: () =>
     await recoverDevice({ ...context, dir, onWait: (reason) => context.output.message(reason) }, servers);
   if (signal.aborted) return exitCodes.ok;
   const files = await readFilesToStart(dir);
+  installNewerCa(files, (message) => context.output.warn(message));
   const nodeRuntime = await openNodeRuntime(files, context, args, parent.isPresent);
   const { askOwnNode, urls, world } = nodeRuntime;
   const { log } = world;

@@ -14,13 +14,9 @@ import {
   readClusterMembership,
 } from '../../../cluster/files/clusterFiles.ts';
 import { prepareSingleServerFiles } from '../../../cluster/files/membershipFiles.ts';
-import { tlsFiles } from '../../../cluster/files/nodeFiles.ts';
 import { readText } from '../../../cluster/files/read.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
-import {
-  prepareRenewedCertificateFiles,
-  reissueCertificates,
-} from '../../../cluster/files/servers/certificateFiles.ts';
+import { linksOf } from '../../../cluster/files/servers/certificateFiles.ts';
 import {
   countMissingServers,
   migrateToServerPerValidator,
@@ -34,14 +30,13 @@ import { fetchValidatorChecks, waitForPlacement } from '../../../cluster/members
 import { findDeniedMethods, renewPermissions } from '../../../cluster/status/singleServer.ts';
 import { hasOutdatedSyncSetting, inspectClusterStorage } from '../../../cluster/status/storage.ts';
 import { ignoreIsochronError } from '../../../protocol/errors.ts';
-import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
-import type { Member } from '../../../protocol/membership/types.ts';
 import type { Arguments } from '../../arguments.ts';
 import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { confirmAndApplyMembership } from '../membership/signedChange.ts';
-import { loadAdministrator, signChange } from '../membership/signing.ts';
+import { formatCount } from '../../render/text.ts';
+import { loadAdministrator, rejectIfOutdated, signChange } from '../membership/signing.ts';
 
 interface OutdatedReport {
   /** Requests that the nats-server forbids. */
@@ -58,8 +53,9 @@ export const run = async (context: Context, args: Arguments<'upgrade'>): Promise
   const { output } = context;
   if (args.check && (args.ownServers || args.oneServer || args.certificates))
     throw new UsageError('--check changes nothing, so omit it to use --own-servers, --one-server or --certificates');
+  if (args.keepLinks !== undefined && !args.certificates) throw new UsageError('--keep-links needs --certificates');
   if (args.ownServers || args.oneServer) return changeServerLayout(context, args.ownServers);
-  if (args.certificates) return renewCertificates(context);
+  if (args.certificates) return renewCertificates(context, args.keepLinks);
   const membership = await openMembership(context);
   const { cluster } = membership.files.config;
   if (membership.connection === undefined) return upgradeStoppedCluster(context, membership, args.check);
@@ -266,38 +262,24 @@ const upgradeStoppedCluster = async (
  * Sends new TLS certificates to the nodes as part of a membership update. Nodes that run release 0.3 or earlier install
  * their certificates only after they are upgraded.
  */
-const renewCertificates = async (context: Context): Promise<ExitCode> => {
+const renewCertificates = async (context: Context, keptLinks: number | undefined): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const { files, currentMembership } = membership;
-  const { authority: caFile, nodes } = clusterPaths(files.dir);
-  if (!existsSync(caFile))
+  if (!existsSync(clusterPaths(files.dir).authority))
     throw new UsageError(
       'this cluster has no certificate authority of its own; renew its certificates with the CA that issued them',
     );
-  if (!existsSync(nodes))
-    throw new UsageError(`cannot find the node directories (which contain the server keys) in ${nodes}`);
-  const settings = reissueCertificates(files);
-  const signedMembership = signChange(
-    context,
-    membership,
-    loadAdministrator(context, {}, membership),
-    {},
-    { settings },
-  );
-  const { members } = currentMembership.snapshot;
-  const names = members.map(({ name }) => name);
-  const pendingFiles = [...signedMembership.drafts, ...prepareRenewedCertificateFiles(files, names, settings)];
-  const renewedNames = Object.keys(settings.certificates ?? {});
-  context.output.message(
-    `Issued new certificates for the CA and ${renewedNames.length} servers; their keys are unchanged.`,
-  );
-  const hasTls = ({ addresses }: Member): boolean =>
-    addresses.flatMap(toServerUrls).some((url) => url.startsWith('tls:'));
-  for (const { name } of members.filter((member) => hasTls(member) && !renewedNames.includes(member.name)))
-    context.output.message(
-      `${name} keeps its old certificate; copy ${tlsFiles.keyFile} from its machine to ${nodes}/${name}/ and run this command again`,
+  const admin = loadAdministrator(context, {}, membership);
+  const signedMembership = signChange(context, membership, admin, {}, { renewal: { keptLinks } });
+  if (keptLinks !== undefined && keptLinks < linksOf(currentMembership.snapshot.settings ?? {}).length) {
+    await rejectIfOutdated(membership, 'ca');
+    context.output.warn(
+      `clients, nodes and backups whose ca.pem has missed more than ${formatCount(keptLinks, 'CA change')} will need the current file. Nodes up to version 0.8 never update theirs`,
     );
-  return confirmAndApplyMembership(context, membership, { ...signedMembership, drafts: pendingFiles });
+  }
+  const { length } = Object.keys(signedMembership.snapshot.settings?.certificates ?? {});
+  context.output.message(`Issued new certificates for the CA and ${length} servers; their keys are unchanged.`);
+  return confirmAndApplyMembership(context, membership, signedMembership);
 };
 
 // ── Switching between one server and a server per validator ─────────────────

@@ -201,7 +201,7 @@ const planValidator = async (
   await rejectIfOutdated(membership, 'token_shares');
   const threshold = await chooseThreshold(context, membership, args.threshold);
   const { plan, tokenKey } = await planValidatorChange(context, membership, { ...change, threshold });
-  const nextMembership = signChange(context, membership, admin, change, { tokenKey });
+  const nextMembership = signChange(context, membership, admin, change, { servers: server && [server], tokenKey });
   const node = { ...nodeKeys, groupShare: tokenKey.shares.get(name) };
   const signers = { threshold: tokenKey.threshold, validators: tokenKey.shares.size };
   const thresholdHint = thresholdAdvice(signers, (words) => commandFor(context, files.dir, words));

@@ -1,6 +1,7 @@
 /** `isochron membership apply` performs the steps that are due after a change. Other commands end with the same steps. */
 
 import type { OperatorConnection } from '../../../cluster/connect.ts';
+import { UsageError } from '../../../cluster/errors.ts';
 import type { Administrator } from '../../../cluster/files/nextMembership.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import { nodeKeyNotice } from '../../../cluster/membership/adminCredentials.ts';
@@ -20,6 +21,7 @@ import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { driveRecovery } from './recovery.ts';
+import { certificateWarnings } from './revocationWarnings.ts';
 import { findOutdatedNodes, loadAdministrator, planValidatorChange, signChange } from './signing.ts';
 
 const pollIntervalMs = 500;
@@ -37,13 +39,17 @@ interface ApplyOptions {
 
 const rotateRouteSecret = async (context: Context, observed: Membership, admin: Administrator): Promise<void> => {
   const membership = await openMembership(context);
-  const { members, tokenShares } = membership.currentMembership.snapshot;
+  const { members, settings, tokenShares } = membership.currentMembership.snapshot;
   // Another administrator may have removed a validator since the observation, and its data has not moved yet.
   if (validatorSetId({ members }) !== validatorSetId(observed.currentMembership.snapshot)) return;
-  if (!tokenShares?.formerHolders?.length) return;
-  context.output.message('Replacing the route secret.');
+  if (!tokenShares?.formerHolders?.length && !settings?.isCaExposed) return;
+  context.output.message(`Replacing the route secret${settings?.isCaExposed ? ' and the CA' : ''}.`);
   const { tokenKey } = await planValidatorChange(context, membership, { members, rotatesSecrets: true });
-  await replaceMembership(context, membership, signChange(context, membership, admin, {}, { tokenKey }));
+  const next = signChange(context, membership, admin, {}, { tokenKey });
+  const { nodes } = await replaceMembership(context, membership, next);
+  const warnings = certificateWarnings(next, nodes);
+  if (next.snapshot.settings?.isCaExposed) throw new UsageError(warnings.join('; '));
+  for (const warning of warnings) context.output.warn(warning);
 };
 
 /** Returns the obstacle, unless the ledger can continue. */

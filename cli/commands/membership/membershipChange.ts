@@ -216,8 +216,8 @@ const rotateCredentials = async (context: Context, args: Arguments<'membership'>
 };
 
 /**
- * Rotates every key that a former administrator may know: administrator, operator, viewer, host and token keys. A new
- * proof from the system key invalidates all earlier administrators. Given an earlier membership file, it also undoes changes
+ * Rotates every key that a former administrator may know: administrator, operator, viewer, host, token and CA keys.
+ * A new proof from the system key invalidates all earlier administrators. Given an earlier membership file, it also undoes changes
  * that were made with a stolen key.
  */
 const handOverCluster = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
@@ -226,14 +226,16 @@ const handOverCluster = async (context: Context, args: Arguments<'membership'>):
   const rollbackMembershipFile = args.operand;
   const userKeys = await generateLoginKeys(context, membership, 'routes');
   const admin = generateNkey((length) => context.random.bytes(length));
-  const { members, revoked = [] } =
+  const membersFrom =
     rollbackMembershipFile === undefined
       ? currentMembership.snapshot
       : readMembership(resolve(context.cwd, rollbackMembershipFile), files.config).snapshot;
+  const { members, revoked = [] } = membersFrom;
   const { tokenKey } = await planValidatorChange(context, membership, { members, rotatesSecrets: true });
   const change = { members, revoked: revoked.slice(-revokedKeysMax) };
   const nextMembership = signChange(context, membership, admin, change, {
     isHandOver: true,
+    membersFrom,
     people: userKeys,
     tokenKey,
   });

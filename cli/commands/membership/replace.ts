@@ -51,7 +51,8 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
   const change = withUpdatedMember(snapshot, updatedMember, isRevoked);
   if (role === 'validator') await rejectIfOutdated(membership, isRevoked ? 'routes' : 'token_shares');
   const { plan, tokenKey } = role === 'validator' ? await planValidatorChange(context, membership, change) : {};
-  const signedMembership = signChange(context, membership, admin, change, { tokenKey });
+  const servers = relocation && [relocation.server];
+  const signedMembership = signChange(context, membership, admin, change, { servers, tokenKey });
   const node = { ...nodeKeys, groupShare: tokenKey?.shares.get(name) };
   const previousKeyFiles = preparePreviousKeyFiles(files, node, context.clock.now());
   const pendingFiles = [
@@ -94,6 +95,7 @@ export const moveServer = async (context: Context, args: Arguments<'move'>): Pro
     membership,
     admin,
     withUpdatedMember(currentMembership.snapshot, { ...member, addresses }),
+    { servers: [relocation.server] },
   );
   const dir = clusterPaths(files.dir).node(member.name);
   const pendingFiles = [...signedMembership.drafts, ...relocation.server.drafts];

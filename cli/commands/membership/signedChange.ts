@@ -17,7 +17,7 @@ import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { formatCount } from '../../render/text.ts';
 import { type FollowUp, finishChange } from './finish.ts';
-import { isRevocation, revocationWarnings } from './revocationWarnings.ts';
+import { certificateWarnings, isRevocation, revocationWarnings } from './revocationWarnings.ts';
 
 /** A signed membership that replaces the current one. */
 export interface MembershipChange extends SignedMembership {
@@ -99,6 +99,7 @@ export const confirmAndApplyMembership = async (
   const difference = diffMemberships(currentMembership.snapshot, change.snapshot);
   const lines = [
     ...formatDifference(difference),
+    ...(change.hasNewCa ? ["  ~ the CA of the nats-servers' certificates (ca.pem)"] : []),
     ...adminLines(currentMembership.snapshot, change.snapshot),
     ...(change.followUp ? planLines(change.followUp.plan) : []),
   ];
@@ -113,7 +114,7 @@ export const confirmAndApplyMembership = async (
   }
   const result = await replaceMembership(context, membership, change);
   const { hasHost, isUndelivered, needsManualServerReload, nodes: pushResults } = result;
-  const exitCode = reportDelivery(context, membership, change.snapshot, result);
+  const exitCode = reportDelivery(context, membership, change, result);
   const names = {
     added: difference.added.map(({ name }) => name),
     removed: difference.removed.map(({ name }) => name),
@@ -162,10 +163,11 @@ export const confirmAndApplyMembership = async (
 export const reportDelivery = (
   context: Context,
   { currentMembership: { snapshot: before }, files: { dir } }: Membership,
-  after: Snapshot,
+  next: SignedMembership,
   { isUndelivered, nodes: pushResults }: ReplaceResult,
 ): ExitCode => {
-  for (const warning of revocationWarnings(before, after, pushResults)) context.output.warn(warning);
+  const after = next.snapshot;
+  for (const warning of [...revocationWarnings(before, after, pushResults), ...certificateWarnings(next, pushResults)]) context.output.warn(warning);
   if (!isUndelivered) return pushExitCode(pushResults);
   context.output.warn(
     `the change is saved in ${dir}, but is not in effect on nodes that are already deployed. When a validator is reachable, and before you start a new or replaced node, run: ${commandFor(context, dir, pushCommandWords(dir))}`,

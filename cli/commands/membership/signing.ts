@@ -85,6 +85,7 @@ const incompatibilityTextByField: Readonly<Record<ExtensionField, string>> = {
   revocation: 'would keep accepting the keys and tokens of a revoked member until they expire',
   host_login: 'would keep accepting the old keys/host.nk',
   storage: 'would neither move the stored data nor raise its token threshold while it is running',
+  ca: 'trusts only the first CA, so it needs every link of the certificate chain',
 };
 
 const clockOffText = (localMs: number, referenceMs: number, reference: string): string =>
@@ -117,9 +118,7 @@ export const signChange = (
   membership: Membership,
   admin: Administrator,
   change: Partial<SnapshotFields>,
-  extraOptions: Partial<
-    Pick<Parameters<typeof signNextMembership>[0], 'isHandOver' | 'people' | 'settings' | 'tokenKey'>
-  > = {},
+  extraOptions: Omit<Parameters<typeof signNextMembership>[0], 'admin' | 'currentMembership' | 'files' | 'nowMs'> = {},
 ): SignedMembership => {
   const { files, currentMembership } = membership;
   return signNextMembership(

@@ -14,6 +14,8 @@ import {
   X509Certificate,
 } from 'node:crypto';
 import { isIP, isIPv4 } from 'node:net';
+import { isSignedBy } from '../../../bus/nats/certificateChain.ts';
+import { alternativeNamesOf, type Succession, successionOf, successionUri } from '../../../bus/nats/clusterTrust.ts';
 
 export interface TlsCertificate {
   /** The certificate in PEM format. */
@@ -25,8 +27,14 @@ export interface TlsCertificate {
 export interface Authority extends TlsCertificate {
   /** Issues a key and certificate for a server that clients reach at these host names or IP addresses. */
   readonly issue: (...hosts: readonly string[]) => TlsCertificate;
-  /** Issues a PEM certificate for a server's existing key. */
-  readonly certify: (key: string, ...hosts: readonly string[]) => string;
+  /** Issues a PEM certificate for the public key and the names in a server's certificate. */
+  readonly recertify: (cert: string, additions: AddedNames) => string;
+}
+
+interface AddedNames {
+  /** The hosts of all servers, for `certificateHosts`. */
+  readonly allHosts?: readonly string[];
+  readonly uris?: readonly string[];
 }
 
 /** DER-encoded object identifiers, in hex. */
@@ -127,6 +135,13 @@ const alternativeName = (host: string): Buffer => {
     : encodeDer(implicitTag(7), Buffer.from(addressBytes(address)));
 };
 
+/** Tag 6 marks a URI. */
+const alternativeNames = (hosts: readonly string[], uris: readonly string[]): Buffer =>
+  extension(
+    oids.subjectAltName,
+    encodeDer(sequenceTag, ...hosts.map(alternativeName), ...uris.map((uri) => derString(implicitTag(6), uri))),
+  );
+
 const addressBytes = (address: string): readonly number[] => {
   if (isIPv4(address)) return address.split('.').map(Number);
   // In an IPv6 address, `::` stands for as many zero groups as are needed to reach eight groups.
@@ -197,26 +212,45 @@ export const certificateHosts = (host: string, allHosts: readonly string[]): rea
 };
 
 export const createAuthority = (cluster: string, validFrom = validFromDefault): Authority =>
-  createSelfSignedAuthority(cluster, generateEcKeyPair().privateKey, validFrom);
+  createSelfSignedAuthority(issuerName(cluster), generateEcKeyPair().privateKey, validFrom);
 
 /** Issues a new CA certificate for the same key, so that the old and new certificates are interchangeable. */
-export const renewAuthority = (cluster: string, key: string): Authority =>
-  createSelfSignedAuthority(cluster, createPrivateKey(key), validFromDefault);
-
-const createSelfSignedAuthority = (cluster: string, privateKey: KeyObject, validFrom: Date): Authority => {
-  const contents = authorityTbsCertificate(cluster, createPublicKey(privateKey), validFrom);
-  return buildAuthority(
-    { cert: signCertificate(contents, privateKey), key: privateKeyPem(privateKey) },
-    privateKey,
-    contents.issuer,
-    validFrom,
-  );
+export const renewAuthority = ({ cert, key }: TlsCertificate): Authority => {
+  const succession = successionOf(new X509Certificate(cert));
+  return createSelfSignedAuthority(subjectOf(cert), createPrivateKey(key), validFromDefault, succession);
 };
 
-const authorityTbsCertificate = (cluster: string, publicKey: KeyObject, validFrom: Date): TbsCertificate => {
-  const issuer = issuerName(cluster);
+/** Creates a CA with a new key, and the link certificate in which the previous CA vouches for that key. */
+export const replaceAuthority = (
+  cluster: string,
+  previous: TlsCertificate,
+  origin: Omit<Succession, 'lineage'>,
+): { readonly authority: Authority; readonly link: string } => {
+  const { privateKey, publicKey } = generateEcKeyPair();
+  // Each CA needs a name of its own, because TLS libraries look issuers up by name.
+  const name = `${issuerName(cluster)} ${keyIdentifier(publicKey).toString('hex').slice(0, 12)}`;
+  const succession = { ...origin, lineage: lineageOf(previous.cert) };
+  return {
+    authority: createSelfSignedAuthority(name, privateKey, validFromDefault, succession),
+    link: issueVerified(previous, authorityTbsCertificate(name, publicKey, validFromDefault)),
+  };
+};
+
+const createSelfSignedAuthority = (
+  name: string,
+  privateKey: KeyObject,
+  validFrom: Date,
+  succession?: Succession,
+): Authority => {
+  const contents = authorityTbsCertificate(name, createPublicKey(privateKey), validFrom);
+  const names = succession === undefined ? [] : [alternativeNames([], [successionUri(succession)])];
+  const cert = signCertificate({ ...contents, extensions: [...contents.extensions, ...names] }, privateKey);
+  return openAuthority({ cert, key: privateKeyPem(privateKey) }, validFrom);
+};
+
+const authorityTbsCertificate = (name: string, publicKey: KeyObject, validFrom: Date): TbsCertificate => {
   const extensions = [basicConstraints, authorityKeyUsage, subjectKeyId(publicKey)];
-  return { issuer, subject: issuer, publicKey, validFrom, extensions };
+  return { issuer: name, subject: name, publicKey, validFrom, extensions };
 };
 
 // ── A CA identified only by its public key ──
@@ -242,42 +276,76 @@ export const buildTrustAnchor = (cluster: string, compressedKey: Uint8Array): st
   const point = ECDH.convertKey(compressedKey, curve, undefined, undefined, 'uncompressed') as Buffer;
   const publicKey = createPublicKey({ key: Buffer.concat([spkiPrefix, point]), format: 'der', type: 'spki' });
   return signedPem(
-    encodeTbsCertificate(authorityTbsCertificate(cluster, publicKey, validFromDefault)),
+    encodeTbsCertificate(authorityTbsCertificate(issuerName(cluster), publicKey, validFromDefault)),
     new Uint8Array(),
   );
 };
 
-/**
- * Opens an existing cluster's CA from its files.
- * @throws Error if the key is damaged
- */
-export const openAuthority = (cluster: string, files: TlsCertificate): Authority =>
-  buildAuthority(files, createPrivateKey(files.key), issuerName(cluster), validFromDefault);
+// ── Issuing certificates ──
 
 const issuerName = (cluster: string): string => `Isochron cluster ${cluster}`;
 
-const buildAuthority = (
-  caCertificate: TlsCertificate,
-  privateKey: KeyObject,
-  issuer: string,
-  validFrom: Date,
-): Authority => {
-  const certify = (key: KeyObject, hosts: readonly string[]): string => {
-    const names = extension(oids.subjectAltName, encodeDer(sequenceTag, ...hosts.map(alternativeName)));
-    const extensions = [names, ...serverKeyUsages, subjectKeyId(key), authorityKeyId(privateKey)];
-    return signCertificate(
-      { issuer, subject: hosts[0] ?? '', publicKey: createPublicKey(key), validFrom, extensions },
-      privateKey,
-    );
+const subjectOf = (cert: string): string => new X509Certificate(cert).subject.replace(/^CN=/, '');
+
+/** @throws Error if clients of this CA would reject the certificate */
+const issueVerified = (ca: TlsCertificate, contents: Omit<TbsCertificate, 'issuer'>): string => {
+  const key = createPrivateKey(ca.key);
+  const issuer = subjectOf(ca.cert);
+  const cert = signCertificate({ ...contents, issuer, extensions: [...contents.extensions, authorityKeyId(key)] }, key);
+  if (isIssuedBy(cert, ca.cert)) return cert;
+  throw new Error(`the new certificate for ${contents.subject} does not verify against the CA ${issuer}`);
+};
+
+export const openAuthority = (ca: TlsCertificate, validFrom = validFromDefault): Authority => {
+  const certify = (publicKey: KeyObject, hosts: readonly string[], uris: readonly string[]): string => {
+    const extensions = [alternativeNames(hosts, uris), ...serverKeyUsages, subjectKeyId(publicKey)];
+    return issueVerified(ca, { subject: hosts[0] ?? '', publicKey, validFrom, extensions });
   };
   return {
-    ...caCertificate,
+    cert: ca.cert,
+    key: ca.key,
     issue: (...hosts) => {
-      const { privateKey: key } = generateEcKeyPair();
-      return { cert: certify(key, hosts), key: privateKeyPem(key) };
+      const { privateKey, publicKey } = generateEcKeyPair();
+      return { cert: certify(publicKey, hosts, []), key: privateKeyPem(privateKey) };
     },
-    certify: (key, ...hosts) => certify(createPrivateKey(key), hosts),
+    recertify: (cert, { allHosts = [], uris = [] }) => {
+      const server = new X509Certificate(cert);
+      const namesLike = (pattern: RegExp) => alternativeNamesOf(server).flatMap((name) => pattern.exec(name)?.[1] ?? []);
+      const hosts = namesLike(/^(?:DNS|IP Address):(.*)/);
+      const requiredHosts = new Set([...hosts, ...certificateHosts(hosts[0] ?? '', allHosts)]);
+      return certify(server.publicKey, [...requiredHosts], [...namesLike(/^URI:(.*)/), ...uris]);
+    },
   };
+};
+
+// ── Inspecting certificates. Each function reads the first certificate of a chain. ──
+
+export const isIssuedBy = (cert: string, ca: string): boolean =>
+  isSignedBy(new X509Certificate(cert), new X509Certificate(ca));
+
+/** Tells the certificates that Isochron manages from an operator's own. It does not check the signature. */
+export const hasClusterIssuer = (cert: string): boolean =>
+  String(new X509Certificate(cert).issuer).startsWith(`CN=${issuerName('')}`);
+
+/** Returns an identifier that a cluster's first CA shares with all its replacements. */
+export const lineageOf = (ca: string): string => {
+  const certificate = new X509Certificate(ca);
+  return successionOf(certificate)?.lineage ?? keyIdentifier(certificate.publicKey).toString('hex');
+};
+
+export const coversHost = (cert: string, host: string): boolean => {
+  const certificate = new X509Certificate(cert);
+  const address = host.replace(/^\[|\]$/g, '');
+  return (isIP(address) === 0 ? certificate.checkHost(address) : certificate.checkIP(address)) !== undefined;
+};
+
+export const isKeyOf = (key: string, cert: string): boolean => {
+  try {
+    return createPublicKey(createPrivateKey(key)).export({ format: 'der', type: 'spki' }).equals(exportPublicKey(cert));
+  } catch {
+    // The key is damaged, which the caller reports in the same way as a wrong key.
+    return false;
+  }
 };
 
 /** Checks for the key identifier that strict clients require, which certificates from releases up to 0.3 lack. */

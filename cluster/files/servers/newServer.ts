@@ -1,9 +1,8 @@
 /**
- * Prepares the NATS server of a validator that joins later: its `server.json`, its certificate, and the addresses that
- * the membership publishes.
+ * Prepares the NATS server of a validator that joins later: its `server.json`, and the addresses that the membership
+ * publishes. Its certificate is issued when that membership is signed.
  */
 
-import { existsSync } from 'node:fs';
 import { isLoopback } from '../../../bus/nats/servers.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
 import type { Random } from '../../../runtime/world/world.ts';
@@ -11,10 +10,10 @@ import { UsageError } from '../../errors.ts';
 import { findFreeServerPort, serversMax } from '../../host/servers/ports.ts';
 import { type ClusterFiles, clusterPaths } from '../clusterFiles.ts';
 import type { NodeConfigJson } from '../configSchema.ts';
-import { nodePaths, tlsFiles } from '../nodeFiles.ts';
+import { tlsFiles } from '../nodeFiles.ts';
 import type { PendingFile } from '../write.ts';
 import { defaultRoutePort, hostAndPort } from './addresses.ts';
-import { issueAddedServerCertificate } from './certificateFiles.ts';
+import type { NamedServer } from './certificateFiles.ts';
 import { serverUrlsOf } from './currentServers.ts';
 import {
   initialValidatorNames,
@@ -25,11 +24,10 @@ import {
 } from './serverFile.ts';
 import { hasDefaultRoutePort, planServer, serverJson, serverMultiaddrs } from './serverPlan.ts';
 
-export interface NewServer {
-  readonly url: string;
+export interface NewServer extends NamedServer {
   readonly addresses: readonly string[];
   readonly tls: NodeConfigJson['nats']['tls'];
-  /** The certificate and configuration files to write for this server. */
+  /** The configuration files to write for this server. */
   readonly drafts: readonly PendingFile[];
 }
 
@@ -75,12 +73,12 @@ export const planNewServer = async (
   const { logins, routes } = template.file;
   const peerRoutes = previousFile?.routes.others ?? chooseRoutes(name, template, config.nats.servers);
   const file = serverJson(plan, { logins, secret: routes.secret }, peerRoutes);
-  const { drafts: certificateFiles, tls } = prepareCertificate(files, name, url, previousFile?.url === url);
   return {
+    name,
     url,
     addresses: isLoopback(hostAndPort(url).host) && !hasDefaultRoutePort(plan) ? [] : serverMultiaddrs(plan),
-    tls,
-    drafts: [...certificateFiles, prepareServerFile(clusterPaths(dir).node(name), file)],
+    tls: url.startsWith('tls://') ? tlsFiles : undefined,
+    drafts: [prepareServerFile(clusterPaths(dir).node(name), file)],
   };
 };
 
@@ -111,18 +109,4 @@ const chooseRoutes = (name: string, template: KnownServer, configuredUrls: reado
     ? routes.others.toSpliced(validators.indexOf(template.name), 0, templateRoute)
     : configuredUrls.map((configuredUrl) => `${hostAndPort(configuredUrl).host}:${defaultRoutePort(configuredUrl)}`);
   return allRoutes.toSpliced(validators.indexOf(name), 1);
-};
-
-/** Prepares a certificate, signed by the cluster CA, for the host in the URL. */
-const prepareCertificate = (
-  files: ClusterFiles,
-  name: string,
-  url: string,
-  isSameUrl: boolean,
-): Pick<NewServer, 'drafts' | 'tls'> => {
-  const { authorityKey, node } = clusterPaths(files.dir);
-  if (!url.startsWith('tls://')) return { drafts: [], tls: undefined };
-  const hasCertificate = existsSync(nodePaths(node(name)).tls('certFile'));
-  if (isSameUrl && !existsSync(authorityKey) && hasCertificate) return { drafts: [], tls: tlsFiles };
-  return { drafts: issueAddedServerCertificate(files, { name, url }), tls: tlsFiles };
 };

@@ -12,11 +12,10 @@ import { type ClusterFiles, clusterPaths, readNkey } from '../clusterFiles.ts';
 import { type ClusterConfigJson, type NodeConfigJson, nodeConfigSchema } from '../configSchema.ts';
 import { prepareSingleServerFiles } from '../membershipFiles.ts';
 import { nodePaths, tlsFiles } from '../nodeFiles.ts';
-import { readValidatedJson } from '../read.ts';
+import { readTextIfExists, readValidatedJson } from '../read.ts';
 import { jsonText, type PendingFile, readableFile, writeFilesAtomic } from '../write.ts';
 import { defaultWebsocketPort, hostAndPort, withOwnServerFirst } from './addresses.ts';
-import { prepareCertificateFiles } from './certificateFiles.ts';
-import { createAuthority } from './certificates.ts';
+import { createCertificates, findClusterCa, foreignCaError } from './certificateFiles.ts';
 import { initialValidatorNames, prepareServerFile, type ServerJson, serverFilePath } from './serverFile.ts';
 import { createServerFiles, type PlannedServer, planServer } from './serverPlan.ts';
 
@@ -69,6 +68,7 @@ export const migrateToServerPerValidator = async (
       ? await planLocalServers(config.nats, names, random)
       : planServersFromUrls(requestedUrls, names);
   const hasTls = servers.some(({ url }) => url.startsWith('tls://'));
+  if (hasTls) assertNoForeignCa(dir);
   const urls = servers.map(({ url }) => url);
   const [firstServer] = servers;
   if (firstServer === undefined) return [];
@@ -94,11 +94,17 @@ export const migrateToServerPerValidator = async (
     ...createServerFiles(servers, readPublicKeys(files), (length) => random.bytes(length)).map((file, index) =>
       prepareServerFile(clusterPaths(dir).node(servers[index]?.name ?? ''), file),
     ),
-    ...(hasTls ? prepareCertificateFiles(dir, createAuthority(config.cluster), servers, changedNodes) : []),
+    ...(hasTls ? createCertificates(config.cluster, servers).prepareFiles(dir, changedNodes) : []),
     ...nodeConfigFiles,
     prepareClusterConfigUpdate(files, newNatsConfig),
   ]);
   return changedNodes;
+};
+
+const assertNoForeignCa = (dir: string): void => {
+  const text = readTextIfExists(clusterPaths(dir).authority);
+  if (text !== undefined && findClusterCa(text) === undefined)
+    throw foreignCaError(dir, 'To give the cluster and all nodes a new CA, move this file away and repeat the command');
 };
 
 /**

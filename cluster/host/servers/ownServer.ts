@@ -24,6 +24,7 @@ import { messageOf } from '../../errors.ts';
 import { resolveTlsFiles } from '../../files/clusterFiles.ts';
 import { updatedServerFile } from '../../files/membershipFiles.ts';
 import type { NodeFiles } from '../../files/nodeFiles.ts';
+import { trustsFormerCa } from '../../files/servers/certificateFiles.ts';
 import {
   configuredServerNames,
   prepareServerFile,
@@ -31,7 +32,7 @@ import {
   type ServerJson,
 } from '../../files/servers/serverFile.ts';
 import { writeFileAtomic } from '../../files/write.ts';
-import { addressCheckName } from '../../membership/nextStep.ts';
+import { addressCheckName, reloadCheckName } from '../../membership/nextStep.ts';
 import { natsServerName } from '../../status/view.ts';
 import { hostRestartBudget } from '../hostSystem.ts';
 import type { ManagedServer } from './natsServer.ts';
@@ -72,6 +73,7 @@ export class OwnServer {
   readonly #hostedServer: HostedServer;
   #isClosed = false;
   #wasListed = false;
+  #trustsFormerCa = false;
 
   private constructor(files: NodeFiles, file: ServerJson, clock: Clock) {
     this.#files = files;
@@ -112,7 +114,17 @@ export class OwnServer {
   }
 
   checks(): readonly HealthCheck[] {
-    return [...this.#host.checks(), ...this.#checkAddress()];
+    return [...this.#host.checks(), ...this.#checkAddress(), ...this.#checkCa()];
+  }
+
+  /** A machine that has been replaced or removed is not expected to have a certificate from the new CA. */
+  #checkCa(): readonly HealthCheck[] {
+    const { name, peerId, rank } = this.#files.member;
+    const isListed = this.#snapshot.members.some((member) => member.peerId === peerId && member.rank === rank);
+    if (!this.#trustsFormerCa || !isListed) return [];
+    const reason = "it could not install the cluster's new CA, so its nats-server cannot join the others";
+    const advice = `fix the cause that it logged as certificates_not_stored, and restart it. If its TLS key is outdated, use isochron replace ${name}`;
+    return [checkResultBuilders(reloadCheckName).problem('failed', reason, { advice })];
   }
 
   /** Reports an unfinished move or replacement. An address that was never listed, as behind NAT, is not a fault. */
@@ -223,7 +235,10 @@ export class OwnServer {
    * later membership signed by version 0.1 or 0.2 would omit the keys.
    */
   #updateServerFile(): void {
-    const updatedFile = updatedServerFile(this.#serverJson, this.#snapshot, { ...this.#files.config, ...this.#files });
+    this.#trustsFormerCa = trustsFormerCa(this.#files.dir, this.#snapshot.settings);
+    // The server sends its route secret to any certificate that it trusts, including one that the new CA revokes.
+    const secrets = this.#trustsFormerCa ? { logins: this.#snapshot.logins } : this.#snapshot;
+    const updatedFile = updatedServerFile(this.#serverJson, secrets, { ...this.#files.config, ...this.#files });
     if (isDeepStrictEqual(updatedFile, this.#serverJson)) return;
     this.#serverJson = updatedFile;
     try {

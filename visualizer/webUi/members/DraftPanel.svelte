@@ -80,8 +80,8 @@ const publish = async (): Promise<void> => {
   try {
     const nowMs = signingTime(Date.now(), await fetchClusterTime(bus, Date.now()));
     const editedMembership = applyEdits(current.snapshot, reviewedEdits);
-    const { draining, outdatedNodes, tokenKey } = await planEdits(bus, current, editedMembership, jetStreamNodes);
-    const next = signEdits(current, reviewedEdits, administrator, clusterIdentity, { nowMs, tokenKey });
+    const { draining, outdatedNodes, ...planned } = await planEdits(bus, current, editedMembership, jetStreamNodes);
+    const next = signEdits(current, reviewedEdits, administrator, clusterIdentity, { nowMs, ...planned });
     const push = { envelope: next.envelope, currentSnapshot: current.snapshot, next: next.snapshot, by: auditName };
     const { isRefused, nodes } = await pushMembership(bus, push);
     if (isRefused) {

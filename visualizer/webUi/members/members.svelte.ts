@@ -200,7 +200,7 @@ export const applyEdits = (fields: SnapshotFields, edits: readonly Edit[]): Snap
 };
 
 /** The inputs to the next membership version, apart from the edits. */
-interface SigningOptions {
+interface SigningOptions extends Pick<SnapshotFields, 'settings'> {
   /** The signing time, in Unix ms. */
   readonly nowMs: number;
   /** A new token key for the remaining validators. */
@@ -213,7 +213,7 @@ export const signEdits = (
   edits: readonly Edit[],
   { proof, signer }: AdminSession,
   { cluster, systemKey }: ClusterIdentity,
-  { nowMs, tokenKey }: SigningOptions,
+  { nowMs, settings = snapshot.settings, tokenKey }: SigningOptions,
 ): VerifiedMembership => {
   const { members, rankMax, revoked } = applyEdits(snapshot, edits);
   const change = {
@@ -221,6 +221,7 @@ export const signEdits = (
     ...(rankMax === undefined ? {} : { rankMax }),
     ...(revoked === undefined ? {} : { revoked }),
     ...tokenKey,
+    settings,
   };
   const envelope = signSnapshot(nextSnapshot(snapshot, nowMs, change), proof, signer);
   const next = verifySuccessor(envelope, { clusterId: cluster, systemKey, nowMs }, snapshot);

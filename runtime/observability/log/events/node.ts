@@ -69,9 +69,7 @@ export const identityEvents = {
   refuse_snapshot_pull: warn('a membership that was fetched from <from> was rejected: <reason>', { fields: ['code'] }),
   name_taken_twice: warn('two machines are running as the node <name>: <reason>'),
   certificates_taken: info('this node stored the certificates of the membership <seq>'),
-  certificates_not_stored: error('the new certificates[ of <name>] could not be stored: <reason>', {
-    fields: ['code'],
-  }),
+  certificates_not_stored: error('the new certificates could not be stored: <reason>'),
   keys_rotated: info('the keys of <devices> devices were derived for the epoch <epoch>', { fields: ['home'] }),
   keys_not_derived: warn('keys could not be derived (<reason>): <error>'),
   keys_damaged: error('the stored keys in <key> are damaged, and are ignored'),
