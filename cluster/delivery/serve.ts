@@ -9,7 +9,8 @@
 import { readFileSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
 import { resolve } from 'node:path';
-import { createServer as createTlsServer } from 'node:tls';
+import { createServer as createTlsServer, Server as TlsServer } from 'node:tls';
+import { membersFact } from '../../actors/facts.ts';
 import { Connections, listenOnPort } from '../../runtime/observability/http.ts';
 import type { System } from '../../runtime/system/system.ts';
 import { messageOf } from '../errors.ts';
@@ -59,7 +60,9 @@ export const serveDelivery = async (options: DeliveryPortOptions): Promise<() =>
       world.log.info('delivery_served', { protocol, url: ports.certFile === undefined ? url : url.replace(':', 's:') });
       const updateGauge = (): void => world.metrics.gauge('delivery_connections', connections.size, { protocol });
       const unregisterGauge = world.metrics.beforeRead(updateGauge);
+      const stopReloading = options.system.facts.hear(membersFact, () => reloadCertificate(options, server));
       closers.push(async () => {
+        stopReloading();
         unregisterGauge();
         protocolServer.close();
         await connections.close();
@@ -95,16 +98,27 @@ const protocols = {
   grpc: { alpn: 'h2', responseMsMax: Number.POSITIVE_INFINITY },
 } as const;
 
-const createSocketServer = (
-  dir: string,
-  { certFile, keyFile }: DeliveryJson,
-  alpn: string,
-  accept: (socket: Socket) => void,
-): Server => {
-  if (certFile === undefined || keyFile === undefined) return createServer({ noDelay: true }, accept);
+const readTlsOptions = (dir: string, { certFile, keyFile }: DeliveryJson) => {
+  if (certFile === undefined || keyFile === undefined) return undefined;
   const cert = readFileSync(resolve(dir, certFile));
   const key = readFileSync(resolve(dir, keyFile));
-  const server = createTlsServer({ cert, key, minVersion: 'TLSv1.3', ALPNProtocols: [alpn] }, accept);
+  return { cert, key, minVersion: 'TLSv1.3' } as const;
+};
+
+/** A port may use the validator's own certificate, which a membership with a new CA replaces. */
+const reloadCertificate = ({ files, ports, world }: DeliveryPortOptions, server: Server): void => {
+  try {
+    const tlsOptions = readTlsOptions(files.dir, ports);
+    if (tlsOptions !== undefined && server instanceof TlsServer) server.setSecureContext(tlsOptions);
+  } catch (error) {
+    world.log.error('delivery_certificate_not_loaded', { reason: messageOf(error) });
+  }
+};
+
+const createSocketServer = (dir: string, ports: DeliveryJson, alpn: string, accept: (socket: Socket) => void): Server => {
+  const tlsOptions = readTlsOptions(dir, ports);
+  if (tlsOptions === undefined) return createServer({ noDelay: true }, accept);
+  const server = createTlsServer({ ...tlsOptions, ALPNProtocols: [alpn] }, accept);
   server.on('tlsClientError', (_error, socket) => socket.destroy());
   return server;
 };

@@ -23,6 +23,7 @@ export const ledgerEvents = {
 export const deliveryEvents = {
   delivery_opened: info('the delivery service has started', { fields: ['curve'] }),
   delivery_served: info('deliveries are served over <protocol> at <url>'),
+  delivery_certificate_not_loaded: error('a delivery port keeps its previous certificate: <reason>'),
   delivery_unavailable: error('deliveries cannot be served over <protocol> on port <port>: <reason>'),
   delivery: atLevels('info', 'warn')('the delivery <deliveryId> to <clientId> is now <status>[: <error>]', {
     fields: ['durationMs'],

@@ -3,7 +3,6 @@
  * copy has the stated power, applies the stated remedy, and shows that the power has ended.
  */
 // @module-tag slow
-import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { get, type IncomingMessage } from 'node:http';
@@ -11,7 +10,6 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
 import { BusDeniedError } from '../../../../bus/errors.ts';
-import { chainsToTrustedCa } from '../../../../bus/nats/certificateChain.ts';
 import { createConnector } from '../../../../bus/nats/credentials.ts';
 import { connectNats } from '../../../../bus/nats/transport.ts';
 import { askService } from '../../../../client/index.ts';
@@ -39,7 +37,7 @@ import { verbs } from '../../../../protocol/verbs.ts';
 import { signMessage } from '../../../../protocol/wire.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
 import { createSharedCli, type RunningCommand } from '../../../support/cli.ts';
-import { writeCluster } from '../../../support/cluster/clusterFiles.ts';
+import { createTlsSite, nodeAccepts, type TlsSite } from '../../../support/cluster/tlsSite.ts';
 import { until } from '../../../support/until.ts';
 
 const cli = createSharedCli();
@@ -120,13 +118,13 @@ const usesDeviceKeys = async (deviceMac: string): Promise<readonly Power[]> => {
   ];
 };
 
-/** Creates a cluster directory with certificates, because a cluster on one machine uses no TLS. */
-const createSite = async (seed: number) => {
-  const server = (index: number) => ({ url: `tls://v${index}.example.com:4222`, websocketPort: 5222, routePort: 6222 });
-  rmSync(path('site'), { recursive: true, force: true });
-  await writeCluster(path('site'), { nats: { ...server(1), servers: [server(1), server(2)] }, seed });
+/** Uses a separate directory with certificates, because a cluster on one machine uses no TLS. */
+const stealCertificate = async (remedy: string, obtain: (read: TlsSite['read']) => string): Promise<Theft> => {
+  const { change, read } = await createTlsSite();
+  const certificate = obtain(read);
+  const isTrusted = async () => nodeAccepts(read('site/nodes/device-1/ca.pem'), certificate);
+  return { powers: [isTrusted], remedy: () => change(remedy) };
 };
-const trustedCa = () => readFileSync(nodePaths(path('site/nodes/device-1')).tls('caFile'), 'utf8');
 
 /** The logins of `isochron up`: to the cluster, to JetStream and to the servers' system account. */
 const hostPowers = (): readonly Power[] => {
@@ -360,27 +358,17 @@ const rows: readonly (readonly [key: string, remedy: string, steal: () => Promis
   ],
   [
     "A validator's `cert.key`",
-    'Create a new cluster',
-    async () => {
-      await createSite(1);
-      const certificate = new X509Certificate(text('site/nodes/validator-1/cert.pem'));
-      expect(new Date(certificate.validTo).getUTCFullYear()).toBe(2049);
-      return { powers: [async () => chainsToTrustedCa(certificate, [trustedCa()])], remedy: () => createSite(2) };
-    },
+    'isochron replace --revoke',
+    () => stealCertificate('replace validator-1 --revoke', (read) => read('site/nodes/validator-1/cert.pem')),
   ],
   [
     '`keys/ca.key`',
-    'Create a new cluster',
-    async () => {
-      await createSite(1);
-      const { cert } = openAuthority('site', { cert: trustedCa(), key: text('site/keys/ca.key') }).issue(
-        'v1.example.com',
-      );
-      return {
-        powers: [async () => chainsToTrustedCa(new X509Certificate(cert), [trustedCa()])],
-        remedy: () => createSite(2),
-      };
-    },
+    'isochron membership hand-over',
+    () =>
+      stealCertificate('membership hand-over', (read) => {
+        const authority = openAuthority({ cert: read('site/ca.pem'), key: read('site/keys/ca.key') });
+        return authority.issue('v1.example.com').cert;
+      }),
   ],
 ];
 

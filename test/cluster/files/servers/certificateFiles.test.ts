@@ -10,7 +10,7 @@ import {
   readNkey,
 } from '../../../../cluster/files/clusterFiles.ts';
 import { signNextMembership } from '../../../../cluster/files/nextMembership.ts';
-import { installCertificates, reissueCertificates } from '../../../../cluster/files/servers/certificateFiles.ts';
+import { installCertificates } from '../../../../cluster/files/servers/certificateFiles.ts';
 import { createAuthority } from '../../../../cluster/files/servers/certificates.ts';
 import { withRevokedMember } from '../../../../protocol/membership/successor.ts';
 import { initCluster } from '../../../support/commandContext.ts';
@@ -26,7 +26,11 @@ test('a node installs a renewed certificate that both CA certificates verify, bu
   cpSync(join(dir, 'nodes/validator-2'), machine, { recursive: true });
   const [oldAuthority, before] = [read(machine, 'ca.pem'), read(machine, 'cert.pem')];
 
-  const renewed = reissueCertificates(readClusterFiles(dir));
+  const files = readClusterFiles(dir);
+  const admin = readNkey(clusterPaths(dir).key('admin'));
+  const request = { files, currentMembership: readClusterMembership(files), admin, nowMs: Date.now(), renewal: {} };
+  const renew = () => signNextMembership(request, {}).snapshot.settings;
+  const renewed = renew();
   expect(installCertificates(machine, 'validator-2', renewed)).toBe(true);
   const [authority, after] = [read(machine, 'ca.pem'), read(machine, 'cert.pem')];
   expect(after.fingerprint256).not.toBe(before.fingerprint256);
@@ -37,7 +41,7 @@ test('a node installs a renewed certificate that both CA certificates verify, bu
 
   const foreign = createAuthority('other').issue('v2.example.com').cert;
   writeFileSync(join(machine, 'cert.pem'), foreign);
-  expect(installCertificates(machine, 'validator-2', reissueCertificates(readClusterFiles(dir)))).toBe(true);
+  expect(installCertificates(machine, 'validator-2', renew())).toBe(true);
   expect(readFileSync(join(machine, 'cert.pem'), 'utf8')).toBe(foreign);
 });
 

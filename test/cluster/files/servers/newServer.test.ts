@@ -7,8 +7,11 @@ import {
   type ClusterFiles,
   clusterPaths,
   readClusterFiles,
+  readClusterMembership,
   readMembership,
+  readNkey,
 } from '../../../../cluster/files/clusterFiles.ts';
+import { signNextMembership } from '../../../../cluster/files/nextMembership.ts';
 import { nodePaths } from '../../../../cluster/files/nodeFiles.ts';
 import { planNewServer } from '../../../../cluster/files/servers/newServer.ts';
 import {
@@ -92,7 +95,10 @@ it('a validator that joins later gets a server, which the others find through th
   const { snapshot } = found;
   const name = 'berlin';
   const server = await planNewServer(found, snapshot, name, 'tls://berlin.example.com:4300', createRandom());
-  writeFilesAtomic(dir, server?.drafts ?? []);
+  const admin = readNkey(clusterPaths(dir).key('admin'));
+  const request = { files: found, currentMembership: readClusterMembership(found), admin, nowMs: Date.now() };
+  const { drafts } = signNextMembership({ ...request, servers: [server!] }, {});
+  writeFilesAtomic(dir, [...drafts, ...server!.drafts]);
   const member = { ...snapshot.members[0], name, addresses: server?.addresses ?? [] } as (typeof snapshot.members)[0];
   const next = { ...found, snapshot: { ...snapshot, members: [...snapshot.members, member] } };
 
