@@ -5381,6 +5381,9 @@ components:
               needsRecovery:
                 description: Whether the ledger is waiting for an administrator.
                 type: boolean
+              needsNewCa:
+                description: Whether the CA is waiting to be replaced by an administrator.
+                type: boolean
               routeSecret:
                 description: The removed validators that know the route secret, and the ranks of the current ones.
                 type: object

@@ -62,7 +62,7 @@ const folders = {
 const files = {
   'protocol/crypto.ts': 'node:crypto',
   'protocol/delivery/curve.ts': 'node:{crypto,module}',
-  'bus/nats/{certificateChain,natsPrivate}.ts': 'node:crypto nats/**',
+  'bus/nats/{certificateChain,clusterTrust,natsPrivate}.ts': 'node:crypto nats/**',
   'cluster/files/servers/certificates.ts': 'node:crypto',
   'cluster/webUi/bridge.ts': 'ws',
   'cluster/delivery/grpc.ts': 'node:crypto @grpc/**',

@@ -46,11 +46,11 @@ const endorsedBytes = (server: X509Certificate, createdAtNs: bigint): Uint8Array
 
 /** Endorses a server's key for the first name in its certificate. */
 export const endorsementUri = (
-  server: X509Certificate,
+  cert: string,
   createdAtNs: bigint,
   signWithSystemKey: (message: Uint8Array) => Uint8Array,
 ): string => {
-  const signature = Buffer.from(signWithSystemKey(endorsedBytes(server, createdAtNs)));
+  const signature = Buffer.from(signWithSystemKey(endorsedBytes(new X509Certificate(cert), createdAtNs)));
   return `isochron:key:${createdAtNs}:${signature.toString('base64url')}`;
 };
 

@@ -115,7 +115,12 @@ const reloadCertificate = ({ files, ports, world }: DeliveryPortOptions, server:
   }
 };
 
-const createSocketServer = (dir: string, ports: DeliveryJson, alpn: string, accept: (socket: Socket) => void): Server => {
+const createSocketServer = (
+  dir: string,
+  ports: DeliveryJson,
+  alpn: string,
+  accept: (socket: Socket) => void,
+): Server => {
   const tlsOptions = readTlsOptions(dir, ports);
   if (tlsOptions === undefined) return createServer({ noDelay: true }, accept);
   const server = createTlsServer({ ...tlsOptions, ALPNProtocols: [alpn] }, accept);

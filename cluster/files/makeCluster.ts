@@ -30,11 +30,11 @@ import { createCertificates } from './servers/certificateFiles.ts';
 import {
   clusteredServerConfig,
   hostStoreKey,
+  initialValidatorNames,
   prepareServerFile,
   type ServerJson,
   serverUsers,
   singleServerConfig,
-  initialValidatorNames,
 } from './servers/serverFile.ts';
 import {
   createServerFiles,
@@ -80,7 +80,8 @@ export const makeCluster = async (plan: NewCluster, clock: Clock, random: Random
   const cluster = plan.cluster ?? toClusterName(basename(dir));
   const randomBytes = (length: number): Uint8Array => random.bytes(length);
   // The cluster gets a private certificate authority that only its own nodes trust.
-  const certificates = nats.servers !== undefined && isTls(nats) ? createCertificates(cluster, nameServers(nats.servers)) : undefined;
+  const certificates =
+    nats.servers !== undefined && isTls(nats) ? createCertificates(cluster, nameServers(nats.servers)) : undefined;
   const material = await generateClusterMaterial({
     cluster,
     validators: plan.validators,

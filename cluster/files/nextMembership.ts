@@ -121,7 +121,12 @@ export const signNextMembership = (request: SigningRequest, change: Partial<Snap
   return {
     envelope,
     snapshot,
-    drafts: [...credentialFiles, ...prepareAdminBundle(paths.adminBundle, bundleChanges), ...(tokenKey?.drafts ?? []), ...certificates.drafts],
+    drafts: [
+      ...credentialFiles,
+      ...prepareAdminBundle(paths.adminBundle, bundleChanges),
+      ...(tokenKey?.drafts ?? []),
+      ...certificates.drafts,
+    ],
     hasNewCa: certificates.hasNewCa === true,
     warnings: certificates.warnings,
     routeSecret: tokenKey?.routeSecret,

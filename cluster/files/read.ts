@@ -1,7 +1,7 @@
 /**
  * Reads user-supplied files and standard input. Each error is one line with the file, the field and what was expected.
  */
-import { closeSync, fstatSync, openSync, readSync, existsSync } from 'node:fs';
+import { closeSync, existsSync, fstatSync, openSync, readSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { z } from 'zod';
 import { IsochronError } from '../../protocol/errors.ts';

@@ -262,7 +262,13 @@ const parseSnapshot = (json: SnapshotJson, adminProof: AdminProof): Omit<Snapsho
     };
   });
 
-const parseSettings = ({ ca, ca_exposed: isCaExposed, ca_keys: caKeys, certificates, ...settings }: NonNullable<SnapshotJson['settings']>): Settings => ({
+const parseSettings = ({
+  ca,
+  ca_exposed: isCaExposed,
+  ca_keys: caKeys,
+  certificates,
+  ...settings
+}: NonNullable<SnapshotJson['settings']>): Settings => ({
   ...settings,
   ca: ca ?? undefined,
   ...(certificates ? { certificates } : {}),

@@ -22,7 +22,8 @@ test('actors, a secret and a folder move to a cluster with another system key', 
     const holders = ['alice', 'bob'];
     for (const name of holders) await isochron(`delivery register ${name} -o ${dir}-${name}.key`);
     const id = await isochron(`delivery create ${file} --threshold 2 --to alice,bob`);
-    for (const name of holders) await isochron(`delivery request ${id} --as ${dir}-${name}.key -o ${dir}-${name}.share`);
+    for (const name of holders)
+      await isochron(`delivery request ${id} --as ${dir}-${name}.key -o ${dir}-${name}.share`);
   };
   const recover = (dir: string) =>
     cli.call('delivery', 'combine', `${dir}-alice.share`, `${dir}-bob.share`, '-o', `${dir}.secret`);

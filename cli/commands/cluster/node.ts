@@ -29,6 +29,7 @@ import {
 import { connectToParent } from '../../../cluster/host/parentLink.ts';
 import type { OwnServer } from '../../../cluster/host/servers/ownServer.ts';
 import { releaseYoungGeneration } from '../../../cluster/host/youngGeneration.ts';
+import { followCertificates, installNewerCa } from '../../../cluster/membership/certificateUpdates.ts';
 import {
   isAwaitingMembership,
   joinCluster,
@@ -36,7 +37,6 @@ import {
   recoverDevice,
   resolveServers,
 } from '../../../cluster/membership/joining.ts';
-import { followCertificates, installNewerCa } from '../../../cluster/membership/certificateUpdates.ts';
 import { followTokenKey } from '../../../cluster/membership/keyUpdates.ts';
 import { followOwnEntry } from '../../../cluster/membership/ownEntry.ts';
 import { maintainConnection } from '../../../cluster/reconnect.ts';

@@ -34,8 +34,8 @@ import type { Arguments } from '../../arguments.ts';
 import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
-import { confirmAndApplyMembership } from '../membership/signedChange.ts';
 import { formatCount } from '../../render/text.ts';
+import { confirmAndApplyMembership } from '../membership/signedChange.ts';
 import { loadAdministrator, rejectIfOutdated, signChange } from '../membership/signing.ts';
 
 interface OutdatedReport {

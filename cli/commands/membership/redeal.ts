@@ -32,7 +32,9 @@ export const redeal = async (context: Context, args: Arguments<'mat'>): Promise<
   const startsCoSigning = tokenKey.threshold > 1 && tokenKey.thresholdBefore === 1;
   const outdatedNodes = startsCoSigning ? await findOutdatedNodes(membership, 'storage') : [];
   const redealResult = { ...dealing, restart: outdatedNodes.filter((name) => name !== 'host') };
-  if (!(await confirm(context, `Create a new group key${nextMembership.hasNewCa ? ' and a new CA' : ''} for ${dir}?`))) {
+  if (
+    !(await confirm(context, `Create a new group key${nextMembership.hasNewCa ? ' and a new CA' : ''} for ${dir}?`))
+  ) {
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }

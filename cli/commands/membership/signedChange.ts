@@ -167,7 +167,8 @@ export const reportDelivery = (
   { isUndelivered, nodes: pushResults }: ReplaceResult,
 ): ExitCode => {
   const after = next.snapshot;
-  for (const warning of [...revocationWarnings(before, after, pushResults), ...certificateWarnings(next, pushResults)]) context.output.warn(warning);
+  for (const warning of [...revocationWarnings(before, after, pushResults), ...certificateWarnings(next, pushResults)])
+    context.output.warn(warning);
   if (!isUndelivered) return pushExitCode(pushResults);
   context.output.warn(
     `the change is saved in ${dir}, but is not in effect on nodes that are already deployed. When a validator is reachable, and before you start a new or replaced node, run: ${commandFor(context, dir, pushCommandWords(dir))}`,

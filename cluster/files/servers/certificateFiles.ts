@@ -4,9 +4,6 @@
  * never overwritten.
  */
 
-import { X509Certificate } from 'node:crypto';
-import { splitPemCertificates } from '../../../bus/nats/certificateChain.ts';
-import { successionOf } from '../../../bus/nats/clusterTrust.ts';
 import type { Settings } from '../../../protocol/membership/types.ts';
 import { ownValue } from '../../../protocol/ownValue.ts';
 import { FileError } from '../../errors.ts';
@@ -17,9 +14,12 @@ import { type PendingFile, readableFile, secretFile, writeFilesAtomic } from '..
 import { hostAndPort } from './addresses.ts';
 import {
   certificateHosts,
+  certificatesIn,
   createAuthority,
+  creationTimeOf,
   hasClusterIssuer,
   hasKeyIdentifier,
+  isCa,
   isIssuedBy,
   isSameKey,
   lineageOf,
@@ -64,23 +64,9 @@ export const createCertificates = (cluster: string, servers: readonly NamedServe
 
 // ── Reading certificates ──
 
-const isWellFormed = (pem: string): boolean => {
-  try {
-    return new X509Certificate(pem).publicKey !== undefined;
-  } catch {
-    // A damaged certificate counts as missing, so that it cannot block a revocation.
-    return false;
-  }
-};
-
-export const certificatesIn = (text: string | undefined): readonly string[] =>
-  splitPemCertificates(text)
-    .filter(isWellFormed)
-    .map((pem) => `${pem}\n`);
-
 /** Returns the CA that Isochron has created, if the text of a `ca.pem` contains one. */
 export const findClusterCa = (text: string | undefined): string | undefined =>
-  certificatesIn(text).find((pem) => hasClusterIssuer(pem) && new X509Certificate(pem).ca);
+  certificatesIn(text).find((pem) => hasClusterIssuer(pem) && isCa(pem));
 
 export const foreignCaError = (dir: string, remedy: string): FileError =>
   new FileError(
@@ -95,8 +81,6 @@ export const linksOf = ({ ca, certificates = {} }: CertificateSettings): readonl
   const issuer = findClusterCa(ca);
   return chains.find(([server]) => server && issuer && isIssuedBy(server, issuer))?.slice(1) ?? [];
 };
-
-const creationTimeOf = (ca: string): bigint => successionOf(new X509Certificate(ca))?.createdAtNs ?? 0n;
 
 /**
  * Checks whether a membership takes precedence over a directory's CA. Releases up to 0.8 sign whichever CA their own
@@ -136,8 +120,7 @@ const requiredTrust = (currentText: string | undefined, settings: CertificateSet
   if (!overridesCa(settings, installedCa) && !isRenewalOf(ca, installedCa)) return undefined;
   const servers = Object.values(settings.certificates).flatMap((chain) => certificatesIn(chain)[0] ?? []);
   const listedServers = creationTimeOf(ca) === 0n ? [] : servers.filter((server) => isIssuedBy(server, ca));
-  const isForeign = (pem: string): boolean =>
-    !hasClusterIssuer(pem) || (new X509Certificate(pem).ca && lineageOf(pem) !== lineageOf(ca));
+  const isForeign = (pem: string): boolean => !hasClusterIssuer(pem) || (isCa(pem) && lineageOf(pem) !== lineageOf(ca));
   return [ca, ...listedServers, ...certificatesIn(currentText).filter(isForeign)].join('');
 };
 

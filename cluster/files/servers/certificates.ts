@@ -14,7 +14,7 @@ import {
   X509Certificate,
 } from 'node:crypto';
 import { isIP, isIPv4 } from 'node:net';
-import { isSignedBy } from '../../../bus/nats/certificateChain.ts';
+import { isSignedBy, splitPemCertificates } from '../../../bus/nats/certificateChain.ts';
 import { alternativeNamesOf, type Succession, successionOf, successionUri } from '../../../bus/nats/clusterTrust.ts';
 
 export interface TlsCertificate {
@@ -310,7 +310,8 @@ export const openAuthority = (ca: TlsCertificate, validFrom = validFromDefault):
     },
     recertify: (cert, { allHosts = [], uris = [] }) => {
       const server = new X509Certificate(cert);
-      const namesLike = (pattern: RegExp) => alternativeNamesOf(server).flatMap((name) => pattern.exec(name)?.[1] ?? []);
+      const namesLike = (pattern: RegExp) =>
+        alternativeNamesOf(server).flatMap((name) => pattern.exec(name)?.[1] ?? []);
       const hosts = namesLike(/^(?:DNS|IP Address):(.*)/);
       const requiredHosts = new Set([...hosts, ...certificateHosts(hosts[0] ?? '', allHosts)]);
       return certify(server.publicKey, [...requiredHosts], [...namesLike(/^URI:(.*)/), ...uris]);
@@ -318,7 +319,26 @@ export const openAuthority = (ca: TlsCertificate, validFrom = validFromDefault):
   };
 };
 
-// ── Inspecting certificates. Each function reads the first certificate of a chain. ──
+// ── Inspecting certificates. Given a chain, a check reads its first certificate. ──
+
+const isWellFormed = (pem: string): boolean => {
+  try {
+    return new X509Certificate(pem).publicKey !== undefined;
+  } catch {
+    // A damaged certificate counts as missing, so that it cannot block a revocation.
+    return false;
+  }
+};
+
+export const certificatesIn = (text: string | undefined): readonly string[] =>
+  splitPemCertificates(text)
+    .filter(isWellFormed)
+    .map((pem) => `${pem}\n`);
+
+export const isCa = (cert: string): boolean => new X509Certificate(cert).ca;
+
+/** Returns 0 for a cluster's first CA. */
+export const creationTimeOf = (ca: string): bigint => successionOf(new X509Certificate(ca))?.createdAtNs ?? 0n;
 
 export const isIssuedBy = (cert: string, ca: string): boolean =>
   isSignedBy(new X509Certificate(cert), new X509Certificate(ca));

@@ -3,29 +3,33 @@
  * carries the key, sealed for the administrator and for the system key, so that any backup can open the current one.
  */
 
-import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { fromUtf8, toBase64, utf8 } from '../../../protocol/bytes.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { Nkey } from '../../../protocol/identity/identity.ts';
 import { decryptWithSigningKey, encryptToSigningKey } from '../../../protocol/identity/sealToSigner.ts';
+import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
 import type { Member, SnapshotFields } from '../../../protocol/membership/types.ts';
 import { decodeNkeyPublic, decodeNkeySeed } from '../../../protocol/nkeys.ts';
 import { ownValue } from '../../../protocol/ownValue.ts';
+import { createRandom } from '../../../runtime/world/random.ts';
 import { FileError } from '../../errors.ts';
 import { type ClusterFiles, clusterPaths, readNkey } from '../clusterFiles.ts';
 import { nodePaths } from '../nodeFiles.ts';
 import { readTextIfExists } from '../read.ts';
 import { hostAndPort } from './addresses.ts';
-import { certificatesIn, findClusterCa, overridesCa } from './certificateFiles.ts';
-import { coversHost, isKeyOf } from './certificates.ts';
+import { findClusterCa, overridesCa } from './certificateFiles.ts';
+import { certificatesIn, coversHost, isIssuedBy, isKeyOf } from './certificates.ts';
 import { serverUrlsOf } from './currentServers.ts';
 import { serverFilePath } from './serverFile.ts';
 
 const sealContext = { info: utf8('isochron/ca-key/v1') };
 
-export const sealCaKey = (key: string, readerKey: string): string =>
-  toBase64(encryptToSigningKey(decodeNkeyPublic(readerKey), utf8(key), sealContext, (length) => randomBytes(length)));
+/** Like the CA key itself, the encryption always uses the operating system's randomness. */
+export const sealCaKey = (key: string, readerKey: string): string => {
+  const randomBytes = (length: number): Uint8Array => createRandom().bytes(length);
+  return toBase64(encryptToSigningKey(decodeNkeyPublic(readerKey), utf8(key), sealContext, randomBytes));
+};
 
 const openCaKey = (sealed: string | undefined, { seed }: Nkey): string | undefined => {
   try {
@@ -88,16 +92,18 @@ export const findCurrentChain = (
   files: ClusterFiles,
   { settings }: SnapshotFields,
   member: Member,
-  isFromMembership: boolean,
+  ca: CurrentCa | undefined,
 ): string | undefined => {
   const listed = certificatesIn(ownValue(settings?.certificates, member.name)).join('') || undefined;
-  if (isFromMembership && listed !== undefined) return listed;
+  if (ca?.isFromMembership && listed !== undefined) return listed;
   const url = tlsUrlOf(files, member);
   const hasServer = url !== undefined || existsSync(serverFilePath(clusterPaths(files.dir).node(member.name)));
   const local = hasServer ? readLocalChain(files, member.name) : undefined;
   if (local === undefined || listed === undefined) return local ?? listed;
   // In a restored backup, the directory can belong to a machine that has since been replaced.
   const isReplaced = (readLocalKey(files, member.name, 'natsKey') ?? member.natsKey) !== member.natsKey;
-  const isMoved = url !== undefined && !coversHost(local, hostAndPort(url).host);
-  return isReplaced || isMoved ? listed : local;
+  const hosts = member.addresses.flatMap(toServerUrls).map((listedUrl) => hostAndPort(listedUrl).host);
+  const isMoved = hosts.some((host) => coversHost(listed, host) && !coversHost(local, host));
+  const isRevoked = ca !== undefined && isIssuedBy(listed, ca.cert) && !isIssuedBy(local, ca.cert);
+  return isReplaced || isMoved || isRevoked ? listed : local;
 };

@@ -4,7 +4,6 @@
  * certifies the public keys of the remaining servers, so no private key is transferred.
  */
 
-import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { endorsementUri } from '../../../bus/nats/clusterTrust.ts';
 import { toHex } from '../../../protocol/bytes.ts';
@@ -21,7 +20,6 @@ import { type PendingFile, secretFile } from '../write.ts';
 import { hostAndPort } from './addresses.ts';
 import {
   type CertificateSettings,
-  certificatesIn,
   foreignCaError,
   linksOf,
   type NamedServer,
@@ -30,6 +28,7 @@ import {
 import {
   type Authority,
   certificateHosts,
+  certificatesIn,
   coversHost,
   hasClusterIssuer,
   isIssuedBy,
@@ -87,7 +86,7 @@ export const nextCertificates = (options: CertificateRequest): NextCertificates 
   const sources = [...new Set([current, membersFrom])].map((snapshot) => {
     const ca = findCurrentCa(files, snapshot, readers);
     const chains = validatorsOf(snapshot.members).flatMap((member) => {
-      const chain = findCurrentChain(files, snapshot, member, ca?.isFromMembership === true);
+      const chain = findCurrentChain(files, snapshot, member, ca);
       return chain === undefined ? [] : [{ ...member, chain }];
     });
     return { ca, chains };
@@ -154,7 +153,7 @@ const issueCertificates = (
 const issueServerKey = ({ next, system }: CertificateRequest, authority: Authority, hosts: readonly string[]) => {
   const { cert, key } = authority.issue(...hosts);
   if (system === undefined) return { cert, key };
-  const uri = endorsementUri(new X509Certificate(cert), next.issuedAtNs, nkeySigner(system.seed).sign);
+  const uri = endorsementUri(cert, next.issuedAtNs, nkeySigner(system.seed).sign);
   return { cert: authority.recertify(cert, { uris: [uri] }), key };
 };
 
@@ -219,7 +218,8 @@ const findReusableChain = (
   if (chain === undefined || !coversHost(chain, hostAndPort(url).host)) return undefined;
   const peerId = next.members.find((member) => member.name === name)?.peerId;
   const keepsKeys = readLocalKey(files, name, 'memberKey') === peerId;
-  if (ca !== undefined) return keepsKeys && (isIssuedBy(chain, ca.cert) || !hasClusterIssuer(chain)) ? chain : undefined;
+  if (ca !== undefined)
+    return keepsKeys && (isIssuedBy(chain, ca.cert) || !hasClusterIssuer(chain)) ? chain : undefined;
   const [listed] = certificatesIn(ownValue(current.settings?.certificates, name));
   const isNewKey = listed !== undefined && !hasClusterIssuer(listed) && !isSameKey(listed, chain);
   const isNewDirectory = listed === undefined && readLocalKey(files, name, 'memberKey') === undefined;

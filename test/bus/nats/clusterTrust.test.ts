@@ -1,5 +1,4 @@
 /** Each rule by which a client of a replacement CA accepts or rejects a server, in a real TLS handshake. */
-import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -25,7 +24,7 @@ const elsewhere = former.issue('192.0.2.1');
 const ca = [authority.cert, ...[lagging, elsewhere].map(({ cert }) => authority.recertify(cert, {}))].join('');
 
 const endorsed = (atNs: bigint, { signer = system, server = former.issue(host), isCopied = false } = {}) => {
-  const uri = endorsementUri(new X509Certificate((isCopied ? lagging : server).cert), atNs, signer.sign);
+  const uri = endorsementUri((isCopied ? lagging : server).cert, atNs, signer.sign);
   return { ...server, cert: former.recertify(server.cert, { uris: [uri] }) };
 };
 
@@ -33,7 +32,7 @@ const endorsed = (atNs: bigint, { signer = system, server = former.issue(host), 
 const logsIn = async ({ cert, key }: TlsCertificate, name = host): Promise<boolean> => {
   let hasLogin = false;
   const server = createServer((socket) => {
-    socket.write('INFO {"tls_required":true}\r\n');
+    socket.write('INFO {"proto":1,"tls_required":true}\r\n');
     const secureSocket = new TLSSocket(socket, { isServer: true, cert, key });
     secureSocket.on('error', () => socket.destroy());
     secureSocket.on('data', (data) => {

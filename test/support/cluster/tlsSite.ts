@@ -23,7 +23,8 @@ export const createTlsSite = async (hosts = ['v1.example.com', '[2001:db8::2]'])
   // The commands must not look for the cluster at the example addresses.
   const natsOption = ['--nats', `tls://${await startClosingServer()}`];
   const membership = () => readClusterMembership(readClusterFiles(path('site')));
-  const run = (line: string) => cli.call(...line.split(' '), '--dir', 'site', '--yes', ...(line.includes('--nats') ? [] : natsOption));
+  const run = (line: string) =>
+    cli.call(...line.split(' '), '--dir', 'site', '--yes', ...(line.includes('--nats') ? [] : natsOption));
   return {
     path,
     membership,
@@ -72,5 +73,7 @@ export const plainClientAccepts = (caFile: string, chain: string): boolean => {
 
 export const nodeAccepts = (caFile: string, chain: string): boolean => {
   const trust = readClusterTrust(caFile);
-  return plainClientAccepts(caFile, chain) || (trust && trustedNamesOf(new X509Certificate(chain), trust)) !== undefined;
+  return (
+    plainClientAccepts(caFile, chain) || (trust && trustedNamesOf(new X509Certificate(chain), trust)) !== undefined
+  );
 };

@@ -87,7 +87,9 @@ test('`up`, folders, verifiers, holders and the web UI continue through three CA
   for (const name of ['alice', 'bob']) await isochron(`delivery register ${name} -o ${name}.key`);
   const secret = await isochron('delivery create first.pem --threshold 2 --to alice,bob');
   for (const [name, caFile] of Object.entries({ alice: 'first.pem', bob: 'site/ca.pem' }))
-    await isochron(`delivery request ${secret} --as ${name}.key -o ${name} --server https://127.0.0.1:${port} --ca ${caFile}`);
+    await isochron(
+      `delivery request ${secret} --as ${name}.key -o ${name} --server https://127.0.0.1:${port} --ca ${caFile}`,
+    );
 }, 400_000);
 
 test('a validator that cannot install the new CA withholds the new route secret from its server', async () => {
@@ -103,6 +105,9 @@ test('a validator that cannot install the new CA withholds the new route secret 
   const oldSecret = secretOf('validator-1');
   await cli.call('mat', 'redeal', '--revoke', '--dir', 'site', '--yes');
   const status = async () => (await cli.call('status', '--dir', 'validator-2')).stdout;
-  await until('the report', async () => (await status()).includes("could not install the cluster's new CA") || undefined);
+  await until(
+    'the report',
+    async () => (await status()).includes("could not install the cluster's new CA") || undefined,
+  );
   expect(names.map((name) => secretOf(name) === oldSecret)).toEqual([false, true]);
 });
