@@ -32,7 +32,7 @@ const endorsed = (atNs: bigint, { signer = system, server = former.issue(host), 
 const logsIn = async ({ cert, key }: TlsCertificate, name = host): Promise<boolean> => {
   let hasLogin = false;
   const server = createServer((socket) => {
-    socket.write('INFO {"proto":1,"tls_required":true}\r\n');
+    socket.write('INFO {"version":"2.10.0","proto":1,"tls_required":true}\r\n');
     const secureSocket = new TLSSocket(socket, { isServer: true, cert, key });
     secureSocket.on('error', () => socket.destroy());
     secureSocket.on('data', (data) => {

@@ -99,7 +99,7 @@ test('a validator that cannot install the new CA withholds the new route secret 
   const unlisted = openAuthority({ cert: read('site/ca.pem'), key: read('site/keys/ca.key') }).issue('127.0.0.1');
   writeFileSync(path('validator-2/cert.pem'), unlisted.cert);
   writeFileSync(path('validator-2/cert.key'), unlisted.key);
-  for (const name of names) cli.start(['node', name]);
+  for (const dir of [...names, 'site/nodes/device-1']) cli.start(['node', dir]);
   await until('a healthy cluster', () => isochron('status --check'));
   const secretOf = (name: string) => readServerFile(path(name))?.routes.secret;
   const oldSecret = secretOf('validator-1');
