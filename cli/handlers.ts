@@ -41,6 +41,7 @@ const handlerLoaders: { readonly [Name in CommandName]: () => Promise<Handler<Na
   },
   pilots: async () => (await import('./commands/pilots.ts')).run,
   ps: async () => (await import('./commands/actors/ps.ts')).ps,
+  rebuild: async () => (await import('./commands/membership/rebuild.ts')).rebuildCluster,
   replace: async () => (await import('./commands/membership/replace.ts')).replaceNode,
   replay: async () => (await import('./commands/replay.ts')).run,
   replicate: async () => (await import('./replication/replicate.ts')).run,

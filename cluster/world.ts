@@ -219,9 +219,18 @@ const followStorageServers = (
   serverUrls: string,
   jetStream: SharedJetStream | undefined,
 ): OpenedNode['followMembership'] => {
-  if (jetStream === undefined || files.config.nats.servers === undefined) return () => undefined;
+  if (jetStream === undefined) return () => undefined;
+  let currentMembership: Pick<Snapshot, 'members'> = files.snapshot;
+  jetStream.beforeOpen = async (broker, address, definition) => {
+    const { expectsActors, recordTotalLoss } = await import('./totalLoss.ts');
+    await recordTotalLoss({ address, broker, clock: jetStream.clock }, definition, () =>
+      expectsActors(files, currentMembership),
+    );
+  };
   const configuredNames = configuredServerNames(files);
   const follow: OpenedNode['followMembership'] = (membership) => {
+    currentMembership = membership;
+    if (files.config.nats.servers === undefined) return;
     const { replicas, urls } = storageServers(membership, configuredNames, splitServerUrls(serverUrls));
     jetStream.followCluster(urls, replicas);
   };

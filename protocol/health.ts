@@ -49,6 +49,11 @@ export const healthCheckSchema = z.object({
   placement: placementSchema.optional().describe('Where the stored data is.'),
   sharesServer: z.boolean().optional().describe('Whether all nodes use one nats-server.'),
   threshold: z.int().optional().describe('The number of validators that must sign a token.'),
+  installedRank: z
+    .int()
+    .optional()
+    .describe("The rank for which `replace` has prepared the validator's directory, or 0 for any other directory."),
+  needsAdministrator: z.boolean().optional().describe('Whether the fix is a due membership change.'),
   needsRecovery: z.boolean().optional().describe('Whether the ledger is waiting for an administrator.'),
   needsNewCa: z.boolean().optional().describe('Whether the CA is waiting to be replaced by an administrator.'),
   routeSecret: z

@@ -13,6 +13,7 @@ import { verifySnapshot, verifySuccessor } from '../../protocol/membership/verif
 import { memo } from '../../runtime/world/memory.ts';
 import { clusterNow } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
+import { applyInheritedRevocations, retainEvidence } from './inheritedRevocations.ts';
 
 export interface SignedSnapshot {
   /** The envelope exactly as it was signed. */
@@ -20,10 +21,23 @@ export interface SignedSnapshot {
   readonly snapshot: Snapshot;
 }
 
-type SnapshotWorld = Pick<NodeActorWorld, 'clock' | 'config' | 'facts' | 'identity' | 'log' | 'memory' | 'store'>;
+type SnapshotWorld = Pick<
+  NodeActorWorld,
+  'clock' | 'config' | 'facts' | 'identity' | 'log' | 'memory' | 'metrics' | 'store'
+>;
 
-const snapshotKey = 'membership.snapshot';
+export const snapshotKey = 'membership.snapshot';
 const currentSnapshotMemo = memo('membership.held', (): SignedSnapshot | undefined => undefined);
+
+/** The current snapshot as it was signed, without the revocations that a rebuilt cluster has inherited. */
+const signedSnapshotMemo = memo('membership.signed', (): SignedSnapshot | undefined => undefined);
+
+const setCurrentSnapshot = (world: SnapshotWorld, signed: SignedSnapshot): SignedSnapshot => {
+  const current = { ...signed, snapshot: applyInheritedRevocations(world, signed.snapshot) };
+  signedSnapshotMemo.set(world, signed);
+  currentSnapshotMemo.set(world, current);
+  return current;
+};
 
 /** Returns the current snapshot, or undefined before the first valid one. */
 export const currentSnapshot = (world: Pick<NodeActorWorld, 'memory'>): SignedSnapshot | undefined =>
@@ -61,10 +75,10 @@ const readStoredSnapshot = (world: SnapshotWorld): SignedSnapshot | undefined =>
  * @throws MembershipError if neither is valid
  */
 export const loadSnapshot = (world: SnapshotWorld): SignedSnapshot => {
-  const storedSnapshot = currentSnapshotMemo.of(world) ?? readStoredSnapshot(world);
+  const storedSnapshot = signedSnapshotMemo.of(world) ?? readStoredSnapshot(world);
   const newestSnapshot = loadNewerSnapshot(world, storedSnapshot);
-  currentSnapshotMemo.set(world, newestSnapshot);
-  return newestSnapshot;
+  if (storedSnapshot !== undefined) retainEvidence(world, newestSnapshot.snapshot, storedSnapshot);
+  return setCurrentSnapshot(world, newestSnapshot);
 };
 
 /**
@@ -95,15 +109,21 @@ export const adoptSnapshot = (
   envelope: unknown,
   from: 'admin' | 'member',
 ): SignedSnapshot | undefined => {
-  const previousSnapshot = currentSnapshotMemo.of(world)?.snapshot;
+  const previous = signedSnapshotMemo.of(world);
+  const previousSnapshot = previous?.snapshot;
   const snapshot = verifySuccessor(envelope, { ...trustOptions(world), nowMs: clusterNow(world) }, previousSnapshot);
   if (previousSnapshot !== undefined) {
     if (from === 'admin') assertExtendsSnapshot(snapshot, previousSnapshot);
     if (!isSuccessor(snapshot, previousSnapshot)) return undefined;
   }
   const parsedEnvelope: Envelope = envelopeSchema.parse(envelope);
+  if (previous !== undefined) retainEvidence(world, snapshot, previous);
   world.store.put(snapshotKey, parsedEnvelope);
-  const signedSnapshot = { envelope: parsedEnvelope, snapshot };
-  currentSnapshotMemo.set(world, signedSnapshot);
-  return signedSnapshot;
+  return setCurrentSnapshot(world, { envelope: parsedEnvelope, snapshot });
+};
+
+/** Applies the revocations of a membership that a rebuild has superseded. Returns undefined if none of them is new. */
+export const inheritRevocations = (world: SnapshotWorld, superseded: SignedSnapshot): SignedSnapshot | undefined => {
+  const signed = signedSnapshotMemo.of(world);
+  return signed && retainEvidence(world, signed.snapshot, superseded) ? setCurrentSnapshot(world, signed) : undefined;
 };

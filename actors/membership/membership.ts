@@ -49,6 +49,7 @@ import {
   type SignedSnapshot,
 } from './currentSnapshot.ts';
 import { lastConnectedAtMs, takeStopReasonChange, tryResume } from './duplicateNodes.ts';
+import { collectEvidence, isWantedEvidence, offerEvidence, receiveEvidence } from './evidenceExchange.ts';
 import {
   fetchOfferedSnapshot,
   handleOffer,
@@ -95,14 +96,26 @@ export const membership = defineNodeActor({
   ],
 
   answers: (world): AnswersOf<typeof membershipMachine> => ({
-    'membership.get': (_, { payload }) => serveEnvelope(world, payload),
+    'membership.get': (_, { from, payload }) => {
+      const serve = () => serveEnvelope(world, payload);
+      const isEarlierRelease = payload.range === undefined;
+      return (isEarlierRelease ? collectEvidence(world, from)?.then(serve) : undefined) ?? serve();
+    },
     'membership.status': ({ context }, { payload }) => {
       const build = (): Status => buildStatus(world, context.snapshot, context.reason, payload.brief === true);
       const needsCount = world.identity.role === 'device' && context.snapshot !== null && payload.brief !== true;
       return needsCount ? checkIns.of(world).refresh(world).then(build) : build();
     },
-    'membership.push': (_, request) => handlePush(createSnapshotReceiver(world), request),
-    'membership.offer': (_, request) => handleOffer(createSnapshotReceiver(world), request),
+    'membership.push': (_, request) => {
+      const receiver = createSnapshotReceiver(world);
+      // An operator's push of a superseded membership must fail, because it does not take effect.
+      const isFromNode = world.facts.get(membersFact)?.byName(request.from) !== undefined;
+      const adopt: SnapshotReceiver['adoptSnapshot'] = (envelope, from) =>
+        !(isFromNode && receiveEvidence(world, envelope)) && receiver.adoptSnapshot(envelope, from);
+      return handlePush({ ...receiver, adoptSnapshot: adopt }, request);
+    },
+    'membership.offer': (_, request) =>
+      isWantedEvidence(world, request.payload) ? { wanted: true } : handleOffer(createSnapshotReceiver(world), request),
   }),
   operable: ['operator.verify'],
 });
@@ -180,6 +193,7 @@ const announceSnapshot = (
     ...(isValidator ? devicesToNotify(world, snapshot, previousSnapshot?.snapshot) : []),
   ];
   for (const name of targets) offerSnapshotTo(world, name, newSnapshot);
+  offerEvidence(world);
   if (previousSnapshot !== undefined && conflictsWith(snapshot, previousSnapshot.snapshot))
     log.warn('membership_superseded', { seq: snapshot.seq, lostSeq: previousSnapshot.snapshot.seq });
   log.info('membership_changed', { seq: snapshot.seq, members: snapshot.members.length, removed: removedNames.length });
@@ -229,6 +243,7 @@ const syncWithMembers = (world: NodeActorWorld, signal: AbortSignal): void => {
     comparedAtMs = clock.elapsed();
     if (hasReconnected) retries = 0;
     if (hasReconnected || !isDevice) offerSnapshotTo(world, 'host', localSnapshot);
+    offerEvidence(world);
     if (isDevice) return void compareAsDevice();
     waitMs = Math.min(intervalMs, validatorComparisonMaxMs);
     for (const name of gossipTargets(world, validatorNamesOf(localSnapshot.snapshot)))

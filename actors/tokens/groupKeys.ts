@@ -137,3 +137,14 @@ export const acceptedGroupKeys = (
     threshold: Math.min(...groupKeys.map(({ threshold }) => threshold)),
   };
 };
+
+/** Reading a share verifies its checksum, which is too slow to repeat for every token. */
+const groupKeyByShare = new WeakMap<Uint8Array, Uint8Array>();
+
+/** Checks whether a share belongs to the membership's key or to one in its grace period. No other token is accepted. */
+export const isUsableShare = (world: TokenKeyWorld, share: Uint8Array): boolean => {
+  const groupKey = groupKeyByShare.get(share) ?? readShareHeader(share).groupKey;
+  groupKeyByShare.set(share, groupKey);
+  const listedKey = world.facts.get(membersFact)?.groupKey ?? groupKey;
+  return equalBytes(listedKey, groupKey) || acceptedGroupKeys(world).keys.some((key) => equalBytes(key, groupKey));
+};

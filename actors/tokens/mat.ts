@@ -24,7 +24,7 @@ import { assertEpochTolerated, clockFact, membersFact, requireCurrentEpoch } fro
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { collectCommitments, runSigningRound } from './coordinator.ts';
 import { createSignatureShares, prepareCommitments } from './coSigning.ts';
-import { isCurrentGroupKeyRevoked } from './groupKeys.ts';
+import { isCurrentGroupKeyRevoked, isUsableShare } from './groupKeys.ts';
 import { dropExpiredTokens, recordIssuedToken } from './issuedTokens.ts';
 import { checkProof, findCurrentPseudonym, requireDevicePseudonym } from './keys.ts';
 import type { SignerResult } from './signer.ts';
@@ -56,7 +56,7 @@ const tokenTimeoutMs = 30_000;
 /** A threshold of one needs no decision, so such tokens bypass the statechart and its queue. */
 const signToken = (world: NodeActorWorld, caller: TokenCaller, request: TokenRequest): Promise<Uint8Array> => {
   const share = world.identity.groupShare();
-  if (share === undefined) throw new NoShareError();
+  if (share === undefined || !isUsableShare(world, share)) throw new NoShareError();
   if (singleKeySigners.has(share) || readShareHeader(share).threshold === 1) return signAlone(world, share, request);
   const timeoutMs = Math.min(caller.timeoutMs ?? tokenTimeoutMs, tokenTimeoutMs);
   const send = (event: MatEvent) => world.self.send(event);

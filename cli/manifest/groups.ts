@@ -3,7 +3,7 @@ export const commandGroups = {
   'Getting started': ['up', 'tour', 'tree', 'status', 'ps', 'viz', 'kill'],
   Applications: ['send', 'dead-letters', 'check', 'migrate', 'accept-loss'],
   'Cluster management': ['init', 'down', 'ls', 'node', 'doctor', 'config', 'upgrade', 'deputies'],
-  Backups: ['backup', 'restore'],
+  Backups: ['backup', 'restore', 'rebuild'],
   Membership: ['membership', 'join', 'replace', 'move', 'enrol'],
   'Monitoring and debugging': ['top', 'epoch', 'servers', 'inspect', 'logs', 'tail', 'explain', 'ledger'],
   'Node and actor control': ['restart', 'stop', 'start'],

@@ -241,6 +241,32 @@ export const membershipCommands = [
     },
   },
   {
+    name: 'rebuild',
+    summary: 'replace all validators after every one was lost',
+    description: `Prepares a new directory for every validator, in one membership that supersedes all earlier ones. It needs the system key, and replaces all other keys except those of the devices. Stored actors then wait for restore or accept-loss, and the ledger starts again. If the cluster directory was lost too, restore it first. The command refuses if a validator is still running. If it is interrupted, run it again. ${confirmationNote}`,
+    json: changeJsonHelp,
+    options: [
+      {
+        name: 'membership',
+        summary: "a surviving device's membership.json or directory, with the changes since the backup",
+        value: text('path', 'file'),
+        repeatable: true,
+      },
+      {
+        name: 'server',
+        summary: "new address of a validator's nats-server, such as validator-1=v7.example.com",
+        value: text('name=address'),
+        repeatable: true,
+      },
+      { ...acceptLossOption, summary: 'continue even if a validator still has its data' },
+      deputyOption,
+    ],
+    examples: {
+      'isochron rebuild --membership device-1/membership.json': 'rebuild at the same addresses',
+      'isochron rebuild --server validator-1=v7.example.com': 'give one validator a new address',
+    },
+  },
+  {
     name: 'move',
     summary: "change the address of a validator's nats-server",
     description: `Issues a new certificate, and updates the address in the configuration files and the membership. Running nodes pick it up from the membership. Under isochron up, the server restarts on the new address immediately. For a remote server, the command prints what to copy and run. If it is interrupted, run it again. ${confirmationNote}`,

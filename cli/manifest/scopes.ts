@@ -55,6 +55,7 @@ export const scopes: Readonly<Record<CommandName, Scope>> = {
   node: none,
   pilots: cluster,
   ps: all,
+  rebuild: cluster,
   replace: cluster,
   replay: none,
   replicate: none,

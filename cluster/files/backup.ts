@@ -80,8 +80,9 @@ export type Backup = z.infer<typeof backupSchema>;
 
 /** Matches excluded files: generated files, data that is resynced from other nodes, and undelivered secrets. */
 const isExcluded = (file: string): boolean =>
-  /^(logs|spare|jetstream[^/]*|\.isochron-change.*|last-backup\.json|crashes\.json|keys\/dealings)$/.test(file) ||
-  /^nodes\/[^/]+\/(backups|jetstream[^/]*|nats\.conf|crashes\.json|[^/]*\.sqlite[^/]*|[^/]*\.new)$/.test(file);
+  /^(logs|spare|jetstream[^/]*|\.isochron-change.*|last-backup\.json|restored\.json|crashes\.json|keys\/dealings)$/.test(
+    file,
+  ) || /^nodes\/[^/]+\/(backups|jetstream[^/]*|nats\.conf|crashes\.json|[^/]*\.sqlite[^/]*|[^/]*\.new)$/.test(file);
 
 interface CollectedFiles {
   readonly files: Backup['files'];

@@ -11,6 +11,7 @@ import { type Nkey, nkeyOf } from '../../protocol/identity/identity.ts';
 import { issueAdminProof } from '../../protocol/material.ts';
 import { type Envelope, envelopeSchema } from '../../protocol/membership/envelope.ts';
 import { isCaExposed } from '../../protocol/membership/plan.ts';
+import { nextRebuild } from '../../protocol/membership/rebuild.ts';
 import {
   type AdminBundle,
   decodeAdminBundle,
@@ -79,6 +80,8 @@ interface SigningRequest extends CertificateOptions {
   readonly nowMs: number;
   /** Revokes the keys of all previous administrators. This requires the system key. */
   readonly isHandOver?: boolean;
+  /** Makes a hand-over supersede even the memberships that this directory has never seen. */
+  readonly isRebuild?: boolean;
   /** Keys that replace the current operator and viewer keys, which are revoked. */
   readonly people?: LoginKeys;
   /** Replaces the CA as a hand-over does. The token key must come with a new route secret. */
@@ -99,9 +102,10 @@ export const signNextMembership = (request: SigningRequest, change: Partial<Snap
     ...change,
     ...(tokenKey && { groupKey: tokenKey.groupKey, tokenShares: tokenKey.tokenShares }),
     ...credentialFields(request, change),
+    ...(request.isRebuild && { rebuild: nextRebuild(currentMembership.snapshot, nowMs) }),
   };
   const fields = nextSnapshot(currentMembership.snapshot, nowMs, changedFields);
-  const newProof = renewAdminProof(request, fields.issuedAtNs);
+  const newProof = renewAdminProof(request, fields);
   const proof = newProof ?? admin.proof ?? extractAdminProof(paths.membership, currentMembership.envelope);
   const certificates = planCertificates(request, fields);
   const settings = { preset: files.config.preset, parameters: files.config.parameters, ...certificates.settings };
@@ -190,7 +194,7 @@ const prepareCredentialFiles = (dir: string, userKeys: LoginKeys | undefined): r
 };
 
 /** Checks whether `loadSystemKey` would find the system key. */
-const hasSystemKey = ({ dir, system }: ClusterFiles): boolean =>
+export const hasSystemKey = ({ dir, system }: ClusterFiles): boolean =>
   system !== undefined || existsSync(clusterPaths(dir).key('system'));
 
 /**
@@ -209,7 +213,7 @@ export const loadSystemKey = (files: ClusterFiles): Nkey => {
  */
 const renewAdminProof = (
   { admin, files, isHandOver = false, currentMembership }: SigningRequest,
-  fromNs: bigint,
+  { issuedAtNs: fromNs, rebuild }: SnapshotFields,
 ): Envelope | undefined => {
   const { key } = clusterPaths(files.dir);
   const isLocalAdmin = (): boolean => existsSync(key('admin')) && readNkey(key('admin')).publicKey === admin.publicKey;
@@ -228,7 +232,7 @@ const renewAdminProof = (
     admin: admin.publicKey,
     fromNs,
     sinceNs,
-    generation: generation + Number(isHandOver),
+    generation: Math.max(generation + Number(isHandOver), rebuild?.generation ?? 0),
   };
   return issueAdminProof(authorisation, loadSystemKey(files));
 };

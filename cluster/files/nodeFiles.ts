@@ -23,6 +23,7 @@ import {
 } from './clusterFiles.ts';
 import { type NodeConfigJson, nodeConfigSchema } from './configSchema.ts';
 import { isBrokenJson } from './emptiedFiles.ts';
+import { type Installation, readInstallation } from './installation.ts';
 import { checkSourceModule, loadApplication, loadKeyEngine } from './modules.ts';
 import { readBytes, readText, readValidatedJson, withFileErrors } from './read.ts';
 import { withOwnServerFirst } from './servers/addresses.ts';
@@ -74,6 +75,8 @@ export interface NodeFiles {
   readonly kexSecret: string;
   /** The validated content of `mat.share`. Only validators have one. */
   readonly groupShare: Uint8Array | undefined;
+  /** Only validators have one. */
+  readonly installation?: Installation;
   /** The key derivation function of the user's `keyEngine` module, if one is configured. */
   readonly deriveKeys: NodeWorld['deriveKeys'];
   /** The supervisor of the user's actors, if this node runs any. */
@@ -89,12 +92,13 @@ const clusterSecretFiles = ['system.nk', 'admin.nk'];
  */
 export const readNodeFiles = async (dir: string, configOverride?: NodeConfigJson): Promise<NodeFiles> => {
   const files = await readBuiltInFiles(dir, configOverride);
+  assertShareMatches(files);
   return { ...files, application: await loadNodeApplication(files) };
 };
 
 /**
- * Reads the files of a node that is starting. A broken application does not prevent that, because a node that stays
- * down keeps no time and cannot tell anyone what is wrong.
+ * Reads the files of a node that is starting. Neither a broken application nor a share of another token key prevents
+ * that, because a node that stays down keeps no time, cannot tell anyone what is wrong, and receives no new share.
  * @throws FileError
  */
 export const readFilesToStart = async (dir: string): Promise<NodeFiles & { readonly applicationError?: FileError }> => {
@@ -109,6 +113,13 @@ export const readFilesToStart = async (dir: string): Promise<NodeFiles & { reado
 
 /** Everything except the user's application. */
 type BuiltInFiles = Omit<NodeFiles, 'application'>;
+
+const assertShareMatches = ({ dir, groupShare, snapshot }: BuiltInFiles): void => {
+  const groupKey = toHex(snapshot.groupKey);
+  if (groupShare === undefined || toHex(readShareHeader(groupShare).groupKey) === groupKey) return;
+  const expected = `expected the key in the membership (${groupKey}); to deal new shares, run isochron mat redeal`;
+  throw new FileError(nodePaths(dir).matShare, 'group key', expected);
+};
 
 const loadNodeApplication = ({ config, dir, member }: BuiltInFiles): Promise<ChildDefinition | undefined> =>
   loadApplication(nodePaths(dir).config, config.actors, member);
@@ -138,6 +149,7 @@ const readBuiltInFiles = async (dir: string, configOverride: NodeConfigJson | un
     kexSecret: readOwnKey(paths.kexKey, readKexKey, toHex(member.kexKey), 'kex_key').secret,
     deriveKeys: await loadKeyEngine(paths.config, config.keyEngine),
     groupShare: config.role === 'validator' ? await readGroupShare(paths, snapshot, config.name) : undefined,
+    ...(config.role === 'validator' && { installation: readInstallation(resolvedDir) }),
   };
 };
 
@@ -225,7 +237,7 @@ const readGroupShare = async (
     decryptKeyShare(snapshot, { config: { name }, kexSecret: readText(kexKey).trim() }),
   );
   if (newerShare === undefined || toHex(readShareHeader(newerShare).groupKey) !== toHex(snapshot.groupKey))
-    throw new FileError(file, 'group key', `expected the key in the membership (${toHex(snapshot.groupKey)})`);
+    return bytes;
   writeFileAtomic(secretFile(file, newerShare));
   return newerShare;
 };

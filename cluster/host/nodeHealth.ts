@@ -7,6 +7,7 @@ import { clockFact, clusterNow, membersFact, presenceFact } from '../../actors/f
 import { oldFormPeers, refusesOldForm } from '../../actors/identity/keyExchange.ts';
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
 import { duplicateDetector, duplicateNodeText, duplicateStopReason } from '../../actors/membership/duplicateNodes.ts';
+import { inheritedRevocations } from '../../actors/membership/inheritedRevocations.ts';
 import { findLostRevocations } from '../../actors/membership/lostRevocations.ts';
 import { peerTable } from '../../actors/membership/peerTable.ts';
 import { isCurrentGroupKeyRevoked } from '../../actors/tokens/groupKeys.ts';
@@ -42,6 +43,7 @@ import type { Metrics } from '../../runtime/world/world.ts';
 import { findAnyFileOwnershipError } from '../../storage/sqlite/fileClaim.ts';
 import type { HealthJson } from '../files/configSchema.ts';
 import { readDiskSpace } from '../files/diskSpace.ts';
+import type { Installation } from '../files/installation.ts';
 import {
   duplicateNameCheckPrefix,
   findStoppedChildren,
@@ -126,6 +128,7 @@ type NodeSystem = Pick<System, 'facts' | 'memory' | 'tree'>;
 interface NodeResources {
   /** The node's data directory. */
   readonly dir?: string;
+  readonly installation?: Installation | undefined;
   /** The node's own nats-server. `missing` is the reason why it is not running. */
   readonly server?: { readonly missing: string | undefined } | undefined;
 }
@@ -142,7 +145,7 @@ const checkCrashLoops = (tree: TreeNode): readonly HealthCheck[] => {
 export const runNodeChecks = (
   world: HealthCheckWorld,
   system: NodeSystem,
-  { dir, server }: NodeResources,
+  { dir, installation, server }: NodeResources,
 ): readonly HealthCheck[] => {
   const members = system.facts.get(membersFact);
   // Detect deleted or replaced database files. A node without a data directory has no such files.
@@ -151,7 +154,7 @@ export const runNodeChecks = (
   const commonChecks = [
     checkTree(tree),
     ...checkCrashLoops(tree),
-    checkMember(system, members),
+    { ...checkMember(system, members), ...(installation && { installedRank: installation.rank ?? 0 }) },
     ...checkDuplicateNames(system),
     ...checkStoppedActors(world, system),
     checkDisk(world.store.failure ?? missingDatabaseError, dir),
@@ -172,6 +175,7 @@ export const runNodeChecks = (
     checkSigning(world, system, members),
     ...checkRevocations(world, system),
     ...checkLostRevocations(system),
+    ...checkInheritedRevocations(system),
     ...checkAuthorisation(world, system),
     ...checkRouteSecret(system),
     ...checkCa(system),
@@ -324,6 +328,17 @@ const checkLostRevocations = (system: NodeSystem): readonly HealthCheck[] => {
   ];
 };
 
+/** Reports the revocations that the backup of a rebuilt cluster lacked. */
+const checkInheritedRevocations = ({ memory }: NodeSystem): readonly HealthCheck[] =>
+  inheritedRevocations.of({ memory }).members.map(({ name, role }) => {
+    const reason = `${name} was revoked after the backup from which this cluster was rebuilt`;
+    const check =
+      role === 'validator'
+        ? lostRevocationCheck(`${reason}, and is using the revoked keys`, ['replace', name, '--revoke'])
+        : lostRevocationCheck(`${reason}; it is locked out, but still listed`, ['membership', 'revoke', name]);
+    return { ...check, needsAdministrator: true };
+  });
+
 /**
  * Checks whether this validator can issue admission tokens. They are signed with a threshold key (`groupKey`), of which
  * each validator holds one share.
@@ -339,7 +354,10 @@ const checkSigning = (
     return signingFailure('cannot sign tokens: this node has no share of the token key', rotateKeySharesFix);
   const { groupKey, threshold } = readShareHeader(share);
   if (members.groupKey !== undefined && !equalBytes(groupKey, members.groupKey))
-    return signingFailure("cannot sign tokens: this node's share belongs to an earlier token key", rotateKeySharesFix);
+    return {
+      ...signingFailure("cannot sign tokens: this node's share belongs to another token key", rotateKeySharesFix),
+      needsAdministrator: true,
+    };
   if (isCurrentGroupKeyRevoked(system))
     return signingFailure('cannot sign tokens: a revoked validator has the token key', rotateKeySharesFix);
   const actors = flattenTree(system.tree()).filter(({ id }) => signingActorPattern.test(id));

@@ -77,3 +77,18 @@ export const findShrinkObstacle = (departure: Departure): string | undefined => 
     ? `a single nats-server cannot continue without ${name} before version ${evacuationVersionMin}. First upgrade nats-server or add another validator; if the machine has failed, use isochron replace`
     : undefined;
 };
+
+const hasWorkingStorage = (checks: readonly ValidatorCheck[]): boolean =>
+  checks.some(({ placement }) => placement?.isSettled || (placement?.working.length ?? 0) > 1);
+
+/** Only a working cluster can show that it runs no application, and therefore has no actors to lose. */
+export const mayHaveActors = ({ checks, isLocal }: Departure): boolean =>
+  !isLocal && (!hasWorkingStorage(checks) || checks.some(({ name }) => name === 'application'));
+
+/** Checks whether the cluster has outlived a backup whose highest rank was `restoredRank`. */
+export const hasSurvivor = ({ checks, isLocal, snapshot }: Departure, restoredRank: number): boolean =>
+  isLocal ||
+  hasWorkingStorage(checks) ||
+  snapshot.members.some(
+    ({ name, rank = 0 }) => rank <= restoredRank && checks.some(({ reporter }) => reporter === name),
+  );

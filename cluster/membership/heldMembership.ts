@@ -86,6 +86,8 @@ export const fetchNewestMembership = async (
 export interface ClusterTime {
   readonly fromMs: number;
   readonly toMs: number;
+  /** This machine's time when the cluster time was read. */
+  readonly localMs: number;
   /**
    * Whether the leader has run since the cluster was created and its system clock agrees, so that no outage can have
    * left the time behind. It is checked only if this machine's clock disagrees.
@@ -98,7 +100,7 @@ export const fetchClusterTime = async (bus: Requester, localMs: number): Promise
   const epoch = await askVerb(bus, 'any', 'epoch.get', {}).catch(ignoreIsochronError);
   if (epoch === undefined) return undefined;
   const { clusterHead: leaderName, epochDurationMs, epochStartMs: fromMs } = epoch;
-  const time = { fromMs, toMs: fromMs + epochDurationMs };
+  const time = { fromMs, toMs: fromMs + epochDurationMs, localMs };
   if (Math.abs(localMs - signingTime(localMs, time)) <= issuerClockSkewMs) return time;
   const leader = leaderName && (await askVerb(bus, leaderName, 'supervisor.tree', {}).catch(ignoreIsochronError));
   const isUninterrupted =
@@ -110,10 +112,11 @@ export const fetchClusterTime = async (bus: Requester, localMs: number): Promise
 
 /**
  * Returns the timestamp for signing a membership change: this machine's time, clamped to the current epoch. Nodes check
- * it against the cluster time, which is behind after an outage that no validator's clock measured.
+ * it against the cluster time, which is behind after an outage that no validator's clock measured. The cluster
+ * time advances while a command waits for a confirmation or a new machine.
  */
 export const signingTime = (nowMs: number, time: ClusterTime | undefined): number =>
-  time === undefined ? nowMs : Math.min(Math.max(nowMs, time.fromMs), time.toMs);
+  time === undefined ? nowMs : Math.min(Math.max(time.localMs, time.fromMs), time.toMs) + (nowMs - time.localMs);
 
 /** The result of pushing a snapshot to one node. */
 export interface PushResult {

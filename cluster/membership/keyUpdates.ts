@@ -13,7 +13,7 @@ import { actor } from '../../runtime/supervisor/tree.ts';
 import type { System } from '../../runtime/system/system.ts';
 import { messageOf } from '../errors.ts';
 import { decryptKeyShare, type NodeFiles, nodePaths } from '../files/nodeFiles.ts';
-import { jsonText, readableFile, secretFile, writeFilesAtomic } from '../files/write.ts';
+import { secretFile, writeFilesAtomic } from '../files/write.ts';
 
 /**
  * Stores the new share and restarts the signing actors whenever the token key changes. The membership carries each
@@ -50,10 +50,7 @@ export const followTokenKey = (files: NodeFiles, { identity, log }: NodeWorld, s
   });
 };
 
-/** Writes the share and the membership atomically, because the next start checks that their keys match. */
-const storeShare = (files: NodeFiles, { envelope, snapshot }: SignedSnapshot): void => {
+const storeShare = (files: NodeFiles, { snapshot }: SignedSnapshot): void => {
   const share = decryptKeyShare(snapshot, files);
-  if (share === undefined) return;
-  const { matShare, membership } = nodePaths(files.dir);
-  writeFilesAtomic(files.dir, [secretFile(matShare, share), readableFile(membership, jsonText(envelope))]);
+  if (share !== undefined) writeFilesAtomic(files.dir, [secretFile(nodePaths(files.dir).matShare, share)]);
 };

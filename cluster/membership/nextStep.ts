@@ -55,6 +55,31 @@ const storageStep = (checks: readonly ValidatorCheck[]): MembershipStep | undefi
   return check && { type: 'moveData', reason: check.reason ?? check.warning ?? 'the stored data is moving' };
 };
 
+const administratorStep = (checks: readonly ValidatorCheck[]): MembershipStep | undefined => {
+  const check = checks.find(({ needsAdministrator }) => needsAdministrator);
+  return check && { type: 'repair', reason: `${check.reporter}: ${check.reason}` };
+};
+
+/** A validator that must start from the directory that `replace` has prepared. */
+export interface Replacement {
+  readonly name: string;
+  readonly rank: number;
+  /** Whether its old node is running with the same keys and address, so that only its directory differs. */
+  readonly hasTwin: boolean;
+}
+
+/** The old node adopts its successor's rank. Releases up to 0.8 do not report which directory they run from. */
+export const replacementStep = (
+  { hasTwin, name, rank }: Replacement,
+  checks: readonly ValidatorCheck[],
+): MembershipStep | undefined => {
+  const ownChecks = checks.filter(({ reporter }) => reporter === name);
+  const [installedRank] = ownChecks.flatMap((check) => check.installedRank ?? []);
+  const isOld = installedRank === undefined ? hasTwin && ownChecks.length > 0 : installedRank < rank;
+  const alternative = installedRank === undefined ? ', or on an earlier release' : '';
+  return isOld ? { type: 'wait', reason: `${name} is still running from its old directory${alternative}` } : undefined;
+};
+
 /** @param validators the validators whose reports are required */
 export const nextMembershipStep = (
   validators: readonly string[],
@@ -68,7 +93,12 @@ export const nextMembershipStep = (
   const formerMachine = checks.find(({ name }) => name === addressCheckName);
   if (formerMachine !== undefined)
     return { type: 'wait', reason: `${formerMachine.reporter}: ${formerMachine.reason}` };
-  return ledgerStep(checks) ?? routeSecretStep(checks) ?? storageStep(checks) ?? { type: 'done' };
+  return (
+    ledgerStep(checks) ??
+    routeSecretStep(checks) ??
+    storageStep(checks) ??
+    administratorStep(checks) ?? { type: 'done' }
+  );
 };
 
 /** Returns the finding for a due rotation. The other steps come from checks that are findings themselves. */

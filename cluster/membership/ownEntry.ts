@@ -6,9 +6,8 @@ import { toServerUrls } from '../../protocol/membership/multiaddr.ts';
 import type { Member } from '../../protocol/membership/types.ts';
 import type { System } from '../../runtime/system/system.ts';
 import type { Log } from '../../runtime/world/world.ts';
-import { messageOf } from '../errors.ts';
-import { type NodeFiles, nodePaths } from '../files/nodeFiles.ts';
-import { jsonText, readableFile, writeFilesAtomic } from '../files/write.ts';
+import type { NodeFiles } from '../files/nodeFiles.ts';
+import { isSaved } from './savedMembership.ts';
 
 /** An entry with other keys or another server belongs to the machine that has replaced this one. */
 export const isNewIdentity = (running: Member, listed: Member, serverUrl: string | undefined): boolean => {
@@ -20,18 +19,17 @@ export const isNewIdentity = (running: Member, listed: Member, serverUrl: string
 
 /** Calls `restart` once the membership with the new entry is in the file that the next start reads. */
 export const followOwnEntry = (
-  { dir, member }: NodeFiles,
+  files: NodeFiles,
   { log, serverUrl, system }: { readonly log: Log; readonly serverUrl: string | undefined; readonly system: System },
   restart: () => void,
 ): void => {
+  const { member } = files;
   system.facts.hear(membersFact, (members) => {
     const listed = members?.byName(member.name);
     const membership = currentSnapshot(system);
     if (membership === undefined || listed === undefined || !isNewIdentity(member, listed, serverUrl)) return;
-    try {
-      writeFilesAtomic(dir, [readableFile(nodePaths(dir).membership, jsonText(membership.envelope))]);
-    } catch (error) {
-      log.error('identity_not_stored', { reason: messageOf(error) });
+    if (!isSaved(files, membership.snapshot)) {
+      log.error('identity_not_stored', { reason: 'membership.json could not be written' });
       return;
     }
     log.info('identity_changed', { seq: membership.snapshot.seq });

@@ -26,7 +26,7 @@ export const runsFromDirectory = ({ config: { nats }, dir }: ClusterFiles, snaps
 
 /**
  * Checks whether a change has no way to reach the validators. A node that is removed or gets new keys cannot pass the
- * change on. If all validators get new keys, they receive the change with their new directories.
+ * change on. If all validators get new keys or are rebuilt, they receive the change with their new directories.
  */
 export const isUndelivered = (
   files: ClusterFiles,
@@ -34,6 +34,7 @@ export const isUndelivered = (
   after: Snapshot,
   pushResults: readonly PushResult[],
 ): boolean => {
+  if (after.rebuild?.generation !== before.rebuild?.generation) return false;
   const previousPeerIds = new Set(before.members.map(({ peerId }) => peerId));
   const remaining = after.members.filter(({ peerId }) => previousPeerIds.has(peerId));
   const confirmedNames = new Set(pushResults.flatMap(({ error, node }) => (error === null ? [node] : [])));
@@ -58,7 +59,7 @@ export const findUndeliveredMembership = async ({
   return {
     status: 'failed',
     cause: `membership version ${snapshot.seq} is in the cluster directory, but has not reached the validators`,
-    fix: { advice: 'send it to them', command: pushCommandWords(dir) },
+    fix: { advice: 'send it to them, and finish the change', command: ['membership', 'apply'] },
   };
 };
 

@@ -90,6 +90,7 @@ export const signSnapshot = (fields: SnapshotFields, adminProof: Envelope, admin
     members: fields.members.map(memberJson),
     ...(fields.revoked?.length ? { revoked: [...fields.revoked] } : {}),
     ...(fields.rankMax === undefined ? {} : { rank_max: fields.rankMax }),
+    ...(fields.rebuild === undefined ? {} : { rebuild: fields.rebuild }),
     ...(fields.logins === undefined ? {} : { logins: fields.logins }),
     ...(fields.tokenShares === undefined ? {} : { token_shares: sharesJson(fields.tokenShares) }),
     ...(fields.settings === undefined ? {} : { settings: settingsJson(fields.settings) }),

@@ -132,6 +132,7 @@ export const snapshotSchema = z.object({
   members: z.array(memberSchema).min(1),
   revoked: z.array(nkeySchema).max(revokedKeysMax).nullish(),
   rank_max: rankSchema.nullish(),
+  rebuild: z.object({ base: z.int().nonnegative(), generation: z.int().nonnegative() }).nullish(),
   logins: z.object({ operator: nkeySchema, viewer: nkeySchema, host: nkeySchema.exactOptional() }).nullish(),
   token_shares: z
     .object({
@@ -200,6 +201,8 @@ export interface SnapshotFields {
   readonly revoked?: readonly string[];
   /** The highest rank that any validator has had. It is recorded because ranks are never reused. */
   readonly rankMax?: number;
+  /** The administrator generations from which the last rebuild started (`base`), and which it began. */
+  readonly rebuild?: { readonly base: number; readonly generation: number };
   /**
    * The operator and viewer keys. Undefined while the original keys from `init` are in use; each server reads those
    * from its own files.

@@ -255,6 +255,7 @@ const parseSnapshot = (json: SnapshotJson, adminProof: AdminProof): Omit<Snapsho
       members,
       ...(revoked.length === 0 ? {} : { revoked }),
       ...(typeof json.rank_max === 'number' ? { rankMax: json.rank_max } : {}),
+      ...(json.rebuild ? { rebuild: json.rebuild } : {}),
       ...(json.logins ? { logins: validateOperatorKeys(json.logins, members, revoked) } : {}),
       ...(json.token_shares ? { tokenShares: parseTokenShares(json.token_shares) } : {}),
       ...(json.settings ? { settings: parseSettings(json.settings) } : {}),

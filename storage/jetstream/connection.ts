@@ -18,6 +18,8 @@ import { installReader, replaceServers, switchServer } from '../../bus/nats/nats
 import { retryAcrossReloads } from '../../bus/nats/reloads.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
+import type { Broker } from '../broker.ts';
+import type { ActorAddress } from '../distributed/layout.ts';
 import type { ServerRisk } from './accountLimits.ts';
 
 /** How streams are created and reached. */
@@ -44,6 +46,9 @@ export interface JetStreamSettings extends Pick<StreamOptions, 'domain' | 'maxBy
   readonly credentials?: object;
 }
 
+export type OpenedDefinition = { readonly kind: 'keyed' | 'singleton'; readonly shards?: number | undefined };
+type BeforeOpen = (broker: Broker, address: ActorAddress, definition: OpenedDefinition) => Promise<void>;
+
 /** The part of the connection that actors may use, through World. */
 export interface JetStreamAccess extends JetStreamSettings {
   /** The server's size limit for one message, in bytes. It is known only after `open` has resolved. */
@@ -52,6 +57,8 @@ export interface JetStreamAccess extends JetStreamSettings {
   readonly server?: { readonly version: string; readonly isClustered: boolean } | undefined;
   /** The connection's own clock, which outlives any actor. Without it, folder sync does not watch the quorum. */
   readonly clock?: Clock | undefined;
+  /** @internal Runs before a definition's streams are created, so that a validator can record that they were lost. */
+  readonly beforeOpen?: BeforeOpen | undefined;
   /** Waits until a server is reachable. It always resolves with the same connection. */
   readonly open: () => Promise<NatsConnection>;
 }
@@ -160,6 +167,7 @@ export class SharedJetStream implements JetStreamAccess {
   replicas: number;
   readonly isReplicasConfigured: boolean;
   isPlacementManaged = false;
+  beforeOpen: BeforeOpen | undefined;
   readonly maxBytes: number | undefined;
   readonly domain: string | undefined;
   readonly onUnderReplicated: WarningHandlers['onUnderReplicated'];

@@ -39,6 +39,7 @@ import {
 } from '../../../cluster/membership/joining.ts';
 import { followTokenKey } from '../../../cluster/membership/keyUpdates.ts';
 import { followOwnEntry } from '../../../cluster/membership/ownEntry.ts';
+import { saveAdoptedMemberships } from '../../../cluster/membership/savedMembership.ts';
 import { maintainConnection } from '../../../cluster/reconnect.ts';
 import { inheritedFds, serveNode } from '../../../cluster/service/serve.ts';
 import { openNodeWorld } from '../../../cluster/world.ts';
@@ -183,7 +184,7 @@ const createActors = async (
   onExit(eventLoopLag.close);
   const monitors: ReturnType<typeof runMonitors>[] = [];
   const checks = (): readonly HealthCheck[] => [
-    ...runNodeChecks(world, system, { dir: files.dir, server }),
+    ...runNodeChecks(world, system, { dir: files.dir, installation: files.installation, server }),
     ...monitors.flatMap((monitor) => monitor.checks()),
     ...(server?.checks() ?? []),
     ...nodeRuntime.folderSync.checks(),
@@ -213,6 +214,7 @@ const createActors = async (
   followCertificates(files, world, system);
   server?.follow(system);
   followTokenKey(files, world, system);
+  saveAdoptedMemberships(files, world.log, system);
   system.facts.hear(membersFact, (members) => members && nodeRuntime.followMembership({ members: members.validators }));
   maintainConnection(
     {

@@ -15,6 +15,7 @@ import {
   readNkey,
 } from '../../../cluster/files/clusterFiles.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
+import { recordUnconfirmedRestore } from '../../../cluster/files/restoreRecord.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import {
   isConfirmedByNodes,
@@ -54,6 +55,7 @@ export const restore = async (context: Context, args: Arguments<'restore'>): Pro
   const isNewer = membership?.connection !== undefined && saveNewestMembership(membership);
   const { snapshot } = membership?.currentMembership ?? { snapshot: restoredSnapshot };
   const isClusterReachable = membership !== undefined && (await isConfirmedByNodes(membership));
+  if (!isClusterReachable) recordUnconfirmedRestore(files.dir, snapshot);
   const membershipText = isClusterReachable
     ? membershipVersionText(snapshot, isNewer)
     : unreachableText(context, files, snapshot);
@@ -185,6 +187,7 @@ const readMemberNames = (dir: string): readonly string[] => {
 const encryptedKeysNotice = (context: Context, { dir }: ClusterFiles): readonly string[] => [
   'Its keys are encrypted. To decrypt them, run a command with a quorum of deputy files:',
   `  ${commandFor(context, dir, ['membership', 'hand-over', '--deputy', 'FILE', '--deputy', 'FILE'])}`,
+  'If every validator is lost, pass the deputy files to isochron rebuild instead.',
 ];
 
 const backupTimeText = ({ madeAt }: Pick<Backup, 'madeAt'>): string => `${madeAt.slice(0, 16).replace('T', ' ')} UTC`;
@@ -210,6 +213,8 @@ const unreachableText = (context: Context, { dir }: ClusterFiles, { seq }: Snaps
     `No node responded, so the membership (version ${seq}) may be outdated. Nodes that were removed or revoked later`,
     'are members again until this directory is updated. If any node is still running, contact it before you start this cluster:',
     `  ${commandFor(context, dir, ['membership', 'show'])}    # add --nats URL if the servers have moved`,
+    'If every validator is lost, rebuild the cluster:',
+    `  ${commandFor(context, dir, ['rebuild'])}    # add --membership FILE with the membership.json of a surviving device`,
   ].join('\n');
 
 /** Returns advice if administrator or operator keys were rotated after the backup. */

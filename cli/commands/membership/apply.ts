@@ -7,7 +7,12 @@ import { commandFor } from '../../../cluster/findCluster.ts';
 import { nodeKeyNotice } from '../../../cluster/membership/adminCredentials.ts';
 import { fetchClusterTime, fetchNewestMembership } from '../../../cluster/membership/heldMembership.ts';
 import { type Membership, openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
-import { type MembershipStep, nextMembershipStep } from '../../../cluster/membership/nextStep.ts';
+import {
+  type MembershipStep,
+  nextMembershipStep,
+  type Replacement,
+  replacementStep,
+} from '../../../cluster/membership/nextStep.ts';
 import { fetchChecks } from '../../../cluster/membership/placement.ts';
 import { findUndeliveredMembership } from '../../../cluster/membership/undelivered.ts';
 import { RecoveryError } from '../../../protocol/ledger/recovery.ts';
@@ -34,6 +39,7 @@ interface ApplyOptions {
   readonly checksLedger: boolean;
   /** Whether the change counts as complete only once every replica is in place. */
   readonly awaitsStorage: boolean;
+  readonly replacement?: Replacement | undefined;
   readonly timeoutMs: number;
 }
 
@@ -72,10 +78,12 @@ export const awaitStep = async (
     timeoutMs,
     validators,
     isAwaited,
+    replacement,
   }: {
     readonly timeoutMs: number;
     readonly validators: readonly string[];
     readonly isAwaited: (step: MembershipStep) => boolean;
+    readonly replacement?: Replacement | undefined;
   },
 ): Promise<MembershipStep> => {
   const {
@@ -88,7 +96,7 @@ export const awaitStep = async (
   for (;;) {
     const checks = await fetchChecks(connection.bus, snapshot);
     if (connection.usesNodeKey && checks.length === 0) return { type: 'wait', reason: nodeKeyNotice };
-    const step = nextMembershipStep(validators, checks);
+    const step = (replacement && replacementStep(replacement, checks)) ?? nextMembershipStep(validators, checks);
     if (step.type === 'done' || !isAwaited(step) || clock.elapsed() >= deadlineMs) return step;
     const count = (reasonCounts.get(step.reason) ?? 0) + 1;
     reasonCounts.set(step.reason, count);
@@ -120,13 +128,13 @@ const haveValidatorsChanged = async (
 export const performDueSteps = async (
   context: Context,
   membership: Membership,
-  { admin, awaitsStorage, checksLedger, timeoutMs }: ApplyOptions,
+  { admin, awaitsStorage, checksLedger, replacement, timeoutMs }: ApplyOptions,
 ): Promise<string | undefined> => {
   const validators = validatorNamesOf(membership.currentMembership.snapshot);
   const awaitedTypes = new Set<MembershipStep['type']>(awaitsStorage ? ['wait', 'moveData'] : ['wait']);
   const isAwaited = ({ type }: MembershipStep): boolean => awaitedTypes.has(type);
   for (;;) {
-    const step = await awaitStep(context, membership, { timeoutMs, validators, isAwaited });
+    const step = await awaitStep(context, membership, { timeoutMs, validators, isAwaited, replacement });
     if (step.type !== 'done' && (step.type === 'repair' || isAwaited(step))) return step.reason;
     if (step.type === 'rotateRouteSecret') {
       awaitedTypes.add(step.type);

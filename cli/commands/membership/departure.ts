@@ -51,7 +51,7 @@ export const assertKeepsData = ({ output }: Context, departure: Departure, accep
   const loss = findLoss(departure);
   if (loss === undefined && departure.checks.length === 0 && !departure.isLocal && departure.action === 'replace')
     output.warn(
-      `no validator is reachable, so it is unknown whether others have the data of ${departure.name}; keep its old directory, if it still exists`,
+      `no validator is reachable, so it is unknown whether others have the data of ${departure.name}; keep its old directory, if it still exists. If every validator is lost, use isochron rebuild`,
     );
   if (loss === undefined) return;
   const risk = `${departure.name} may have the only copy of ${loss.data}`;

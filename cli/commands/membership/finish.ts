@@ -3,6 +3,7 @@
 import type { Administrator } from '../../../cluster/files/nextMembership.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import type { Membership, ReplaceResult } from '../../../cluster/membership/members.ts';
+import type { Replacement } from '../../../cluster/membership/nextStep.ts';
 import { awaitReloads, fetchChecks } from '../../../cluster/membership/placement.ts';
 import type { ChangePlan } from '../../../protocol/membership/plan.ts';
 import { validatorNamesOf } from '../../../protocol/membership/types.ts';
@@ -17,6 +18,7 @@ export interface FollowUp {
   readonly watchesHandover?: boolean;
   /** The validator that must start from a new directory before the remaining steps are possible. */
   readonly newValidator?: string;
+  readonly replacement?: Replacement;
   /** Whether to wait for validators that are down, however long that takes. */
   readonly waits?: boolean;
 }
@@ -66,7 +68,7 @@ const manualSteps = (context: Context, dir: string, { draining, needsLedgerRecov
 const performFollowUp = async (
   context: Context,
   membership: Membership,
-  { admin, newValidator, plan, waits = false }: FollowUp,
+  { admin, newValidator, plan, replacement, waits = false }: FollowUp,
   { nodes, runningValidators = [] }: ReplaceResult,
 ): Promise<ChangeOutcome> => {
   const { dir } = membership.files;
@@ -97,6 +99,7 @@ const performFollowUp = async (
     admin,
     awaitsStorage: waits,
     checksLedger: waits || plan.needsLedgerRecovery,
+    replacement,
     timeoutMs,
   });
   if (obstacle === undefined) return { hasFailed: false, lines: [] };

@@ -11,8 +11,6 @@ import { resolve } from 'node:path';
 import { commandText } from '../../../cluster/commandText.ts';
 import { FileError, UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths, readMembership } from '../../../cluster/files/clusterFiles.ts';
-import type { LoginKeys } from '../../../cluster/files/nextMembership.ts';
-import { secretFile } from '../../../cluster/files/write.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import { canWatchHandover, findShrinkObstacle } from '../../../cluster/membership/departure.ts';
 import { type Membership, openMembership } from '../../../cluster/membership/members.ts';
@@ -22,7 +20,6 @@ import {
   runsFromDirectory,
 } from '../../../cluster/membership/undelivered.ts';
 import { readMac } from '../../../protocol/bytes.ts';
-import { generateNkey } from '../../../protocol/identity/identity.ts';
 import { envelopeSchema } from '../../../protocol/membership/envelope.ts';
 import {
   assertExtendsSnapshot,
@@ -30,20 +27,20 @@ import {
   withoutMember,
   withRevokedMember,
 } from '../../../protocol/membership/successor.ts';
-import { type ExtensionField, MembershipError, type Snapshot } from '../../../protocol/membership/types.ts';
+import { MembershipError, type Snapshot } from '../../../protocol/membership/types.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { add } from './add.ts';
 import { applyDueSteps } from './apply.ts';
 import { assertKeepsData, observeDeparture } from './departure.ts';
+import { generateLoginKeys, signHandOver } from './handOver.ts';
 import { confirmAndApplyMembership } from './signedChange.ts';
 import {
   checkedSigningTime,
   findOutdatedNodes,
   loadAdministrator,
   planValidatorChange,
-  rejectIfOutdated,
   signChange,
 } from './signing.ts';
 
@@ -183,26 +180,6 @@ const nsPerMs = 1_000_000n;
 const effectiveExpiryNs = ({ adminProof, expiresAtNs }: Snapshot): bigint =>
   expiresAtNs === undefined || expiresAtNs > adminProof.validToNs ? adminProof.validToNs : expiresAtNs;
 
-/**
- * Generates operator and viewer keys, and a host key unless a running node would ignore it.
- * @throws UsageError while nodes are running whose version would ignore `changedField`
- */
-const generateLoginKeys = async (
-  { output, random }: Context,
-  membership: Membership,
-  changedField: ExtensionField,
-): Promise<LoginKeys> => {
-  await rejectIfOutdated(membership, changedField);
-  const randomBytes = (length: number): Uint8Array => random.bytes(length);
-  const userKeys = { operator: generateNkey(randomBytes), viewer: generateNkey(randomBytes) };
-  const outdatedNodes = await findOutdatedNodes(membership, 'host_login');
-  if (outdatedNodes.length === 0) return { ...userKeys, host: generateNkey(randomBytes) };
-  output.warn(
-    `keys/host.nk stays valid, because an earlier version runs on ${outdatedNodes.join(', ')}; to replace that key too, upgrade them and repeat this command`,
-  );
-  return userKeys;
-};
-
 /** Rotates the operator, viewer and host keys. The servers then reject the old ones. */
 const rotateCredentials = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
@@ -224,8 +201,6 @@ const handOverCluster = async (context: Context, args: Arguments<'membership'>):
   const membership = await openMembership(context);
   const { files, currentMembership } = membership;
   const rollbackMembershipFile = args.operand;
-  const userKeys = await generateLoginKeys(context, membership, 'routes');
-  const admin = generateNkey((length) => context.random.bytes(length));
   const membersFrom =
     rollbackMembershipFile === undefined
       ? currentMembership.snapshot
@@ -233,17 +208,8 @@ const handOverCluster = async (context: Context, args: Arguments<'membership'>):
   const { members, revoked = [] } = membersFrom;
   const { tokenKey } = await planValidatorChange(context, membership, { members, rotatesSecrets: true });
   const change = { members, revoked: revoked.slice(-revokedKeysMax) };
-  const nextMembership = signChange(context, membership, admin, change, {
-    isHandOver: true,
-    membersFrom,
-    people: userKeys,
-    tokenKey,
-  });
-  const adminKeyFile = secretFile(clusterPaths(files.dir).key('admin'), `${admin.seed}\n`);
-  const code = await confirmAndApplyMembership(context, membership, {
-    ...nextMembership,
-    drafts: [adminKeyFile, ...nextMembership.drafts],
-  });
+  const nextMembership = await signHandOver(context, membership, change, { membersFrom, tokenKey });
+  const code = await confirmAndApplyMembership(context, membership, nextMembership);
   if (code === exitCodes.ok && membership.connection !== undefined) await warnAboutStaleHolderSignatures(context);
   return code;
 };

@@ -25,40 +25,48 @@ const addressStrings = ({ url, websocketPort, routePort }: PlannedServer): reado
 
 const escapeRegExp = (text: string): string => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&');
 
-/** Returns a function that replaces each of a server's addresses with the new one, matching whole addresses only. */
-const createAddressReplacer = (from: PlannedServer, to: PlannedServer): ((text: string) => string) => {
-  const newAddresses = addressStrings(to);
-  const replacements = addressStrings(from).map((oldAddress, index) => ({
-    pattern: new RegExp(`(?<![\\w.-])${escapeRegExp(oldAddress)}(?![\\w.])`, 'g'),
-    newAddress: newAddresses[index] ?? '',
-  }));
-  return (text) =>
-    replacements.reduce((result, { pattern, newAddress }) => result.replace(pattern, () => newAddress), text);
+export interface ServerMove {
+  readonly from: PlannedServer;
+  readonly to: PlannedServer;
+}
+
+/**
+ * Returns a function that replaces the servers' addresses, matching whole addresses only. It makes a single pass,
+ * because one server may move to another's old address.
+ */
+export const createAddressReplacer = (moves: readonly ServerMove[]): ((text: string) => string) => {
+  const newAddresses = new Map(
+    moves.flatMap(({ from, to }) => addressStrings(from).map((address, index) => [address, addressStrings(to)[index]])),
+  );
+  const pattern = new RegExp(`(?<![\\w.-])(?:${[...newAddresses.keys()].map(escapeRegExp).join('|')})(?![\\w.])`, 'g');
+  return (text) => text.replace(pattern, (address) => newAddresses.get(address) ?? address);
 };
 
 /**
- * Prepares new contents for every file that contains the server's old address.
- * @param name the validator whose server has moved; its own `server.json` is written elsewhere
- * @param otherPendingFiles other files of the same change, which may include a newer admin bundle
+ * Prepares new contents for every file that contains an old address.
+ * @param otherPendingFiles other files of the same change. They may include a newer admin bundle, and the rest of them
+ * must already have the new addresses.
  */
 export const prepareMovedServerFiles = (
   { config: { nats }, dir }: ClusterFiles,
-  name: string,
-  [from, to]: readonly [PlannedServer, PlannedServer],
+  moves: readonly ServerMove[],
   otherPendingFiles: readonly PendingFile[],
 ): readonly PendingFile[] => {
+  if (moves.length === 0) return [];
   const { adminBundle, config, dns, node, nodes } = clusterPaths(dir);
-  const replaceAddresses = createAddressReplacer(from, to);
+  const replaceAddresses = createAddressReplacer(moves);
   // The cluster's `isochron.json` stores only the first server's WebSocket port, so that setting changes only if the
   // first server has moved.
-  const portSetting = (server: PlannedServer): string =>
-    nats.url === from.url ? `"websocketPort": ${server.websocketPort}` : '';
+  const { from, to } = moves.find((move) => move.from.url === nats.url) ?? {};
+  const portSetting = (server: PlannedServer | undefined): string =>
+    server === undefined ? '' : `"websocketPort": ${server.websocketPort}`;
   const replaceAddressesAndPort = (text: string): string =>
     replaceAddresses(text).replace(portSetting(from), portSetting(to));
   const names = readdirSync(nodes);
   const publicFiles = [config, dns, ...names.map((nodeName) => nodePaths(node(nodeName)).config)];
-  const secretFiles = names.filter((nodeName) => nodeName !== name).map((nodeName) => serverFilePath(node(nodeName)));
+  const secretFiles = names.map((nodeName) => serverFilePath(node(nodeName)));
   const createFileRewriter = (createPendingFile: typeof secretFile) => (file: string) => {
+    if (otherPendingFiles.some((pendingFile) => pendingFile.file === file)) return [];
     const text = existsSync(file) ? readText(file) : '';
     const newText = file === config ? replaceAddressesAndPort(text) : replaceAddresses(text);
     return newText === text ? [] : [createPendingFile(file, newText)];

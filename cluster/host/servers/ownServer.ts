@@ -72,7 +72,7 @@ export class OwnServer {
   readonly #host = new ServerHost();
   readonly #hostedServer: HostedServer;
   #isClosed = false;
-  #wasListed = false;
+  #wasListed: boolean;
   #trustsFormerCa = false;
 
   private constructor(files: NodeFiles, file: ServerJson, clock: Clock) {
@@ -80,6 +80,7 @@ export class OwnServer {
     this.#serverJson = file;
     this.#clock = clock;
     this.#snapshot = files.snapshot;
+    this.#wasListed = files.installation?.formerUrl === file.url;
     this.#hostedServer = new HostedServer({
       directory: files.dir,
       url: file.url,

@@ -51,6 +51,9 @@ const openSharedStorage = async <T>(broker: Broker, settings: KeyedSettings, cli
     });
   const address = { cluster: bus.cluster, name: await retryOnTimeout(() => resolveName(broker, settings, client)) };
   const restoreGeneration = await retryOnTimeout(() => checkIsRestored(broker, address));
+  const beforeOpen = world.jetStream?.beforeOpen;
+  if (beforeOpen !== undefined)
+    await retryOnTimeout(() => beforeOpen(broker, address, { kind: 'keyed', shards: settings.shards }));
   const history = historyMs === undefined ? undefined : { maxAgeMs: historyMs, updates: true };
   const options = { broker, address, clock, random, history, shards: settings.shards, observer: monitor };
   const storage = await retryOnTimeout(() => createSharedActorStorage({ ...options, restoreGeneration }));

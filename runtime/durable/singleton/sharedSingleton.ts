@@ -193,6 +193,8 @@ export class SharedSingleton implements ChildHandle {
       withinMs: eventTimeoutMs,
       isTransient: (error) => isBrokerFailure(error, 'timeout', 'unavailable'),
     });
+    const beforeOpen = world.jetStream?.beforeOpen;
+    if (beforeOpen !== undefined) await beforeOpen(broker, { cluster, name }, { kind: 'singleton' });
     const log = await singletonDeadLetters(broker, { cluster, name }, clock, restoreGeneration);
     const store = await SingletonStore.open({
       broker,

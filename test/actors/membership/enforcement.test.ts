@@ -316,3 +316,10 @@ test('after a validator is revoked, a device gets new keys and a token in the sa
   const { token } = await settled<Awaited<typeof issuing>>(cluster, issuing);
   expect(await verdict(cluster, 'validator-3', token)).toBe('ok');
 });
+
+test('a validator without a share of the token key issues no token', async () => {
+  const node = new TestNode();
+  node.setMembers({ groupKey: otherKey });
+  const request = node.load(mat).request('operator', 'mat.grant', { devicePseudonym: toHex(filled(12, 1)) });
+  await expect(request).rejects.toMatchObject({ code: 'NO_GROUP_SHARE' });
+});

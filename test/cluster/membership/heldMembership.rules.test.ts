@@ -46,7 +46,7 @@ test.each([
   'if the local version 2 is dated %i ms ahead of the cluster, a command builds on version %i',
   async (aheadMs, seq) => {
     const ask = async () => ({ envelope: envelopeOf(versionOf(1)) });
-    const time = { fromMs: 0, toMs: nowMs + 2 - aheadMs, offsetMs: 0 };
+    const time = { fromMs: 0, toMs: nowMs + 2 - aheadMs, localMs: nowMs };
     expect(
       (await fetchNewestMembership({ bus: { ask }, clock: { now: () => 0 } }, known, expected, time)).snapshot.seq,
     ).toBe(seq);
@@ -55,7 +55,9 @@ test.each([
 
 test('a change is dated within the current epoch, however far the cluster time is from the local clock', () => {
   const time = { fromMs: 100_000, toMs: 130_000 };
-  expect([0, 110_000, Date.UTC(2027, 0)].map((ms) => signingTime(ms, time))).toEqual([100_000, 110_000, 130_000]);
+  expect([0, 110_000, Date.UTC(2027, 0)].map((ms) => signingTime(ms, { ...time, localMs: ms }))).toEqual([
+    100_000, 110_000, 130_000,
+  ]);
 });
 
 test.each([
@@ -101,4 +103,9 @@ test.each([
   const nodeCount = errorCode === 'NO_RESPONDERS' ? 3 : 2;
   expect(nodes.map(({ error }) => error?.code)).toEqual(Array(nodeCount).fill(errorCode));
   expect(hasHost).toBe(errorCode === undefined);
+});
+
+test('the signing time advances while a command waits for a new machine', () => {
+  const time = { fromMs: nowMs, toMs: nowMs + 10_000, localMs: nowMs };
+  expect(signingTime(nowMs + 600_000, time)).toBe(nowMs + 600_000);
 });

@@ -4,6 +4,7 @@ import {
   addressCheckName,
   nextMembershipStep,
   reloadCheckName,
+  replacementStep,
   routeSecretFindings,
 } from '../../../cluster/membership/nextStep.ts';
 
@@ -22,6 +23,7 @@ test.each<[string, string, object[]]>([
   ['the ledger is paused during a handover', 'recoverLedger', [exposed, { name: 'ledger', needsRecovery: true }]],
   ['a replacement is catching up', 'moveData', [storage({ isSettled: false })]],
   ['a validator is still at its former address', 'wait', [drained, { name: addressCheckName }]],
+  ['a validator needs a new share', 'repair', [drained, { name: 'signing', needsAdministrator: true }]],
   ['a server is reloading', 'wait', [{ name: reloadCheckName }]],
   [
     'a server has rejected its configuration',
@@ -32,4 +34,15 @@ test.each<[string, string, object[]]>([
   const checks = reports.map((report) => ({ name: '', ready: true, reporter: 'validator-2', ...report }));
   expect(nextMembershipStep(['validator-2'], checks).type).toBe(type);
   expect(routeSecretFindings(checks)).toHaveLength(Number(reports.includes(exposed)));
+});
+
+test.each([
+  ['the original directory', true, 0, true],
+  ['the directory of an earlier replacement', true, 4, false],
+  ['the new directory', false, 5, true],
+  ['an earlier release that was already running', true, undefined, true],
+  ['an earlier release that has started since', false, undefined, false],
+])('a replacement that finds %s keeps waiting: %s', (_, waits, installedRank, hasTwin) => {
+  const checks = [{ name: 'member', ready: true, reporter: 'validator-2', installedRank }];
+  expect(replacementStep({ name: 'validator-2', rank: 5, hasTwin }, checks)?.type === 'wait').toBe(waits);
 });

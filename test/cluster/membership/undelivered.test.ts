@@ -99,7 +99,7 @@ test('the directory is reported as ahead only if no validator that replies has i
   await runOffline(revoke);
   const after = storedSnapshot();
   const newer = { ...after, hash: new Uint8Array(32), issuedAtNs: after.issuedAtNs + 1n };
-  expect((await findWith(before))?.fix.command).toEqual(['membership', 'push', clusterPaths(dir).membership]);
+  expect((await findWith(before))?.fix.command).toEqual(['membership', 'apply']);
   expect(await findWith(before, after)).toBeUndefined();
   expect(await findWith(before, newer)).toBeUndefined();
   expect(await findWith()).toBeUndefined();

@@ -226,7 +226,9 @@ export class ServerTarget implements RestoreTarget {
     const shardSources = address.usesCommitLog
       ? [stream, names.logs.name, names.logSource, names.checkpointSource]
       : [stream];
-    if (!shardSources.some((source) => sources.includes(source))) return false;
+    // A server that cannot run the commit log lacks its streams only to record that all storage was lost.
+    const isTotalLoss = !this.#broker.fencesSubjects && sources.includes(names.logs.name);
+    if (!isTotalLoss && !shardSources.some((source) => sources.includes(source))) return false;
     const message = await this.#broker.stream(stream).last(subject).catch(undefinedIfMissing);
     // A tombstone shows that the actor was deliberately deleted.
     return message?.header(tombstoneHeader) === undefined;

@@ -57,6 +57,8 @@ export const identityEvents = {
   membership_changed: info('the membership <seq> has <members> members, and removes <removed>'),
   membership_refused: error('the membership failed verification, so this node trusts no other node: <reason>'),
   membership_ignored: warn('a stored membership is ignored: <reason>'),
+  membership_not_stored: error('membership.json could not be updated; fix the cause and restart the node: <reason>'),
+  revocations_inherited: warn('the membership <seq>, which a rebuild has superseded, revokes current members'),
   membership_superseded: warn('the membership <seq> has replaced the conflicting version <lostSeq>', {
     help: 'Repeat the change that was lost.',
   }),

@@ -1,0 +1,179 @@
+/**
+ * `isochron rebuild` replaces all validators in one membership, after all of them were lost. A backup cannot show which
+ * of its keys were revoked later, so every key is replaced except the system key and those of the devices.
+ */
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { BusDeniedError } from '../../../bus/errors.ts';
+import { commandText } from '../../../cluster/commandText.ts';
+import { UsageError } from '../../../cluster/errors.ts';
+import {
+  type ClusterFiles,
+  clusterPaths,
+  readClusterFiles,
+  readClusterMembership,
+} from '../../../cluster/files/clusterFiles.ts';
+import { loadOrGenerateKeys } from '../../../cluster/files/newNode.ts';
+import { loadSystemKey } from '../../../cluster/files/nextMembership.ts';
+import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
+import { commandFor, findCluster } from '../../../cluster/findCluster.ts';
+import {
+  isConfirmedByNodes,
+  type Membership,
+  openMembership,
+  saveNewestMembership,
+} from '../../../cluster/membership/members.ts';
+import { readSurvivingMemberships } from '../../../cluster/membership/survivingMemberships.ts';
+import { runsFromDirectory } from '../../../cluster/membership/undelivered.ts';
+import { IsochronError } from '../../../protocol/errors.ts';
+import { toPublicMember } from '../../../protocol/material.ts';
+import { withRevocationsOf } from '../../../protocol/membership/rebuild.ts';
+import { highestAssignedRank, withUpdatedMember } from '../../../protocol/membership/successor.ts';
+import { type Snapshot, validatorNamesOf } from '../../../protocol/membership/types.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../context.ts';
+import type { ExitCode } from '../../exitCodes.ts';
+import { withRecoveredSystemKey } from './deputies.ts';
+import { signHandOver } from './handOver.ts';
+import { explainMissingServer, prepareReplacedNodes, type ReplacedNode, relocateServer } from './relocation.ts';
+import { confirmAndApplyMembership } from './signedChange.ts';
+import { planValidatorChange } from './signing.ts';
+
+const hasRemoteDevices = (files: ClusterFiles, snapshot: Snapshot): boolean =>
+  snapshot.members.some(({ role }) => role === 'device') && !runsFromDirectory(files, snapshot);
+
+/** Returns the evidence that a validator still has its data, if there is any. */
+const findSurvivor = async (context: Context, { files, stored }: Membership): Promise<string | undefined> => {
+  const localName = validatorNamesOf(stored).find((name) =>
+    existsSync(nodePaths(clusterPaths(files.dir).node(name)).store),
+  );
+  if (localName !== undefined) return `${localName} still has its data in this directory`;
+  try {
+    return (await isConfirmedByNodes(await openMembership(context))) ? 'a validator is still running' : undefined;
+  } catch (error) {
+    if (error instanceof BusDeniedError) return "a server is still running at a validator's address";
+    throw error;
+  }
+};
+
+/** @throws IsochronError with the code `ONLY_COPY`, unless the operator accepts the loss */
+const assertAllLost = async (context: Context, membership: Membership, acceptsLoss: boolean): Promise<void> => {
+  const survivor = await findSurvivor(context, membership);
+  if (survivor === undefined) return;
+  const risk = `${survivor}, and a rebuild abandons its data`;
+  const advice =
+    'To keep that data, run isochron replace for each lost validator. To rebuild regardless, add --accept-loss';
+  if (!acceptsLoss) throw new IsochronError('ONLY_COPY', 409, `${risk}; nothing was signed. ${advice}`);
+  context.output.warn(`${risk}; switch the old validators off before you start the new ones`);
+};
+
+/** @throws UsageError */
+const parseAddresses = (options: readonly string[], snapshot: Snapshot): ReadonlyMap<string, string> => {
+  const names = validatorNamesOf(snapshot);
+  const addresses = new Map<string, string>();
+  for (const option of options) {
+    const [, name = '', address = ''] = /^([^=]+)=(.+)$/.exec(option) ?? [];
+    if (!names.includes(name) || addresses.has(name))
+      throw new UsageError(
+        `--server: expected NAME=ADDRESS, at most once for each of ${names.join(', ')}; got '${option}'`,
+      );
+    addresses.set(name, address);
+  }
+  return addresses;
+};
+
+/** Gives each validator new keys, a new rank and its server. @throws UsageError */
+const replaceValidators = async (
+  context: Context,
+  membership: Membership,
+  base: Snapshot,
+  addresses: ReadonlyMap<string, string>,
+) => {
+  const { files } = membership;
+  const nodes: ReplacedNode[] = [];
+  let next = base;
+  for (const member of base.members.filter(({ role }) => role === 'validator')) {
+    const { mac, name } = member;
+    const keys = loadOrGenerateKeys(files, next, { name, role: 'validator', mac, hasNewKeys: true }, context.random);
+    const relocation = await relocateServer(context, membership, member, addresses.get(name));
+    if (relocation === undefined && addresses.has(name))
+      throw new UsageError(`--server: ${explainMissingServer(member, files.config)}`);
+    const rival = relocation && nodes.find((node) => node.relocation?.server.url === relocation.server.url);
+    if (rival !== undefined)
+      throw new UsageError(`--server: ${rival.keys.name} and ${name} would have the same address`);
+    const entry = { ...toPublicMember(keys), addresses: relocation?.server.addresses ?? member.addresses };
+    next = { ...next, ...withUpdatedMember(next, entry, true) };
+    nodes.push({ keys, relocation });
+  }
+  const change = { members: next.members, revoked: [...new Set(next.revoked)], rankMax: highestAssignedRank(next) };
+  return { change, nodes };
+};
+
+const warnAboutLaterChanges = ({ output }: Context, { files, stored }: Membership, hasSurvivingCopy: boolean): void => {
+  if (!hasSurvivingCopy && hasRemoteDevices(files, stored))
+    output.warn(
+      `without --membership, changes after membership version ${stored.seq} are undone. A device that was revoked later is a member again until a device that knows of the revocation connects`,
+    );
+  const { parameters } = stored.settings ?? files.config;
+  if (!isDeepStrictEqual(parameters, files.config.parameters))
+    output.warn(
+      `the parameters in ${clusterPaths(files.dir).config} replace those of the membership, which are ${JSON.stringify(parameters)}`,
+    );
+};
+
+const startSteps = (files: ClusterFiles, snapshot: Snapshot): readonly string[] => {
+  const { natsConf, node } = clusterPaths(files.dir);
+  if (runsFromDirectory(files, snapshot)) return [commandText(['up', files.dir])];
+  return [
+    ...(files.config.nats.servers === undefined
+      ? [`copy ${natsConf} to the server's machine, and restart the server`]
+      : []),
+    ...validatorNamesOf(snapshot).map(
+      (name) => `copy ${node(name)}/ to ${name}'s machine, replacing any old directory`,
+    ),
+    'add machine-specific settings, such as actors and health ports, to each isochron.json, and start every validator',
+  ];
+};
+
+/** Lists what remains to be done once every validator is running on an empty disk. */
+export const recoverySteps = (context: Context, files: ClusterFiles, snapshot: Snapshot): readonly string[] => [
+  ...(hasRemoteDevices(files, snapshot)
+    ? [
+        `if a device knows none of the addresses, copy ${clusterPaths(files.dir).membership} into its directory, and restart it`,
+      ]
+    : []),
+  'restore the stored actors, which wait for isochron restore or isochron accept-loss',
+  'restore the shared secrets, and enrol the enrolled devices again (docs/rebuild.md)',
+  `back up this directory, which has new keys, and check the result with ${commandFor(context, files.dir, ['status'])}`,
+];
+
+export const rebuildCluster = async (baseContext: Context, args: Arguments<'rebuild'>): Promise<ExitCode> => {
+  const context = await withRecoveredSystemKey(baseContext, args);
+  const clusterFiles = readClusterFiles(findCluster(context).dir);
+  const files = { ...clusterFiles, system: loadSystemKey({ ...clusterFiles, system: context.system }) };
+  const copies = args.membership.flatMap((path) => readSurvivingMemberships(files, resolve(context.cwd, path)));
+  const snapshots = [readClusterMembership(files), ...copies].map(({ snapshot }) => snapshot);
+  // The newest copy is saved first, so that the search for a surviving validator uses its addresses and certificates.
+  for (const copy of copies)
+    if (saveNewestMembership({ files, currentMembership: copy }))
+      context.output.message(`Updated the directory to membership version ${copy.snapshot.seq}.`);
+  const currentMembership = readClusterMembership(files);
+  const { snapshot } = currentMembership;
+  // The change is sent to no node, because any that is still running may be in the wrong hands.
+  const membership = { files, currentMembership, stored: snapshot, connection: undefined, time: undefined };
+  const base = { ...snapshot, ...withRevocationsOf(snapshot, snapshots) };
+  const { change, nodes } = await replaceValidators(context, membership, base, parseAddresses(args.server, snapshot));
+  await assertAllLost(context, membership, args.acceptLoss);
+  warnAboutLaterChanges(context, membership, copies.length > 0);
+  const { tokenKey } = await planValidatorChange(context, membership, { ...change, rotatesSecrets: true });
+  const servers = nodes.flatMap(({ relocation }) => relocation?.server ?? []);
+  const signed = await signHandOver(context, membership, change, { isRebuild: true, servers, tokenKey });
+  const options = { drafts: signed.drafts, tokenKey, expectsActors: true, nowMs: context.clock.now() };
+  return confirmAndApplyMembership(context, membership, {
+    ...signed,
+    drafts: prepareReplacedNodes(files, nodes, options),
+    notes: ['The validators start a new ledger.'],
+    next: [...startSteps(files, snapshot), ...recoverySteps(context, files, signed.snapshot)],
+  });
+};

@@ -1,0 +1,106 @@
+/** A rebuilt cluster keeps the revocations that its backup lacks, and accepts them only with valid evidence. */
+import { expect, test } from 'vitest';
+import { currentSnapshot, loadSnapshot } from '../../../actors/membership/currentSnapshot.ts';
+import { offerEvidence } from '../../../actors/membership/evidenceExchange.ts';
+import { inheritedRevocations } from '../../../actors/membership/inheritedRevocations.ts';
+import { membership } from '../../../actors/membership/membership.ts';
+import type { Envelope } from '../../../protocol/membership/envelope.ts';
+import { signAdminProof, signSnapshot } from '../../../protocol/membership/sign.ts';
+import { nextSnapshot, snapshotSummaryOf, withRevokedMember } from '../../../protocol/membership/successor.ts';
+import type { SnapshotFields } from '../../../protocol/membership/types.ts';
+import { verifySnapshot } from '../../../protocol/membership/verify.ts';
+import { nkeySigner } from '../../../protocol/nkeys.ts';
+import { statusOf } from '../../support/cluster/membership.ts';
+import { firstSnapshot, material, startMs, TestNode } from '../../support/cluster/testNode.ts';
+import { verdictOf } from '../../support/verdict.ts';
+
+const signedIn = (generation: number, change: Partial<SnapshotFields>): Envelope => {
+  const proof = signAdminProof({ ...firstSnapshot.adminProof, generation }, nkeySigner(material.system.seed));
+  return signSnapshot(nextSnapshot(firstSnapshot, startMs, change), proof, nkeySigner(material.admin.seed));
+};
+const rebuild = { base: 1, generation: 50 };
+const rebuilt = signedIn(50, { rebuild });
+const revocation = withRevokedMember(firstSnapshot, 'device-2');
+const lost = signedIn(1, revocation);
+const lostSnapshot = verifySnapshot(lost, { systemKey: material.system.publicKey });
+
+const started = (node: TestNode): TestNode => {
+  loadSnapshot(node.world);
+  return node;
+};
+const validatorWith = (file: Envelope): TestNode => started(new TestNode('validator-2', { membership: file }));
+const push = (node: TestNode, envelope: Envelope, from = 'device-1') =>
+  node.load(membership).request(from, 'membership.push', { envelope });
+const admits = ({ world }: TestNode, member: string): boolean | undefined =>
+  currentSnapshot(world)?.snapshot.members.some(({ name }) => name === member);
+
+test.each([
+  ["the backup's administrator", rebuilt, lost, 'accepted'],
+  ['a later administrator', rebuilt, signedIn(49, revocation), 'accepted'],
+  ['an administrator whom the backup had dismissed', rebuilt, signedIn(0, revocation), 'MEMBERSHIP_FORKED'],
+  ['a forger', rebuilt, { ...lost, signatures: rebuilt.signatures }, 'MEMBERSHIP_SIGNATURE_INVALID'],
+  ['an administrator before the next hand-over', signedIn(51, { rebuild }), lost, 'MEMBERSHIP_FORKED'],
+])(
+  'a validator validates a revocation by %s, and keeps the result after a restart',
+  async (_, file, evidence, verdict) => {
+    const node = validatorWith(file);
+    expect(await verdictOf(() => push(node, evidence))).toBe(verdict);
+    expect(node.events).toHaveLength(Number(verdict === 'accepted'));
+    for (const instance of [node, started(node.restart({ membership: file }))]) {
+      expect(admits(instance, 'device-2')).toBe(verdict !== 'accepted');
+      expect(currentSnapshot(instance.world)?.envelope).toEqual(file);
+    }
+  },
+);
+
+test('the revocation outlasts other changes, and is reported until an administrator repeats it', async () => {
+  const node = validatorWith(rebuilt);
+  await push(node, lost);
+  const later = (seq: number) => ({ rebuild, seq, issuedAtNs: lostSnapshot.issuedAtNs + BigInt(seq) });
+  await push(node, signedIn(50, later(3)), 'operator');
+  expect(admits(node, 'device-2')).toBe(false);
+  expect(inheritedRevocations.of(node.world).members).toMatchObject([{ name: 'device-2' }]);
+  await push(node, signedIn(50, { ...later(4), ...revocation }), 'operator');
+  expect(inheritedRevocations.of(node.world)).toEqual({ members: [], evidence: [] });
+});
+
+test('a validator with revoked keys is reported, but stays a member', async () => {
+  const node = validatorWith(rebuilt);
+  await push(node, signedIn(1, withRevokedMember(firstSnapshot, 'validator-1')));
+  expect(admits(node, 'validator-1')).toBe(true);
+  expect(inheritedRevocations.of(node.world).members).toMatchObject([{ name: 'validator-1' }]);
+});
+
+test('a validator wants each superseded membership only once', async () => {
+  const node = validatorWith(rebuilt);
+  const offer = () => node.load(membership).request('device-1', 'membership.offer', snapshotSummaryOf(lostSnapshot));
+  expect(await offer()).toEqual({ wanted: true });
+  await push(node, lost);
+  expect(await offer()).toEqual({ wanted: false });
+});
+
+test.each(['a validator', 'a copied file'])(
+  'a device that learns of a rebuild from %s sends its evidence',
+  async (source) => {
+    const before = started(new TestNode('device-1'));
+    await push(before, lost, 'operator');
+    if (source === 'a validator') await push(before, rebuilt, 'validator-1');
+    const device = started(before.restart({ membership: rebuilt }));
+    const validator = device.connect('validator-1');
+    const received: unknown[] = [];
+    validator.answer('membership.offer', () => ({ wanted: true }));
+    validator.answer('membership.push', ({ payload }) => ({ taken: false, seq: received.push(payload) }));
+    offerEvidence(device.world);
+    await device.clock.advance(100);
+    expect(received).toMatchObject([{ envelope: lost }]);
+  },
+);
+
+test('a validator fetches the evidence from a device of 0.8 before it serves the rebuilt membership', async () => {
+  const node = validatorWith(rebuilt);
+  const device = node.connect('device-1');
+  device.answer('membership.status', () => statusOf(lostSnapshot));
+  device.answer('membership.get', () => ({ envelope: lost }));
+  expect(await node.load(membership).request('device-1', 'membership.get', {})).toEqual({ envelope: rebuilt });
+  expect(admits(node, 'device-2')).toBe(false);
+});

@@ -1,0 +1,117 @@
+/** What `rebuild` signs and writes. The operator stories run the result on separate hosts. */
+// @module-tag slow
+import { cpSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeEach, expect, test } from 'vitest';
+import { runAndCaptureOutput } from '../../../../cli/commandLine.ts';
+import { readClusterFiles, readClusterMembership } from '../../../../cluster/files/clusterFiles.ts';
+import { readNodeFiles } from '../../../../cluster/files/nodeFiles.ts';
+import { readServerFile } from '../../../../cluster/files/servers/serverFile.ts';
+import { compareSnapshots } from '../../../../protocol/membership/successor.ts';
+import { openStore } from '../../../../storage/sqlite/store.ts';
+import { initCluster } from '../../../support/commandContext.ts';
+import { startClosingServer } from '../../../support/servers/closingServer.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
+
+let cwd: string;
+
+const run = async (line: string) => {
+  // Commands first try to reach the cluster, and must not look for it at the example addresses.
+  const options = ['--dir', 'site', '--yes', '--nats', `tls://${await startClosingServer()}`];
+  return runAndCaptureOutput([...line.split(' '), ...options], { cwd, env: {}, signal: new AbortController().signal });
+};
+const succeed = async (line: string) => {
+  const result = await run(line);
+  expect(result.code, result.stderr).toBe(0);
+  return result;
+};
+const snapshotIn = (dir: string) => readClusterMembership(readClusterFiles(join(cwd, dir))).snapshot;
+const memberNames = () => snapshotIn('site').members.map(({ name }) => name);
+const nodeDir = (name: string): string => join(cwd, 'site/nodes', name);
+
+/** Makes changes that the backup lacks, and keeps their result in `lost/`. */
+const loseSiteAfter = async (...changes: readonly string[]): Promise<void> => {
+  for (const change of changes) await run(change);
+  expect(snapshotIn('site').seq).toBe(changes.length + 1);
+  renameSync(join(cwd, 'site'), join(cwd, 'lost'));
+  expect((await succeed('restore site.backup')).stdout).toContain('isochron rebuild');
+};
+
+const expectRebuilt = async (): Promise<void> => {
+  const snapshot = snapshotIn('site');
+  expect(compareSnapshots(snapshot, snapshotIn('lost'))).toBeGreaterThan(0);
+  for (const { name, rank } of snapshot.members.filter(({ role }) => role === 'validator'))
+    expect((await readNodeFiles(nodeDir(name))).installation).toEqual({ rank, expectsActors: true });
+};
+
+beforeEach(async () => {
+  cwd = temporaryDirectory();
+  await initCluster(join(cwd, 'site'), { devices: 2, nats: 'tls://v1.example.com:4222,tls://v2.example.com:4222' });
+  await succeed('backup site.backup');
+});
+
+test("a rebuild from a device's file keeps the changes since the backup", async () => {
+  const addition = 'membership add validator-3 --role validator --server tls://v3.example.com:4222';
+  await loseSiteAfter(addition, 'membership revoke validator-1', 'membership hand-over', 'membership revoke device-2');
+  await succeed('rebuild --membership lost/nodes/device-1/membership.json');
+  await expectRebuilt();
+  expect(memberNames()).toEqual(['validator-2', 'device-1', 'validator-3']);
+  const { members, revoked = [], seq } = snapshotIn('lost');
+  const lostKeys = members.flatMap(({ peerId, role }) => (role === 'validator' ? peerId : []));
+  expect(snapshotIn('site')).toMatchObject({
+    seq: seq + 1,
+    revoked: expect.arrayContaining([...revoked, ...lostKeys]),
+  });
+});
+
+test('a repeated rebuild finds a revocation in the store of a device of 0.8', async () => {
+  cpSync(nodeDir('device-1'), join(cwd, 'device'), { recursive: true });
+  await loseSiteAfter('membership revoke device-2');
+  const store = openStore(join(cwd, 'device/data.sqlite'));
+  store.put('membership.snapshot', JSON.parse(readFileSync(join(cwd, 'lost/membership.json'), 'utf8')));
+  store.close();
+  expect((await succeed('rebuild')).stderr).toContain('without --membership');
+  await expectRebuilt();
+  await succeed('rebuild --membership device');
+  expect(memberNames()).not.toContain('device-2');
+});
+
+test('replacing the last validator of a backup supersedes the lost changes, and only once', async () => {
+  await loseSiteAfter('membership new-logins', 'membership revoke device-2');
+  await succeed('replace validator-1');
+  expect(snapshotIn('site').rebuild).toBeUndefined();
+  await succeed('replace validator-2');
+  await expectRebuilt();
+  const { issuerPeerId } = snapshotIn('site');
+  await succeed('replace validator-2');
+  expect(snapshotIn('site').issuerPeerId).toBe(issuerPeerId);
+});
+
+test('custodians can rebuild, and a validator can take the old address of another', async () => {
+  await succeed('deputies anna ben');
+  await succeed('backup site.backup --for-deputies');
+  await loseSiteAfter();
+  const servers = '--server validator-1=v2.example.com --server validator-2=v3.example.com';
+  await succeed(`rebuild ${servers} --deputy anna.deputy --deputy ben.deputy`);
+  await expectRebuilt();
+  const urls = ['tls://v2.example.com:4222', 'tls://v3.example.com:4222'];
+  expect(readClusterFiles(join(cwd, 'site')).config.nats.servers).toEqual(urls);
+  expect(['validator-1', 'validator-2'].map((name) => readServerFile(nodeDir(name)))).toMatchObject([
+    { url: urls[0], routes: { others: ['v3.example.com:6222'] } },
+    { url: urls[1], routes: { others: ['v2.example.com:6222'] } },
+  ]);
+});
+
+test.each<[string, string, (() => unknown)?]>([
+  ['expected NAME=ADDRESS', 'rebuild --server v3.example.com'],
+  ['the same address', 'rebuild --server validator-1=v2.example.com'],
+  ['expected the system key', 'rebuild', () => rmSync(join(cwd, 'site/keys/system.nk'))],
+  ['still has its data', 'rebuild', () => writeFileSync(join(nodeDir('validator-1'), 'data.sqlite'), '')],
+  ['other/membership.json', 'rebuild --membership other/membership.json', () => initCluster(join(cwd, 'other'))],
+])('a rebuild is refused with "%s"', async (message, line, prepare = () => undefined) => {
+  await prepare();
+  const { code, stderr } = await run(line);
+  expect(stderr).toContain(message);
+  expect(code).not.toBe(0);
+  expect(snapshotIn('site').seq).toBe(1);
+});
