@@ -1,7 +1,7 @@
 /** Operator stories on separate hosts (docs/contributing/chaos.md). `ISOCHRON_SEED` selects other generated ones. */
 import { describe, expect, test } from 'vitest';
 import { playStory } from '../chaos/runner/story.ts';
-import { generateStory, parseStory } from '../chaos/runner/storyPlan.ts';
+import { generateStory, parseStory, testsClaim } from '../chaos/runner/storyPlan.ts';
 import { mainFile } from '../support/cli.ts';
 import { buildRelease } from '../support/release.ts';
 import { scaled } from './scale.ts';
@@ -13,6 +13,7 @@ describe('no data is lost', { tags: 'network-namespaces' }, () => {
   test.each([
     '2: add validator-3; add validator-4; add validator-5; remove validator-1; remove validator-2',
     '2: revoke validator-1; reboot; add validator-1',
+    '2: replace validator-1 inplace',
   ])('in the story "%s"', async (text) => {
     const story = parseStory(text);
     expect(await playStory(story, { mainFile })).toBe(story.steps.length);
@@ -20,7 +21,7 @@ describe('no data is lost', { tags: 'network-namespaces' }, () => {
 
   test.each(seeds)('in the story of seed %i', async (seed) => {
     const story = parseStory(generateStory(seed, 3));
-    expect(await playStory(story, { mainFile, seed })).toBe(story.steps.length);
+    expect(await playStory(story, { mainFile, seed })).toBe(story.steps.filter(testsClaim).length);
   });
 
   test.each([

@@ -7,12 +7,21 @@ import { pollUntil } from '../../../timing/waiting.ts';
 import { until } from '../../support/until.ts';
 import { type Machine, updateNodeConfig } from './machine.ts';
 import type { CommandResult, Site } from './site.ts';
+import { serverUrlsIn } from './storyFiles.ts';
 import type { StoryStep } from './storyPlan.ts';
+import { assertCertificateRevoked, assertLockedOut } from './storyTheft.ts';
 
 const patience = { intervalMs: 2_000, timeoutMs: 150_000 };
+/** An old node needs less time than this to restart with its successor's rank. */
+const oldNodePolling = { intervalMs: 500, timeoutMs: 20_000 };
 
-/** `membership push` is run earlier, and `isochron node` is how every machine starts. */
-const printedCommandPattern = /: (?:npx )?isochron (?!membership push|node)(.+?)(?: --dir \S+)?$/gm;
+/** `membership push` is run earlier, `isochron node` is how every machine starts, and backups must get outdated. */
+const printedCommandPattern = /: (?:npx )?isochron (?!membership push|node|backup)(.+?)(?: --dir \S+)?$/gm;
+
+/** The advice of `status` that completes a change or a rebuild, in the order in which it is followed. */
+const dueCommandPatterns = [/^membership apply$/, /^ledger recover$/, /^membership revoke device/];
+
+export const holders = ['alice', 'bob'];
 
 const checkoutOf = (mainFile: string): string => join(mainFile, '../../..');
 
@@ -20,6 +29,8 @@ export class Operator {
   readonly site: Site;
   /** The names of the current members. */
   readonly members = new Set<string>();
+  /** The devices that are members, but are switched off. */
+  readonly absentDevices = new Set<string>();
   /** The commands that were necessary after the command of the current step. */
   readonly followUps: string[] = [];
   /** What the command of the current step has printed. */
@@ -42,6 +53,10 @@ export class Operator {
     return [...this.members].filter((name) => name.startsWith('validator')).map((name) => this.site.machine(name));
   }
 
+  get dir(): string {
+    return join(this.site.root, 'site');
+  }
+
   get isUpgraded(): boolean {
     return this.site.mainFile === this.#mainFile;
   }
@@ -57,18 +72,18 @@ export class Operator {
   }
 
   /** Repeats a command until it succeeds, and returns its output. */
-  async insist(line: string): Promise<string> {
+  async insist(line: string, isSuccess = ({ code }: CommandResult) => code === 0): Promise<string> {
     let result: CommandResult | undefined;
     const succeeds = async (): Promise<boolean> => {
       result = await this.run(line);
-      return result.code === 0;
+      return isSuccess(result);
     };
     await pollUntil(this.#clock, succeeds, patience);
-    if (result?.code !== 0) throw new Error(`isochron ${line} keeps failing: ${result?.text}`);
+    if (result === undefined || !isSuccess(result)) throw new Error(`isochron ${line} keeps failing: ${result?.text}`);
     return result.stdout.trim();
   }
 
-  /** Waits until `status` reports no problem, and finishes a change if `status` advises that. */
+  /** Waits until `status` reports no problem but the absent devices, and finishes a change if `status` advises that. */
   async settle(): Promise<HealthReport> {
     let lastText = '';
     const readHealthyReport = async (): Promise<HealthReport | undefined> => {
@@ -76,16 +91,28 @@ export class Operator {
       const report: Partial<HealthReport> = stdout === '' ? {} : JSON.parse(stdout);
       lastText = report.problems?.join('; ') || text;
       const fixes = report.components?.flatMap(({ findings }) => findings.map(({ fix }) => fix.command?.join(' ')));
-      const fix = ['membership apply', 'ledger recover'].find((line) => fixes?.includes(line));
+      const fix = dueCommandPatterns.flatMap((pattern) => fixes?.find((line = '') => pattern.test(line)) ?? [])[0];
       if (fix !== undefined) {
         this.followUps.push(fix);
         await this.#provideSystemKey(await this.run(fix));
       }
-      return code === 0 && !report.settling ? (report as HealthReport) : undefined;
+      const reusedName = fixes?.map((line = '') => /^replace (\S+) --revoke$/.exec(line)?.[1]).find(Boolean);
+      if (fix === undefined && reusedName !== undefined && lastText.includes('is using the revoked keys')) {
+        this.followUps.push(`replace ${reusedName} --revoke`);
+        await this.#replaceInPlace({ text: '', action: 'replace', name: reusedName, flags: new Map([['stolen', '']]) });
+      }
+      return (code === 0 || this.#lacksOnlyAbsentDevices(report)) && !report.settling
+        ? (report as HealthReport)
+        : undefined;
     };
     const report = await pollUntil(this.#clock, readHealthyReport, patience);
     if (report === undefined) throw new Error(`the cluster does not become healthy: ${lastText}`);
     return report;
+  }
+
+  #lacksOnlyAbsentDevices({ problems = [] }: Partial<HealthReport>): boolean {
+    const isExpected = (problem: string): boolean => this.absentDevices.has(problem.split(' ')[0] ?? '');
+    return problems.length > 0 && problems.every(isExpected);
   }
 
   /** Performs the manual step if a command has failed for lack of it, and returns the result of finishing the change. */
@@ -114,10 +141,14 @@ export class Operator {
 
   async perform(step: StoryStep): Promise<void> {
     const { action, flags, name } = step;
-    this.followUps.length = 0;
     this.#printedText = '';
     if (flags.has('dead')) await this.destroy(this.site.machine(name));
     if (action === 'add') await this.#add(step);
+    else if (action === 'away') await this.#sendAway(step);
+    else if (action === 'return') await this.#bringBack(name);
+    else if (action === 'hand-over') await this.#change('membership hand-over', step).then(() => this.confirmHolders());
+    else if (this.absentDevices.delete(name)) await this.#change(`membership ${action} ${name}`, step);
+    else if (action === 'replace' && flags.has('inplace')) await this.#replaceInPlace(step);
     else if (action === 'replace') await this.#replace(step);
     else if (action === 'move') await this.#move(step);
     else if (action === 'reboot') await this.#reboot();
@@ -125,6 +156,34 @@ export class Operator {
     else if (action === 'rollback') await this.#rollBack();
     else await this.#dismiss(step);
     if (this.isUpgraded) await this.#runPrintedCommands();
+  }
+
+  async confirmHolders(): Promise<void> {
+    for (const holder of holders) await this.insist(`delivery register ${holder}`);
+  }
+
+  /** Copies the membership to a device only if it knows no current address. Otherwise it must connect unaided. */
+  async redirect(device: Machine): Promise<void> {
+    if (serverUrlsIn(device.dir).some((url) => serverUrlsIn(this.dir).includes(url))) return;
+    this.followUps.push(`copying membership.json to ${device.name}`);
+    await device.halt('SIGTERM');
+    copyFileSync(join(this.dir, 'membership.json'), join(device.dir, 'membership.json'));
+    device.start();
+  }
+
+  async #sendAway(step: StoryStep): Promise<void> {
+    const machine = await this.site.addMachine(step.name);
+    await this.#change(`membership add ${step.name} --role device`, step);
+    machine.copyDirectory({});
+    this.absentDevices.add(step.name);
+  }
+
+  async #bringBack(name: string): Promise<void> {
+    const machine = this.site.machine(name);
+    await this.redirect(machine);
+    if (machine.pid === undefined) machine.start();
+    this.absentDevices.delete(name);
+    this.members.add(name);
   }
 
   async #runPrintedCommands(): Promise<void> {
@@ -151,7 +210,11 @@ export class Operator {
   }
 
   /** Runs the command of a step with its mishap, and returns what it has printed. */
-  async #change(line: string, { flags }: StoryStep, onDelivered?: () => Promise<void>): Promise<string> {
+  async #change(
+    line: string,
+    { flags }: StoryStep,
+    onDelivered?: (hasExited: () => boolean) => Promise<void>,
+  ): Promise<string> {
     const readMembership = (): string => readFileSync(join(this.site.root, 'site/membership.json'), 'utf8');
     const previousMembership = readMembership();
     const victimName = flags.get('off') ?? flags.get('kill');
@@ -172,7 +235,7 @@ export class Operator {
       const isDelivered = ({ dir, pid }: Machine): boolean =>
         pid !== undefined && readFileSync(join(dir, 'membership.json'), 'utf8') === readMembership();
       await until('the delivered change', () => hasExited || this.validators.some(isDelivered) || undefined);
-      await onDelivered();
+      await onDelivered(() => hasExited);
     }
     const { code, text } = await this.#provideSystemKey(await command);
     this.#printedText = text;
@@ -184,6 +247,11 @@ export class Operator {
     if (advice.includes('membership push')) {
       this.followUps.push('membership push');
       await this.insist('membership push site/membership.json');
+    }
+    // A new validator can start only after the delivery, so the command may end while it is still waiting for that.
+    if (advice.includes('has not reached the validators')) {
+      this.followUps.push('membership apply');
+      await this.run('membership apply');
     }
     return text;
   }
@@ -205,20 +273,27 @@ export class Operator {
       await until('the logged removal', () => countRemovals() > previousRemovals || undefined);
     else if (!text.includes('may be switched off')) await this.settle();
     if (text.includes('still knows the route secret')) await this.insist('mat redeal');
+    if (this.isUpgraded && step.action === 'revoke')
+      await assertCertificateRevoked(this.site, machine, this.validators);
     await this.cutPower(machine);
     if (this.isUpgraded) {
       await this.settle();
-      this.#assertLockedOut(machine);
+      assertLockedOut(machine, this.validators);
     }
     await this.destroy(machine);
   }
 
-  #assertLockedOut(former: Machine): void {
-    if (!existsSync(former.dir)) return;
-    const secretOf = ({ dir }: Machine): string =>
-      JSON.parse(readFileSync(join(dir, 'server.json'), 'utf8')).routes.secret;
-    if (this.validators.some((machine) => secretOf(machine) === secretOf(former)))
-      throw new Error(`the former validator ${former.name} still knows the route secret`);
+  /** The old node keeps running at the new one's address for a while, and `--wait` must not take it for the new one. */
+  async #replaceInPlace(step: StoryStep): Promise<void> {
+    const machine = this.site.machine(step.name);
+    const isStolen = step.flags.has('stolen');
+    const others = this.validators.filter((other) => other !== machine);
+    await this.#change(`replace ${step.name}${isStolen ? ' --revoke' : ''} --wait`, step, async (hasExited) => {
+      if (await pollUntil(this.#clock, hasExited, oldNodePolling)) throw new Error('replace --wait did not wait');
+      if (isStolen) await assertCertificateRevoked(this.site, machine, others);
+      await this.destroy(machine);
+      this.deploy(machine);
+    });
   }
 
   async #replace(step: StoryStep): Promise<void> {
@@ -227,18 +302,23 @@ export class Operator {
     const isStolen = step.flags.has('stolen');
     const line = `replace ${step.name} --server ${machine.url}${isStolen ? ' --revoke' : ''}`;
     const swapMachines = async (): Promise<void> => {
-      await this.destroy(oldMachine);
+      if (!isStolen || !this.isUpgraded) await this.destroy(oldMachine);
       this.deploy(machine);
     };
     if (this.isUpgraded && !step.flags.has('interrupt')) await this.#change(`${line} --wait`, step, swapMachines);
     else await this.#change(line, step).then(swapMachines);
+    if (oldMachine.pid === undefined) return;
+    await this.settle();
+    await assertCertificateRevoked(this.site, oldMachine, this.validators);
+    await this.destroy(oldMachine);
   }
 
   async #move(step: StoryStep): Promise<void> {
     const oldMachine = this.site.machine(step.name);
     const machine = await this.site.addMachine(step.name);
     await this.#change(`move ${step.name} ${machine.address}`, step);
-    if (this.isUpgraded && (await this.run('status --check')).code === 0)
+    const { code, stdout } = await this.run('status --check --json');
+    if (this.isUpgraded && (code === 0 || this.#lacksOnlyAbsentDevices(JSON.parse(stdout || '{}'))))
       throw new Error('status ignores an unfinished move');
     await oldMachine.halt('SIGTERM');
     machine.copyDirectory({}, oldMachine.dir);

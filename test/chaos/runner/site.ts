@@ -75,6 +75,14 @@ export class Site<M extends Machine = Machine> {
     return machine;
   }
 
+  /** Makes the machine at this address its node's latest one again. */
+  reuseMachine(url: string | undefined): M {
+    const machine = this.machines.find((candidate) => candidate.url === url);
+    if (machine === undefined) throw new Error(`there is no machine at ${url}`);
+    this.machines.push(...this.machines.splice(this.machines.indexOf(machine), 1));
+    return machine;
+  }
+
   /** Returns a node's latest machine. */
   machine(name: string): M {
     const machine = this.machines.findLast((candidate) => candidate.name === name);

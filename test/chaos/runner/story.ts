@@ -2,17 +2,23 @@
  * Plays an operator story on a site whose application writes all the time. After each step, it checks the data without
  * trusting `status`. Whenever `status` claims that a failure is tolerated, it destroys a disk to test the claim.
  */
+import { type KeyObject, X509Certificate } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { equalBytes } from '../../../protocol/crypto.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { HealthReport } from '../../../protocol/health.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
-import { type LogLine, Machine } from './machine.ts';
-import { Operator } from './operator.ts';
+import { until } from '../../support/until.ts';
+import { Machine } from './machine.ts';
+import { holders, Operator } from './operator.ts';
 import { Site } from './site.ts';
-import type { Story } from './storyPlan.ts';
+import { Disaster } from './storyDisaster.ts';
+import { membershipIn } from './storyFiles.ts';
+import { Meters } from './storyMeters.ts';
+import { type Story, testsClaim } from './storyPlan.ts';
 
 interface StoryOptions {
   /** The CLI of the release under test. */
@@ -25,34 +31,19 @@ interface StoryOptions {
   readonly signal?: AbortSignal;
 }
 
-const holders = ['alice', 'bob'];
 const secret = 'the secret of this story';
 
-/** A failed addition is logged as 0. */
-const countsOf = ({ counts }: LogLine): readonly number[] => String(counts).split(' ').map(Number);
-
-/** Waits for new writes through every running validator. A meter that returns a count twice has lost an addition. */
-const checkMeters = async ({ site, validators }: Operator): Promise<void> => {
-  const runningValidators = validators.filter(({ pid }) => pid !== undefined);
-  const writeEveryMeter = async (machine: Machine): Promise<void> => {
-    const writtenMeters = new Set<number>();
-    // The first round may have begun before the step.
-    await machine.next('meters_counted');
-    await machine.next('meters_counted', (line) => {
-      const counts = countsOf(line);
-      for (const [meter, count] of counts.entries()) if (count > 0) writtenMeters.add(meter);
-      return writtenMeters.size === counts.length;
-    });
-  };
-  await Promise.all(runningValidators.map(writeEveryMeter));
-  const acknowledged = new Set<string>();
-  for (const line of site.machines.flatMap((machine) => machine.logged('meters_counted')))
-    for (const [meter, count] of countsOf(line).entries()) {
-      const addition = `addition ${count} of meter ${meter}`;
-      if (count > 0 && acknowledged.has(addition)) throw new Error(`the acknowledged ${addition} was lost`);
-      acknowledged.add(addition);
-    }
+/** Applications find the validators through their node's file, so every node must have saved the membership. */
+const checkSavedMemberships = async ({ dir, isUpgraded, members, site }: Operator): Promise<void> => {
+  const { hash } = membershipIn(dir);
+  for (const name of isUpgraded ? members : [])
+    await until(
+      `${name} to save the membership`,
+      () => equalBytes(membershipIn(site.machine(name).dir).hash, hash) || undefined,
+    );
 };
+
+const readCaKey = ({ dir }: Operator): KeyObject => new X509Certificate(readFileSync(join(dir, 'ca.pem'))).publicKey;
 
 const checkTokens = async (operator: Operator): Promise<void> => {
   await operator.insist('mat grant device-1');
@@ -66,7 +57,12 @@ const checkSecret = async (operator: Operator, backup: string): Promise<void> =>
 };
 
 /** Checks that `status` claims what the number of validators allows, and then that the claim is true. */
-const checkClaim = async (operator: Operator, { tolerance }: HealthReport, victim: Machine): Promise<void> => {
+const checkClaim = async (
+  operator: Operator,
+  meters: Meters,
+  { tolerance }: HealthReport,
+  victim: Machine,
+): Promise<void> => {
   const { length } = operator.validators;
   if (tolerance?.copies !== Math.min(3, length) || tolerance.failures.storage !== Number(length >= 3))
     throw new Error(`with ${length} validators, status claims ${JSON.stringify(tolerance)}`);
@@ -76,7 +72,7 @@ const checkClaim = async (operator: Operator, { tolerance }: HealthReport, victi
     return;
   }
   await operator.destroy(victim);
-  if (tolerance.failures.storage) await checkMeters(operator);
+  if (tolerance.failures.storage) await meters.check();
   if (tolerance.failures.tokens) await checkTokens(operator);
   if (tolerance.failures.deliveries) await operator.insist('delivery list');
   await operator.perform({ text: '', action: 'replace', name: victim.name, flags: new Map() });
@@ -86,27 +82,47 @@ const checkClaim = async (operator: Operator, { tolerance }: HealthReport, victi
 const play = async (operator: Operator, story: Story, { onProgress, seed = 1 }: StoryOptions): Promise<number> => {
   const { site } = operator;
   const random = createSeededRandom(seed).fork('disks');
+  const meters = new Meters(operator);
+  const disaster = new Disaster(operator, meters);
   await site.open(story.validatorCount, '--preset', 'field', '--epoch-duration', '10s');
   for (const machine of site.machines) operator.deploy(machine);
-  await checkMeters(operator);
+  await meters.check();
   await operator.settle();
   writeFileSync(join(site.root, 'secret'), secret);
   for (const holder of holders) await operator.insist(`delivery register ${holder} -o ${holder}.key`);
+  const shareSecret = () => operator.insist(`delivery create secret --threshold 2 --to ${holders.join()}`);
+  // A validator backs up its deliveries only once a day, so each rebuild recovers a secret from the beginning.
+  const rebuildCount = story.steps.filter(({ action }) => action === 'rebuild').length;
+  const earlySecrets = await Promise.all(Array.from({ length: rebuildCount }, shareSecret));
   let claimCount = 0;
+  let caChangeCount = 0;
   for (const step of story.steps) {
     onProgress?.(step.text);
-    const backup = await operator.insist(`delivery create secret --threshold 2 --to ${holders.join()}`);
-    await operator.perform(step);
+    operator.followUps.length = 0;
+    if (step.action === 'backup' || step.action === 'away') {
+      await (step.action === 'backup' ? disaster.backUp() : operator.perform(step));
+      continue;
+    }
+    const caKey = readCaKey(operator);
+    const backup = (step.action === 'rebuild' ? earlySecrets.pop() : undefined) ?? (await shareSecret());
+    await (step.action === 'rebuild' ? disaster.rebuild(step) : operator.perform(step));
     const report = await operator.settle();
+    if (!readCaKey(operator).equals(caKey)) caChangeCount++;
     onProgress?.(`  healthy after ${['one command', ...new Set(operator.followUps)].join(', then ')}`);
     const victim = operator.validators[Math.floor(random.fraction() * operator.validators.length)];
-    if (victim !== undefined && operator.isUpgraded && !step.flags.has('unchecked')) {
+    if (victim !== undefined && operator.isUpgraded && testsClaim(step)) {
       onProgress?.(`  testing the claim of status on the disk of ${victim.name}`);
-      await checkClaim(operator, report, victim);
+      await checkClaim(operator, meters, report, victim);
       claimCount++;
     }
-    await Promise.all([checkMeters(operator), checkTokens(operator), checkSecret(operator, backup)]);
+    await Promise.all([
+      meters.check(),
+      checkTokens(operator),
+      checkSecret(operator, backup),
+      checkSavedMemberships(operator),
+    ]);
   }
+  onProgress?.(`steps: ${story.steps.length}, rebuilds: ${rebuildCount}, CA changes: ${caChangeCount}`);
   return claimCount;
 };
 

@@ -4,8 +4,10 @@
  */
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 
-const actions = ['add', 'remove', 'revoke', 'replace', 'move', 'reboot', 'upgrade', 'rollback'] as const;
-const flagPattern = /^(dead|stolen|interrupt|unchecked|(off|kill)=\S+)$/;
+const nodeActions = ['add', 'remove', 'revoke', 'replace', 'move', 'away', 'return'] as const;
+const siteActions = ['reboot', 'upgrade', 'rollback', 'hand-over', 'backup', 'rebuild'] as const;
+const actions = [...nodeActions, ...siteActions];
+const flagPattern = /^(dead|stolen|inplace|blind|singly|interrupt|unchecked|(off|kill)=\S+)$/;
 
 export interface StoryStep {
   readonly text: string;
@@ -23,7 +25,7 @@ export interface Story {
 const parseStep = (text: string): StoryStep => {
   const [verb, ...words] = text.split(/\s+/);
   const action = actions.find((candidate) => candidate === verb);
-  const name = action === 'reboot' || action === 'upgrade' || action === 'rollback' ? '' : words.shift();
+  const name = siteActions.some((candidate) => candidate === verb) ? '' : words.shift();
   if (action === undefined || name === undefined || !words.every((word) => flagPattern.test(word)))
     throw new Error(`'${text}' is not a step of a story`);
   const flags = words.map((word) => word.split('=')).map(([flag = '', value = '']) => [flag, value] as const);
@@ -38,14 +40,23 @@ export const parseStory = (text: string): Story => {
 
 const validatorsMax = 5;
 
-/** Generates a story in which at most one validator fails at a time, so that it must lose nothing. */
+/** Whether a disk is destroyed after this step. Steps that change no validator have no new claim to test. */
+export const testsClaim = ({ action, flags, name }: StoryStep): boolean =>
+  !flags.has('unchecked') && action !== 'backup' && !name.startsWith('device');
+
+/**
+ * Generates a story in which one step is the loss of every validator and the workstation, some time after a backup. In
+ * the others, at most one validator fails, so that they must lose nothing. One device is off throughout, and another is
+ * revoked after the backup. The backup and the devices' steps come in addition to `stepCount`.
+ */
 export const generateStory = (seed: number, stepCount: number): string => {
   const random = createSeededRandom(seed).fork('story');
   const pick = <T>(choices: readonly T[]): T => choices[Math.floor(random.fraction() * choices.length)] as T;
   const initialCount = pick([1, 2, 3, 4]);
   let validators = Array.from({ length: initialCount }, (_, index) => `validator-${index + 1}`);
   let highestNumber = Math.max(2, initialCount);
-  const formerValidators: string[] = [];
+  let formerValidators: string[] = [];
+  let backedUpValidators = validators;
   const mishap = (target: string, mayValidatorFail: boolean): string => {
     const others = validators.filter((name) => name !== target);
     const victim = mayValidatorFail && others.length >= 2 ? pick(others) : 'device-1';
@@ -65,13 +76,37 @@ export const generateStory = (seed: number, stepCount: number): string => {
   };
   const relocate = (): string => {
     const name = pick(validators);
+    if (pick([true, false, false])) return `replace ${name} ${pick(['inplace', 'stolen inplace'])}`;
     return pick([`replace ${name} dead`, `replace ${name} stolen`, `move ${name}`]) + mishap(name, false);
   };
   const nextStep = (): string => {
     if (validators.length === 1) return add();
-    return pick([...(validators.length < validatorsMax ? [add, add] : []), leave, leave, relocate])();
+    return pick([
+      ...(validators.length < validatorsMax ? [add, add] : []),
+      leave,
+      leave,
+      relocate,
+      relocate,
+      () => 'hand-over',
+    ])();
   };
+  const backUp = (): readonly string[] => {
+    backedUpValidators = [...validators];
+    return ['backup', 'revoke device-3'];
+  };
+  const rebuild = (): string => {
+    const method = pick(['', ' blind', ' singly']);
+    if (method !== '') validators = backedUpValidators;
+    formerValidators = formerValidators.filter((name) => !validators.includes(name));
+    return `rebuild${method}${pick(['', ' inplace'])}`;
+  };
+  const indexes = Array.from({ length: stepCount }, (_, index) => index);
+  const [backupIndex, rebuildIndex] = [pick(indexes), pick(indexes)].sort((a, b) => a - b);
+  const steps = indexes.flatMap((index) => [
+    ...(index === backupIndex ? backUp() : []),
+    index === rebuildIndex ? rebuild() : nextStep(),
+  ]);
   // `init` gives a sole validator no server of its own, so such a story starts by shrinking a pair.
   const opening = initialCount === 1 ? ['remove validator-2'] : [];
-  return `${Math.max(2, initialCount)}: ${[...opening, ...Array.from({ length: stepCount }, nextStep)].join('; ')}`;
+  return `${Math.max(2, initialCount)}: ${['away device-2', 'away device-3', ...opening, ...steps, 'return device-2'].join('; ')}`;
 };
