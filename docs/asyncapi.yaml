@@ -5378,6 +5378,12 @@ components:
               threshold:
                 description: The number of validators that must sign a token.
                 type: integer
+              installedRank:
+                description: The rank for which `replace` has prepared the validator's directory, or 0 for any other directory.
+                type: integer
+              needsAdministrator:
+                description: Whether the fix is a due membership change.
+                type: boolean
               needsRecovery:
                 description: Whether the ledger is waiting for an administrator.
                 type: boolean

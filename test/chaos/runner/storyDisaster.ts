@@ -1,5 +1,5 @@
 /** The steps `backup` and `rebuild` of a story, which follow docs/rebuild.md. */
-import { copyFileSync, cpSync, existsSync, readdirSync, rmSync } from 'node:fs';
+import { copyFileSync, cpSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
 import { validatorsOf } from '../../../protocol/tokens/groupKey.ts';
@@ -55,10 +55,10 @@ export class Disaster {
     await this.#restoreActors();
     const listRevokedMembers = () =>
       membershipIn(operator.dir).members.filter(({ peerId }) => revoked.includes(peerId));
-    for (const { name, role } of listRevokedMembers()) {
+    for (const { name, natsKey, role } of listRevokedMembers()) {
       await this.#awaitStatus(`${name} was revoked`);
-      if (role === 'device' && (await operator.run(`mat grant ${name}`)).code === 0)
-        throw new Error(`the revoked ${name} has received a token`);
+      const admits = ({ dir }: Machine): boolean => readFileSync(join(dir, 'nats.conf'), 'utf8').includes(natsKey);
+      if (role === 'device') await until(`the lockout of ${name}`, () => !operator.validators.some(admits) || undefined);
     }
     await this.#restoreDeliveries();
     await operator.settle();
