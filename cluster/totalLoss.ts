@@ -19,12 +19,16 @@ import { initialValidatorNames } from './files/servers/serverFile.ts';
 /**
  * Checks whether empty storage means a loss to this validator. It does not if the validator has replaced one machine of
  * a cluster that still has an original one, because that cluster has then never stored an actor.
+ * @param configuredNames the validators whose servers `init` created, or none if all nodes share one server
  */
 export const expectsActors = (
   { installation, member }: Pick<NodeFiles, 'installation' | 'member'>,
   { members }: Pick<Snapshot, 'members'>,
+  configuredNames: readonly string[],
 ): boolean => {
-  const originals = validatorsOf(members).filter(({ name, rank = 0 }) => initialValidatorNames(rank).at(-1) === name);
+  const originals = validatorsOf(members)
+    .filter(({ name }) => configuredNames.length === 0 || configuredNames.includes(name))
+    .filter(({ name, rank = 0 }) => initialValidatorNames(rank).at(-1) === name);
   return (
     installation?.expectsActors === true &&
     (originals.length === 0 || originals.some(({ name }) => name === member.name))

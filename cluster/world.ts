@@ -220,14 +220,14 @@ const followStorageServers = (
   jetStream: SharedJetStream | undefined,
 ): OpenedNode['followMembership'] => {
   if (jetStream === undefined) return () => undefined;
+  const configuredNames = configuredServerNames(files);
   let currentMembership: Pick<Snapshot, 'members'> = files.snapshot;
   jetStream.beforeOpen = async (broker, address, definition) => {
     const { expectsActors, recordTotalLoss } = await import('./totalLoss.ts');
     await recordTotalLoss({ address, broker, clock: jetStream.clock }, definition, () =>
-      expectsActors(files, currentMembership),
+      expectsActors(files, currentMembership, configuredNames),
     );
   };
-  const configuredNames = configuredServerNames(files);
   const follow: OpenedNode['followMembership'] = (membership) => {
     currentMembership = membership;
     if (files.config.nats.servers === undefined) return;

@@ -105,10 +105,12 @@ test.for(variants)(
 
 test.each([
   ['every validator was replaced', true, [3, 4], true],
+  ['the new rank of an added validator matches its name', true, [4, 5, 3], true],
   ['the original directories were restored', true, [1, 2], true],
   ['another validator has its original disk', false, [3, 2], true],
   ['the cluster ran no application', false, [3, 4], false],
 ])('if %s, empty storage means a loss: %s', (_, expected, ranks, isMarked) => {
   const members = ranks.map((rank, index) => memberOf(`validator-${index + 1}`, 'validator', index, rank));
-  expect(expectsActors({ installation: { expectsActors: isMarked }, member: members[0]! }, { members })).toBe(expected);
+  const files = { installation: { expectsActors: isMarked }, member: members[0]! };
+  expect(expectsActors(files, { members }, ['validator-1', 'validator-2'])).toBe(expected);
 });
