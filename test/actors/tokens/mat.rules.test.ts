@@ -144,7 +144,9 @@ describe('verification', () => {
 
 describe('issuing', () => {
   test('succeeds with a valid proof', async () => {
-    const reply = await createValidator().start(mat).request('device-1', 'mat.issue', claim);
+    const node = createValidator();
+    node.setMembers({ groupKey: firstSnapshot.groupKey });
+    const reply = await node.start(mat).request('device-1', 'mat.issue', claim);
     expect(reply.mat).toMatchObject({
       epoch: 10,
       ttlMs: 5_000,
