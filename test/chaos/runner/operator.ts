@@ -105,7 +105,10 @@ export class Operator {
         ? (report as HealthReport)
         : undefined;
     };
+    const adviceCount = new Set(this.followUps).size;
     const report = await pollUntil(this.#clock, readHealthyReport, patience);
+    // New advice is progress, and a rebuild can need several changes.
+    if (report === undefined && new Set(this.followUps).size > adviceCount) return this.settle();
     if (report === undefined) throw new Error(`the cluster does not become healthy: ${lastText}`);
     return report;
   }
