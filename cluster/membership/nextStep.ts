@@ -55,9 +55,10 @@ const storageStep = (checks: readonly ValidatorCheck[]): MembershipStep | undefi
   return check && { type: 'moveData', reason: check.reason ?? check.warning ?? 'the stored data is moving' };
 };
 
-const administratorStep = (checks: readonly ValidatorCheck[]): MembershipStep | undefined => {
+/** Describes a further change that needs its own command. It does not keep another change from being complete. */
+export const findDueChange = (checks: readonly ValidatorCheck[]): string | undefined => {
   const check = checks.find(({ needsAdministrator }) => needsAdministrator);
-  return check && { type: 'repair', reason: `${check.reporter}: ${check.reason}` };
+  return check && `${check.reporter}: ${check.reason}`;
 };
 
 /** A validator that must start from the directory that `replace` has prepared. */
@@ -93,12 +94,7 @@ export const nextMembershipStep = (
   const formerMachine = checks.find(({ name }) => name === addressCheckName);
   if (formerMachine !== undefined)
     return { type: 'wait', reason: `${formerMachine.reporter}: ${formerMachine.reason}` };
-  return (
-    ledgerStep(checks) ??
-    routeSecretStep(checks) ??
-    storageStep(checks) ??
-    administratorStep(checks) ?? { type: 'done' }
-  );
+  return ledgerStep(checks) ?? routeSecretStep(checks) ?? storageStep(checks) ?? { type: 'done' };
 };
 
 /** Returns the finding for a due rotation. The other steps come from checks that are findings themselves. */

@@ -8,6 +8,7 @@ import { nodeKeyNotice } from '../../../cluster/membership/adminCredentials.ts';
 import { fetchClusterTime, fetchNewestMembership } from '../../../cluster/membership/heldMembership.ts';
 import { type Membership, openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
 import {
+  findDueChange,
   type MembershipStep,
   nextMembershipStep,
   type Replacement,
@@ -168,6 +169,7 @@ export const applyDueSteps = async (context: Context, args: Arguments<'membershi
   const timeoutMs = args.wait ? Number.POSITIVE_INFINITY : stepTimeoutMs;
   const obstacle =
     (await performDueSteps(context, membership, { admin, awaitsStorage: true, checksLedger: true, timeoutMs })) ??
+    (connection && findDueChange(await fetchChecks(connection.bus, currentMembership.snapshot))) ??
     (outdatedNodes.length > 0 ? `an earlier release on ${outdatedNodes.join(', ')} cannot report what is due` : null);
   output.result({ cluster: files.config.cluster, complete: obstacle === null, reason: obstacle }, () =>
     obstacle === null

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import {
   addressCheckName,
+  findDueChange,
   nextMembershipStep,
   reloadCheckName,
   replacementStep,
@@ -23,7 +24,6 @@ test.each<[string, string, object[]]>([
   ['the ledger is paused during a handover', 'recoverLedger', [exposed, { name: 'ledger', needsRecovery: true }]],
   ['a replacement is catching up', 'moveData', [storage({ isSettled: false })]],
   ['a validator is still at its former address', 'wait', [drained, { name: addressCheckName }]],
-  ['a validator needs a new share', 'repair', [drained, { name: 'signing', needsAdministrator: true }]],
   ['a server is reloading', 'wait', [{ name: reloadCheckName }]],
   [
     'a server has rejected its configuration',
@@ -45,4 +45,10 @@ test.each([
 ])('a replacement that finds %s keeps waiting: %s', (_, waits, installedRank, hasTwin) => {
   const checks = [{ name: 'member', ready: true, reporter: 'validator-2', installedRank }];
   expect(replacementStep({ name: 'validator-2', rank: 5, hasTwin }, checks)?.type === 'wait').toBe(waits);
+});
+
+test('a further change that is due is reported, but does not fail the current one', () => {
+  const checks = [{ name: 'signing', ready: false, reason: 'no share', reporter: 'v', needsAdministrator: true }];
+  expect(findDueChange(checks)).toBe('v: no share');
+  expect(nextMembershipStep(['v'], checks)).toEqual({ type: 'done' });
 });
