@@ -3,6 +3,7 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { isNodeRunning } from '../../../../cluster/status/localNode.ts';
 import { createCli } from '../../../support/cli.ts';
 import { initCluster } from '../../../support/commandContext.ts';
 import { until } from '../../../support/until.ts';
@@ -23,9 +24,10 @@ test('a folder on a new disk receives the old files and sends its own, however o
   const arrival = (...path: string[]) => until(`${path} to be synced`, () => existsSync(join(...path)) || undefined);
   const restartWithout = async (path: string, prepare: () => void) => {
     await until('the node to stop', async () => (await run('stop', 'validator-1')).code === 0 || undefined);
+    await until('its process to exit', () => !isNodeRunning(join(dir, 'nodes/validator-1')) || undefined);
     rmSync(join(replaced, path), { recursive: true, force: true });
     prepare();
-    await run('start', 'validator-1');
+    await until('the node to start', async () => (await run('start', 'validator-1')).code === 0 || undefined);
   };
   writeFileSync(join(replaced, 'original'), 'text');
   await cli.start(['up', dir, '--json']).line('ready');
