@@ -58,7 +58,8 @@ export class Disaster {
     for (const { name, natsKey, role } of listRevokedMembers()) {
       await this.#awaitStatus(`${name} was revoked`);
       const admits = ({ dir }: Machine): boolean => readFileSync(join(dir, 'nats.conf'), 'utf8').includes(natsKey);
-      if (role === 'device') await until(`the lockout of ${name}`, () => !operator.validators.some(admits) || undefined);
+      if (role === 'device')
+        await until(`the lockout of ${name}`, () => !operator.validators.some(admits) || undefined);
     }
     await this.#restoreDeliveries();
     await operator.settle();
