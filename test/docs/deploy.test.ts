@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { parseCommandLine } from '../../cli/commandLine.ts';
-import { promtool } from '../support/runner/prerequisites.ts';
+import { promtool } from '../support/cluster/alertRules.ts';
 
 const folder = fileURLToPath(new URL('../../deploy/', import.meta.url));
 const read = (name: string): string => readFileSync(`${folder}${name}`, 'utf8');

@@ -3,20 +3,30 @@ import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parse } from 'yaml';
 import { cliMainFile } from '../../../cluster/commandText.ts';
+import type { Host } from '../../support/cluster/hosts.ts';
 import { type ExpositionSample, parseExposition } from '../../support/exposition.ts';
 import type { Site } from './site.ts';
 
 export const healthPort = 9_464;
 
-/** Fetches `readyz` on the node's own machine, or `metrics` from the workstation. Returns '' without a response. */
-export const fetchProbe = async (site: Site, path: 'readyz' | 'metrics', name: string): Promise<string> => {
+/**
+ * By default, fetches `readyz` on the node's own machine, or `metrics` from the workstation. Returns '' without a
+ * response.
+ */
+export const fetchProbe = async (
+  site: Site,
+  path: 'readyz' | 'metrics',
+  name: string,
+  from?: Host,
+): Promise<string> => {
   const { address, host } = site.machine(name);
   const command = ['curl', '-s', '--noproxy', '*', '-m', '3', `http://${address}:${healthPort}/${path}`];
-  return (await site.run(path === 'readyz' ? host : site.workstation, command)).stdout;
+  return (await site.run(from ?? (path === 'readyz' ? host : site.workstation), command)).stdout;
 };
 
-const checkoutDir = join(dirname(cliMainFile), '..', '..');
-const { groups } = parse(readFileSync(join(checkoutDir, 'deploy', 'alerts.yaml'), 'utf8')) as {
+export const checkoutDir = join(dirname(cliMainFile), '..', '..');
+export const alertRulesFile = join(checkoutDir, 'deploy', 'alerts.yaml');
+const { groups } = parse(readFileSync(alertRulesFile, 'utf8')) as {
   groups: readonly { readonly rules: readonly { readonly alert: string; readonly expr: string }[] }[];
 };
 
@@ -54,8 +64,12 @@ export const firingAlerts = async (site: Site): Promise<readonly string[]> => {
     });
 };
 
-const scrapeSamples = async (site: Site, instance: string): Promise<readonly ExpositionSample[]> => {
-  const text = await fetchProbe(site, 'metrics', instance);
+export const scrapeSamples = async (
+  site: Site,
+  instance: string,
+  from?: Host,
+): Promise<readonly ExpositionSample[]> => {
+  const text = await fetchProbe(site, 'metrics', instance, from);
   const nodeSamples = text === '' ? [] : parseExposition(text).flatMap(({ samples }) => samples);
   const up = { name: 'up', labels: { job: 'isochron' }, value: text === '' ? 0 : 1 };
   return [up, ...nodeSamples].map((sample) => ({ ...sample, labels: { ...sample.labels, instance } }));

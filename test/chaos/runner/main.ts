@@ -2,6 +2,7 @@
  * `npm run chaos` injects random faults into a real cluster and checks its invariants (docs/contributing/chaos.md). It exits 0
  * if all held, 1 if one was violated, 2 for an invalid option, and 6 if the cluster could not be started.
  */
+import { spawnSync } from 'node:child_process';
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { type ExitCode, exitCodes } from '../../../cli/exitCodes.ts';
@@ -14,14 +15,16 @@ import { createClock } from '../../../runtime/clock/clock.ts';
 import { installCrashHandlers } from '../../../runtime/core/instance/strayErrors.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import type { Violation } from '../../../simulation/watch.ts';
+import { promtool } from '../../support/cluster/alertRules.ts';
 import { ChaosError } from './cluster.ts';
 import { chaosInvariants } from './invariants.ts';
 import { type ChaosFault, type ChaosPlan, describeFault, generatePlan, hashPlan, type PlanOptions } from './plan.ts';
 import { type ChaosEvent, type ChaosResult, runChaos } from './run.ts';
+import type { Trend } from './soak/verdict.ts';
 import { generateStory, parseStory, type Story } from './storyPlan.ts';
 
 const usage =
-  'usage: npm run -s chaos -- [--minutes M | --seconds S] [--seed N] [--validators N] [--devices N] [--preset lab|field] [--json] [--keep]\n       npm run -s chaos -- --hosts [--json]\n       npm run -s chaos -- --story STEP_COUNT|STORY [--seed N] [--from EARLIER_CHECKOUT]';
+  'usage: npm run -s chaos -- [--minutes M | --seconds S] [--seed N] [--validators N] [--devices N] [--preset lab|field] [--json] [--keep]\n       npm run -s chaos -- --hosts [--json]\n       npm run -s chaos -- --story STEP_COUNT|STORY [--seed N] [--from EARLIER_CHECKOUT]\n       npm run -s chaos -- --soak [--minutes M] [--json] [--keep]';
 
 class UsageError extends Error {}
 
@@ -35,6 +38,7 @@ const options = {
   json: { type: 'boolean', default: false },
   keep: { type: 'boolean', default: false },
   hosts: { type: 'boolean', default: false },
+  soak: { type: 'boolean', default: false },
   story: { type: 'string' },
   from: { type: 'string' },
   help: { type: 'boolean', default: false },
@@ -90,13 +94,17 @@ const parseStoryOption = (text: string): Story => {
   }
 };
 
+const requireHosts = async (): Promise<void> => {
+  const { noHosts } = await import('../../support/cluster/hosts.ts');
+  if (noHosts !== undefined) throw new ChaosError(`network namespaces cannot be created on this machine: ${noHosts}`);
+};
+
 const runStory = async (values: ReturnType<typeof parse>, output: Output, signal: AbortSignal): Promise<ExitCode> => {
   const { from, story: storyOption = '' } = values;
   const { seed } = parsePlanOptions(values);
   const text = /^\d+$/.test(storyOption) ? generateStory(seed, Number(storyOption)) : storyOption;
   const story = parseStoryOption(text);
-  const { noHosts } = await import('../../support/cluster/hosts.ts');
-  if (noHosts !== undefined) throw new ChaosError(`network namespaces cannot be created on this machine: ${noHosts}`);
+  await requireHosts();
   const { playStory } = await import('./story.ts');
   const clock = createClock();
   output.message(`Reproduce with: npm run chaos -- --seed ${seed} --story '${text}'`);
@@ -105,6 +113,30 @@ const runStory = async (values: ReturnType<typeof parse>, output: Output, signal
   const claims = await playStory(story, { mainFile: cliMainFile, earlierMainFile, onProgress, seed, signal });
   output.result({ seed, story: text, claims }, () => `Nothing was lost, and ${formatCount(claims, 'claim')} held.`);
   return exitCodes.ok;
+};
+
+const runSoakTest = async (
+  values: ReturnType<typeof parse>,
+  output: Output,
+  signal: AbortSignal,
+): Promise<ExitCode> => {
+  const { durationMs } = parsePlanOptions(values.seconds === undefined ? { minutes: '120', ...values } : values);
+  await requireHosts();
+  if (spawnSync(promtool, ['--version']).status !== 0)
+    throw new ChaosError('promtool is not installed (Debian package prometheus)');
+  const { runSoak } = await import('./soak/soak.ts');
+  const clock = createClock();
+  const onProgress = (line: string): void => output.message(`${timeText(clock.elapsed())}  ${line}`);
+  const result = await runSoak({ clock, durationMs, keep: values.keep, onProgress, signal });
+  output.result(result, (paint) =>
+    [
+      ...tableLines(trendColumns, result.trends, { paint }),
+      '',
+      ...result.violations.map((violation) => paint('red', `VIOLATION: ${violation}`)),
+      `${formatCount(result.orders, 'order')}, ${formatCount(result.violations.length, 'violation')}.`,
+    ].join('\n'),
+  );
+  return result.violations.length === 0 ? exitCodes.ok : exitCodes.failure;
 };
 
 const runChaosCommand = async (argv: readonly string[]): Promise<ExitCode> => {
@@ -123,6 +155,7 @@ const runChaosCommand = async (argv: readonly string[]): Promise<ExitCode> => {
   installCrashHandlers((error) => stop.abort(error));
   try {
     if (values.story !== undefined) return await runStory(values, output, stop.signal);
+    if (values.soak) return await runSoakTest(values, output, stop.signal);
     if (values.hosts) {
       const { runOutages } = await import('./outages.ts');
       return (await runOutages(output, createClock(), stop.signal)) === 0 ? exitCodes.ok : exitCodes.failure;
@@ -223,6 +256,17 @@ const violationCounts = ({ violations }: ChaosResult): readonly (readonly [strin
 const countColumns = (name: string, count: string): readonly TableColumn<readonly [string, number]>[] => [
   { title: name, text: ([label]) => label },
   { title: count, text: ([, times]) => String(times), align: 'right' },
+];
+
+const trendColumns: readonly TableColumn<Trend>[] = [
+  { title: 'MEAN IN EACH QUARTER', text: ({ name }) => name },
+  ...['FIRST', 'SECOND', 'THIRD', 'LAST'].map(
+    (title, index): TableColumn<Trend> => ({
+      title,
+      text: ({ quarters }) => quarters[index]?.toFixed(1) ?? '',
+      align: 'right',
+    }),
+  ),
 ];
 
 const showResult = (output: Output, result: ChaosResult, shouldKeepFiles: boolean): void => {

@@ -2,6 +2,7 @@
  * Everything that some tests need and npm cannot install. A test declares a prerequisite by using its name as a tag. If
  * the prerequisite is missing, the test is skipped, and reporter.ts says so at the end of the run.
  */
+
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,10 +10,10 @@ import { basename, join } from 'node:path';
 import type { TestTagDefinition } from 'vitest/config';
 import { ensureNatsServer } from '../../../cluster/install/ensureNatsServer.ts';
 import { findNatsServer, hasApt } from '../../../cluster/install/findNatsServer.ts';
+import { promtool } from '../cluster/alertRules.ts';
 import { noHosts } from '../cluster/hosts.ts';
 import { capturePath } from '../hardware/realCaptures.ts';
 
-export const promtool = process.env.PROMTOOL ?? 'promtool';
 export const nginx = process.env.NGINX ?? 'nginx';
 export const go = process.env.GO ?? 'go';
 /** Debian's package installs the NATS client here. */
