@@ -28,7 +28,7 @@ import {
   validateBlock,
   verifyReceivedMembership,
 } from './content.ts';
-import { type LedgerLostError, UselessReplyError } from './errors.ts';
+import { type LedgerLostError, OriginPendingError } from './errors.ts';
 import { KeyValueMachine } from './keyValue.ts';
 import type { LossGuard } from './lossGuard.ts';
 import { activeRecovery, isAuthorisedAfterTip, isCurrentRecovery } from './recovery.ts';
@@ -134,8 +134,7 @@ export class ClusterLedger {
       ask: async (peer, request, options) => {
         // Do not sync from a peer before checking its copy of the first membership. If this node had the wrong initial
         // validator set, it would reject the peer's valid proofs and ban the peer.
-        if (this.context.blocks.height === 0 && !this.#peersWithCheckedOrigin.has(peer))
-          throw new UselessReplyError("it has not sent the cluster's first membership");
+        if (this.context.blocks.height === 0 && !this.#peersWithCheckedOrigin.has(peer)) throw new OriginPendingError();
         return askVerb(this.#world.bus, peer, 'ledger.fetch', request, { ...options, format: 'cbor' });
       },
     };

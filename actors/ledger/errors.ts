@@ -50,6 +50,13 @@ export class UselessReplyError extends IsochronError {
   }
 }
 
+/** A peer cannot be used yet. This is normal while a new cluster's validators are starting. */
+export class OriginPendingError extends IsochronError {
+  constructor() {
+    super('SYNC_PEER_AWAY', 503, "it has not sent the cluster's first membership");
+  }
+}
+
 /** A summary of the peers' most recent errors. */
 export interface PeerErrorSummary {
   readonly text: string;

@@ -201,6 +201,10 @@ const probeTimeoutMs = 5_000;
 /** Matches `[pid] date time [ERR] …`. Errors before the server has opened its log begin with `nats-server:`. */
 const logLinePattern = /^\[\d+\] \S+ \S+ \[([A-Z]{3})\] |^(nats-server): /;
 
+/** The server logs these as errors, but every restart of a peer causes them. Health checks report a lasting outage. */
+const absentPeerPattern =
+  /^Error trying to connect to route .*connection refused$|TLS (?:route )?handshake error: .*(?:EOF|connection reset by peer|broken pipe)$/;
+
 /**
  * Splits a line of the server's log into its level and its text. The pid and time are dropped, because our log adds its
  * own.
@@ -209,6 +213,6 @@ export const parseLogLine = (line: string): { readonly level: 'info' | 'warn' | 
   const [prefix = '', tag = '', serverPrefix] = logLinePattern.exec(line) ?? [];
   const isError = serverPrefix !== undefined || tag === 'ERR' || tag === 'FTL';
   const text = tag === '' ? line : line.slice(prefix.length);
-  if (isError) return { level: 'error', text };
+  if (isError) return { level: absentPeerPattern.test(text) ? 'warn' : 'error', text };
   return { level: tag === 'WRN' ? 'warn' : 'info', text };
 };
