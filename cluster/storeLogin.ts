@@ -68,7 +68,7 @@ export const listNodeDirs = (dir: string): readonly { readonly dir: string; read
 
 /**
  * Returns a login that the cluster's servers accept. Servers that validators run themselves do not know the key of
- * `isochron up`, so the validators' keys in the cluster directory are tried next.
+ * `isochron up`, and log each refused login as an error, so they are offered the validators' keys first.
  * @throws UsageError if the directory has no accepted key; FileError, or the errors of the connection
  */
 export const clusterStoreLogin = async (
@@ -78,16 +78,16 @@ export const clusterStoreLogin = async (
 ): Promise<StoreLogin> => {
   const files = readClusterFiles(dir);
   const { cluster, nats } = files.config;
-  const { nats: firstUrl } = findCluster({ ...caller, globals: { ...caller.globals, dir } });
+  const { nats: firstUrl, record } = findCluster({ ...caller, globals: { ...caller.globals, dir } });
   const { servers: fallbackUrls = [] } = readCurrentServers(files);
   const servers = url ?? [...new Set([...splitServerUrls(firstUrl), ...fallbackUrls])].join();
   const hostKey = clusterPaths(dir).key('host');
-  const seeds = [
-    ...(existsSync(hostKey) ? [hostStoreKey(readNkey(hostKey).seed).seed] : []),
-    ...listNodeDirs(dir)
-      .filter((node) => node.role === 'validator' && existsSync(nodePaths(node.dir).memberKey))
-      .map((node) => readNkey(nodePaths(node.dir).memberKey).seed),
-  ];
+  const hostSeeds = existsSync(hostKey) ? [hostStoreKey(readNkey(hostKey).seed).seed] : [];
+  const validatorSeeds = listNodeDirs(dir)
+    .filter((node) => node.role === 'validator' && existsSync(nodePaths(node.dir).memberKey))
+    .map((node) => readNkey(nodePaths(node.dir).memberKey).seed);
+  const mayKnowHost = record !== undefined || nats.servers === undefined;
+  const seeds = mayKnowHost ? [...hostSeeds, ...validatorSeeds] : [...validatorSeeds, ...hostSeeds];
   const shared = { servers, ...tlsOption(dir, nats.tls), cluster, replicas: clusterReplicaCount(files) };
   for (const seed of seeds) if (await isAccepted({ ...shared, seed })) return { ...shared, seed };
   throw new UsageError(

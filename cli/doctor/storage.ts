@@ -44,8 +44,8 @@ const clusterServerChecks = (inspection: Promise<StorageReport | undefined>) =>
     (error: unknown) => [warn('storage', `cannot be checked: ${messageOf(error)}`)],
   );
 
-export const clusterStorageChecks = ({ dir, login }: OperatorConnection): Promise<readonly CheckResult[]> =>
-  clusterServerChecks(inspectClusterStorage(dir, login.server));
+export const clusterStorageChecks = (connection: OperatorConnection): Promise<readonly CheckResult[]> =>
+  clusterServerChecks(inspectClusterStorage(connection));
 
 export const nodeStorageChecks = (dir: string, config: NodeConfigJson): Promise<readonly CheckResult[]> =>
   clusterServerChecks(inspectNodeStorage(dir, config));

@@ -3,7 +3,8 @@
  */
 import { existsSync } from 'node:fs';
 import { z } from 'zod';
-import { BusDeniedError } from '../../bus/errors.ts';
+import { askVerb } from '../../bus/askVerb.ts';
+import { BusDeniedError, NoRespondersError } from '../../bus/errors.ts';
 import { supportsFsync } from '../../bus/nats/versions.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { connectJetStream, defaultReplicasFor } from '../../storage/jetstream/connection.ts';
@@ -11,6 +12,7 @@ import { isUnavailable, messageWithRemedy } from '../../storage/jetstream/refusa
 import { inspectStreams, type StreamsHealth } from '../../storage/jetstream/streamHealth.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { deadline } from '../../timing/waiting.ts';
+import type { OperatorConnection } from '../connect.ts';
 import { UsageError } from '../errors.ts';
 import { clusterPaths, readClusterFiles, readNkey, tlsOption } from '../files/clusterFiles.ts';
 import type { NodeConfigJson } from '../files/configSchema.ts';
@@ -98,18 +100,28 @@ const readFsyncSetting = async (monitoringUrl: string, clock: Clock): Promise<bo
 export const validatorsOnlyText =
   "only validators have access to it; on a validator's machine, run: isochron status --dir NODE_DIRECTORY";
 
+const isHostAbsent = async ({ bus, record }: OperatorConnection): Promise<boolean> =>
+  record === undefined &&
+  askVerb(bus, 'host', 'supervisor.tree', {}).then(
+    () => false,
+    (error: unknown) => error instanceof NoRespondersError,
+  );
+
 /**
  * Inspects the servers that `isochron up` runs. Returns undefined if the directory lacks the host key, or if the server
  * does not accept it because a validator runs that server.
  * @throws the errors of the connection
  */
-export const inspectClusterStorage = async (dir: string, server: string): Promise<StorageReport | undefined> => {
+export const inspectClusterStorage = async (connection: OperatorConnection): Promise<StorageReport | undefined> => {
+  const { dir } = connection;
   const keyFile = clusterPaths(dir).key('host');
   if (!existsSync(keyFile)) return undefined;
   const files = readClusterFiles(dir);
   const { nats } = files.config;
+  // A validator's server would log each attempt with the host key as an authentication error.
+  if (nats.servers !== undefined && (await isHostAbsent(connection))) return undefined;
   const { seed } = readNkey(keyFile);
-  const connectionOptions = { servers: server, ...tlsOption(dir, nats.tls) };
+  const connectionOptions = { servers: connection.login.server, ...tlsOption(dir, nats.tls) };
   const login = { ...connectionOptions, seed: hostStoreKey(seed).seed };
   try {
     return await fetchStorageReport(

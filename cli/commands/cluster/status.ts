@@ -68,7 +68,7 @@ export const run = async (context: Context, args: Arguments<'status'>): Promise<
   if (id === undefined) {
     const { dir, record } = connection;
     const inspectStorage = () =>
-      inspectClusterStorage(dir, connection.login.server).then(
+      inspectClusterStorage(connection).then(
         (storage) => storage ?? unknownStorageReport(validatorsOnlyText),
         storageReportFromError,
       );

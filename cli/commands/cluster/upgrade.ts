@@ -161,11 +161,11 @@ const findNodesWithoutClocks = async ({ bus, nodes }: OperatorConnection): Promi
 };
 
 /** Checks the servers that validators do not run themselves. */
-const hasUnsyncedServer = async ({ config, dir }: ClusterFiles, { login }: OperatorConnection): Promise<boolean> => {
+const hasUnsyncedServer = async ({ config, dir }: ClusterFiles, connection: OperatorConnection): Promise<boolean> => {
   const { natsConf } = clusterPaths(dir);
   const hasOwnFile = config.nats.servers === undefined && existsSync(natsConf);
   if (hasOwnFile && !startupOnlySettings.sync.test(readText(natsConf))) return true;
-  const storage = await inspectClusterStorage(dir, login.server);
+  const storage = await inspectClusterStorage(connection);
   return storage !== undefined && hasOutdatedSyncSetting(storage);
 };
 
