@@ -125,13 +125,14 @@ export const moveServer = async (context: Context, args: Arguments<'move'>): Pro
   );
   const dir = clusterPaths(files.dir).node(member.name);
   const pendingFiles = [...signedMembership.drafts, ...relocation.server.drafts];
+  // `server.json` has the current route secret, so a validator that has missed a CA change needs `ca.pem` with it.
   return confirmAndApplyMembership(context, membership, {
     ...signedMembership,
     drafts: [...pendingFiles, ...prepareMovedServerFiles(files, relocation.moves, pendingFiles)],
     ...nextSteps(
       membership,
       member.name,
-      `copy server.json${relocation.server.tls === undefined ? '' : `, ${tlsFiles.certFile} and ${tlsFiles.keyFile}`} from ${dir}/ into ${member.name}'s directory on its machine; keep its isochron.json, which has that machine's settings`,
+      `copy server.json${relocation.server.tls === undefined ? '' : `, ${tlsFiles.caFile}, ${tlsFiles.certFile} and ${tlsFiles.keyFile}`} from ${dir}/ into ${member.name}'s directory on its machine; keep its isochron.json, which has that machine's settings`,
     ),
   });
 };

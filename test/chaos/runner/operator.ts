@@ -325,7 +325,7 @@ export class Operator {
       throw new Error('status ignores an unfinished move');
     await oldMachine.halt('SIGTERM');
     machine.copyDirectory({}, oldMachine.dir);
-    for (const file of ['server.json', 'cert.pem', 'cert.key'])
+    for (const file of ['server.json', 'ca.pem', 'cert.pem', 'cert.key'])
       copyFileSync(join(machine.sourceDir, file), join(machine.dir, file));
     await this.destroy(oldMachine);
     machine.start();
