@@ -42,7 +42,7 @@ import {
   pushToNode,
   type VerifiedMembership,
 } from './heldMembership.ts';
-import { isUndelivered } from './undelivered.ts';
+import { isUndelivered, withLateConfirmations } from './undelivered.ts';
 
 export interface Membership {
   readonly files: ClusterFiles;
@@ -193,6 +193,17 @@ export const replaceMembership = async (
     hasHost,
     needsManualServerReload,
   };
+};
+
+/** Asks the validators again, because a revocation can cut the route on which the only reply would have arrived. */
+export const recheckDelivery = async (
+  { currentMembership, files }: Pick<Membership, 'currentMembership' | 'files'>,
+  next: Snapshot,
+  result: ReplaceResult,
+): Promise<ReplaceResult> => {
+  if (!result.isUndelivered || result.connection === undefined) return result;
+  const nodes = await withLateConfirmations(result.connection.bus, next, result.nodes);
+  return { ...result, nodes, isUndelivered: isUndelivered(files, currentMembership.snapshot, next, nodes) };
 };
 
 /**

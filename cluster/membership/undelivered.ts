@@ -45,6 +45,20 @@ export const isUndelivered = (
   );
 };
 
+/** Corrects the results of the validators that have adopted a membership although their replies were lost. */
+export const withLateConfirmations = (
+  bus: Parameters<typeof fetchSummaries>[0],
+  snapshot: Snapshot,
+  pushResults: readonly PushResult[],
+): Promise<readonly PushResult[]> => {
+  const confirm = async (result: PushResult): Promise<PushResult> => {
+    if (result.error === null || !validatorNamesOf(snapshot).includes(result.node)) return result;
+    const [summary] = await fetchSummaries(bus, [result.node]);
+    return summary?.hash === toHex(snapshot.hash) ? { ...result, taken: true, error: null } : result;
+  };
+  return Promise.all(pushResults.map(confirm));
+};
+
 /** Returns a finding if every validator that replies has an older membership than the cluster directory. */
 export const findUndeliveredMembership = async ({
   bus,

@@ -4,7 +4,12 @@ import { clusterPaths } from '../../../cluster/files/clusterFiles.ts';
 import type { SignedMembership } from '../../../cluster/files/nextMembership.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import type { PushResult } from '../../../cluster/membership/heldMembership.ts';
-import { type Membership, type ReplaceResult, replaceMembership } from '../../../cluster/membership/members.ts';
+import {
+  type Membership,
+  type ReplaceResult,
+  recheckDelivery,
+  replaceMembership,
+} from '../../../cluster/membership/members.ts';
 import { pushCommandWords } from '../../../cluster/membership/undelivered.ts';
 import { formatNameList, problemSentences } from '../../../cluster/status/view.ts';
 import { equalBytes } from '../../../protocol/crypto.ts';
@@ -88,6 +93,20 @@ const relayLines = ({ members }: Snapshot, pushResults: readonly PushResult[]): 
   return length === 0 ? [] : [`The validators pass it on to ${formatCount(length, 'device')}.`];
 };
 
+const describeChange = ({ currentMembership, files }: Membership, change: MembershipChange): string => {
+  const lines = [
+    ...formatDifference(diffMemberships(currentMembership.snapshot, change.snapshot)),
+    ...(change.hasNewCa ? ["  ~ the CA of the nats-servers' certificates (ca.pem)"] : []),
+    ...adminLines(currentMembership.snapshot, change.snapshot),
+    ...(change.followUp ? planLines(change.followUp.plan) : []),
+  ];
+  const { seq } = change.snapshot;
+  const isResent = equalBytes(currentMembership.snapshot.hash, change.snapshot.hash);
+  const unchangedLine = isResent ? '  already saved; it will be sent to the nodes' : '  no changes to the members';
+  const shownLines = lines.length === 0 ? [unchangedLine] : lines;
+  return [`Membership version ${seq} of cluster ${files.config.cluster}:`, ...shownLines].join('\n');
+};
+
 /** Shows the difference, asks for confirmation, writes the files and sends the membership to the nodes. */
 export const confirmAndApplyMembership = async (
   context: Context,
@@ -97,34 +116,15 @@ export const confirmAndApplyMembership = async (
   const { output } = context;
   const { connection, files, currentMembership } = membership;
   const difference = diffMemberships(currentMembership.snapshot, change.snapshot);
-  const lines = [
-    ...formatDifference(difference),
-    ...(change.hasNewCa ? ["  ~ the CA of the nats-servers' certificates (ca.pem)"] : []),
-    ...adminLines(currentMembership.snapshot, change.snapshot),
-    ...(change.followUp ? planLines(change.followUp.plan) : []),
-  ];
   const { seq } = change.snapshot;
-  const isResent = equalBytes(currentMembership.snapshot.hash, change.snapshot.hash);
-  const unchangedLine = isResent ? '  already saved; it will be sent to the nodes' : '  no changes to the members';
-  const shownLines = lines.length === 0 ? [unchangedLine] : lines;
-  output.message([`Membership version ${seq} of cluster ${files.config.cluster}:`, ...shownLines].join('\n'));
+  output.message(describeChange(membership, change));
   if (!(await confirm(context, 'Replace the membership?'))) {
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
   const result = await replaceMembership(context, membership, change);
-  const { hasHost, isUndelivered, needsManualServerReload, nodes: pushResults } = result;
+  const { hasHost, needsManualServerReload } = result;
   const exitCode = reportDelivery(context, membership, change, result);
-  const names = {
-    added: difference.added.map(({ name }) => name),
-    removed: difference.removed.map(({ name }) => name),
-  };
-  // Removed and re-keyed nodes may be disconnected before they can reply, so they are not reported as unreachable.
-  const rekeyedNodes = difference.changed.filter(({ fields }) => fields.includes('peer_id')).map(({ name }) => name);
-  const departingNodes = new Set([...names.removed, ...rekeyedNodes, change.followUp?.newValidator]);
-  const reportedResults = pushResults.filter(
-    ({ node, error }) => error === null || !isUnreachable(error) || !departingNodes.has(node),
-  );
   const isRunning = connection !== undefined;
   const nextLines = nextStepLines(
     { ...change, next: [...(change.next ?? []), ...(needsManualServerReload ? [serverHint(files.dir)] : [])] },
@@ -137,6 +137,18 @@ export const confirmAndApplyMembership = async (
     { ...membership, connection: result.connection, currentMembership: change },
     change.followUp,
     result,
+  );
+  const finalResult = await recheckDelivery(membership, change.snapshot, result);
+  const { isUndelivered, nodes: pushResults } = finalResult;
+  const names = {
+    added: difference.added.map(({ name }) => name),
+    removed: difference.removed.map(({ name }) => name),
+  };
+  // Removed and re-keyed nodes may be disconnected before they can reply, so they are not reported as unreachable.
+  const rekeyedNodes = difference.changed.filter(({ fields }) => fields.includes('peer_id')).map(({ name }) => name);
+  const departingNodes = new Set([...names.removed, ...rekeyedNodes, change.followUp?.newValidator]);
+  const reportedResults = pushResults.filter(
+    ({ node, error }) => error === null || !isUnreachable(error) || !departingNodes.has(node),
   );
   const absentNames = reportedResults.flatMap(({ error, node }) =>
     error !== null && isUnreachable(error) && !difference.changed.some(({ name }) => name === node) ? node : [],
@@ -153,7 +165,8 @@ export const confirmAndApplyMembership = async (
         ...outcome.lines,
       ].join('\n'),
   );
-  return outcome.hasFailed ? exitCodes.failure : exitCode;
+  if (outcome.hasFailed) return exitCodes.failure;
+  return isUndelivered ? exitCode : pushExitCode(pushResults);
 };
 
 /**

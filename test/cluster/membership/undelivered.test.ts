@@ -10,6 +10,7 @@ import type { Context } from '../../../cli/context.ts';
 import type { OperatorConnection } from '../../../cluster/connect.ts';
 import { clusterPaths, readClusterFiles, readClusterMembership } from '../../../cluster/files/clusterFiles.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
+import { recheckDelivery } from '../../../cluster/membership/members.ts';
 import { findUndeliveredMembership, isUndelivered } from '../../../cluster/membership/undelivered.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { snapshotSummaryOf } from '../../../protocol/membership/successor.ts';
@@ -85,16 +86,34 @@ test('a change counts as delivered only if a remaining node confirms it', async 
   expect(isUndeliveredWith('validator-1', new IsochronError('NO_RESPONDERS', 503, 'down'))).toBe(true);
 });
 
-test('the directory is reported as ahead only if no validator that replies has its membership', async () => {
-  const findWith = (...held: readonly Snapshot[]) => {
-    const ask = async (node: string) => {
-      const snapshot = held[['validator-1', 'validator-2'].indexOf(node)];
-      if (snapshot === undefined) throw new IsochronError('NO_RESPONDERS', 503, 'down');
-      const summary = { ...snapshotSummaryOf(snapshot), expiresAt: null, adminUntil: '' };
-      return { state: 'healthy', reason: null, online: 2, members: 2, absent: [], snapshot: summary };
-    };
-    return findUndeliveredMembership({ bus: { ask }, dir } as unknown as OperatorConnection);
+/** Each validator holds the membership at its index, or is down. */
+const connectionTo = (...held: readonly Snapshot[]) => {
+  const ask = async (node: string) => {
+    const snapshot = held[['validator-1', 'validator-2'].indexOf(node)];
+    if (snapshot === undefined) throw new IsochronError('NO_RESPONDERS', 503, 'down');
+    const summary = { ...snapshotSummaryOf(snapshot), expiresAt: null, adminUntil: '' };
+    return { state: 'healthy', reason: null, online: 2, members: 2, absent: [], snapshot: summary };
   };
+  return { bus: { ask }, dir } as unknown as OperatorConnection;
+};
+
+test('a change whose confirmation was lost counts as delivered once a validator reports that membership', async () => {
+  const files = readClusterFiles(dir);
+  const currentMembership = readClusterMembership(files);
+  await runOffline(revoke);
+  const recheckWith = async (...held: readonly Snapshot[]) => {
+    const connection = connectionTo(...held);
+    const nodes = [{ node: 'validator-1', taken: false, error: { code: 'ASK_TIMEOUT', message: 'no reply' } }];
+    const result = { connection, nodes, hasHost: false, needsManualServerReload: false, isUndelivered: true };
+    return (await recheckDelivery({ currentMembership, files }, storedSnapshot(), result)).isUndelivered;
+  };
+  expect(await recheckWith()).toBe(true);
+  expect(await recheckWith(currentMembership.snapshot)).toBe(true);
+  expect(await recheckWith(storedSnapshot())).toBe(false);
+});
+
+test('the directory is reported as ahead only if no validator that replies has its membership', async () => {
+  const findWith = (...held: readonly Snapshot[]) => findUndeliveredMembership(connectionTo(...held));
   const before = storedSnapshot();
   await runOffline(revoke);
   const after = storedSnapshot();
