@@ -203,7 +203,7 @@ const logLinePattern = /^\[\d+\] \S+ \S+ \[([A-Z]{3})\] |^(nats-server): /;
 
 /** The server logs these as errors, but every restart of a peer causes them. Health checks report a lasting outage. */
 const absentPeerPattern =
-  /^Error trying to connect to route .*connection refused$|TLS (?:route )?handshake error: .*(?:EOF|connection reset by peer|broken pipe)$/;
+  /(?: tcp .*: (?:connection refused|connection reset by peer|broken pipe)|handshake error: EOF)$/;
 
 /**
  * Splits a line of the server's log into its level and its text. The pid and time are dropped, because our log adds its

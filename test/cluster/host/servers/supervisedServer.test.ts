@@ -18,6 +18,7 @@ it.each([
 it.each([
   ['Error trying to connect to route (attempt 1): dial tcp 10.0.0.2:6222: connect: connection refused', 'warn'],
   ['10.0.0.4:5 - cid:9 - TLS handshake error: read tcp 10.0.0.1:4222: read: connection reset by peer', 'warn'],
+  ['10.0.0.2:5 - rid:9 - Error flushing: write tcp 10.0.0.1:6222: write: broken pipe', 'warn'],
   ['10.0.0.2:5 - rid:9 - TLS route handshake error: x509: certificate signed by unknown authority', 'error'],
 ])('a server error is a warning only if a restarting peer explains it: %s', (text, level) => {
   expect(parseLogLine(`[7] 2026/11/21 07:40:31.427287 [ERR] ${text}`).level).toBe(level);
