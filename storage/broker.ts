@@ -59,6 +59,8 @@ export interface StreamState {
    * without proven reads, where even a current leader may reply with outdated data.
    */
   readonly followerSilenceMs?: number | undefined;
+  /** The server's wall clock when it replied. Servers before 2.10 do not report it. */
+  readonly serverTimeMs?: number | undefined;
   readonly consumerCount?: number;
   readonly subjectCount: number;
   /** The number of messages by subject. It is empty unless a filter was given. */

@@ -16,9 +16,10 @@ import { type Bench, BenchError, buildReport, checkThreshold, figure } from '../
 import { findServerPids, measureUsage } from './processUsage.ts';
 import { cliMainPath } from './realCluster.ts';
 
-/** This period includes the rarest idle write, with which a shard measures the server's clock. */
+/** This period includes the rarest idle task, in which a shard measures the server's clock. */
 const measureSecondsDefault = 300;
-const settleMs = 45_000;
+/** The servers write Raft snapshots of their new streams two to three minutes after the start. */
+const settleMs = 240_000;
 const secondsPerDay = 86_400;
 const validatorNames = ['validator-1', 'validator-2', 'validator-3'];
 const actorsPath = join(dirname(cliMainPath), '..', 'bench', 'cluster', 'wearActors.js');

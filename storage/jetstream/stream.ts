@@ -242,6 +242,7 @@ export class JetStreamStream implements Stream {
       hasAbsentReplica: hasAbsentReplica(info),
       isFullyReplicated: countCurrentReplicas(info) >= this.#broker.replicas,
       followerSilenceMs: isLeaderCurrent ? longestFollowerSilenceMs(info) : undefined,
+      serverTimeMs: info.ts === undefined ? undefined : Date.parse(info.ts),
       consumerCount: state.consumer_count,
       subjectCount,
       subjects,

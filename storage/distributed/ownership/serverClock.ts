@@ -7,6 +7,7 @@ import type { Clock } from '../../../timing/clock.ts';
 import { atEndOfTurn } from '../../../timing/waiting.ts';
 import type { Stream } from '../../broker.ts';
 import { outdatedError, readUntilCurrent } from '../provenRead.ts';
+import { hasLeaderLease } from './leaderLease.ts';
 
 export class ServerClock implements Clock {
   readonly #clock: Clock;
@@ -31,10 +32,25 @@ export class ServerClock implements Clock {
     const read = async () => (await stream.get(seq)) ?? stream.next(seq - 1, '>');
     const message = await readUntilCurrent(this, read, (result) => result !== undefined);
     if (message === undefined) throw outdatedError();
-    const min = message.storedMs - (message.seq === seq ? ackedMs : this.elapsed());
-    const max = message.storedMs - sentMs;
-    this.#offsetMs = Math.min(Math.max(this.now() - this.elapsed(), min), max);
+    this.#adjust(message.storedMs, sentMs, message.seq === seq ? ackedMs : this.elapsed());
     return seq;
+  }
+
+  /**
+   * Measures without a write, and returns whether that was possible. Only the current leader's time counts, because
+   * it stamps the messages.
+   * @throws BrokerError
+   */
+  async measureByRead(stream: Stream): Promise<boolean> {
+    const sentMs = this.elapsed();
+    const state = await stream.state();
+    if (state.serverTimeMs === undefined || !hasLeaderLease(state)) return false;
+    this.#adjust(state.serverTimeMs, sentMs, this.elapsed());
+    return true;
+  }
+
+  #adjust(serverTimeMs: number, sentMs: number, repliedMs: number): void {
+    this.#offsetMs = Math.min(Math.max(this.now() - this.elapsed(), serverTimeMs - repliedMs), serverTimeMs - sentMs);
   }
 
   now(): number {

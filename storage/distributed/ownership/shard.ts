@@ -224,9 +224,11 @@ export class Shard implements Partition {
     return this.#pendingOwnershipCheck;
   }
 
-  /** Confirms the claim, and measures the server's clock again. */
+  /** Checks the claim and measures the server's clock again, with reads if possible. */
   async measureClock(): Promise<void> {
     this.measureClockAtMs = this.clock.elapsed() + clockMeasureIntervalMs;
+    // If the read fails, the write finds and reports the cause.
+    if (await this.clock.measureByRead(this.#store.stream).catch(() => false)) return this.probe();
     await this.#store.reserve.admit(0, () => this.#claimAndMeasureClock());
   }
 

@@ -161,6 +161,7 @@ export class MemoryStream implements Stream {
       isFullyReplicated: !cutOffLeaders.has(log.config.name),
       ...(this.#broker.provesReads && {
         followerSilenceMs: cutOffLeaders.has(log.config.name) ? electionTimeoutMs : 0,
+        serverTimeMs: this.#broker.server.now(),
       }),
       consumerCount: this.#listConsumers().length,
     }));

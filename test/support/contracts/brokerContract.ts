@@ -74,7 +74,8 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
     });
 
     it('reads messages by sequence number, by subject and by filter', async ({ name, stream, message, appendAll }) => {
-      expect(await stream.state()).toEqual({
+      const { serverTimeMs: earliestMs = 0, ...emptyState } = await stream.state();
+      expect(emptyState).toEqual({
         hasAbsentReplica: false,
         isFullyReplicated: true,
         followerSilenceMs: 0,
@@ -97,7 +98,10 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
       const absent = [await stream.get(4), await stream.last(`${name}.z`), await stream.next(3, '>')];
       expect(absent).toEqual([undefined, undefined, undefined]);
       const subjects = { [`${name}.a`]: 2 };
-      expect(await stream.state(`${name}.*`)).toEqual({
+      const { serverTimeMs: latestMs = Number.POSITIVE_INFINITY, ...state } = await stream.state(`${name}.*`);
+      expect(first?.storedMs).toBeGreaterThanOrEqual(earliestMs);
+      expect(first?.storedMs).toBeLessThanOrEqual(latestMs);
+      expect(state).toEqual({
         hasAbsentReplica: false,
         followerSilenceMs: 0,
         consumerCount: 0,

@@ -97,7 +97,8 @@ class Year {
     await delay(clock, 2 * checkpointedMs);
     this.#checkGarbage(messagesMax.settled);
     const { writes } = server.disk;
-    await delay(clock, 6_000);
+    // The wait includes the rarest periodic task, which measures the server's clock every five minutes.
+    await delay(clock, 310_000);
     this.#expect(server.disk.writes === writes, `idle owners wrote ${server.disk.writes - writes} messages`);
     server.crash();
     for (const [definition, { scan }] of this.#owners.entries()) {
