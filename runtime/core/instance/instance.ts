@@ -34,7 +34,7 @@ import { crashFields, PreviewError, toExitReason, UnitStateError } from '../erro
 import type { Effects } from '../machine/effects.ts';
 import type { EngineHost } from '../machine/engine.ts';
 import { findTask, interruptTask, interruptType } from '../machine/interruption.ts';
-import { continueJobWait, findAwaitedJob } from '../machine/jobWaits.ts';
+import { continueJobWait, isWaitTransferable } from '../machine/jobWaits.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { EventPreview } from '../machine/preview.ts';
 import type { MachineView } from '../machine/view.ts';
@@ -508,7 +508,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Returns the tasks that a stop would interrupt. With `savesJobWaits`, a task that only awaits a job is not one. */
   listRunningTasks(savesJobWaits = true): readonly object[] {
-    return this.#parts.engine.runningTasks.filter((task) => !savesJobWaits || findAwaitedJob(task) === undefined);
+    return this.#parts.engine.runningTasks.filter((task) => !savesJobWaits || !isWaitTransferable(task, this.clock));
   }
 
   /** Leaves new tasks to the actor's next process, whenever `isHolding` returns true. */

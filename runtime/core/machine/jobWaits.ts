@@ -5,13 +5,27 @@
 import type { AnyActorRef } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
 import { type Pool, type RunOptions, withStoredListener } from '../definition/job.ts';
+import { decodeValue, encodeWithSizeEstimate, isStorable } from '../state/values.ts';
 import type { AwaitedJob } from './persistedState.ts';
 
 interface JobWait {
   readonly job: AwaitedJob;
   readonly signal: AbortSignal | undefined;
+  readonly startedAtMs: number;
   isStored: boolean;
+  submission?: AwaitedJob['submission'];
 }
+
+/** The input must fit into the actor's state. The estimate counts three bytes for each character. */
+const submissionBytesMax = 300_000;
+/** A drain gives a submission this much time. It takes longer if no process has workers, because they store the jobs. */
+const submissionWaitMs = 1_000;
+
+const copySubmission = (input: unknown): AwaitedJob['submission'] => {
+  if (!isStorable(input)) return undefined;
+  const { bytesMax, value } = encodeWithSizeEstimate(input, 'input');
+  return bytesMax <= submissionBytesMax ? { input: decodeValue(value) } : undefined;
+};
 
 /** The waits by their promise, and by the task that has returned that promise. */
 const jobWaits = new WeakMap<object, JobWait>();
@@ -20,7 +34,8 @@ const jobWaits = new WeakMap<object, JobWait>();
 export const withJobWaits = <Input, Output>(pool: Pool<Input, Output>, clock: Clock): Pool<Input, Output> => {
   const createWait = (id: string, { signal, withinMs = Number.NaN }: RunOptions, isStored: boolean): JobWait => {
     const timeout = Number.isFinite(withinMs) && { untilMs: clock.now() + withinMs };
-    return { job: { pool: pool.id.slice(pool.id.indexOf('/') + 1), id, ...timeout }, signal, isStored };
+    const job = { pool: pool.id.slice(pool.id.indexOf('/') + 1), id, ...timeout };
+    return { job, signal, isStored, startedAtMs: clock.elapsed() };
   };
   const register = (result: Promise<Output>, wait: JobWait, { onProgress }: RunOptions): Promise<Output> => {
     // A callback cannot move to another process.
@@ -31,9 +46,10 @@ export const withJobWaits = <Input, Output>(pool: Pool<Input, Output>, clock: Cl
     ...pool,
     run: (input, options) => {
       if (options?.id === undefined) return pool.run(input, options);
-      const wait = createWait(options.id, options, false);
+      const wait = { ...createWait(options.id, options, false), submission: copySubmission(input) };
       const onStored = (): void => {
         wait.isStored = true;
+        wait.submission = undefined;
       };
       return register(pool.run(input, withStoredListener(options, onStored)), wait, options);
     },
@@ -50,10 +66,18 @@ export const noteTaskResult = (task: AnyActorRef, result: object, taskSignal: Ab
   return isOnlyWaiting;
 };
 
-/** Returns the job that a task awaits, once that job is known to be stored. */
+/** Returns the job that a task awaits, if another process could continue the wait. */
 export const findAwaitedJob = (task: AnyActorRef): AwaitedJob | undefined => {
   const wait = jobWaits.get(task);
-  return wait?.isStored === true ? wait.job : undefined;
+  if (wait?.isStored) return wait.job;
+  return wait?.submission && { ...wait.job, submission: wait.submission };
+};
+
+/** Checks whether a drain may leave a task's wait to the next process now. */
+export const isWaitTransferable = (task: AnyActorRef, clock: Clock): boolean => {
+  const wait = jobWaits.get(task);
+  if (wait?.submission === undefined) return wait?.isStored === true;
+  return clock.elapsed() >= wait.startedAtMs + submissionWaitMs;
 };
 
 /** With less time left, a wait could time out before its pool has started, although the result is already there. */
@@ -61,11 +85,15 @@ const poolStartMs = 5_000;
 
 /** Continues a wait that the actor's previous process has saved. */
 export const continueJobWait = (
-  pool: Pool<never, unknown>,
-  { id, untilMs }: AwaitedJob,
+  pool: Pool<unknown, unknown>,
+  { id, submission, untilMs }: AwaitedJob,
   signal: AbortSignal,
   clock: Clock,
 ): Promise<unknown> => {
+  if (submission !== undefined) {
+    const timeout = untilMs !== undefined && { withinMs: Math.max(poolStartMs, untilMs - clock.now()) };
+    return pool.run(submission.input, { id, signal, ...timeout });
+  }
   if (untilMs === undefined) return pool.resultOf(id, { signal });
   const waitUntilTimeout = () => pool.resultOf(id, { signal, withinMs: Math.max(0, untilMs - clock.now()) });
   if (untilMs - clock.now() > poolStartMs) return waitUntilTimeout();

@@ -41,6 +41,8 @@ export interface AwaitedJob {
   readonly id: string;
   /** When the wait times out, in Unix milliseconds. */
   readonly untilMs?: number;
+  /** What to submit again, if the job is not known to be stored. */
+  readonly submission?: { readonly input: unknown } | undefined;
 }
 
 /** How a task continues after a graceful stop: it starts for the first time, or it waits for its job again. */

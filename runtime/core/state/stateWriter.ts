@@ -178,11 +178,17 @@ export class StateWriter {
     return { ...work, failure: isStorable ? failure : { ...failure, hasInput: false, input: undefined } };
   }
 
+  #storableResumptionOf({ actor, path }: CapturedChild): TaskResumption | undefined {
+    // The captured value is outdated if the task has started in a dispatch that then crashed.
+    const resumption = this.#options.resumptions?.get(actor);
+    const hasInput = typeof resumption === 'object' && resumption.submission !== undefined;
+    return hasInput && this.#options.canStore?.(resumption, path) === false ? undefined : resumption;
+  }
+
   /** Returns a child's identity, with its snapshot and its own children if those are needed and can be stored. */
   #serializeRunningChild(child: CapturedChild): PersistedChild {
     const { actor, path } = child;
-    // The captured value is outdated if the task has started in a dispatch that then crashed.
-    const resumption = this.#options.resumptions?.get(actor);
+    const resumption = this.#storableResumptionOf(child);
     const record = this.#options.records?.get(actor);
     if (record !== undefined) return record;
     const { id, systemId } = actor as AnyActor;

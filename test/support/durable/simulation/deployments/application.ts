@@ -55,10 +55,14 @@ interface Step {
   readonly job: JobInput;
 }
 
-export const generateSteps = (choose: Choose, key: string): readonly Step[] =>
+/** These steps fit into the shutdown timeout even while no process has workers. */
+const workerlessKinds = ['work', 'awaitJob', 'awaitJob', 'failOnce', 'askHelper'] as const;
+
+export const generateSteps = (choose: Choose, key: string, mayLackWorkers: boolean): readonly Step[] =>
   Array.from({ length: 1 + choose(4) }, (_, index) => {
     const id = `${key}-${index}`;
-    const kind = stepKinds[choose(stepKinds.length)] ?? 'work';
+    const kinds = mayLackWorkers ? workerlessKinds : stepKinds;
+    const kind = kinds[choose(kinds.length)] ?? 'work';
     const isAwaitedByCode = kind === 'runJob' || kind === 'pollJob' || kind === 'delegateJob';
     const job = {
       id,
@@ -130,14 +134,14 @@ export class Application {
   }
 
   /** Returns the children in a random order, some of them below a supervisor of their own. */
-  createChildren(choose: Choose) {
+  createChildren(choose: Choose, runsHere: boolean) {
     const poolOptions = { isolation: 'inline', keepMs: 3_600_000, workers: 8, shutdown, backoff, shards: 2 } as const;
     const children = [
       keyed(this.order, { shutdown, shards: 2 }),
       keyed(this.helper, { shutdown, shards: 2 }),
       singleton(this.auditor, { shutdown }),
-      jobs(this.ship, poolOptions),
-      jobs(this.mail, poolOptions),
+      jobs(this.ship, { ...poolOptions, runsHere }),
+      jobs(this.mail, { ...poolOptions, runsHere }),
     ];
     return [5, 4, 3, 2, 1].flatMap((count) => {
       const chosen = children.splice(choose(count), 1);

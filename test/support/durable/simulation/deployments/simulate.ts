@@ -11,6 +11,7 @@ import { Application, type Choose, generateSteps } from './application.ts';
 const orderKeys = Array.from({ length: 5 }, (_, index) => `order-${index}`);
 const localChanges = ['restart', 'restart a pool', 'restart the orders'] as const;
 const sharedChanges = [...localChanges, 'roll', 'roll', 'scale up', 'scale down'] as const;
+const splitChanges = ['restart without workers', 'restart without workers', 'roll'] as const;
 const finishWithinMs = 300_000;
 const checkIntervalMs = 5_000;
 
@@ -24,7 +25,7 @@ type Process = Awaited<ReturnType<Deployment['start']>>;
 
 class Run {
   readonly #choose: Choose;
-  readonly #changes: readonly (typeof sharedChanges)[number][];
+  readonly #changes: readonly (typeof sharedChanges | typeof splitChanges)[number][];
   readonly #deployment: Deployment;
   readonly #application: Application;
   readonly #trace: (line: string) => void;
@@ -34,7 +35,8 @@ class Run {
   constructor(seed: number, onTrace?: (line: string) => void) {
     const kind = storageKinds[seed % storageKinds.length];
     this.#choose = createChooser(seed);
-    this.#changes = kind === 'a broker' ? sharedChanges : localChanges;
+    const brokerChanges = seed % 5 === 0 ? splitChanges : sharedChanges;
+    this.#changes = kind === 'a broker' ? brokerChanges : localChanges;
     this.#deployment = createDeployment(kind);
     this.#trace = (line) => onTrace?.(`${Math.round(this.#deployment.clock.elapsed())} ${line}`);
     this.#application = new Application(this.#choose, this.#trace);
@@ -51,7 +53,9 @@ class Run {
     const refs = () => [...orderKeys.map((key) => this.#system.actor(order, key)), this.#system.actor(auditor)];
     await settle(
       Promise.all(
-        refs().map((ref, index) => ref.send({ type: 'begin', steps: generateSteps(this.#choose, `${index}`) })),
+        refs().map((ref, index) =>
+          ref.send({ type: 'begin', steps: generateSteps(this.#choose, `${index}`, this.#changes === splitChanges) }),
+        ),
       ),
     );
     for (let count = 0; count < changeCount; count++) {
@@ -78,10 +82,12 @@ class Run {
     return Object.fromEntries(pages.flatMap(({ actors }) => actors.map(({ key, value }) => [`job ${key}`, value])));
   }
 
-  async #start(): Promise<void> {
+  async #start(hasWorkers = true): Promise<void> {
     const name = `process-${++this.#startCount}`;
     const onLog = (line: object): void => this.#trace(`${name} ${JSON.stringify(line)}`);
-    this.#processes.push(await this.#deployment.start(this.#application.createChildren(this.#choose), { name, onLog }));
+    this.#processes.push(
+      await this.#deployment.start(this.#application.createChildren(this.#choose, hasWorkers), { name, onLog }),
+    );
   }
 
   /** Stops the oldest processes, all at once. */
@@ -97,6 +103,12 @@ class Run {
     if (change === 'restart') {
       await this.#stop(this.#processes.length);
       await clock.advance(this.#choose(5_000));
+      await this.#start();
+    } else if (change === 'restart without workers') {
+      await this.#start(false);
+      await this.#stop(this.#processes.length - 1);
+      await clock.advance(this.#choose(5_000));
+      await this.#stop(1);
       await this.#start();
     } else if (change === 'restart a pool' || change === 'restart the orders') {
       const child = change === 'restart a pool' ? 'ship' : 'order';
