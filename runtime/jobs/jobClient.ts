@@ -70,7 +70,15 @@ export class JobClient {
 
   /** Stores the job unless it exists, and waits for its result. */
   run(input: unknown, options: RunOptions): Promise<unknown> {
-    return this.#withSubmission(input, options, (stored, signal) => this.#awaitResult(stored, options, signal));
+    const submitAndWait = () =>
+      this.#withSubmission(input, options, (stored, signal) => this.#awaitResult(stored, options, signal));
+    return isRetryOfFailedJob(options) ? this.#forgetIfCancelled().then(submitAndWait) : submitAndWait();
+  }
+
+  /** A resent task that needs the result of a cancelled job would otherwise fail until that job expires. */
+  async #forgetIfCancelled(): Promise<void> {
+    const { actors, token, key } = this.#job;
+    if ((await actors.lookAt(token, key)).value === 'cancelled') await actors.forget(token, key);
   }
 
   /** Waits for the result of a job that exists. */

@@ -11,7 +11,9 @@ import { createDeployment, storageKinds } from '../../support/durable/deployment
 const keepMs = 60_000;
 
 const defineApplication = (bug: string | undefined, onSuccess: () => void) => {
-  const run = (): void => {
+  let attemptCount = 0;
+  const run = async (): Promise<void> => {
+    if (bug === 'the job hangs once' && attemptCount++ === 0) await new Promise(() => {});
     if (bug === 'the job throws') throw new Error('the bank is down');
     onSuccess();
   };
@@ -64,4 +66,19 @@ test.each(scenarios)('a job succeeds once after %j', async ({ bug, delayMs, isJo
   await settle(system.deadLettersOf(transfer).resendAll());
   await clock.advance(3_000);
   expect(successCount).toBe(1);
+});
+
+test.each(storageKinds)('a resent task runs the cancelled job that it was waiting for, on %s', async (kind) => {
+  let successCount = 0;
+  const { start, settle, clock } = createDeployment(kind);
+  const { bill, children, transfer } = defineApplication('the job hangs once', () => successCount++);
+  const { system } = await start(children);
+  await settle(system.actor(bill, 'a').send({ type: 'task' }));
+  await clock.advance(3_000);
+  for (const { key } of (await settle(system.keys(transfer))).actors) await settle(system.pool(transfer).cancel(key));
+  await clock.advance(15_000);
+  expect(successCount).toBe(0);
+  await settle(system.deadLettersOf(bill).resendAll());
+  await clock.advance(15_000);
+  expect([(await settle(system.peek(bill, 'a')))?.value, successCount]).toEqual(['paid', 1]);
 });
