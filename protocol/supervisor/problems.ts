@@ -92,6 +92,18 @@ export const problemsOf = (trees: readonly TreeNode[]): readonly TreeProblem[] =
     .sort((a, b) => b.rank - a.rank)
     .map(({ actor, text, rank }) => ({ actor, text: `${actor.id} ${text}`, isFailure: rank > 2 }));
 
+/** The state of a pool that has no workers in its own process. */
+export const submitsOnlyState = 'submits only';
+
+/** Names the pools whose jobs no process runs. It needs the trees of all of an application's processes. */
+export const missingWorkerWarnings = (trees: readonly TreeNode[]): readonly string[] => {
+  const pools = trees.flatMap(withDescendants).filter(({ isPool, status }) => isPool && status === 'running');
+  const servedIds = new Set(pools.filter(({ state }) => state !== submitsOnlyState).map(({ storageId }) => storageId));
+  return pools
+    .filter(({ storageId }) => !servedIds.has(storageId))
+    .map(({ id }) => `${id} has no workers in any responding process, so its jobs wait; start a worker process`);
+};
+
 /** A cluster's components have their own checks for actors that are down or blocked, but not for these. */
 export const crashLoopsOf = (tree: TreeNode): readonly TreeProblem[] =>
   problemsOf([tree]).filter(({ actor }) => actor.crashLoop !== undefined);

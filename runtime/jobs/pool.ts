@@ -8,6 +8,7 @@
  * (durableJobs.ts) and submits its call to this pool when its turn has come.
  */
 
+import { submitsOnlyState } from '../../protocol/supervisor/problems.ts';
 import type { Clock, Timer } from '../../timing/clock.ts';
 import { DeadlineError } from '../../timing/waiting.ts';
 import {
@@ -162,7 +163,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
   view(): ChildView {
     const { waiting, running } = this.status();
     const { isolation } = this.#options;
-    const state = this.#workers.length === 0 ? 'submits only' : `${running} of ${this.#workers.length} busy`;
+    const state = this.#workers.length === 0 ? submitsOnlyState : `${running} of ${this.#workers.length} busy`;
     const dataLoss = this.#durableJobs?.view().dataLoss;
     return { state, mailbox: waiting, isolation, pid: null, dataLoss, stalledMs: this.#stalledMs };
   }

@@ -33,7 +33,7 @@ import { type ClusterView, isTruncated } from '../../../cluster/status/view.ts';
 import { isApplication, targetOf } from '../../../cluster/target.ts';
 import type { ComponentStatus, HealthReport } from '../../../protocol/health.ts';
 import { roundOf } from '../../../protocol/messages.ts';
-import { inspectCommandOf, problemsOf } from '../../../protocol/supervisor/problems.ts';
+import { inspectCommandOf, missingWorkerWarnings, problemsOf } from '../../../protocol/supervisor/problems.ts';
 import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
@@ -117,11 +117,9 @@ const showProcesses = async (
       ? undefined
       : inspectServerStorage(resolveServerLogin(context, connection.login.server), args.monitor, context.clock),
   ]);
-  const health = await checkActors(
-    context,
-    connection,
-    view.nodes.flatMap(({ tree }) => tree ?? []),
-  );
+  const trees = view.nodes.flatMap(({ tree }) => tree ?? []);
+  const health = await checkActors(context, connection, trees);
+  health.warnings.push(...missingWorkerWarnings(trees));
   const { actors, warnings } = health;
   const problems = [...health.problems, ...(storage ? confirmedStorageProblems(storage) : [])];
   context.output.result({ programs: processNames, problems, warnings, actors, storage }, (paint) => {

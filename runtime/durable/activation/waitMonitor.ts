@@ -47,7 +47,9 @@ export class WaitMonitor {
   /** Appends the long waits, if there are any, to the state that a supervised child shows. */
   describe(state: string): string {
     const [first, ...others] = this.#findLongWaits();
-    return first === undefined ? state : `${state}; ${waitingStatusText(1 + others.length, first.reason)}`;
+    if (first === undefined) return state;
+    const waits = waitingStatusText(1 + others.length, first.reason);
+    return state === '' ? waits : `${state}; ${waits}`;
   }
 
   #findLongWaits(): readonly Wait[] {

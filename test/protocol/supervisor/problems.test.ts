@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { healthReportOf } from '../../../cluster/status/health.ts';
 import { asApplicationRoot } from '../../../cluster/status/view.ts';
 import type { ProgramEnvelope } from '../../../protocol/programs/reports.ts';
-import { actorProblemOf, problemsOf } from '../../../protocol/supervisor/problems.ts';
+import { actorProblemOf, missingWorkerWarnings, problemsOf } from '../../../protocol/supervisor/problems.ts';
 import { actorWarnings, clusterWarnings } from '../../../visualizer/webUi/overview/warnings.ts';
 import { buildRows } from '../../../visualizer/webUi/programs/runs.ts';
 import { buildActorRows } from '../../../visualizer/webUi/tree/rows.ts';
@@ -77,4 +77,15 @@ it('a crashed application is one warning, linked to the statechart of the failed
   expect(concerns.map(({ id, name, text }) => [id, `${name} ${text}`])).toEqual([
     ['run/2', 'worker.mjs ended with TypeError: rows is null'],
   ]);
+});
+
+it('warns about a pool only while no process runs its workers', () => {
+  const web = childOf('web/mail', { isPool: true, storageId: 'mail', state: 'submits only' });
+  const worker = childOf('worker/mail', { isPool: true, storageId: 'mail', state: '0 of 2 busy' });
+  expect(missingWorkerWarnings([web, worker])).toEqual([]);
+  const others = [
+    { ...worker, status: 'stopped' as const },
+    { ...worker, storageId: 'build' },
+  ];
+  expect(missingWorkerWarnings([web, ...others])).toEqual([expect.stringContaining('web/mail has no workers')]);
 });
