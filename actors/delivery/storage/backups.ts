@@ -110,8 +110,11 @@ export const restoreDeliveries = async (
     return { backups: names, restored: acceptDataLossKeyword };
   }
   if (!names.includes(backup)) {
-    const hint = names.length === 0 ? 'no backups exist' : `available backups: ${names.join(', ')}`;
-    throw new DeliveryError('BACKUP_UNKNOWN', `there is no delivery backup named ${backup}; ${hint}`);
+    const hint = names.length === 0 ? 'its backups/ directory is empty' : `available backups: ${names.join(', ')}`;
+    throw new DeliveryError(
+      'BACKUP_UNKNOWN',
+      `there is no delivery backup named ${backup} on the primary, ${world.identity.name}; ${hint}`,
+    );
   }
   const stagedTables = await backups.open(backup, deliverySchema);
   try {

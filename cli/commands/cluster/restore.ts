@@ -30,6 +30,7 @@ import { isBackup, readBackup } from '../../../runtime/durable/admin/backup.ts';
 import { restoreItems } from '../../../runtime/durable/admin/restoreRecords.ts';
 import { isServerUrl } from '../../../runtime/durable/admin/stores.ts';
 import type { StoredItem } from '../../../storage/actorStorage.ts';
+import { isBrokerFailure } from '../../../storage/broker.ts';
 import { namespaceOf, qualifiedName } from '../../../storage/distributed/layout.ts';
 import { unknownProcessName } from '../../../storage/embedded/singletonStore.ts';
 import type { Arguments } from '../../arguments.ts';
@@ -78,6 +79,12 @@ export const restore = async (context: Context, args: Arguments<'restore'>): Pro
   return undefined;
 };
 
+const throwWithAdvice = (error: unknown): never => {
+  if (isBrokerFailure(error, 'timeout', 'unavailable'))
+    error.message = `the restore has not finished, because JetStream is not responding (${error.message}). Servers that have just started can need a minute, so repeat this command`;
+  return throwWithLoginAdvice(error);
+};
+
 const restoreActors = async (context: Context, file: string, args: Arguments<'restore'>): Promise<undefined> => {
   const { clock, output, random } = context;
   const { to } = args;
@@ -104,7 +111,7 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
     onWarning: (text) => output.warn(text),
     clock,
     random,
-  }).catch(throwWithLoginAdvice);
+  }).catch(throwWithAdvice);
   if (isNewNodeStore)
     output.warn(
       `no node has run from ${to} yet; if the node runs on another machine, it will not see these actors, so restore them there`,
