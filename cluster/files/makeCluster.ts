@@ -33,6 +33,7 @@ import {
   initialValidatorNames,
   prepareServerFile,
   type ServerJson,
+  serverTls,
   serverUsers,
   singleServerConfig,
 } from './servers/serverFile.ts';
@@ -251,9 +252,6 @@ const clusterConfig = ({ cluster, preset, parameters, nats, material }: ClusterT
     ...(isTls(nats) ? { tls: nats.servers === undefined ? serverTls : { caFile: tlsFiles.caFile } } : {}),
   },
 });
-
-/** The expected location of the server certificate, relative to the cluster directory. `init` does not create it. */
-const serverTls = { certFile: 'tls/cert.pem', keyFile: 'tls/key.pem' };
 
 const isTls = ({ url }: Pick<PlannedServer, 'url'>): boolean => url.startsWith('tls://');
 

@@ -2,6 +2,7 @@
  * `isochron rebuild` replaces all validators in one membership, after all of them were lost. A backup cannot show which
  * of its keys were revoked later, so every key is replaced except the system key and those of the devices.
  */
+
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
@@ -17,6 +18,7 @@ import {
 import { loadOrGenerateKeys } from '../../../cluster/files/newNode.ts';
 import { loadSystemKey } from '../../../cluster/files/nextMembership.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
+import { listOrRecreateServers } from '../../../cluster/files/servers/newServer.ts';
 import { commandFor, findCluster } from '../../../cluster/findCluster.ts';
 import {
   isConfirmedByNodes,
@@ -91,12 +93,13 @@ const replaceValidators = async (
   addresses: ReadonlyMap<string, string>,
 ) => {
   const { files } = membership;
+  const servers = listOrRecreateServers(files, context.random);
   const nodes: ReplacedNode[] = [];
   let next = base;
   for (const member of base.members.filter(({ role }) => role === 'validator')) {
     const { mac, name } = member;
     const keys = loadOrGenerateKeys(files, next, { name, role: 'validator', mac, hasNewKeys: true }, context.random);
-    const relocation = await relocateServer(context, membership, member, addresses.get(name));
+    const relocation = await relocateServer(context, membership, member, addresses.get(name), servers);
     if (relocation === undefined && addresses.has(name))
       throw new UsageError(`--server: ${explainMissingServer(member, files.config)}`);
     const rival = relocation && nodes.find((node) => node.relocation?.server.url === relocation.server.url);
@@ -143,7 +146,7 @@ export const recoverySteps = (context: Context, files: ClusterFiles, snapshot: S
         `if a device knows none of the addresses, copy ${clusterPaths(files.dir).membership} into its directory, and restart it`,
       ]
     : []),
-  'restore the stored actors, which wait for isochron restore or isochron accept-loss',
+  'when isochron status reports lost actors, run isochron restore with their backup, or isochron accept-loss',
   'restore the shared secrets, and enrol the enrolled devices again (docs/rebuild.md)',
   `back up this directory, which has new keys, and check the result with ${commandFor(context, files.dir, ['status'])}`,
 ];

@@ -11,11 +11,12 @@ import {
   prepareMovedServerFiles,
   type ServerMove,
 } from '../../../cluster/files/servers/movedServer.ts';
-import { type NewServer, planNewServer } from '../../../cluster/files/servers/newServer.ts';
+import { missingFileText, type NewServer, planNewServer } from '../../../cluster/files/servers/newServer.ts';
 import {
+  type KnownServer,
+  listServers,
   parseServerFile,
   prepareServerFile,
-  readServerFile,
   serverFilePath,
 } from '../../../cluster/files/servers/serverFile.ts';
 import { planServer } from '../../../cluster/files/servers/serverPlan.ts';
@@ -43,21 +44,25 @@ interface ServerRelocation {
  * @throws UsageError, FileError
  */
 export const relocateServer = async (
-  { random }: Context,
+  { output, random }: Context,
   { files, currentMembership }: Membership,
   { name, role }: Member,
   address: string | undefined,
+  knownServers?: readonly KnownServer[],
 ): Promise<ServerRelocation | undefined> => {
   if (role !== 'validator') return undefined;
-  const file = readServerFile(clusterPaths(files.dir).node(name));
-  const currentServer = await planNewServer(files, currentMembership.snapshot, name, undefined, random);
+  const servers = knownServers ?? listServers(files.dir);
+  if (servers.length === 0 && files.config.nats.servers !== undefined)
+    output.warn(`${name} gets no nats-server: ${missingFileText(files.dir)}, and repeat this command`);
+  const file = servers.find((server) => server.name === name)?.file;
+  const currentServer = await planNewServer(files, currentMembership.snapshot, name, undefined, random, servers);
   if (currentServer === undefined) return undefined;
   const listedUrl = findListedUrl(currentMembership.snapshot.members, name, currentServer.url);
   const url = address === undefined ? listedUrl : parseServerAddress(address, listedUrl);
   const server =
     url === currentServer.url
       ? currentServer
-      : await planNewServer(files, currentMembership.snapshot, name, url, random);
+      : await planNewServer(files, currentMembership.snapshot, name, url, random, servers);
   if (server === undefined) return undefined;
   const move = { from: planServer(currentServer.url, file), to: planServer(url) };
   return { server, moves: url === currentServer.url ? [] : [move] };

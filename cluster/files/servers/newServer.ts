@@ -4,6 +4,7 @@
  */
 
 import { isLoopback } from '../../../bus/nats/servers.ts';
+import { generateNkey } from '../../../protocol/identity/identity.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
 import type { Random } from '../../../runtime/world/world.ts';
 import { UsageError } from '../../errors.ts';
@@ -22,7 +23,7 @@ import {
   prepareServerFile,
   type ServerJson,
 } from './serverFile.ts';
-import { hasDefaultRoutePort, planServer, serverJson, serverMultiaddrs } from './serverPlan.ts';
+import { createServerFiles, hasDefaultRoutePort, planServer, serverJson, serverMultiaddrs } from './serverPlan.ts';
 
 export interface NewServer extends NamedServer {
   readonly addresses: readonly string[];
@@ -34,11 +35,30 @@ export interface NewServer extends NamedServer {
 const sharedServerText =
   'all nodes share one nats-server, which cannot form a cluster while it keeps its data. Add the validator without --server, and then run isochron upgrade --own-servers, which also says how to transfer stored data';
 
-const missingFileText = (dir: string): string =>
+export const missingFileText = (dir: string): string =>
   `a new server needs the settings of an existing one; copy a validator's server.json into its directory in ${clusterPaths(dir).nodes}/`;
 
 const listsAllConfiguredRoutes = ({ file, name }: KnownServer): boolean =>
   initialValidatorNames(file.routes.others.length + 1).includes(name);
+
+/**
+ * Lists the servers for a rebuild. If no `server.json` has survived, they are planned again from `isochron.json`. Their
+ * logins and route secret are then throwaway values, which the rebuilt membership replaces.
+ */
+export const listOrRecreateServers = ({ config, dir }: ClusterFiles, random: Random): readonly KnownServer[] => {
+  const survivors = listServers(dir);
+  const { servers: urls = [], websocketPort } = config.nats;
+  if (survivors.length > 0) return survivors;
+  const randomBytes = (length: number): Uint8Array => random.bytes(length);
+  const { publicKey } = generateNkey(randomBytes);
+  const plans = urls.map((url, index) => ({
+    ...planServer(url),
+    ...(index === 0 && websocketPort && { websocketPort }),
+  }));
+  const files = createServerFiles(plans, { host: publicKey, operator: publicKey, viewer: publicKey }, randomBytes);
+  const names = initialValidatorNames(files.length);
+  return files.map((file, index) => ({ name: names[index] ?? '', file }));
+};
 
 /**
  * Plans the new server. Returns undefined if the cluster has a single shared server or already has enough servers, or
@@ -52,9 +72,9 @@ export const planNewServer = async (
   name: string,
   requestedUrl: string | undefined,
   random: Random,
+  servers = listServers(files.dir),
 ): Promise<NewServer | undefined> => {
   const { dir, config } = files;
-  const servers = listServers(dir);
   const hasEnoughServers =
     members.filter((member) => servers.some((server) => server.name === member.name)).length >= serversMax;
   const template = servers.find(listsAllConfiguredRoutes) ?? servers[0];

@@ -274,6 +274,9 @@ export const resolveServerTls = (dir: string, files: ClusterConfigJson['nats']['
   return certFile && keyFile ? { certFile, keyFile, ...(caFile === undefined ? {} : { caFile }) } : undefined;
 };
 
+/** The expected location of the server certificate, relative to the cluster directory. `init` does not create it. */
+export const serverTls = { certFile: 'tls/cert.pem', keyFile: 'tls/key.pem' };
+
 /**
  * Builds the configuration of a cluster's only server.
  * @param hostSeed the seed whose owner may query the server's system account
@@ -284,7 +287,7 @@ export const singleServerConfig = (
   hostSeed: string | undefined,
 ): ServerConfig => {
   const { url, websocketPort } = config.nats;
-  const tls = resolveServerTls(dir, config.nats.tls);
+  const tls = resolveServerTls(dir, { ...(url.startsWith('tls://') && serverTls), ...config.nats.tls });
   return {
     cluster: config.cluster,
     users,

@@ -1,7 +1,9 @@
 /** What `rebuild` signs and writes. The operator stories run the result on separate hosts. */
 // @module-tag slow
+
 import { cpSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { rootCertificates } from 'node:tls';
 import { beforeEach, expect, test } from 'vitest';
 import { runAndCaptureOutput } from '../../../../cli/commandLine.ts';
 import { readClusterFiles, readClusterMembership } from '../../../../cluster/files/clusterFiles.ts';
@@ -114,4 +116,30 @@ test.each<[string, string, (() => unknown)?]>([
   expect(stderr).toContain(message);
   expect(code).not.toBe(0);
   expect(snapshotIn('site').seq).toBe(1);
+});
+
+test('a rebuild gives the validators their servers even if their directories are gone', async () => {
+  const names = ['validator-1', 'validator-2'];
+  for (const name of names) rmSync(nodeDir(name), { recursive: true });
+  await succeed('rebuild --server validator-2=v7.example.com');
+  const servers = names.map((name) => readServerFile(nodeDir(name)));
+  const { logins, settings } = snapshotIn('site');
+  const secret = servers[0]?.routes.secret;
+  expect(servers).toMatchObject([
+    { url: 'tls://v1.example.com:4222', logins, routes: { others: ['v7.example.com:6222'] } },
+    { url: 'tls://v7.example.com:4222', logins, routes: { others: ['v1.example.com:6222'], secret } },
+  ]);
+  for (const name of names)
+    expect(readFileSync(join(nodeDir(name), 'cert.pem'), 'utf8')).toBe(settings?.certificates?.[name]);
+});
+
+test("a shared server keeps its certificate if isochron.json names only the CA's file", async () => {
+  rmSync(join(cwd, 'site'), { recursive: true });
+  await initCluster(join(cwd, 'site'), { nats: 'tls://nats.example.com:4222' });
+  const file = join(cwd, 'site/isochron.json');
+  const config = JSON.parse(readFileSync(file, 'utf8'));
+  writeFileSync(join(cwd, 'site/ca.pem'), rootCertificates[0] ?? '');
+  writeFileSync(file, JSON.stringify({ ...config, nats: { ...config.nats, tls: { caFile: 'ca.pem' } } }));
+  await succeed('rebuild');
+  expect(readFileSync(join(cwd, 'site/nats.conf'), 'utf8')).toContain('tls/cert.pem');
 });
