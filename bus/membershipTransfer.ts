@@ -36,6 +36,8 @@ export interface TransferLink {
 
 /** The text received so far. Passing it to another download resumes the transfer, even from another node. */
 export interface TransferProgress {
+  /** Selects a membership that a rebuild has superseded. The default is the node's current one. */
+  readonly hash?: string;
   received?: Piece | undefined;
 }
 
@@ -70,12 +72,19 @@ class PieceWindow {
   }
 }
 
-const requestPiece = async ({ bus, clock }: TransferLink, node: string, offset: number, window: PieceWindow) => {
+const requestPiece = async (
+  { bus, clock }: TransferLink,
+  node: string,
+  { hash, received }: TransferProgress,
+  window: PieceWindow,
+) => {
+  const offset = received?.text.length ?? 0;
   for (let timeouts = 0; ; timeouts++) {
     const { length, timeoutMs } = window;
     const sentMs = clock.now();
     try {
-      const reply = await askVerb(bus, node, 'membership.get', { range: { offset, length } }, { timeoutMs });
+      const request = { range: { offset, length }, ...(hash !== undefined && { hash }) };
+      const reply = await askVerb(bus, node, 'membership.get', request, { timeoutMs });
       window.recordReply(Math.max(0, clock.now() - sentMs));
       const { piece } = reply;
       if (piece !== undefined && piece.text.length !== Math.min(length, Math.max(0, piece.totalLength - offset)))
@@ -117,7 +126,7 @@ export const downloadMembership = async (
   }
   for (let restarts = 0; restarts <= setbacksMax; ) {
     const { received } = progress;
-    const { envelope, piece } = await requestPiece(link, source, received?.text.length ?? 0, window);
+    const { envelope, piece } = await requestPiece(link, source, progress, window);
     progress.received = undefined;
     // Versions up to 0.8 send the whole envelope.
     if (piece === undefined) return envelope;

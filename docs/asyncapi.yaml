@@ -5384,6 +5384,9 @@ components:
               needsAdministrator:
                 description: Whether the fix is a due membership change.
                 type: boolean
+              revokedMember:
+                description: A listed member whose revocation a rebuilt cluster has inherited.
+                type: string
               needsRecovery:
                 description: Whether the ledger is waiting for an administrator.
                 type: boolean
@@ -6008,6 +6011,10 @@ components:
           required:
             - offset
             - length
+        hash:
+          description: Requests this membership instead, if the node has retained it after a rebuild.
+          type: string
+          pattern: ^[0-9a-f]{64}$
     MembershipGetReply:
       type: object
       properties:

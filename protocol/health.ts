@@ -54,6 +54,7 @@ export const healthCheckSchema = z.object({
     .optional()
     .describe("The rank for which `replace` has prepared the validator's directory, or 0 for any other directory."),
   needsAdministrator: z.boolean().optional().describe('Whether the fix is a due membership change.'),
+  revokedMember: z.string().optional().describe('A listed member whose revocation a rebuilt cluster has inherited.'),
   needsRecovery: z.boolean().optional().describe('Whether the ledger is waiting for an administrator.'),
   needsNewCa: z.boolean().optional().describe('Whether the CA is waiting to be replaced by an administrator.'),
   routeSecret: z

@@ -49,7 +49,7 @@ import {
   type SignedSnapshot,
 } from './currentSnapshot.ts';
 import { lastConnectedAtMs, takeStopReasonChange, tryResume } from './duplicateNodes.ts';
-import { collectEvidence, isWantedEvidence, offerEvidence, receiveEvidence } from './evidenceExchange.ts';
+import { acceptEvidenceOffer, collectEvidence, findEvidence, offerEvidence } from './evidenceExchange.ts';
 import {
   fetchOfferedSnapshot,
   handleOffer,
@@ -106,16 +106,11 @@ export const membership = defineNodeActor({
       const needsCount = world.identity.role === 'device' && context.snapshot !== null && payload.brief !== true;
       return needsCount ? checkIns.of(world).refresh(world).then(build) : build();
     },
-    'membership.push': (_, request) => {
-      const receiver = createSnapshotReceiver(world);
-      // An operator's push of a superseded membership must fail, because it does not take effect.
-      const isFromNode = world.facts.get(membersFact)?.byName(request.from) !== undefined;
-      const adopt: SnapshotReceiver['adoptSnapshot'] = (envelope, from) =>
-        !(isFromNode && receiveEvidence(world, envelope)) && receiver.adoptSnapshot(envelope, from);
-      return handlePush({ ...receiver, adoptSnapshot: adopt }, request);
-    },
+    'membership.push': (_, request) => handlePush(createSnapshotReceiver(world), request),
     'membership.offer': (_, request) =>
-      isWantedEvidence(world, request.payload) ? { wanted: true } : handleOffer(createSnapshotReceiver(world), request),
+      acceptEvidenceOffer(world, request.from, request.payload)
+        ? { wanted: true }
+        : handleOffer(createSnapshotReceiver(world), request),
   }),
   operable: ['operator.verify'],
 });
@@ -126,9 +121,9 @@ const envelopeTexts = new WeakMap<SignedSnapshot, string>();
 
 const serveEnvelope = (
   world: NodeActorWorld,
-  { range }: VerbRequest<'membership.get'>,
+  { hash: requestedHash, range }: VerbRequest<'membership.get'>,
 ): VerbReply<'membership.get'> => {
-  const current = currentSnapshot(world);
+  const current = findEvidence(world, requestedHash) ?? currentSnapshot(world);
   if (current === undefined || range === undefined) return { envelope: current?.envelope ?? world.config.membership };
   // Parsing puts the fields into the same order on every node, so that their pieces fit together.
   const fullText = envelopeTexts.get(current) ?? JSON.stringify(envelopeSchema.parse(current.envelope));

@@ -336,7 +336,7 @@ const checkInheritedRevocations = ({ memory }: NodeSystem): readonly HealthCheck
       role === 'validator'
         ? lostRevocationCheck(`${reason}, and is using the revoked keys`, ['replace', name, '--revoke'])
         : lostRevocationCheck(`${reason}; it is locked out, but still listed`, ['membership', 'revoke', name]);
-    return { ...check, needsAdministrator: true };
+    return { ...check, needsAdministrator: true, revokedMember: name };
   });
 
 /**

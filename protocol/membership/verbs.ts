@@ -35,6 +35,9 @@ export const membershipMethods = {
         .object({ offset: z.int().min(0), length: z.int().min(1) })
         .optional()
         .describe("Requests only these characters of the envelope's JSON text. Versions up to 0.8 ignore it."),
+      hash: summaryFields.hash
+        .optional()
+        .describe('Requests this membership instead, if the node has retained it after a rebuild.'),
     }),
     reply: z.object({
       envelope: z.unknown().describe('Null if the reply has a `piece`.'),

@@ -1,9 +1,13 @@
 /** Signs a membership that replaces the keys of the administrator, the operator, the viewer and the host. */
+
 import { clusterPaths } from '../../../cluster/files/clusterFiles.ts';
 import type { Administrator, LoginKeys, SignedMembership } from '../../../cluster/files/nextMembership.ts';
 import { secretFile } from '../../../cluster/files/write.ts';
 import type { Membership } from '../../../cluster/membership/members.ts';
+import { fetchChecks } from '../../../cluster/membership/placement.ts';
 import { generateNkey } from '../../../protocol/identity/identity.ts';
+import { effectiveRebuild } from '../../../protocol/membership/rebuild.ts';
+import { withRevokedMember } from '../../../protocol/membership/successor.ts';
 import type { ExtensionField, SnapshotFields } from '../../../protocol/membership/types.ts';
 import type { Context } from '../../context.ts';
 import { findOutdatedNodes, rejectIfOutdated, signChange } from './signing.ts';
@@ -26,6 +30,30 @@ export const generateLoginKeys = async (
     `keys/host.nk stays valid, because an earlier version runs on ${outdatedNodes.join(', ')}; to replace that key too, upgrade them and repeat this command`,
   );
   return userKeys;
+};
+
+/**
+ * Adds the device revocations that a rebuilt cluster has inherited, because a hand-over ends their effect. A rollback
+ * to an earlier membership only warns, because it may be meant to undo them.
+ */
+export const withInheritedRevocations = async (
+  { output }: Context,
+  { connection, currentMembership: { snapshot } }: Membership,
+  base: SnapshotFields,
+): Promise<SnapshotFields> => {
+  if (effectiveRebuild(snapshot) === undefined) return base;
+  const checks = connection === undefined ? [] : await fetchChecks(connection.bus, snapshot);
+  if (checks.length === 0)
+    output.warn(
+      'no validator has reported the revocations that the rebuild has inherited, so repeat any such revocation',
+    );
+  const revokedNames = new Set(checks.map(({ revokedMember }) => revokedMember));
+  let next = base;
+  for (const { name, role } of base.members.filter((member) => revokedNames.has(member.name))) {
+    if (role !== 'validator' && base === snapshot) next = { ...next, ...withRevokedMember(next, name) };
+    else output.warn(`${name} was revoked before the rebuild, and status will stop reporting that; revoke it again`);
+  }
+  return next;
 };
 
 /** Returns the signed membership with its new administrator. @throws FileError without the system key */

@@ -34,7 +34,7 @@ import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { add } from './add.ts';
 import { applyDueSteps } from './apply.ts';
 import { assertKeepsData, observeDeparture } from './departure.ts';
-import { generateLoginKeys, signHandOver } from './handOver.ts';
+import { generateLoginKeys, signHandOver, withInheritedRevocations } from './handOver.ts';
 import { confirmAndApplyMembership } from './signedChange.ts';
 import {
   checkedSigningTime,
@@ -205,7 +205,7 @@ const handOverCluster = async (context: Context, args: Arguments<'membership'>):
     rollbackMembershipFile === undefined
       ? currentMembership.snapshot
       : readMembership(resolve(context.cwd, rollbackMembershipFile), files.config).snapshot;
-  const { members, revoked = [] } = membersFrom;
+  const { members, revoked = [] } = await withInheritedRevocations(context, membership, membersFrom);
   const { tokenKey } = await planValidatorChange(context, membership, { members, rotatesSecrets: true });
   const change = { members, revoked: revoked.slice(-revokedKeysMax) };
   const nextMembership = await signHandOver(context, membership, change, { membersFrom, tokenKey });

@@ -4,15 +4,17 @@ import { currentSnapshot, loadSnapshot } from '../../../actors/membership/curren
 import { offerEvidence } from '../../../actors/membership/evidenceExchange.ts';
 import { inheritedRevocations } from '../../../actors/membership/inheritedRevocations.ts';
 import { membership } from '../../../actors/membership/membership.ts';
+import { MemoryHub } from '../../../bus/memory.ts';
+import type { Bus } from '../../../bus/bus.ts';
 import type { Envelope } from '../../../protocol/membership/envelope.ts';
 import { signAdminProof, signSnapshot } from '../../../protocol/membership/sign.ts';
 import { nextSnapshot, snapshotSummaryOf, withRevokedMember } from '../../../protocol/membership/successor.ts';
 import type { SnapshotFields } from '../../../protocol/membership/types.ts';
 import { verifySnapshot } from '../../../protocol/membership/verify.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
+import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { statusOf } from '../../support/cluster/membership.ts';
 import { firstSnapshot, material, startMs, TestNode } from '../../support/cluster/testNode.ts';
-import { verdictOf } from '../../support/verdict.ts';
 
 const signedIn = (generation: number, change: Partial<SnapshotFields>): Envelope => {
   const proof = signAdminProof({ ...firstSnapshot.adminProof, generation }, nkeySigner(material.system.seed));
@@ -31,23 +33,31 @@ const started = (node: TestNode): TestNode => {
 const validatorWith = (file: Envelope): TestNode => started(new TestNode('validator-2', { membership: file }));
 const push = (node: TestNode, envelope: Envelope, from = 'device-1') =>
   node.load(membership).request(from, 'membership.push', { envelope });
+/** Offers an envelope as the lost membership, and lets the validator download it. */
+const offer = async (node: TestNode, envelope: Envelope) => {
+  const device = node.connect('device-1');
+  device.answer('membership.get', () => ({ envelope }));
+  const reply = await node.load(membership).request('device-1', 'membership.offer', snapshotSummaryOf(lostSnapshot));
+  await node.clock.advance(100);
+  return reply;
+};
 const admits = ({ world }: TestNode, member: string): boolean | undefined =>
   currentSnapshot(world)?.snapshot.members.some(({ name }) => name === member);
 
 test.each([
-  ["the backup's administrator", rebuilt, lost, 'accepted'],
-  ['a later administrator', rebuilt, signedIn(49, revocation), 'accepted'],
-  ['an administrator whom the backup had dismissed', rebuilt, signedIn(0, revocation), 'MEMBERSHIP_FORKED'],
-  ['a forger', rebuilt, { ...lost, signatures: rebuilt.signatures }, 'MEMBERSHIP_SIGNATURE_INVALID'],
-  ['an administrator before the next hand-over', signedIn(51, { rebuild }), lost, 'MEMBERSHIP_FORKED'],
+  ["the backup's administrator", rebuilt, lost, true],
+  ['a later administrator', rebuilt, signedIn(49, revocation), true],
+  ['an administrator whom the backup had dismissed', rebuilt, signedIn(0, revocation), false],
+  ['a forger', rebuilt, { ...lost, signatures: rebuilt.signatures }, false],
+  ['an administrator before the next hand-over', signedIn(51, { rebuild }), lost, false],
 ])(
   'a validator validates a revocation by %s, and keeps the result after a restart',
-  async (_, file, evidence, verdict) => {
+  async (_, file, evidence, isValid) => {
     const node = validatorWith(file);
-    expect(await verdictOf(() => push(node, evidence))).toBe(verdict);
-    expect(node.events).toHaveLength(Number(verdict === 'accepted'));
+    await offer(node, evidence);
+    expect(node.events).toHaveLength(Number(isValid));
     for (const instance of [node, started(node.restart({ membership: file }))]) {
-      expect(admits(instance, 'device-2')).toBe(verdict !== 'accepted');
+      expect(admits(instance, 'device-2')).toBe(!isValid);
       expect(currentSnapshot(instance.world)?.envelope).toEqual(file);
     }
   },
@@ -55,7 +65,7 @@ test.each([
 
 test('the revocation outlasts other changes, and is reported until an administrator repeats it', async () => {
   const node = validatorWith(rebuilt);
-  await push(node, lost);
+  await offer(node, lost);
   const later = (seq: number) => ({ rebuild, seq, issuedAtNs: lostSnapshot.issuedAtNs + BigInt(seq) });
   await push(node, signedIn(50, later(3)), 'operator');
   expect(admits(node, 'device-2')).toBe(false);
@@ -66,33 +76,41 @@ test('the revocation outlasts other changes, and is reported until an administra
 
 test('a validator with revoked keys is reported, but stays a member', async () => {
   const node = validatorWith(rebuilt);
-  await push(node, signedIn(1, withRevokedMember(firstSnapshot, 'validator-1')));
+  await offer(node, signedIn(1, withRevokedMember(firstSnapshot, 'validator-1')));
   expect(admits(node, 'validator-1')).toBe(true);
   expect(inheritedRevocations.of(node.world).members).toMatchObject([{ name: 'validator-1' }]);
 });
 
 test('a validator wants each superseded membership only once', async () => {
   const node = validatorWith(rebuilt);
-  const offer = () => node.load(membership).request('device-1', 'membership.offer', snapshotSummaryOf(lostSnapshot));
-  expect(await offer()).toEqual({ wanted: true });
-  await push(node, lost);
-  expect(await offer()).toEqual({ wanted: false });
+  expect(await offer(node, lost)).toEqual({ wanted: true });
+  expect(await offer(node, lost)).toEqual({ wanted: false });
 });
 
 test.each(['a validator', 'a copied file'])(
-  'a device that learns of a rebuild from %s sends its evidence',
+  'a device that learns of a rebuild from %s uploads its evidence once, in pieces',
   async (source) => {
-    const before = started(new TestNode('device-1'));
+    const clock = createVirtualClock({ startMs });
+    const before = started(new TestNode('device-1', { clock }));
     await push(before, lost, 'operator');
     if (source === 'a validator') await push(before, rebuilt, 'validator-1');
-    const device = started(before.restart({ membership: rebuilt }));
-    const validator = device.connect('validator-1');
-    const received: unknown[] = [];
-    validator.answer('membership.offer', () => ({ wanted: true }));
-    validator.answer('membership.push', ({ payload }) => ({ taken: false, seq: received.push(payload) }));
+    const options = { clock, hub: new MemoryHub({ clock }), membership: rebuilt };
+    const device = started(before.restart(options));
+    const validators = ['validator-2', 'validator-3'].map((name) => started(new TestNode(name, options)));
+    const uploads: unknown[] = [];
+    for (const node of [device, ...validators])
+      for (const verb of ['membership.get', 'membership.offer'] as const)
+        (node.world.bus as Bus).answer(verb, (request) => {
+          if (node === device) uploads.push(request);
+          return node.load(membership).handle(request);
+        });
     offerEvidence(device.world);
-    await device.clock.advance(100);
-    expect(received).toMatchObject([{ envelope: lost }]);
+    offerEvidence(device.world);
+    await clock.advance(10_000);
+    expect(validators.map((node) => admits(node, 'device-2'))).toEqual([false, false]);
+    expect(uploads).toMatchObject(
+      [0, 1_000].map((offset) => ({ from: 'validator-2', payload: { range: { offset } } })),
+    );
   },
 );
 

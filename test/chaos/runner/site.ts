@@ -75,6 +75,15 @@ export class Site<M extends Machine = Machine> {
     return machine;
   }
 
+  /** Limits a machine's link in both directions. Returns a function that lifts the limit. */
+  limitRate({ host, link }: Pick<Machine, 'host' | 'link'>, bitsPerSecond: number): () => void {
+    const ends = [host, this.workstation];
+    for (const end of ends) end.run(`tc qdisc add dev ${link} root tbf rate ${bitsPerSecond}bit burst 1600 latency 5s`);
+    return () => {
+      for (const end of ends) end.run(`tc qdisc del dev ${link} root`);
+    };
+  }
+
   /** Makes the machine at this address its node's latest one again. */
   reuseMachine(url: string | undefined): M {
     const machine = this.machines.find((candidate) => candidate.url === url);

@@ -49,6 +49,7 @@ export class Disaster {
     }
     rmSync(operator.dir, { recursive: true });
     this.#meters.rewindTo(this.#backedUpCounts);
+    const liftLimit = step.flags.has('slow') ? operator.site.limitRate(device, 9_600) : undefined;
     await this.#run('restore site.backup');
     for (const machine of await this.#replaceValidators(step, device)) operator.deploy(machine);
     await operator.redirect(device);
@@ -61,6 +62,8 @@ export class Disaster {
       if (role === 'device')
         await until(`the lockout of ${name}`, () => !operator.validators.some(admits) || undefined);
     }
+    liftLimit?.();
+    if (step.flags.has('hasty')) await this.#run('membership hand-over');
     await this.#restoreDeliveries();
     await operator.settle();
     if (listRevokedMembers().length > 0) throw new Error('the rebuild has undone a revocation');

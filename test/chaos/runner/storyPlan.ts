@@ -7,7 +7,7 @@ import { createSeededRandom } from '../../../runtime/world/random.ts';
 const nodeActions = ['add', 'remove', 'revoke', 'replace', 'move', 'away', 'return'] as const;
 const siteActions = ['reboot', 'upgrade', 'rollback', 'hand-over', 'backup', 'rebuild'] as const;
 const actions = [...nodeActions, ...siteActions];
-const flagPattern = /^(dead|stolen|inplace|blind|singly|interrupt|unchecked|(off|kill)=\S+)$/;
+const flagPattern = /^(dead|stolen|inplace|blind|singly|slow|hasty|interrupt|unchecked|(off|kill)=\S+)$/;
 
 export interface StoryStep {
   readonly text: string;
@@ -98,7 +98,8 @@ export const generateStory = (seed: number, stepCount: number): string => {
     const method = pick(['', ' blind', ' singly']);
     if (method !== '') validators = backedUpValidators;
     formerValidators = formerValidators.filter((name) => !validators.includes(name));
-    return `rebuild${method}${pick(['', ' inplace'])}`;
+    const place = pick(['', ' inplace']);
+    return `rebuild${method}${place}${method === ' blind' ? pick([' slow', ' hasty', ' slow hasty']) : ''}`;
   };
   const indexes = Array.from({ length: stepCount }, (_, index) => index);
   const [backupIndex, rebuildIndex] = [pick(indexes), pick(indexes)].sort((a, b) => a - b);

@@ -252,6 +252,8 @@ export class TestNode {
         const result = eventFor(from, topic, payload);
         return result && ('refused' in result ? result.refused : result.type);
       },
+      /** Handles a request from the bus. Unlike `request`, it does not advance the clock. */
+      handle: (request: Parameters<Handler>[1]) => handlers[request.verb as Verb](snapshot, request, { stateMs: 0 }),
       request: <V extends Verb>(from: string, verb: V, payload: GivenRequest<V>): Promise<VerbReply<V>> => {
         const handle = async () => handlers[verb](snapshot, { from, verb, payload, format: 'json' }, { stateMs: 0 });
         return settled<VerbReply<V>>(this, handle());

@@ -32,7 +32,7 @@ export class SoakSite extends Site {
     const actors = join(checkoutDir, 'test/support/cluster/soakActors.mjs');
     for (const machine of this.machines) {
       const folder = isValidator(machine) ? { path: folderOf(machine) } : undefined;
-      if (folder === undefined) this.#limitRate(machine);
+      if (folder === undefined) this.limitRate(machine, 32_000);
       else mkdirSync(folder.path);
       machine.copyDirectory({ actors, folder, health: { host: '0.0.0.0', port: healthPort } });
       machine.start();
@@ -77,11 +77,6 @@ export class SoakSite extends Site {
     for (const holder of holders) await this.#command(`delivery request ${backup} --as ${holder}.key -o ${holder}`);
     await this.#command(`delivery combine ${holders.join(' ')} -o recovered`);
     if (readFileSync(join(this.root, 'recovered'), 'utf8') !== secret) throw new Error('the secret has changed');
-  }
-
-  #limitRate({ host, link }: Machine): void {
-    for (const end of [host, this.workstation])
-      end.run(`tc qdisc add dev ${link} root tbf rate 32kbit burst 1600 latency 5s`);
   }
 
   async #awaitHealth(): Promise<void> {
