@@ -23,8 +23,13 @@ export const parseTimeoutHeader = (headers: FrameHeaders | undefined): number | 
   return timeoutMs > 0 ? timeoutMs : undefined;
 };
 
-/** How long to wait for a reply before each probe. */
+/** How long to wait for a reply before the first probe. */
 const probeDelayMs = 100;
+/**
+ * The wait doubles up to this limit, so that one slow request does not cost a metered link dozens of probes. A longer
+ * wait could miss a validator's restart.
+ */
+const probeDelayMaxMs = 500;
 /** A validator that sends no reply at all for this long is considered hung. */
 const probeTimeoutMinMs = 500;
 /** The probe timeout as a fraction of the request's timeout, so that patient callers tolerate slower validators. */
@@ -131,17 +136,18 @@ export class FailoverRequests {
     const probeTimeoutMs = Math.max(probeTimeoutMinMs, linkDelayMs, Math.ceil(timeoutMs * probeTimeoutFraction));
     return new Promise((resolve) => {
       let isFinished = false;
-      const probeValidator = async (): Promise<void> => {
+      let nextProbe: Expirable;
+      const probeValidator = async (delayMs: number): Promise<void> => {
         const isAlive = await this.#isAlive(name, Math.min(probeTimeoutMs, waitMsMax));
-        if (isAlive && !isFinished) deadlines.add(nextProbe);
+        if (isAlive && !isFinished) scheduleProbe(Math.min(2 * delayMs, probeDelayMaxMs));
         else resolve();
       };
-      const nextProbe: Expirable = {
-        timeoutMs: Math.min(Math.max(probeDelayMs, linkDelayMs), waitMsMax),
-        deadline: 0,
-        expire: () => void probeValidator(),
+      const scheduleProbe = (delayMs: number): void => {
+        const waitMs = Math.min(Math.max(delayMs, linkDelayMs), waitMsMax);
+        nextProbe = { timeoutMs: waitMs, deadline: 0, expire: () => void probeValidator(delayMs) };
+        deadlines.add(nextProbe);
       };
-      deadlines.add(nextProbe);
+      scheduleProbe(probeDelayMs);
       void attemptFinished.then(() => {
         isFinished = true;
         deadlines.remove(nextProbe);

@@ -16,10 +16,11 @@ const setUp = (first: { takesMs?: number; isHung?: true; error?: IsochronError }
   const hub = new MemoryHub({ clock });
   const common = { cluster: 'lab', clock, random: createSeededRandom(1), verbs };
   const received: (BusRequest & { node: string })[] = [];
+  const probes: BusRequest[] = [];
   for (const node of ['a', 'b']) {
     const bus = hub.connect({ ...common, node, role: 'validator' });
     bus.setReady(true);
-    bus.answer('epoch.get', () => ({}));
+    bus.answer('epoch.get', (request) => ({ count: probes.push(request) }));
     bus.answer('mat.issue', async (request) => {
       const attempt = received.push({ ...request, node });
       if (attempt > 1) return { attempt };
@@ -35,7 +36,7 @@ const setUp = (first: { takesMs?: number; isHung?: true; error?: IsochronError }
     await clock.advance(2_000);
     return reply;
   };
-  return { issue, received };
+  return { issue, probes, received };
 };
 
 test.each([
@@ -47,6 +48,12 @@ test.each([
 ])('a request is repeated only if necessary when the first validator %s', async (_, first, outcome, attempts) => {
   const { issue, received } = setUp(first);
   expect([await issue(), received.length]).toEqual([outcome, attempts]);
+});
+
+test('the probes of a busy validator become less frequent', async () => {
+  const { issue, probes } = setUp({ takesMs: 1_900 });
+  await issue();
+  expect(probes).toHaveLength(5);
 });
 
 test('a hung validator delays only the first request', async () => {
