@@ -246,6 +246,9 @@ const retryAfterDisconnect = (clock: Clock, push: Push): Push => {
   };
 };
 
+/** A validator cannot pass a change on if it is not connected, or could not store the change. */
+const canRelay = ({ error }: PushResult): boolean => !/^(NO_RESPONDERS$|STORE_)/.test(error?.code ?? '');
+
 /** The slowest uplink that a push allows for, which is 512 kbit/s. */
 const uploadBytesPerMs = 64;
 const pushTimeoutMaxMs = 50_000;
@@ -288,7 +291,7 @@ export const pushMembership = async (
   // A device that misses the loss of an address may need help to return, so the disconnected ones are reported.
   const absences = Promise.all(losesAddress ? otherDevices.map((name) => findConnectionError(bus, name)) : []);
   const nodes = [...(await Promise.all(removedNames.map(push))), ...(await Promise.all(targets.map(push)))];
-  const hasRelay = nodes.some(({ error, node }) => relays.includes(node) && error?.code !== 'NO_RESPONDERS');
+  const hasRelay = nodes.some((result) => relays.includes(result.node) && canRelay(result));
   const deviceResults = await (hasRelay ? absences : Promise.all(otherDevices.map(push)));
   nodes.push(...deviceResults.flatMap((result) => result ?? []));
   const isRefused = nodes.some(isRejection) && nodes.every(({ error }) => error !== null);

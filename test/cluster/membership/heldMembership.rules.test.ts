@@ -109,3 +109,13 @@ test('the signing time advances while a command waits for a new machine', () => 
   const time = { fromMs: nowMs, toMs: nowMs + 10_000, localMs: nowMs };
   expect(signingTime(nowMs + 600_000, time)).toBe(nowMs + 600_000);
 });
+
+test('the devices receive a change directly if no validator can store it', async () => {
+  const ask = async (node: string) => {
+    if (node !== 'device-1') throw new IsochronError('STORE_FULL', 507, 'the disk is full');
+    return { taken: true, seq: 3 };
+  };
+  const push = { envelope, currentSnapshot: known.snapshot, next: known.snapshot, by: 'ada' };
+  const { nodes } = await pushMembership({ ask }, push);
+  expect(nodes.filter(({ taken }) => taken)).toMatchObject([{ node: 'device-1' }]);
+});
