@@ -3,6 +3,7 @@
  * `pool.resultOf`. Such a task has no code left to run, so another process can continue its wait without repeating it.
  */
 import type { AnyActorRef } from 'xstate';
+import { encodeCbor } from '../../../bus/codec.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { type Pool, type RunOptions, withStoredListener } from '../definition/job.ts';
 import { decodeValue, encodeWithSizeEstimate, isStorable } from '../state/values.ts';
@@ -16,15 +17,16 @@ interface JobWait {
   submission?: AwaitedJob['submission'];
 }
 
-/** The input must fit into the actor's state. The estimate counts three bytes for each character. */
-const submissionBytesMax = 300_000;
+/** The input must fit into the actor's state. */
+const submissionBytesMax = 100_000;
 /** A drain gives a submission this much time. It takes longer if no process has workers, because they store the jobs. */
 const submissionWaitMs = 1_000;
 
 const copySubmission = (input: unknown): AwaitedJob['submission'] => {
   if (!isStorable(input)) return undefined;
   const { bytesMax, value } = encodeWithSizeEstimate(input, 'input');
-  return bytesMax <= submissionBytesMax ? { input: decodeValue(value) } : undefined;
+  const fits = bytesMax <= submissionBytesMax || encodeCbor(value).length <= submissionBytesMax;
+  return fits ? { input: decodeValue(value) } : undefined;
 };
 
 /** The waits by their promise, and by the task that has returned that promise. */

@@ -43,6 +43,8 @@ interface JobInput {
   readonly id: string;
   readonly workMs: number;
   readonly failures: number;
+  /** The stored size of a bigint cannot be estimated, so it takes another path. */
+  readonly amount?: bigint;
   readonly call: (typeof jobCalls)[number];
 }
 
@@ -68,6 +70,7 @@ export const generateSteps = (choose: Choose, key: string, mayLackWorkers: boole
       id,
       workMs: choose(isAwaitedByCode ? 1_000 : 3_000),
       failures: isAwaitedByCode ? 0 : choose(retries + 3),
+      ...(index % 2 === 0 && { amount: 2n }),
       call: jobCalls[choose(jobCalls.length)] ?? 'none',
     };
     return { kind, id, job, workMs: choose(kind === 'work' ? 7_500 : 1_000), delayMs: choose(2) * choose(4_000) };

@@ -2,7 +2,7 @@
  * A differential property: graceful restarts, rolling deployments and scaling change nothing but timing. A generated
  * application runs with and without them, and its final states and the counts of its side effects must be equal.
  */
-import { isDeepStrictEqual } from 'node:util';
+import { inspect, isDeepStrictEqual } from 'node:util';
 import type { ActorSystem } from '../../../../../index.ts';
 import { createSeededRandom } from '../../../../../runtime/world/random.ts';
 import { createDeployment, storageKinds } from '../../deployment.ts';
@@ -133,5 +133,5 @@ export const simulateDeployments = async (
   const actual = await new Run(seed, onTrace).play(5);
   return Object.keys({ ...expected, ...actual })
     .filter((name) => !isDeepStrictEqual(expected[name], actual[name]))
-    .map((name) => `${name}: ${JSON.stringify(actual[name])} instead of ${JSON.stringify(expected[name])}`);
+    .map((name) => `${name}: ${inspect(actual[name])} instead of ${inspect(expected[name])}`);
 };
