@@ -81,7 +81,7 @@ export const toStorageOpenError = (cause: unknown): IsochronError => {
   const remedy =
     cause.cause instanceof JetStreamApiError
       ? 'enable JetStream for this account, or log in to another one'
-      : 'enable it with `nats-server -js`; if it runs in another JetStream domain, check `nats.domain` (--js-domain)';
+      : 'enable it with `nats-server -js`; if it runs in another JetStream domain, check `nats.domain` (--js-domain). A server that a validator runs enables it by itself, once it has joined the others';
   const message = `JetStream is not available on the NATS server (${cause.message}): ${remedy}`;
   return new IsochronError('JETSTREAM_MISSING', 503, message, { cause });
 };

@@ -43,10 +43,9 @@ export const withInheritedRevocations = async (
 ): Promise<SnapshotFields> => {
   if (effectiveRebuild(snapshot) === undefined) return base;
   const checks = connection === undefined ? [] : await fetchChecks(connection.bus, snapshot);
-  if (checks.length === 0)
-    output.warn(
-      'no validator has reported the revocations that the rebuild has inherited, so repeat any such revocation',
-    );
+  output.warn(
+    'after this hand-over, devices can no longer report revocations that the rebuild has missed; check the members with isochron membership show, and revoke any such device again',
+  );
   const revokedNames = new Set(checks.map(({ revokedMember }) => revokedMember));
   let next = base;
   for (const { name, role } of base.members.filter((member) => revokedNames.has(member.name))) {
