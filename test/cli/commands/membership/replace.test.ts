@@ -52,7 +52,7 @@ describe('move', () => {
   it('removes the old address from all files and issues a certificate for the new one', async () => {
     const printed = await run(moveServer, argumentsOf('move', { node: 'validator-1', address: 'v9.example.com' }));
     expect(printed.replaceAll('\n', ' ')).toMatch(
-      /copy server\.json, cert\.pem and cert\.key from .*restart it there: .*isochron node validator-1/,
+      /copy server\.json, ca\.pem, cert\.pem and cert\.key from .*restart it there: .*isochron node validator-1/,
     );
     const files = readdirSync(dir, { recursive: true, withFileTypes: true }).filter((one) => one.isFile());
     const old = files.filter(({ name, parentPath }) =>
