@@ -4,8 +4,8 @@ import { currentSnapshot, loadSnapshot } from '../../../actors/membership/curren
 import { offerEvidence } from '../../../actors/membership/evidenceExchange.ts';
 import { inheritedRevocations } from '../../../actors/membership/inheritedRevocations.ts';
 import { membership } from '../../../actors/membership/membership.ts';
-import { MemoryHub } from '../../../bus/memory.ts';
 import type { Bus } from '../../../bus/bus.ts';
+import { MemoryHub } from '../../../bus/memory.ts';
 import type { Envelope } from '../../../protocol/membership/envelope.ts';
 import { signAdminProof, signSnapshot } from '../../../protocol/membership/sign.ts';
 import { nextSnapshot, snapshotSummaryOf, withRevokedMember } from '../../../protocol/membership/successor.ts';
