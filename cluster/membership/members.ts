@@ -98,6 +98,9 @@ export const saveNewestMembership = ({
   return true;
 };
 
+/** Validators that responded before a change may need this long to reconnect after it. */
+const reconnectPolling = { intervalMs: 500, timeoutMs: 20_000 };
+
 export interface ReplaceResult {
   /** How each node responded to the new membership. It is empty if the cluster is not running. */
   readonly nodes: readonly PushResult[];
@@ -186,8 +189,15 @@ export const replaceMembership = async (
   let newConnection: OperatorConnection | undefined;
   if (isOperatorKeyReplaced) newConnection = await connectWithNewKey(caller, files, push, hasHost);
   else if (hasValidatorLeft) newConnection = await connectIfRunning(caller, files, { envelope, snapshot });
+  let result = resultOf(nodes);
+  const retry = async (): Promise<boolean> => {
+    if (newConnection === undefined) return true;
+    result = resultOf(await retryFailedPushes(newConnection, push, result.nodes));
+    return !result.isUndelivered || !runningValidators?.length;
+  };
+  await pollUntil(caller.clock, retry, reconnectPolling);
   return {
-    ...resultOf(newConnection === undefined ? nodes : await retryFailedPushes(newConnection, push, nodes)),
+    ...result,
     connection: newConnection ?? connection,
     runningValidators,
     hasHost,
