@@ -2,8 +2,8 @@
  * Recognises a task that only awaits a durable job, because it returns the very promise of `pool.run` or
  * `pool.resultOf`. Such a task has no code left to run, so another process can continue its wait without repeating it.
  */
+import { serialize } from 'node:v8';
 import type { AnyActorRef } from 'xstate';
-import { encodeCbor } from '../../../bus/codec.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { type Pool, type RunOptions, withStoredListener } from '../definition/job.ts';
 import { decodeValue, encodeWithSizeEstimate, isStorable } from '../state/values.ts';
@@ -25,7 +25,8 @@ const submissionWaitMs = 1_000;
 const copySubmission = (input: unknown): AwaitedJob['submission'] => {
   if (!isStorable(input)) return undefined;
   const { bytesMax, value } = encodeWithSizeEstimate(input, 'input');
-  const fits = bytesMax <= submissionBytesMax || encodeCbor(value).length <= submissionBytesMax;
+  // V8's format has about the size of CBOR, whose package would slow the start of every isolated actor.
+  const fits = bytesMax <= submissionBytesMax || serialize(value).length <= submissionBytesMax;
   return fits ? { input: decodeValue(value) } : undefined;
 };
 
