@@ -45,8 +45,6 @@ export interface Peers {
   readonly namesById: ReadonlyMap<string, string>;
   /** The tags of each server that responded, by name. */
   readonly tags: ReadonlyMap<string, readonly string[]>;
-  /** The version of the server that was asked. */
-  readonly version: string;
   /** Whether every server that responded supports `evacuatePeer` and `rescueQuorum`. */
   readonly canEvacuate: boolean;
   /** Whether the leader's quorum is lowered. */
@@ -155,7 +153,6 @@ export const findPeers = async (systemConnection: NatsConnection): Promise<Peers
     listedIds,
     namesById: new Map(names.map((name) => [peerIdOf(name), name])),
     tags: new Map(responses.map(({ server }) => [server.name, server.tags])),
-    version: systemConnection.info?.version ?? '',
     canEvacuate: responses.every(({ server }) => isAtLeast(server.ver, evacuationVersionMin)),
     isRescued: leaderView?.rescue === true,
     leaderId: leaderView && peerIdOf(leaderView.server),

@@ -23,7 +23,6 @@ export interface OwnedServer {
   readonly directory: string;
   readonly url: string;
   readonly config: ServerConfig;
-  readonly refresh: ManagedServer['refresh'];
 }
 
 /**

@@ -4,7 +4,6 @@
  * server with the lowest rank changes peers and replicas (`jetStreamPlan.ts`).
  */
 import { serverName } from '../../../bus/nats/serverConfig.ts';
-import { isAtLeast } from '../../../bus/nats/versions.ts';
 import type { HealthCheck } from '../../../protocol/health.ts';
 import { validatorSetId } from '../../../protocol/membership/servers.ts';
 import { peerIdOf } from '../../../storage/jetstream/peers.ts';
@@ -19,14 +18,7 @@ import { nextPlacementStep, type PlacementStep, trackCaughtUpReplicas } from './
 import { nextQuorumStep } from './jetStreamQuorum.ts';
 import { admit, hasRaftLog, listsPeer, withdrawAdmission } from './jetStreamStore.ts';
 import { buildRoster, type Observation } from './roster.ts';
-import {
-  createStoreForRank,
-  currentStore,
-  hasLeftJetStream,
-  type Members,
-  withRank,
-  withServerIdentity,
-} from './serverIdentity.ts';
+import { createStoreForRank, currentStore, type Members, withRank, withServerIdentity } from './serverIdentity.ts';
 
 /**
  * Reconciliation intervals in ms: during a change, while waiting for a server, and when idle. Idle checks are needed
@@ -289,10 +281,6 @@ export class JetStreamServers {
     this.#lastPeerIds = peers.listedIds;
     const addedMembers = newMembers.filter(({ formerNames }) => formerNames.length > 0);
     for (const { name } of addedMembers) log.info('jetstream_server_added', { server: name });
-    // After a reload, nats-server 2.9 does not pass its subscription for JetStream replies to routes that are opened
-    // later, so requests to a new peer time out. Another reload repairs that.
-    if (addedMembers.length > 0 && !isAtLeast(peers.version, '2.10.0'))
-      for (const { config, refresh } of ownServers()) if (!hasLeftJetStream(config)) refresh();
     this.#logRemovals(observation);
     if (leaving.length > 0) return;
     const isUnneeded = (server: string): boolean => !peers.listedIds.has(peerIdOf(serverName(cluster, server)));

@@ -20,6 +20,7 @@ import { systemCodeOf } from '../../errors.ts';
 import { secretFile, writeFileAtomic } from '../../files/write.ts';
 import { findNatsServer } from '../../install/findNatsServer.ts';
 import { DiskRecovery } from './diskRecovery.ts';
+import { RouteRepair } from './routeRepair.ts';
 import { type ReloadStatus, renderNatsConf, ServerReloader } from './serverReloader.ts';
 import { removeStaleIndexes } from './staleIndexes.ts';
 
@@ -57,8 +58,6 @@ export interface ManagedServer {
   reload(config: ServerConfig): void;
   /** Returns undefined after the server has exited. */
   reloadStatus(): ReloadStatus | undefined;
-  /** Reloads the current configuration. */
-  refresh(): void;
   /** Sends SIGTERM, followed by SIGKILL after 5 s. Resolves when the server has exited. */
   stop(): Promise<void>;
 }
@@ -84,8 +83,10 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
     void serverProcess.stop();
   });
   let reloader: ServerReloader | undefined;
+  const routeRepair = new RouteRepair(options.clock, () => reloader?.repeatReload());
   const onLog = (line: string): void => {
     diskRecovery.onLogLine(line);
+    routeRepair.onLogLine(line);
     reloader?.onLogLine(line);
     options.onLog?.(line);
   };
@@ -106,6 +107,7 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
     let hasExited = false;
     void serverProcess.exited.then(() => {
       hasExited = true;
+      routeRepair.stop();
       reloader?.stop();
       reloader = undefined;
     });
@@ -116,16 +118,12 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
       if (describeFixedSettings(newConfig) === fixedSettings) reloader?.scheduleReload(newConfig);
       else void serverProcess.stop();
     };
-    const refresh = (): void => {
-      if (!hasExited) sendSignal(listeningServer.pid, 'SIGHUP');
-    };
     return {
       ...listeningServer,
       configFile,
       exited: serverProcess.exited,
       reload,
       reloadStatus: () => reloader?.status,
-      refresh,
       stop: () => serverProcess.stop(),
     };
   } catch (error) {

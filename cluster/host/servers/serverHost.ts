@@ -63,8 +63,6 @@ export class HostedServer {
     this.#process?.reload(this.config);
   }
 
-  readonly refresh = (): void => this.#process?.refresh();
-
   /** Reports a configuration that the running server has not applied. */
   checks(): readonly HealthCheck[] {
     const { failure, isPending = false } = this.#process?.reloadStatus() ?? {};

@@ -124,6 +124,13 @@ export class ServerReloader {
     });
   }
 
+  /** Reloads even though the configuration has not changed, unless the server has left JetStream. */
+  repeatReload(): void {
+    if (this.#config === undefined || hasLeftJetStream(this.#config)) return;
+    this.#configText = '';
+    if (!this.#isScheduled) this.#reload();
+  }
+
   get status(): ReloadStatus {
     return { isPending: this.#isScheduled || this.#isUnconfirmed, failure: this.#failure };
   }

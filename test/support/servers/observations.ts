@@ -64,7 +64,6 @@ export const observe = (scene: Scene): Observation => {
     listedIds,
     namesById: new Map(),
     tags: new Map(),
-    version: '',
     canEvacuate: true,
     isRescued: false,
     streams: new Map(replicas.length === 0 ? [] : [['log', stream]]),
