@@ -123,7 +123,7 @@ const membershipSubcommands = [
   {
     name: 'hand-over',
     summary: 'rotate the administrator, operator, viewer and token keys',
-    description: `Generates new administrator, operator, viewer, host and token signing keys, and invalidates all previous ones. It requires keys/system.nk or --deputy. ${confirmationNote}`,
+    description: `Generates new administrator, operator, viewer, host and token signing keys, and invalidates all previous ones. It also replaces the CA that init created. It requires keys/system.nk or --deputy. ${confirmationNote}`,
     json: changeJsonHelp,
     args: [{ name: 'file', summary: 'restore the members listed in this earlier membership file' }],
     options: [deputyOption],
