@@ -104,6 +104,10 @@ export class Machine {
     this.host.run(`ip link set ${this.link} down`);
   }
 
+  protected freeze(): void {
+    for (const pid of pidsOn(this.host)) sendSignal(pid, 'SIGSTOP');
+  }
+
   /** Ends every process on the machine. With SIGTERM, the node shuts down gracefully. */
   async halt(signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL'): Promise<void> {
     const child = this.#process;

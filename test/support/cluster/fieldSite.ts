@@ -57,6 +57,8 @@ export class FieldMachine extends Machine {
 
   /** Stops all communication and all writes at once, as a power cut does, without any goodbye to the peers. */
   losePower(): void {
+    // An fsync that overlaps the shutdown can succeed although its write is lost, so no process may see its result.
+    this.freeze();
     this.unplug();
     execFileSync('perl', ['-e', shutdownScript, this.#directory]);
   }
