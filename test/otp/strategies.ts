@@ -91,17 +91,15 @@ export const strategies: Cases = {
       assert.equal(await run.ended(), 'exit group shutdown');
     },
   'simple_one_for_one_shutdown: A dynamic supervisor stops its children in parallel.': async (h) => {
-    const shutdown = 1_000;
-    const run = await h.start(h.pool({ shutdown }));
+    const run = await h.start(h.pool({ shutdown: 1_000 }));
     for (let n = 1; n <= 4; n++) {
       await run.startOne();
       run.do(`many-${n}`, 'deaf');
     }
-    const { clock } = run.stage.world;
-    const startMs = clock.elapsed();
     await run.stop();
-    assert.ok(clock.elapsed() - startMs < 2 * shutdown);
+    // Sequential stops would alternate with the kills.
     const ends = run.orders().slice(4);
+    assert.equal(ends.length, 8);
     assert.ok(ends.slice(0, 4).every((order) => order.startsWith('stop many')));
     assert.ok(ends.slice(4).every((order) => order.startsWith('kill many')));
   },
