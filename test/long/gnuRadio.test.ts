@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { askService } from '../../client/index.ts';
@@ -53,8 +54,23 @@ const startLab = async (initArguments: string, modelArguments: string, sinkOptio
 const keyRotationOf = async (cli: Cli, device: string) =>
   JSON.parse((await cli.call('inspect', `${device}/keyRotation`, '--json')).stdout).snapshot.context;
 
-const waitForChannelKeys = (cli: Cli, device: string) =>
-  until(`channel keys on ${device}`, async () => (await keyRotationOf(cli, device)).channel === 'sampler' || undefined);
+const readEpoch = (dir: string) => askService(join(dir, 'nodes', 'device-1'), 'get_current_epoch', {});
+
+/**
+ * Waits for an epoch to begin, and polls only once it is due. The channel model needs more than one core, so polling
+ * throughout an epoch would make it fall behind real time on a small machine.
+ */
+const waitForEpoch = async (dir: string, epoch: number) => {
+  const { epoch: currentEpoch, epochStartMs, epochDurationMs, offsetMs } = await readEpoch(dir);
+  await sleep(Math.max(0, epochStartMs + (epoch - currentEpoch) * epochDurationMs - offsetMs - Date.now()));
+  await until(`epoch ${epoch}`, async () => (await readEpoch(dir)).epoch >= epoch || undefined);
+};
+
+const waitForChannelKeys = (cli: Cli, dir: string, device: string) =>
+  until(`channel keys on ${device}`, async () => {
+    await waitForEpoch(dir, (await readEpoch(dir)).epoch + 1);
+    return (await keyRotationOf(cli, device)).channel === 'sampler' || undefined;
+  });
 
 /** Fetches a device's keys as applications at both ends do, and describes them. */
 const fetchKeys = async (cli: Cli, dir: string, device: string, epoch: number): Promise<string> => {
@@ -75,11 +91,10 @@ const fetchKeys = async (cli: Cli, dir: string, device: string, epoch: number): 
 
 /** Fetches the keys at the start of each epoch, which leaves the devices no second attempt. Returns each outcome. */
 const followEpochs = async (cli: Cli, dir: string, devices: readonly string[], count: number) => {
-  const currentEpoch = async () => (await askService(join(dir, 'nodes', 'device-1'), 'get_current_epoch', {})).epoch;
-  const firstEpoch = (await currentEpoch()) + 1;
+  const firstEpoch = (await readEpoch(dir)).epoch + 1;
   const outcomes: string[][] = [];
   for (let epoch = firstEpoch; epoch < firstEpoch + count; epoch++) {
-    await until(`epoch ${epoch}`, async () => (await currentEpoch()) >= epoch || undefined);
+    await waitForEpoch(dir, epoch);
     outcomes.push(await Promise.all(devices.map((device) => fetchKeys(cli, dir, device, epoch))));
   }
   return outcomes;
@@ -92,7 +107,7 @@ describe('the example flowgraph', { tags: 'gnuradio' }, () => {
   test('gives two devices channel keys before and after a failover, and a lone radio is unhealthy', async () => {
     const devices = ['device-1', 'device-2'];
     const { cli, dir } = await startLab(fromGuide('isochron init '), fromGuide('python3 examples/sdr.py --model '));
-    for (const device of devices) await waitForChannelKeys(cli, device);
+    for (const device of devices) await waitForChannelKeys(cli, dir, device);
     const before = await followEpochs(cli, dir, devices, 15);
     expect(await cli.call('stop', 'validator-2', '--yes')).toMatchObject({ code: 0 });
     const after = await followEpochs(cli, dir, devices, 15);
@@ -113,7 +128,7 @@ describe('the example flowgraph', { tags: 'gnuradio' }, () => {
       '--rate 1e6 --half-duplex --doppler 2 desk/nodes/{validator-1,device-1}/radio',
       '&duplex=half',
     );
-    await waitForChannelKeys(cli, 'device-1');
+    await waitForChannelKeys(cli, dir, 'device-1');
     const outcomes = await followEpochs(cli, dir, ['device-1'], 10);
     expect(countAgreed(outcomes, 'validator-1'), outcomes.join('\n')).toBeGreaterThanOrEqual(8);
   });
