@@ -1,4 +1,5 @@
 /** A node rejects invalid messages, counts them by reason, and does not change its state. */
+// @module-tag slow
 import { beforeEach, expect, test } from 'vitest';
 import { clockFact, leaderFact, membersFact } from '../../actors/facts.ts';
 import { type Beacon, roundOf, termOf, type UnsignedMessage } from '../../protocol/messages.ts';
@@ -65,7 +66,7 @@ const refusalOf = async (
   return grown?.labels.reason;
 };
 
-test('the unmodified beacon is accepted', { tags: 'slow' }, async () => {
+test('the unmodified beacon is accepted', async () => {
   expect(await refusalOf(signedBy(headName, nextBeacon()))).toBeUndefined();
 });
 
@@ -199,7 +200,7 @@ const counted = (node: string, name: string, reason?: string) =>
     .filter((one) => one.name === name && (reason === undefined || one.labels.reason === reason))
     .reduce((sum, one) => sum + one.value, 0);
 
-test('many small malicious term jumps get no further than one large one', { tags: 'slow' }, async () => {
+test('many small malicious term jumps get no further than one large one', async () => {
   const from = 'validator-1';
   const { mac, rank } = material(from);
   const known = () => cluster.facts(nodeName).get(clockFact)!.term;

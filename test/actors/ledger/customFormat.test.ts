@@ -1,4 +1,5 @@
 /** Sync for chains with their own block format and signatures. */
+// @module-tag slow
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -171,9 +172,7 @@ test('the first node buffers blocks that are announced faster than its database 
   expect(manager.context.peers.bannedFor('me')).toBeUndefined();
 });
 
-test('a node finishes syncing despite database failures, even when earlier signers return', {
-  tags: 'slow',
-}, async () => {
+test('a node finishes syncing despite database failures, even when earlier signers return', async () => {
   const first = await filled(chainOf(1_000));
   const { got, database, ...parts } = chainParts();
   let calls = 0;
@@ -252,7 +251,7 @@ describe('after the validators have changed', () => {
   });
 });
 
-test('the in-memory store accepts blocks of any size up to the limit', { tags: 'slow' }, async () => {
+test('the in-memory store accepts blocks of any size up to the limit', async () => {
   const sizes = [2_000, 200_000, 500_000];
   const blocks = chainOf(60, (height) => 'x'.repeat(sizes[height % 3] ?? 0));
   const manager = await filled(blocks, { config: { blockBatchSize: 4_096 } });

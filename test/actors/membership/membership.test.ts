@@ -37,7 +37,9 @@ const push = async (node: string, change: (present: Snapshot) => Partial<Snapsho
   return verified(envelope);
 };
 
-test('after a partition all nodes converge within one pull, none regresses, and none trusts a revoked key', async () => {
+test('after a partition all nodes converge within one pull, none regresses, and none trusts a revoked key', {
+  tags: 'slow',
+}, async () => {
   cluster = await startSimulatedCluster({ seed: 7, validators: 3, devices: 4 }, 5_000);
   const heal = cluster.network.partition(
     ['validator-1', 'device-1', 'device-2'],

@@ -1,4 +1,5 @@
 /** Keys that also depend on a measured radio channel, in a simulated cluster (docs/hardware.md). */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { channelMeasurementsFact, configFact } from '../../../actors/facts.ts';
 import { keyring } from '../../../actors/identity/keyring.ts';
@@ -73,9 +74,7 @@ test('a device and its home validator derive the same keys from their measured c
   expect(again.own?.featureKey).toEqual(again.theirs?.featureKey);
 });
 
-test('an application that asks as each epoch begins gets measured keys that do not change', {
-  tags: 'slow',
-}, async () => {
+test('an application that asks as each epoch begins gets measured keys that do not change', async () => {
   const network = { loss: 0, delayMs: 20, jitterMs: 10, duplication: 0 };
   // The run includes the first epochs, which have too few windows, and a change of the feature configuration.
   const cluster = await startSimulatedCluster(
@@ -99,7 +98,7 @@ test('an application that asks as each epoch begins gets measured keys that do n
   expect(channels.slice(3)).toEqual(['sampler', 'sampler', 'sampler', 'sampler']);
 });
 
-test('the leader stops waiting for the agreement of a device that is down', { tags: 'slow' }, async () => {
+test('the leader stops waiting for the agreement of a device that is down', async () => {
   const cluster = await started(() => walking);
   cluster.crash('device-1');
   await cluster.clock.advance(3_000);
@@ -107,7 +106,7 @@ test('the leader stops waiting for the agreement of a device that is down', { ta
   expect(await settled(cluster, keys)).toMatchObject({ validator: 'validator-2', channel: 'test' });
 });
 
-test('a device without a usable channel keeps its link keys, and its status says why', { tags: 'slow' }, async () => {
+test('a device without a usable channel keeps its link keys, and its status says why', async () => {
   const radios: Readonly<Record<string, string>> = { 'device-2': 'sim:?seed=6', 'device-3': 'sim:?seed=5&speed=0' };
   const cluster = await started((node) => (node === 'device-1' ? undefined : (radios[node] ?? walking)), 3);
   const reasons: Record<string, readonly string[]> = {
@@ -125,7 +124,7 @@ test('a device without a usable channel keeps its link keys, and its status says
   expect(own?.featureKey).toEqual(theirs?.featureKey);
 });
 
-test('a static channel produces no keys', { tags: 'slow' }, async () => {
+test('a static channel produces no keys', async () => {
   const cluster = await started(() => `${walking}&speed=0`);
   const { context } = await statusOf(cluster, 'device-1');
   expect(context).toMatchObject({ channel: 'test', reason: 'STATIC_CHANNEL' });
@@ -189,7 +188,7 @@ test('agreement messages are rejected if they are replayed or sent by another de
   expect(await ask(cluster, 'validator-2', 'keys.confirm', one.second)).toBe('EPOCH_NOT_TOLERATED');
 });
 
-test('a vector does not replace the keys that an older device has agreed on', { tags: 'slow' }, async () => {
+test('a vector does not replace the keys that an older device has agreed on', async () => {
   const cluster = await started(() => walking);
   const { epoch, endWith, agree } = await impersonateDevice(cluster);
   const { deviceMac, pseudonym } = await ask(cluster, 'validator-2', 'keys.confirm', (await agree(endWith(1))).second);
@@ -198,9 +197,7 @@ test('a vector does not replace the keys that an older device has agreed on', { 
   expect(reply).toMatchObject({ pseudonym, measurement: 'ignored' });
 });
 
-test('requesting the mask of a window again with other subcarriers reveals nothing more', {
-  tags: 'slow',
-}, async () => {
+test('requesting the mask of a window again with other subcarriers reveals nothing more', async () => {
   const cluster = await started(() => walking);
   const { endWith, agree } = await impersonateDevice(cluster);
   const right = await agree(endWith(1));
@@ -212,7 +209,7 @@ test('requesting the mask of a window again with other subcarriers reveals nothi
   expect(await ask(cluster, 'validator-2', 'keys.confirm', right.second)).toMatchObject({ channel: 'sampler' });
 });
 
-test('an attacker gets only one guess per window', { tags: 'slow' }, async () => {
+test('an attacker gets only one guess per window', async () => {
   const cluster = await started(() => walking);
   const { endWith, agree } = await impersonateDevice(cluster);
   const right = await agree(endWith(1));

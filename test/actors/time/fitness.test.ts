@@ -1,4 +1,5 @@
 /** A device is served despite a faulty leader, a broken link or a crashed actor. */
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { currentKeysFact } from '../../../actors/facts.ts';
 import { Site } from '../../support/cluster/site.ts';
@@ -23,23 +24,19 @@ describe('a leader that cannot do its job', () => {
     ),
   };
 
-  test.each(Object.entries(faults))(
-    'steps down with %s, and returns after the repair',
-    { tags: 'slow' },
-    async (_name, inject) => {
-      const site = await Site.start();
-      const repair = await inject(site);
-      await site.advance(serviceDeadlineMs);
-      expect(site.leaders()).toEqual(['validator-1']);
-      expect(await site.newTokenVerdict()).toBe('ok');
-      const term = site.term('device-1');
-      await site.advance(10_000);
-      expect(site.term('device-1')).toBe(term);
-      await repair();
-      await site.advance(serviceDeadlineMs);
-      expect(site.leaders()).toEqual(['validator-2']);
-    },
-  );
+  test.each(Object.entries(faults))('steps down with %s, and returns after the repair', async (_name, inject) => {
+    const site = await Site.start();
+    const repair = await inject(site);
+    await site.advance(serviceDeadlineMs);
+    expect(site.leaders()).toEqual(['validator-1']);
+    expect(await site.newTokenVerdict()).toBe('ok');
+    const term = site.term('device-1');
+    await site.advance(10_000);
+    expect(site.term('device-1')).toBe(term);
+    await repair();
+    await site.advance(serviceDeadlineMs);
+    expect(site.leaders()).toEqual(['validator-2']);
+  });
 
   test('keeps leading if no other validator is fitter', async () => {
     const site = await Site.start();
@@ -58,7 +55,7 @@ describe('a leader that cannot do its job', () => {
     expect(site.cluster.isSynchronized('device-1')).toBe(true);
   });
 
-  test('a leader that repeats an unstored term after a restart moves on to the next', { tags: 'slow' }, async () => {
+  test('a leader that repeats an unstored term after a restart moves on to the next', async () => {
     const site = await Site.start({ validators: 1 });
     const restartWithFullDisk = () => {
       site.cluster.crash('validator-1');
@@ -96,7 +93,7 @@ describe('with one broken link', () => {
     expect(site.cluster.facts('device-1').get(currentKeysFact)?.home).toBe('validator-2');
   });
 
-  test('a validator and a device that boot behind it get the time and tokens', { tags: 'slow' }, async () => {
+  test('a validator and a device that boot behind it get the time and tokens', async () => {
     const site = await Site.start({ validators: 3 });
     site.cutPower('validator-1', 'device-1');
     site.cluster.network.partition(['validator-1', 'device-1'], ['validator-3']);
@@ -117,7 +114,7 @@ describe('with one broken link', () => {
 describe('during holdover', () => {
   const actors = ['membership', 'presence', 'time', 'epoch', 'resync', 'identity', 'keyRotation'];
 
-  test.each(actors)("a crash of a device's %s leaves its keys published", { tags: 'slow' }, async (actor) => {
+  test.each(actors)("a crash of a device's %s leaves its keys published", async (actor) => {
     const site = await Site.start();
     for (const node of site.validators) site.cluster.crash(node);
     await site.advance(4_000);

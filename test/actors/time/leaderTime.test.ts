@@ -1,4 +1,5 @@
 /** Cluster time after power cuts, and with system clocks that are wrong. */
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { dayMs, hourMs, Site } from '../../support/cluster/site.ts';
 
@@ -20,7 +21,7 @@ describe('after a power cut', () => {
     },
   );
 
-  test('a second boot in 1970 does not pass for a quick restart', { tags: 'slow' }, async () => {
+  test('a second boot in 1970 does not pass for a quick restart', async () => {
     const site = await Site.start({ validators: 1 });
     site.cutPower('validator-1', 'device-1');
     site.boot('validator-1', 'device-1');
@@ -102,7 +103,7 @@ describe('after a power cut', () => {
     expect(await site.newTokenVerdict('validator-2')).toBe('ok');
   });
 
-  test('a device that kept its power is served, because the cluster follows its epoch', { tags: 'slow' }, async () => {
+  test('a device that kept its power is served, because the cluster follows its epoch', async () => {
     const site = await Site.start();
     site.cutPower(...site.validators);
     await site.advance(120_000);

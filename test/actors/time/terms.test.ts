@@ -1,4 +1,5 @@
 /** The leader overtakes terms that others report, but never goes beyond what the other nodes accept. */
+// @module-tag slow
 import { beforeEach, expect, test } from 'vitest';
 import { clockFact, leaderFact } from '../../../actors/facts.ts';
 import { epoch } from '../../../actors/time/epoch.ts';
@@ -55,16 +56,14 @@ test('a candidacy for the highest acceptable term cannot desynchronise the clust
   await expectSynchronized();
 });
 
-test('a validator that exceeded the term limit and then waited cannot desynchronise the cluster', {
-  tags: 'slow',
-}, async () => {
+test('a validator that exceeded the term limit and then waited cannot desynchronise the cluster', async () => {
   sendCandidacy(latest + 256);
   await cluster.clock.advance(20 * 60_000);
   sendCandidacy(latest + 500 * 256);
   await expectSynchronized();
 });
 
-test('a node that was off while the term jumped to the limit follows the next leader', { tags: 'slow' }, async () => {
+test('a node that was off while the term jumped to the limit follows the next leader', async () => {
   cluster.crash(liar);
   for (const node of [weak, head, device]) {
     cluster.store(node).put('election.term', { term: latest, atMs: cluster.clock.now(), credit: 0 });

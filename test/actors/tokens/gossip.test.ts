@@ -107,7 +107,9 @@ test('revocations from both sides of a partition spread soon after it heals', as
     expect([1, 2, 601].map((n) => knows(cluster, node, idOf(n)))).toEqual([true, true, true]);
 });
 
-test('at the revocation limit, validators reject further revocations but still verify tokens', async () => {
+test('at the revocation limit, validators reject further revocations but still verify tokens', {
+  tags: 'slow',
+}, async () => {
   const cluster = await validators();
   const epoch = cluster.epochNow(first) + 1;
   const many = Array.from({ length: revocationsMax }, (_, n) => ({ matId: fromHex(idOf(n)), epoch }));

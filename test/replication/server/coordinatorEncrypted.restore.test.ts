@@ -1,4 +1,5 @@
 /** The server is restored to before a removal, and members that missed the removal carry on in any order. */
+// @module-tag slow
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { toHex, utf8 } from '../../../protocol/bytes.ts';
@@ -132,11 +133,7 @@ test.each<[string, Step[]]>([
   ['removed someone else', ['unaware removes other']],
 ])('a removal takes effect again after a member that missed it %s', (_, story) => checkStory(false, story));
 
-test(
-  'removals stay in effect, and the members converge on what any of them accepted',
-  { tags: 'slow', timeout: 300_000 },
-  () =>
-    fc.assert(fc.asyncProperty(fc.boolean(), fc.array(fc.constantFrom(...steps), { maxLength: 7 }), checkStory), {
-      numRuns: 30,
-    }),
-);
+test('removals stay in effect, and the members converge on what any of them accepted', () =>
+  fc.assert(fc.asyncProperty(fc.boolean(), fc.array(fc.constantFrom(...steps), { maxLength: 7 }), checkStory), {
+    numRuns: 30,
+  }));

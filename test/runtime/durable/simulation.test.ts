@@ -6,7 +6,7 @@ import { simulate } from '../../support/durable/simulation/simulate.ts';
 
 const seeds = Array.from({ length: 24 }, (_, index) => index + 1);
 
-const quickSeedCount = 3;
+const quickSeedCount = 1;
 
 const expectSafeRun = async (seed: number): Promise<void> => {
   const { violations, acknowledged } = await simulate(seed);

@@ -1,4 +1,5 @@
 /** Plays every change that affects certificates in a random order, while validators miss some of the changes. */
+// @module-tag slow
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { existsSync, rmSync } from 'node:fs';
 import fc from 'fast-check';
@@ -94,8 +95,4 @@ const holdsInEveryStory = fc.asyncProperty(plots, async ({ choices, order }) => 
 });
 
 test('every earlier ca.pem accepts the current servers, and the newest rejects every stolen certificate', () =>
-  fc.assert(holdsInEveryStory, { numRuns: 1, endOnFailure: true }));
-
-test('the same holds in more stories', { tags: 'slow' }, () =>
-  fc.assert(holdsInEveryStory, { numRuns: 12, endOnFailure: true }),
-);
+  fc.assert(holdsInEveryStory, { numRuns: 12, endOnFailure: true }));

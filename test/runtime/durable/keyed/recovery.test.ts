@@ -1,4 +1,5 @@
 /** Interrupted tasks of keyed actors after crashes that they did not cause, in virtual time. */
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { createMachine, setup } from 'xstate';
 import { defineActor, delay, keyed, task } from '../../../../index.ts';
