@@ -15,6 +15,7 @@ export { IsochronError } from './protocol/errors.ts';
 export type { FeatureKeys } from './protocol/identity/featureKeys.ts';
 export type { EngineKeys, EngineLink, KeyEngine } from './protocol/identity/keyEngine.ts';
 export type { HistoryStep, TreeNode } from './protocol/supervisor/verbs.ts';
+export { isIsolated } from './runtime/base/builtModule.ts';
 export { createClock } from './runtime/clock/clock.ts';
 export type { ChildHandle, ChildHooks, ChildView, Isolation } from './runtime/core/child/child.ts';
 export type { ExitReason } from './runtime/core/child/exitReason.ts';

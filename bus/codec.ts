@@ -11,6 +11,7 @@ import { Decoder, Encoder } from 'cbor-x';
 import { concatBytes, toHex } from '../protocol/bytes.ts';
 import { errorText, IsochronError } from '../protocol/errors.ts';
 import { checkForRoundedInteger } from '../protocol/exactNumbers.ts';
+import { isBytes } from '../protocol/valueTypes.ts';
 import type { Format, Frame, FrameHeaders, HeaderList, Transport } from './bus.ts';
 import { BadRequestError, PayloadTooLargeError } from './errors.ts';
 
@@ -38,7 +39,7 @@ const openBracketByte = 0x5b;
  * JSON
  */
 export const encodePayload = (payload: unknown, format: 'json' | 'cbor' = 'json'): EncodedPayload => {
-  if (payload instanceof Uint8Array) return { data: payload, contentType: contentTypes.tlv };
+  if (isBytes(payload)) return { data: payload, contentType: contentTypes.tlv };
   if (payload === undefined) return emptyMessage;
   try {
     if (format === 'cbor') return { data: encodeCborMessage(payload), contentType: contentTypes.cbor };
@@ -143,7 +144,7 @@ const malformedError = (
  */
 const containsBytes = (value: unknown): boolean => {
   if (typeof value !== 'object' || value === null) return false;
-  if (value instanceof Uint8Array) return true;
+  if (isBytes(value)) return true;
   if (Array.isArray(value)) return value.some(containsBytes);
   for (const key in value) {
     if (containsBytes((value as Record<string, unknown>)[key])) return true;
@@ -153,7 +154,7 @@ const containsBytes = (value: unknown): boolean => {
 
 const convertBytesToHex = (value: unknown): unknown => {
   if (typeof value !== 'object' || value === null) return value;
-  if (value instanceof Uint8Array) return toHex(value);
+  if (isBytes(value)) return toHex(value);
   if (Array.isArray(value)) return value.map(convertBytesToHex);
   if ('toJSON' in value) return value;
   return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, convertBytesToHex(item)]));
@@ -295,7 +296,7 @@ let firstBignumOffset: number | undefined;
 /** Converts bigints within the safe integer range to numbers. Objects are mutated, because they were just decoded. */
 const bigintsToNumbers = (value: unknown): unknown => {
   if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? Number(value) : value;
-  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;
+  if (typeof value !== 'object' || value === null || isBytes(value)) return value;
   if (Array.isArray(value)) return value.map(bigintsToNumbers);
   const map = value as Record<string, unknown>;
   for (const key in map) map[key] = bigintsToNumbers(map[key]);

@@ -14,6 +14,7 @@ import {
   serviceMethods,
   servicePath,
 } from '../protocol/service/methods.ts';
+import { isBytes } from '../protocol/valueTypes.ts';
 import { createClock } from '../runtime/clock/clock.ts';
 import { deadline } from '../timing/waiting.ts';
 import { NoServiceError, ReplyError } from './errors.ts';
@@ -28,10 +29,7 @@ export type ServiceCall<M extends ServiceMethodName> = WithBytes<z.input<(typeof
 /** Serialises a request. Tokens are sent as base64 and all other bytes as hex. */
 const encodeRequest = (request: object): string => {
   const asText = (name: string, bytes: Uint8Array) => (name === 'token' ? toBase64(bytes) : toHex(bytes));
-  const fields = Object.entries(request).map(([name, value]) => [
-    name,
-    value instanceof Uint8Array ? asText(name, value) : value,
-  ]);
+  const fields = Object.entries(request).map(([name, value]) => [name, isBytes(value) ? asText(name, value) : value]);
   return JSON.stringify(Object.fromEntries(fields));
 };
 

@@ -18,6 +18,7 @@ import {
   rmSync,
   statSync,
   symlinkSync,
+  utimesSync,
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -36,10 +37,12 @@ if (!existsSync(tsc)) {
   fail(`${reason}: run \`npm ci --include=dev\``);
 }
 const stampFile = join(dist, '.built');
+let newestSourceMs = 0;
 const digest = hashSources();
 if (existsSync(stampFile) && readFileSync(stampFile, 'utf8') === digest) {
   // `npm ci` deletes the link, so it is restored even if nothing needs building.
   linkBin();
+  dateOutputs();
   process.exit(0);
 }
 try {
@@ -65,6 +68,7 @@ const bin = join(dist, 'cli', 'main.js');
 chmodSync(bin, executableMode);
 linkBin();
 writeFileSync(stampFile, digest);
+dateOutputs();
 
 /** Hashes all inputs of the build, including the list of installed packages. */
 function hashSources() {
@@ -74,11 +78,38 @@ function hashSources() {
     const stat = statSync(join(root, path), { throwIfNoEntry: false });
     if (stat?.isDirectory()) {
       for (const name of readdirSync(join(root, path)).sort()) if (name !== 'node_modules') hashPath(join(path, name));
-    } else if (stat) hash.update(`${path}\0${stat.size}\0`).update(readFileSync(join(root, path)));
+    } else if (stat) {
+      hash.update(`${path}\0${stat.size}\0`).update(readFileSync(join(root, path)));
+      newestSourceMs = Math.max(newestSourceMs, stat.mtimeMs);
+    }
   };
   const settings = ['package.json', 'tsconfig.json', 'tsconfig.types.json', 'node_modules/.package-lock.json'];
   for (const path of [...include, 'visualizer', ...settings]) hashPath(path);
   return hash.digest('hex');
+}
+
+/**
+ * Gives unchanged outputs a new time, because a thread or process refuses a build that is older than its source. The
+ * outputs of another user are left alone.
+ */
+function dateOutputs() {
+  const time = new Date(Math.ceil(newestSourceMs) + 1);
+  for (const path of readdirSync(dist, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.js'))) {
+    const { mtimeMs, uid } = statSync(join(dist, path));
+    if (mtimeMs < newestSourceMs && uid === (process.getuid?.() ?? uid) && isWritable(dist))
+      utimesSync(join(dist, path), time, time);
+  }
+}
+
+/** @param {string} path */
+function isWritable(path) {
+  try {
+    accessSync(path, constants.W_OK);
+    return true;
+  } catch {
+    // The checkout is on a read-only file system, or belongs to another user.
+    return false;
+  }
 }
 
 /** Replaces a file atomically, because processes may start during a build. */

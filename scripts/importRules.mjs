@@ -60,6 +60,7 @@ const folders = {
 
 /** What single files may import in addition. */
 const files = {
+  'protocol/commonJsBundle.ts': 'node:url',
   'protocol/crypto.ts': 'node:crypto',
   'protocol/delivery/curve.ts': 'node:{crypto,module}',
   'bus/nats/{certificateChain,clusterTrust,natsPrivate}.ts': 'node:crypto nats/**',

@@ -7,6 +7,7 @@
  * (`encodeIfPlain`), the encoder also checks that the value is plain data.
  */
 import { encodeCbor } from '../bus/codec.ts';
+import { isBytes, isPlainObject } from '../protocol/valueTypes.ts';
 import { CborItem } from './cborItem.ts';
 import { longLivedSlabs, type SlabAllocator } from './slabs.ts';
 
@@ -156,13 +157,12 @@ const writeMap = (offset: number, map: ReadonlyMap<string, unknown>, depth: numb
 const writeObject = (offset: number, value: object, depth: number): number => {
   if (isStrict && depth > strictDepthMax) return notPlainSentinel;
   if (Array.isArray(value)) return writeList(offset, value, depth);
-  if (value instanceof Uint8Array)
+  if (isBytes(value))
     return isStrict && Buffer.isBuffer(value)
       ? notPlainSentinel
       : writeRaw(writeHead(offset, bytesMajorType, value.length), value);
   if (isStrict) {
-    const prototype: unknown = Object.getPrototypeOf(value);
-    if (prototype !== Object.prototype && prototype !== null) return notPlainSentinel;
+    if (!isPlainObject(value)) return notPlainSentinel;
   } else if (value instanceof Map) return writeMap(offset, value, depth);
   else if (value instanceof CborItem) return writeRaw(offset, value.encoded);
   return writeFields(offset, value as Record<string, unknown>, depth);

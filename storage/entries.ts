@@ -5,6 +5,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { Decoder } from 'cbor-x';
+import { isBytes, isPlainObject } from '../protocol/valueTypes.ts';
 import { encodeIfPlain, encodePlain } from './cborWriter.ts';
 import { StoreError } from './errors.ts';
 import { longLivedSlabs, type SlabAllocator } from './slabs.ts';
@@ -45,11 +46,10 @@ export const checkKey = (file: string, key: string): void => {
 const findUnstorable = (value: unknown, depth: number): string | undefined => {
   const type = typeof value;
   if (type === 'undefined' || type === 'function' || type === 'symbol') return ` is ${type}`;
-  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return undefined;
+  if (typeof value !== 'object' || value === null || isBytes(value)) return undefined;
   if (depth === valueDepthMax) return ` is nested more than ${valueDepthMax} deep`;
   const isList = Array.isArray(value);
-  const prototype: unknown = Object.getPrototypeOf(value);
-  if (!isList && prototype !== Object.prototype && prototype !== null) return ' is not a plain object';
+  if (!isList && !isPlainObject(value)) return ' is not a plain object';
   if (!isList && Object.hasOwn(value, '__proto__')) return ' has a field named __proto__';
   for (const name of isList ? value.keys() : Object.keys(value)) {
     const problem = findUnstorable((value as Record<string | number, unknown>)[name], depth + 1);

@@ -12,15 +12,16 @@ import { applicationMethodPrefix } from '../../bus/subjects.ts';
 import { utf8 } from '../../protocol/bytes.ts';
 import { serviceMethods, serviceTimeoutMs } from '../../protocol/service/methods.ts';
 import { verbs } from '../../protocol/verbs.ts';
-import { runUnattributed } from '../../runtime/core/instance/attribution.ts';
+import { runInEmptyContext } from '../../runtime/base/asyncContext.ts';
 import { validateBySchema } from '../../runtime/core/messaging/userVerbs.ts';
+import { bindToTrace } from '../../runtime/observability/traceCarrier.ts';
 import { deadline } from '../../timing/waiting.ts';
 import { createServiceMethods, type ServedNode } from '../service/methods.ts';
 import type { NodeWorld } from '../world.ts';
 import { serviceMethodPrefix } from './api.ts';
 
 /** @param getNode returns the node, which is created after its bus */
-export const createApplicationBus = ({ bus, clock }: NodeWorld, getNode: () => ServedNode): Bus => {
+export const createApplicationBus = ({ bus, clock, tracing }: NodeWorld, getNode: () => ServedNode): Bus => {
   const askLocalActor = async (verb: string, request: unknown, options: AskOptions = {}): Promise<unknown> => {
     const { format = 'json', signal, timeoutMs = askTimeoutDefaultMs } = options;
     const call = () => getNode().askOwnNode(verb, roundTripPayload(request, format), timeoutMs);
@@ -31,7 +32,8 @@ export const createApplicationBus = ({ bus, clock }: NodeWorld, getNode: () => S
     ask: async (to, verb, request, options) => {
       if (to === bus.node && verb.startsWith(serviceMethodPrefix)) {
         const method = verb.slice(serviceMethodPrefix.length);
-        const call = () => runUnattributed(() => callService(getNode(), method, request));
+        const callInTrace = bindToTrace(tracing, () => callService(getNode(), method, request));
+        const call = () => runInEmptyContext(callInTrace);
         return deadline(clock, serviceTimeoutMs, call, { what: method });
       }
       checkMethodName(verb);

@@ -7,6 +7,8 @@
 import { existsSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { commonJsBundleUrl } from '../../protocol/commonJsBundle.ts';
+import { recordOrigin } from './definitionOrigins.ts';
 
 /**
  * Returns whether a string is a valid `module` URL. A Windows path such as `C:\\app\\a.mjs` parses as a URL but is not
@@ -16,6 +18,13 @@ export const isModuleUrl = (module: string): boolean => URL.canParse(module) && 
 
 export const invalidModuleMessage = (module: string): string =>
   `must be a URL, such as import.meta.url or pathToFileURL(path).href; got '${module}'`;
+
+export const missingModuleMessage =
+  'is missing: a thread or process needs `module: import.meta.url`, or in CommonJS, `pathToFileURL(__filename).href`';
+
+/** A bundler for CommonJS makes `import.meta.url` undefined, and the definition is then in the bundle itself. */
+export const moduleOf = (definition: { readonly module?: string | undefined }): string | undefined =>
+  definition.module ?? commonJsBundleUrl;
 
 /** Common compiler output folders. */
 const outputFolders = ['dist', 'build', 'lib', 'out'];
@@ -51,7 +60,18 @@ const findPackageRoot = (folder: string): string | undefined => {
 /** The command-line argument that marks a thread or process as running an isolated actor. It is removed at startup. */
 export const guestMarkerArgument = 'isochron:actor';
 
-/** Whether this thread or process runs an isolated actor. It is evaluated before `guestMarkerArgument` is removed. */
+/** The answer is stored on `process`, because another copy of this package may load after the marker was removed. */
+const guestFlag: unique symbol = Symbol.for('isochron.guest');
+const processWithGuestFlag = process as { [guestFlag]?: true };
+if (process.argv.includes(guestMarkerArgument)) processWithGuestFlag[guestFlag] = true;
+
+/**
+ * Whether this code runs in the thread or process of an isolated actor or a job. A bundle must not start the
+ * application there: `if (!isIsolated) main()`.
+ */
+export const isIsolated: boolean = processWithGuestFlag[guestFlag] === true;
+
+/** Whether this copy of the package was loaded as the entry point of a thread or process, or before it. */
 export const isGuest = process.argv.includes(guestMarkerArgument);
 
 /** The child that this guest runs, once the host has named it. */
@@ -60,7 +80,8 @@ export const guestChild: { id?: string; module?: string } = {};
 /** The definitions created in this guest. They are the fallback when a bundler has removed the module's exports. */
 export const registeredDefinitions: unknown[] = [];
 
-export const registerDefinition = (definition: { readonly name: string }): void => {
+export const registerDefinition = (definition: { readonly name: string; readonly module?: string }): void => {
+  recordOrigin(definition);
   if (isGuest) registeredDefinitions.push(definition);
 };
 
@@ -90,7 +111,7 @@ export const markModuleLoading = (): void => {
 };
 
 export const startedOnImportMessage =
-  'starts a system when it is imported only for its definitions: move its actors and jobs into a file of their own, or in a bundle, call createSystem only if `isMainThread && process.send === undefined`';
+  'starts a system when it is imported only for its definitions: move its actors and jobs into a file of their own, or in a bundle, import `isIsolated` from Isochron and call createSystem only if it is false';
 
 /** Returns whether a module is being loaded only for its definitions. */
 export const isModuleLoading = (): boolean => processWithLoadingFlag[loadingFlag] === true;

@@ -9,6 +9,7 @@
  * Callbacks keep the caller's `AsyncLocalStorage` context, even when an error reaches `uncaughtException`.
  */
 import type { Clock, Timer } from '../../timing/clock.ts';
+import { areTimersFake, runInNextTick, runInNextTurn } from './realTimers.ts';
 import { readUptimeMs } from './uptime.ts';
 
 /** The longest delay that Node's timers support (a signed 32-bit integer). Longer delays are chained. */
@@ -56,19 +57,24 @@ class RealTimer {
     this.#dueMs = performance.now() + delayMs;
     this.#run = run;
     this.#arm(delayMs);
+    if (delayMs === 0 && areTimersFake()) runInNextTurn(() => this.#fire());
   }
 
   #arm(remainingMs: number): void {
-    const delayMs = Math.ceil(remainingMs + (remainingMs > exactDelayMaxMs ? systemMonotonicMs() % 1 : 0));
-    this.#handle = setTimeout(() => this.#onTimeout(), Math.min(delayMs, nativeTimerDelayMaxMs));
+    const isRounded = remainingMs > exactDelayMaxMs && !areTimersFake();
+    const delayMs = Math.ceil(remainingMs + (isRounded ? systemMonotonicMs() % 1 : 0));
+    this.#handle = setTimeout(() => this.#onTimeout(delayMs), Math.min(delayMs, nativeTimerDelayMaxMs));
   }
 
-  #onTimeout(): void {
-    const remainingMs = this.#dueMs - performance.now();
-    if (remainingMs > 0) {
-      this.#arm(remainingMs);
-      return;
-    }
+  /** Fake timers decide by themselves when a delay has passed, because they may leave `performance` real. */
+  #onTimeout(armedMs: number): void {
+    const remainingMs = areTimersFake() ? armedMs - nativeTimerDelayMaxMs : this.#dueMs - performance.now();
+    if (remainingMs > 0) this.#arm(remainingMs);
+    else this.#fire();
+  }
+
+  #fire(): void {
+    if (this.#handle === undefined) return;
     this.#handle = undefined;
     this.#run();
   }
@@ -126,14 +132,17 @@ const runEach = (callbacks: (() => void)[]): void => {
   try {
     for (let run = callbacks.shift(); run !== undefined; run = callbacks.shift()) run();
   } finally {
-    if (callbacks.length > 0) setImmediate(runEach, callbacks);
+    if (callbacks.length > 0) runInNextTurn(() => runEach(callbacks));
   }
 };
 
+/** Fake timers replace `Date`, possibly after a clock was created. */
+const readWallMs = (): number => Date.now();
+
 class RealClock implements Clock {
-  readonly now = createWallTime(Date.now, () => performance.now());
+  readonly now = createWallTime(readWallMs, () => performance.now());
   readonly #suspendedMs = createSuspendMeter({
-    wall: Date.now,
+    wall: readWallMs,
     monotonic: () => performance.now(),
     uptime: readUptimeMs,
   });
@@ -161,7 +170,7 @@ class RealClock implements Clock {
 
   /** Uses `nextTick` because on Node 20 an error in a `queueMicrotask` callback loses its context. */
   soon(run: () => void): void {
-    process.nextTick(run);
+    runInNextTick(run);
   }
 
   /**
@@ -169,7 +178,7 @@ class RealClock implements Clock {
    * immediates, and nats.js flushes its socket in a microtask, so each message would otherwise cost a system call.
    */
   immediate(run: () => void): void {
-    if (this.#immediates.push(run) === 1) setImmediate(() => runEach(this.#immediates.splice(0)));
+    if (this.#immediates.push(run) === 1) runInNextTurn(() => runEach(this.#immediates.splice(0)));
   }
 }
 

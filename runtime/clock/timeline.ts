@@ -3,6 +3,7 @@
  * of a simulation. The order depends only on the calls made, so every run is reproducible.
  */
 import { AsyncResource } from 'node:async_hooks';
+import { runInNextTurn, whenUnchanged } from './realTimers.ts';
 import { type QueuedTimer, TimerQueue } from './timerQueue.ts';
 
 /**
@@ -67,7 +68,7 @@ export const createCallback = (owner: CallbackOwner, run: () => void): ClockCall
   isCancelled: false,
 });
 
-const nextMacrotask = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextMacrotask = (): Promise<void> => new Promise((resolve) => runInNextTurn(resolve));
 
 export class Timeline {
   readonly timers = new TimerQueue<VirtualTimer>();
@@ -127,7 +128,7 @@ export class Timeline {
     const nextDueMs = this.timers.peek()?.dueMs ?? Number.POSITIVE_INFINITY;
     if (this.#immediateCallbacks.length === 0 && nextDueMs > this.elapsedMs) return;
     this.#isStepScheduled = true;
-    setImmediate(() => {
+    runInNextTurn(() => {
       this.#isStepScheduled = false;
       if (this.#isAdvancing) return;
       this.#isAdvancing = true;
@@ -145,15 +146,8 @@ export class Timeline {
    * check.
    */
   whenStalled(realMs: number, run: () => void): () => void {
-    let lastAdvanceCount = this.#advanceCount;
-    const timer = setInterval(() => {
-      const isStalled = lastAdvanceCount === this.#advanceCount && !this.#isAdvancing;
-      lastAdvanceCount = this.#advanceCount;
-      if (!isStalled) return;
-      clearInterval(timer);
-      run();
-    }, realMs);
-    return () => clearInterval(timer);
+    // NaN never equals itself, so a long advance counts as progress.
+    return whenUnchanged(() => (this.#isAdvancing ? Number.NaN : this.#advanceCount), realMs, run);
   }
 
   /** Queues overdue callbacks, in order, ahead of everything else. */

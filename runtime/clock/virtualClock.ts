@@ -9,6 +9,7 @@
 
 import type { Clock, Timer } from '../../timing/clock.ts';
 import { checkDelay } from './clock.ts';
+import { whenFakeTimersStall } from './realTimers.ts';
 import {
   type CallbackOwner,
   type ClockCallback,
@@ -174,11 +175,11 @@ export const autoRunDueCallbacks = (clock: Clock): void => {
 };
 
 /**
- * Calls `run` if the clock is virtual and has not been advanced for `realMs` real milliseconds, which suggests that its
+ * Calls `run` if the clock is virtual or uses fake timers, and has not been advanced for `realMs` real milliseconds, which suggests that its
  * timeouts will never expire. Returns a function that cancels the check.
  */
 export const whenStalled = (clock: Clock, realMs: number, run: () => void): (() => void) =>
-  LocalClock.timelineOf(clock)?.whenStalled(realMs, run) ?? (() => {});
+  LocalClock.timelineOf(clock)?.whenStalled(realMs, run) ?? whenFakeTimersStall(realMs, run);
 
 // ── The timeline ────────────────────────────────────────────────────────────
 

@@ -3,6 +3,7 @@
  * and its causes. Logs, exit reasons and dead letters all carry this one text.
  */
 import { errorText, IsochronError } from '../../protocol/errors.ts';
+import { extendsErrorClass, isError } from '../../protocol/valueTypes.ts';
 import { withoutSecrets } from '../observability/log/redact.ts';
 
 const framesMax = 10;
@@ -29,7 +30,7 @@ const runtimeFolder = ownFramePattern.exec(String(new Error('locate').stack).spl
 
 const isRuntimeFrame = (frame: string): boolean => runtimeFolder !== undefined && frame.includes(runtimeFolder);
 
-/** Errors from another realm, such as a test runner's sandbox, fail `instanceof Error`. */
+/** Some libraries throw plain objects that have the fields of an error. */
 interface ErrorLike {
   readonly name?: unknown;
   readonly message: string;
@@ -52,8 +53,9 @@ const rawHeadingOf = (error: unknown): string => {
   if (!isErrorLike(error)) return errorText(error);
   const { name, message, code } = error;
   // A subclass that does not set `name` inherits 'Error', so its class name says more.
-  const className = error instanceof Error && name === 'Error' ? error.constructor.name : '';
-  const codeText = typeof code === 'string' && !message.includes(code) ? ` [${code}]` : '';
+  const className = isError(error) && name === 'Error' ? error.constructor.name : '';
+  const hasCode = typeof code === 'number' || (typeof code === 'string' && !message.includes(code));
+  const codeText = hasCode ? ` [${code}]` : '';
   const label = className || (typeof name === 'string' && name) || 'Error';
   return `${label}${codeText}${message === '' ? '' : `: ${message}`}`;
 };
@@ -84,7 +86,7 @@ const withCauses = (error: unknown): readonly unknown[] => {
   const chain = new Set([error]);
   for (const link of chain) {
     if (!isErrorLike(link)) continue;
-    const members = link.name === 'AggregateError' && Array.isArray(link.errors) ? link.errors : [];
+    const members = extendsErrorClass(link, 'AggregateError') && Array.isArray(link.errors) ? link.errors : [];
     for (const cause of [link.cause, ...members.slice(0, causesMax)])
       if (cause !== undefined && cause !== null && chain.size <= causesMax) chain.add(cause);
   }

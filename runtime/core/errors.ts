@@ -3,6 +3,7 @@
  * means a supervised child.
  */
 import { errorText, IsochronError } from '../../protocol/errors.ts';
+import { isError } from '../../protocol/valueTypes.ts';
 import { redactedErrorText } from '../observability/log/redact.ts';
 import { describeExit, type ExitReason } from './child/exitReason.ts';
 import { errorStack, withLazyStack } from './errorStack.ts';
@@ -140,7 +141,7 @@ export const crashFields = (error: unknown) => ({
   code: errorCode(error),
   error: errorText(error),
   get stack() {
-    return error instanceof Error ? error.stack : undefined;
+    return isError(error) ? error.stack : undefined;
   },
 });
 

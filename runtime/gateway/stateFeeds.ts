@@ -6,6 +6,7 @@
 
 import { randomId, utf8 } from '../../protocol/bytes.ts';
 import { coalesced } from '../../timing/promises.ts';
+import { runInEmptyContext } from '../base/asyncContext.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { digestOf } from '../durable/external/json.ts';
@@ -37,7 +38,10 @@ const createStateEncoder = (
     const cachedState = statesByAudience.get(audience);
     if (cachedState !== undefined) return cachedState;
     // JSON contains no raw line breaks, so the state cannot inject fields into the server-sent event.
-    const json = JSON.stringify(view === undefined ? null : projectView(actors, view, audience));
+    // All subscribers of an audience share this result, so it must not depend on the request of the first one.
+    const json = JSON.stringify(
+      view === undefined ? null : runInEmptyContext(() => projectView(actors, view, audience)),
+    );
     const id = digestOf(json);
     const encodedState = { id, opaqueId: digestOf(`${salt} ${id}`), message: utf8(`id: ${id}\ndata: ${json}\n\n`) };
     statesByAudience.set(audience, encodedState);

@@ -5,7 +5,9 @@
  * identity of the objects in one message, so the sender lists such objects next to the message, and the receiver repairs
  * them in place.
  */
-import { decodeValue, encodeValue } from '../core/state/values.ts';
+
+import { isError, isMap, isSet } from '../../protocol/valueTypes.ts';
+import { decodeValue, encodeThrown } from '../core/state/values.ts';
 
 /** An object whose type must be restored after structured cloning: a `Buffer`, or an error paired with its encoding. */
 export type TypeHint = readonly [value: object, encodedError?: unknown];
@@ -16,14 +18,14 @@ export const collectTypeHints = (message: object): readonly TypeHint[] => {
   const objects = new Set<object>([message]);
   for (const value of objects) {
     if (Buffer.isBuffer(value)) notes.push([value]);
-    else if (value instanceof Error) notes.push([value, encodeValue(value, 'error')]);
+    else if (isError(value)) notes.push([value, encodeThrown(value, 'transport')]);
     else for (const part of childValuesOf(value)) if (typeof part === 'object' && part !== null) objects.add(part);
   }
   return notes;
 };
 
 const childValuesOf = (value: object): Iterable<unknown> => {
-  if (Array.isArray(value) || value instanceof Set || value instanceof Map) return value;
+  if (Array.isArray(value) || isSet(value) || isMap(value)) return value;
   return ArrayBuffer.isView(value) ? [] : Object.values(value);
 };
 

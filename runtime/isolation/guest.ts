@@ -7,10 +7,9 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import { every } from '../../timing/waiting.ts';
-import { guestChild, guestMarkerArgument, registeredDefinitions, withLoadingFlag } from '../base/builtModule.ts';
+import { guestChild, guestMarkerArgument } from '../base/builtModule.ts';
 import type { ChildHooks } from '../core/child/child.ts';
 import { type ExitReason, stackOf } from '../core/child/exitReason.ts';
-import type { AnyDefinition } from '../core/definition/define.ts';
 import { StartDeclinedError, toExitReason, UnitStateError } from '../core/errors.ts';
 import { Instance } from '../core/instance/instance.ts';
 import { installCrashHandlers } from '../core/instance/strayErrors.ts';
@@ -18,13 +17,18 @@ import type { SingletonTransaction } from '../core/instance/transaction.ts';
 import type { PersistedState } from '../core/machine/persistedState.ts';
 import { type Envelope, type EventFailure, externalEnvelope, type ReportListener } from '../core/messaging/envelope.ts';
 import type { ActorRouter } from '../core/messaging/recipient.ts';
-import { isStorable } from '../core/state/values.ts';
+import { isStorable, withStorableError } from '../core/state/values.ts';
 import { StepCopier } from '../inspect/flightRecorder.ts';
 import { toPlainData } from '../observability/plain.ts';
+import { openTracing, withUntracedTimers } from '../observability/trace.ts';
+import { currentCarrier, runInTrace, withTrace } from '../observability/traceCarrier.ts';
 import { DefinitionError } from '../options/definitionError.ts';
 import { board } from '../watchdog/activityBoard.ts';
 import { Heartbeat } from '../watchdog/heartbeat.ts';
 import { startWatchdog } from '../watchdog/watchdog.ts';
+import type { Tracing } from '../world/world.ts';
+import { currentThreadId } from './descendants.ts';
+import { loadDefinition } from './guestDefinition.ts';
 import { GuestOutbox } from './guestOutbox.ts';
 import { GuestSubprocesses } from './guestSubprocesses.ts';
 import { callHost, createGuestWorld, type GuestWorld } from './guestWorld.ts';
@@ -58,6 +62,7 @@ class Guest {
   readonly #calls = new PendingCalls();
   readonly #eventsBeforeStart: EventMessage[] = [];
   #instance: Instance | undefined;
+  #tracing: Tracing | undefined;
   #isStopping = false;
   #isDraining = false;
   #isObserved: boolean;
@@ -65,7 +70,14 @@ class Guest {
   #isHandlingEvent = false;
   #hasExited = false;
 
-  constructor(spec: GuestSpec, port: GuestPort) {
+  constructor(spec: GuestSpec, untracedPort: GuestPort) {
+    const port: GuestPort = {
+      ...untracedPort,
+      send: (message) =>
+        untracedPort.send(
+          message.type === 'send' || message.type === 'bus' ? withTrace(this.#tracing, message) : message,
+        ),
+    };
     this.#spec = spec;
     this.#isObserved = spec.watched;
     this.#port = port;
@@ -83,18 +95,26 @@ class Guest {
   // ── Startup ───────────────────────────────────────────────────────────────
 
   async run(): Promise<void> {
-    const { id, module, name, restore, keep, storesResult, input } = this.#spec;
+    const { id, module, isTraced, restore, keep, storesResult, input } = this.#spec;
     Object.assign(guestChild, { id, module });
     try {
       // The watchdog must start before any of the actor's code, which may hang immediately.
       this.#startWatchdog();
-      const loadedDefinition = await findDefinition(module, name);
+      this.#identifySubprocesses();
+      const loadedDefinition = await loadDefinition(this.#spec, (problem) =>
+        this.#port.send({ type: 'unverified', problem }),
+      );
+      // The module itself may register the SDK. The host creates the spans, so no tracer version is needed here.
+      if (isTraced) this.#tracing = await openTracing('');
       const definition = input === undefined ? loadedDefinition : { ...loadedDefinition, input: () => input.value };
       if (this.#isStopping) return this.#onInstanceExited({ type: 'shutdown' });
       if (this.#hasExited) return;
       const transaction = this.#outbox && this.#createTransaction(this.#outbox);
       const options = { restore, keep, storesResult, transaction, router: this.#createRouter() };
-      const instance = new Instance(definition, id, this.#guestWorld.world, this.#createHooks(), options);
+      const { world } = this.#guestWorld;
+      const tracing = this.#tracing;
+      const tracedWorld = tracing && { ...world, tracing, clock: withUntracedTimers(world.clock, tracing) };
+      const instance = new Instance(definition, id, tracedWorld ?? world, this.#createHooks(), options);
       this.#instance = instance;
       // An observer may have been added or removed since the start message was sent.
       this.#updateObserver();
@@ -108,6 +128,14 @@ class Guest {
       if (error instanceof StartDeclinedError) this.#exit(() => this.#port.send({ type: 'ignored' }));
       else this.#onInstanceExited(toExitReason(error));
     }
+  }
+
+  /** Lets the host find every process that this guest starts (descendants.ts). */
+  #identifySubprocesses(): void {
+    const { isolation, subprocessMarker } = this.#spec;
+    process.env[subprocessMarker] = '1';
+    const threadId = isolation === 'thread' ? currentThreadId() : undefined;
+    if (threadId !== undefined) this.#port.send({ type: 'thread', threadId });
   }
 
   #startWatchdog(): void {
@@ -150,7 +178,8 @@ class Guest {
   #send(callId: number, id: string, event: AnyEventObject): void {
     const isInDispatch = this.#instance?.isDispatching === true;
     if (isInDispatch) this.#outbox?.checkSendable(id, event);
-    if (this.#outbox?.accepts(id, event)) this.#outbox.add(callId, id, event, isInDispatch);
+    if (this.#outbox?.accepts(id, event))
+      this.#outbox.add(callId, id, event, isInDispatch, currentCarrier(this.#tracing));
     else this.#port.send({ type: 'send', call: callId, id, event });
   }
 
@@ -194,7 +223,8 @@ class Guest {
    * to plain data.
    */
   #sendUndelivered({ event: sent, onReport: _, ...fields }: Envelope, failure: EventFailure): void {
-    const event = failure.error === undefined || isStorable(sent) ? sent : (toPlainData(sent) as AnyEventObject);
+    const stored = withStorableError(sent);
+    const event = failure.error === undefined || isStorable(stored) ? stored : (toPlainData(stored) as AnyEventObject);
     this.#port.send({ type: 'undelivered', envelope: { ...fields, event }, failure });
   }
 
@@ -242,6 +272,9 @@ class Guest {
       case 'busRefused':
         this.#crash(deserializeError(message.error));
         break;
+      case 'heard':
+        runInTrace(this.#tracing, message.trace, () => this.#guestWorld.calls.receive(message));
+        break;
       default:
         this.#guestWorld.calls.receive(message);
     }
@@ -266,7 +299,7 @@ class Guest {
     else this.#instance?.catchUp(externalEnvelope(message.event));
     if (this.#hasExited) return;
     this.#isHandlingEvent = true;
-    const acknowledgement = this.#handle(message);
+    const acknowledgement = runInTrace(this.#tracing, message.trace, () => this.#handle(message));
     if (!this.#hasExited && this.#isHandlingEvent) this.#port.send(acknowledgement);
     this.#isHandlingEvent = false;
   }
@@ -336,49 +369,3 @@ class Guest {
     this.#processes.end(() => this.#port.end());
   }
 }
-
-// ── The definition ──────────────────────────────────────────────────────────
-
-/**
- * Imports a module and returns its definition with the given name.
- * @throws DefinitionError if the module does not exist or does not export the definition; any error thrown by the
- * module
- */
-export const findDefinition = async (module: string, name: string): Promise<AnyDefinition> => {
-  const exportedDefinitions = Object.values(await importModule(module, name)).filter(isDefinition);
-  const definition = [...exportedDefinitions, ...registeredDefinitions.filter(isDefinition)].find(
-    (candidate) => candidate.name === name,
-  );
-  if (definition !== undefined) return definition;
-  const exportsText =
-    exportedDefinitions.length === 0
-      ? 'no actors'
-      : `only ${exportedDefinitions.map((candidate) => `'${candidate.name}'`).join(', ')}`;
-  throw new DefinitionError(name, 'module', `${module} exports ${exportsText}: export the definition itself`);
-};
-
-const isDefinition = (value: unknown): value is AnyDefinition => {
-  const { name, machine } = (value ?? {}) as Partial<AnyDefinition>;
-  return typeof name === 'string' && typeof machine?.provide === 'function';
-};
-
-const importModule = async (module: string, name: string): Promise<object> => {
-  try {
-    return await withLoadingFlag(async () => (await import(module)) as object);
-  } catch (error) {
-    const { code, url } = error as { readonly code?: unknown; readonly url?: unknown };
-    const isMissing = code === 'ERR_MODULE_NOT_FOUND' && (url === undefined || url === module);
-    if (isMissing) throw new DefinitionError(name, 'module', `${module} does not exist`);
-    if (code === 'ERR_UNKNOWN_FILE_EXTENSION' && /\.[cm]?tsx?$/.test(module)) {
-      const remedy = "compile it first, or run under tsx with Node.js 24 or with isolation: 'process'";
-      throw new DefinitionError(
-        name,
-        'module',
-        `${module} is TypeScript, which this thread or process cannot load: ${remedy}`,
-      );
-    }
-    // Rethrow errors from the module's own code unchanged.
-    if (error instanceof Error) throw error;
-    throw new DefinitionError(name, 'module', `${module} threw ${errorText(error)}`);
-  }
-};

@@ -50,8 +50,8 @@ export class GuestOutbox {
     return callHost(this.port, { port: 'router', method: 'lastingPlace', args: [id] }) !== undefined;
   }
 
-  add(callId: number, id: string, event: AnyEventObject, isInDispatch: boolean): void {
-    const send = { call: callId, id, encodedEvent: encodeValue(event, 'event') };
+  add(callId: number, id: string, event: AnyEventObject, isInDispatch: boolean, trace: string | undefined): void {
+    const send = { call: callId, id, encodedEvent: encodeValue(event, 'event'), trace };
     if (isInDispatch) this.#bufferedSends.push(send);
     // A task sent this event outside a dispatch. Forward it with a blocking call, so that later events cannot overtake
     // it.

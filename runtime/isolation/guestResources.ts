@@ -4,7 +4,7 @@
  */
 import { Fifo } from '../base/fifo.ts';
 import type { Envelope } from '../core/messaging/envelope.ts';
-import { sendSignal } from './childProcess.ts';
+import { Descendants, type GuestTask, killProcessTrees } from './descendants.ts';
 import { getTransferList } from './transfer.ts';
 
 /** The events that were sent to a guest and have not been acknowledged yet. */
@@ -73,6 +73,16 @@ export class InFlightEvents {
  * and reaped by the operating system.
  */
 export class SubprocessTracker {
+  /** The guests that have not terminated. A thread's subprocesses would outlive a host that exits without stopping. */
+  static readonly #open = new Set<SubprocessTracker>();
+
+  static #killAllOnExit(): void {
+    for (const tracker of SubprocessTracker.#open) tracker.killAll();
+  }
+
+  /** The guest's thread or process, while it is known and has not terminated. */
+  guest: GuestTask | undefined;
+  readonly #descendants = new Descendants();
   readonly #onKilled: (pid: number) => void;
   readonly #runningPids = new Set<number>();
   /** The processes that were killed but not yet reaped. */
@@ -83,6 +93,17 @@ export class SubprocessTracker {
   /** `onKilled` is called for each process that was still running when the guest exited. */
   constructor(onKilled: (pid: number) => void) {
     this.#onKilled = onKilled;
+    if (SubprocessTracker.#open.size === 0) process.on('exit', SubprocessTracker.#killAllOnExit);
+    SubprocessTracker.#open.add(this);
+  }
+
+  get marker(): string {
+    return this.#descendants.marker;
+  }
+
+  /** Whether any process that the guest has started is running, even one that it has not reported. */
+  hasRunningProcesses(): boolean {
+    return this.#runningPids.size > 0 || this.#descendants.find(this.guest).length > 0;
   }
 
   get isEmpty(): boolean {
@@ -106,12 +127,19 @@ export class SubprocessTracker {
   killAll(whenReaped = this.#onAllReaped): void {
     this.#isKilling = true;
     this.#onAllReaped = whenReaped;
-    for (const pid of this.#runningPids) {
-      this.#runningPids.delete(pid);
-      // Try the process group first, because a process spawned with `detached` leads one.
-      if (!sendSignal(-pid, 'SIGKILL') && !sendSignal(pid, 'SIGKILL')) continue;
+    for (const pid of killProcessTrees([...this.#runningPids, ...this.#descendants.find(this.guest)])) {
+      if (!this.#runningPids.has(pid)) continue;
       this.#unreapedPids.add(pid);
       this.#onKilled(pid);
     }
+    this.#runningPids.clear();
+  }
+
+  /** Kills what is left after the guest has terminated. */
+  close(): void {
+    this.guest = undefined;
+    this.killAll();
+    SubprocessTracker.#open.delete(this);
+    if (SubprocessTracker.#open.size === 0) process.off('exit', SubprocessTracker.#killAllOnExit);
   }
 }

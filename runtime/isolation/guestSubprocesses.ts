@@ -2,14 +2,11 @@
 
 import { channel } from 'node:diagnostics_channel';
 import type { Clock } from '../../timing/clock.ts';
+import { killProcessTrees } from './descendants.ts';
 import type { GuestPort } from './messages.ts';
 
 /** How long to wait for killed subprocesses to exit. */
 const exitTimeoutMs = 500;
-
-interface StartedProcess extends NodeJS.EventEmitter {
-  kill(signal: 'SIGKILL'): boolean;
-}
 
 /**
  * Tracks the actor's subprocesses, reports them to the host, and kills them when the actor exits. If the guest cannot
@@ -18,20 +15,20 @@ interface StartedProcess extends NodeJS.EventEmitter {
 export class GuestSubprocesses {
   readonly #port: GuestPort;
   readonly #clock: Clock;
-  readonly #processesByPid = new Map<number, StartedProcess>();
+  readonly #pids = new Set<number>();
   #onAllExited = (): void => {};
 
   constructor(port: GuestPort, clock: Clock) {
     this.#port = port;
     this.#clock = clock;
     channel('child_process').subscribe((message) =>
-      this.#track((message as { readonly process: StartedProcess }).process),
+      this.#track((message as { readonly process: NodeJS.EventEmitter }).process),
     );
   }
 
   /** Kills the remaining subprocesses and waits for them, because they would become zombies once the thread is gone. */
   end(onExited: () => void): void {
-    if (this.#processesByPid.size === 0) {
+    if (this.#pids.size === 0) {
       onExited();
       return;
     }
@@ -40,14 +37,14 @@ export class GuestSubprocesses {
       this.#clock.cancel(exitTimer);
       onExited();
     };
-    for (const child of this.#processesByPid.values()) child.kill('SIGKILL');
+    killProcessTrees(this.#pids);
   }
 
   /**
    * Tracks a subprocess that is about to be spawned. Its pid is reported as soon as it is set, in case the event loop
    * hangs right afterwards.
    */
-  #track(child: StartedProcess): void {
+  #track(child: NodeJS.EventEmitter): void {
     let pid: number | undefined;
     Object.defineProperty(child, 'pid', {
       configurable: true,
@@ -56,15 +53,15 @@ export class GuestSubprocesses {
       set: (value: number | undefined) => {
         pid = value;
         if (value === undefined) return;
-        this.#processesByPid.set(value, child);
+        this.#pids.add(value);
         this.#port.send({ type: 'spawned', pid: value });
       },
     });
     child.once('exit', () => {
       if (pid === undefined) return;
-      this.#processesByPid.delete(pid);
+      this.#pids.delete(pid);
       this.#port.send({ type: 'reaped', pid });
-      if (this.#processesByPid.size === 0) this.#onAllExited();
+      if (this.#pids.size === 0) this.#onAllExited();
     });
   }
 }

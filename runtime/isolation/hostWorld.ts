@@ -6,8 +6,8 @@
 
 import type { AskOptions, Unsubscribe } from '../../bus/bus.ts';
 import { errorText } from '../../protocol/errors.ts';
+import { runInEmptyContext } from '../base/asyncContext.ts';
 import { errorCode, UnitStateError } from '../core/errors.ts';
-import { runUnattributed } from '../core/instance/attribution.ts';
 import type { RuntimeWorld } from '../core/runtimeWorld.ts';
 import {
   type CallResult,
@@ -142,7 +142,7 @@ export class HostWorld {
     const [name, ...extraArgs] = args;
     try {
       // Subscribe outside the actor's error context, because other actors share the bus's receive loop.
-      const cancel = runUnattributed(() => target[method]?.(name, forward, ...extraArgs)) as Unsubscribe | undefined;
+      const cancel = runInEmptyContext(() => target[method]?.(name, forward, ...extraArgs)) as Unsubscribe | undefined;
       if (cancel !== undefined) this.#cancelByCallId.set(listenerId, cancel);
     } catch (error) {
       this.#send({ type: 'busRefused', error: serializeError(error) });

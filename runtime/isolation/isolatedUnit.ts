@@ -20,16 +20,20 @@ import { writeSync } from 'node:fs';
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import type { EventReport } from '../../protocol/supervisor/verbs.ts';
+import { isPlainObject } from '../../protocol/valueTypes.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import {
   guestChild,
   guestMarkerArgument,
   invalidModuleMessage,
   isModuleUrl,
-  resolveCompiledModule,
+  missingModuleMessage,
+  moduleOf,
   startedOnImportMessage,
 } from '../base/builtModule.ts';
+import { chooseModuleFile, type ModuleChoice } from '../base/outdatedBuild.ts';
 import { clockOriginOf } from '../clock/clock.ts';
+import { areTimersFake } from '../clock/realTimers.ts';
 import {
   type ChildHandle,
   type ChildHooks,
@@ -55,7 +59,9 @@ import { type ActorRouter, nullRouter, recordEventSource } from '../core/messagi
 import type { Observer, RuntimeWorld } from '../core/runtimeWorld.ts';
 import { applyCompletionPolicy } from '../core/state/finished.ts';
 import { decodeValue } from '../core/state/values.ts';
+import { runInTrace, withTrace } from '../observability/traceCarrier.ts';
 import { DefinitionError } from '../options/definitionError.ts';
+import { warnOnce } from '../options/warnings.ts';
 import { type Activity, hungAfterMsDefault } from '../watchdog/activityBoard.ts';
 import { InFlightEvents, SubprocessTracker } from './guestResources.ts';
 import { HostWorld } from './hostWorld.ts';
@@ -70,6 +76,7 @@ import type {
   SerializedView,
   SyncCall,
 } from './messages.ts';
+import { describePassedDefinition } from './sameCode.ts';
 import { deserializeView, PendingCalls } from './serialization.ts';
 
 /** How long a guest may take to terminate after reporting its exit. Only an `exit` handler can delay it. */
@@ -113,19 +120,15 @@ export interface IsolatedChildOptions {
  */
 export const createIsolatedUnit = (definition: AnyDefinition, options: IsolatedChildOptions): IsolatedChild => {
   exitIfRecursive();
-  const { name, module } = definition;
-  if (module === undefined)
-    throw new DefinitionError(
-      name,
-      'module',
-      'is missing: a thread or process needs it to load the actor (module: import.meta.url)',
-    );
+  const { name } = definition;
+  const module = moduleOf(definition);
+  if (module === undefined) throw new DefinitionError(name, 'module', missingModuleMessage);
   if (!isModuleUrl(module)) throw new DefinitionError(name, 'module', invalidModuleMessage(module));
-  const { href } = resolveCompiledModule(new URL(module));
+  const choice = chooseModuleFile(module);
   // A module that starts the application only after it has loaded is recognised when the guest tries to start itself.
-  if (href === guestChild.module && options.id === guestChild.id)
+  if (choice.href === guestChild.module && options.id === guestChild.id)
     throw new DefinitionError(name, 'module', startedOnImportMessage);
-  return new IsolatedChild(definition, href, options);
+  return new IsolatedChild(definition, choice, options);
 };
 
 /** Exits if this guest has started to run the whole application, which would spawn further guests recursively. */
@@ -170,14 +173,21 @@ export const createActorIncarnation = (definition: AnyDefinition, options: Actor
   });
 };
 
-const buildGuestSpec = (definition: AnyDefinition, module: string, options: IsolatedChildOptions): GuestSpec => {
+const buildGuestSpec = (
+  definition: AnyDefinition,
+  module: ModuleChoice,
+  options: IsolatedChildOptions,
+): Omit<GuestSpec, 'subprocessMarker'> => {
   const { id, incarnation, isolation, world, hungAfterMs = hungAfterMsDefault, restore, input, keep = false } = options;
   const { bus } = world;
   return {
     incarnation,
     id,
     name: definition.name,
-    module,
+    module: module.href,
+    outdatedBuild: module.outdatedBuild,
+    passed: describePassedDefinition(definition),
+    isTraced: world.tracing !== undefined,
     isolation,
     hungAfterMs,
     originMs: clockOriginOf(world.clock),
@@ -204,11 +214,7 @@ const toRemoteObject = (target: object): RemoteObject => {
   };
 };
 
-const isPlainData = (value: unknown): boolean =>
-  typeof value === 'object' &&
-  value !== null &&
-  Object.getPrototypeOf(value) === Object.prototype &&
-  !Object.values(value).some(isMethod);
+const isPlainData = (value: unknown): boolean => isPlainObject(value) && !Object.values(value as object).some(isMethod);
 
 /**
  * The guest's lifecycle, which only moves forward. In `exiting`, the guest has reported its exit and is about to
@@ -249,14 +255,13 @@ export class IsolatedChild implements ChildHandle {
 
   // ── Startup ───────────────────────────────────────────────────────────────
 
-  constructor(definition: AnyDefinition, module: string, options: IsolatedChildOptions) {
+  constructor(definition: AnyDefinition, module: ModuleChoice, options: IsolatedChildOptions) {
     const { id, isolation, world, heap, hungAfterMs = hungAfterMsDefault } = options;
     this.id = id;
     this.definition = definition;
     this.#options = options;
     this.#phaseTimer = new Timeout(world.clock);
     this.#observer = world.observerOf(id);
-    this.#processes = new SubprocessTracker((pid) => world.log.warn('process_reaped', { unit: id, pid }));
     const spec = buildGuestSpec(definition, module, options);
     const linkOptions = {
       id,
@@ -265,9 +270,11 @@ export class IsolatedChild implements ChildHandle {
       hungAfterMs: Number(hungAfterMs),
     };
     this.#link = new (isolation === 'thread' ? ThreadLink : ProcessLink)(linkOptions, this.#linkHooks());
+    this.#processes = new SubprocessTracker((pid) => world.log.warn('process_reaped', { unit: id, pid }));
+    if (this.#link.pid !== null) this.#processes.guest = { pid: this.#link.pid };
     this.#hostWorld = new HostWorld(id, world, (message) => this.#send(message));
     try {
-      this.#sendStart(spec);
+      this.#sendStart({ ...spec, subprocessMarker: this.#processes.marker });
     } catch (error) {
       // The start message could not be sent, so the guest would wait forever.
       this.#disconnect();
@@ -282,7 +289,10 @@ export class IsolatedChild implements ChildHandle {
       call: (syncCall) => this.#serveBlockingCall(syncCall),
       onHung: (activity, blockedMs) => this.#onHung(activity, blockedMs),
       onEventUnsent: () => this.#inFlightEvents.recordUnsent(),
-      onExited: () => this.#options.hooks.ending?.(),
+      onExited: () => {
+        this.#processes.guest = undefined;
+        this.#options.hooks.ending?.();
+      },
       onTerminated: (reason) => this.#onTerminated(reason),
     };
   }
@@ -396,7 +406,8 @@ export class IsolatedChild implements ChildHandle {
   }
 
   #send(message: MessageToGuest): void {
-    if (!this.#isExiting) this.#link.send(message);
+    const isTraced = message.type === 'event' || message.type === 'heard';
+    if (!this.#isExiting) this.#link.send(isTraced ? withTrace(this.#options.world.tracing, message) : message);
     else if (message.type === 'answered') this.#countLateMessage();
   }
 
@@ -408,6 +419,7 @@ export class IsolatedChild implements ChildHandle {
   #receive(message: MessageToHost): void {
     if (message.type === 'spawned') this.#processes.recordSpawned(message.pid);
     else if (message.type === 'reaped') this.#processes.recordReaped(message.pid);
+    else if (message.type === 'thread') this.#processes.guest = { threadId: message.threadId };
     // Process acknowledgements even while the guest is exiting, so that a handled event is not redelivered.
     else if (message.type === 'handled') this.#onHandled(message.outcome, message.report);
     else if (this.#isExiting) this.#countLateMessage();
@@ -427,11 +439,14 @@ export class IsolatedChild implements ChildHandle {
     this.#finishDispatch({ outcome, report });
   }
 
-  #handle(message: Exclude<MessageToHost, { readonly type: 'spawned' | 'reaped' | 'handled' }>): void {
+  #handle(message: Exclude<MessageToHost, { readonly type: 'spawned' | 'reaped' | 'thread' | 'handled' }>): void {
     const { hooks } = this.#options;
     switch (message.type) {
       case 'started':
         hooks.started();
+        break;
+      case 'unverified':
+        warnOnce('ISOCHRON_UNVERIFIED_CODE', this.definition.name, message.problem);
         break;
       case 'drained':
         this.#drainPhase = 'drained';
@@ -482,7 +497,9 @@ export class IsolatedChild implements ChildHandle {
       case 'watched':
         break;
       default:
-        this.#hostWorld.handle(message);
+        runInTrace(this.#options.world.tracing, 'trace' in message ? message.trace : undefined, () =>
+          this.#hostWorld.handle(message),
+        );
     }
   }
 
@@ -495,8 +512,8 @@ export class IsolatedChild implements ChildHandle {
   #serveBlockingCall(syncCall: SyncCall): CallResult {
     const { router = nullRouter, transaction } = this.#options;
     const send = (...sends: readonly OutboxSend[]): void => {
-      for (const { call: callId, id, encodedEvent } of sends)
-        this.#forward({ type: 'send', call: callId, id, event: decodeValue(encodedEvent) as AnyEventObject });
+      for (const { call: callId, id, encodedEvent, trace } of sends)
+        this.#forward({ type: 'send', call: callId, id, event: decodeValue(encodedEvent) as AnyEventObject, trace });
     };
     const outbox = {
       send,
@@ -513,8 +530,9 @@ export class IsolatedChild implements ChildHandle {
   }
 
   /** Routes an event from the guest to another actor, and reports whether it was accepted if the guest has asked. */
-  #forward({ call: callId, id, event }: Extract<MessageToHost, { readonly type: 'send' }>): void {
-    const sendResult = (this.#options.router ?? nullRouter).send(id, event);
+  #forward({ call: callId, id, event, trace }: Extract<MessageToHost, { readonly type: 'send' }>): void {
+    const { router = nullRouter, world } = this.#options;
+    const sendResult = runInTrace(world.tracing, trace, () => router.send(id, event));
     if (callId === undefined) return;
     const acknowledge = (isAccepted: boolean): void => this.#send({ type: 'sent', call: callId, taken: isAccepted });
     if (typeof sendResult === 'boolean') acknowledge(sendResult);
@@ -558,6 +576,10 @@ export class IsolatedChild implements ChildHandle {
     return this.#drainPhase === 'draining' ? [this] : [];
   }
 
+  hasSubprocesses(): boolean {
+    return this.#processes.hasRunningProcesses();
+  }
+
   stop(): void {
     if (this.#phase === 'running') this.#phase = 'stopping';
     this.#send({ type: 'stop' });
@@ -568,7 +590,8 @@ export class IsolatedChild implements ChildHandle {
   }
 
   #onHung(activity: Activity | undefined, blockedMs: number): void {
-    if (this.#isExiting) return;
+    // Fake timers can skip hours in an instant, during which no guest could send a heartbeat.
+    if (this.#isExiting || areTimersFake()) return;
     const { actor: _, ...hangLocation } = activity ?? {};
     this.#options.world.log.error('unit_hung', { unit: this.id, ...hangLocation, heldMs: Math.round(blockedMs) });
     this.#terminate({ type: 'hung', at: activity });
@@ -616,6 +639,8 @@ export class IsolatedChild implements ChildHandle {
         this.#onTerminated({ type: 'killed', signal: 'SIGKILL' });
       });
       this.#link.kill();
+      // A thread cannot terminate while it waits for a synchronous command.
+      this.#processes.killAll();
     }
   }
 
@@ -625,7 +650,7 @@ export class IsolatedChild implements ChildHandle {
     this.#phase = 'terminated';
     this.#phaseTimer.cancel();
     this.#disconnect();
-    this.#processes.killAll();
+    this.#processes.close();
     this.#queries.rejectAll(new UnitStateError(this.id, 'has ended'));
     const exitReason = this.#exitReason ?? reason;
     const crash = exitReason !== 'ignored' && isAbnormal(exitReason) ? exitReason : undefined;

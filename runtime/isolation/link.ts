@@ -5,6 +5,8 @@ import type { Duplex, Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { deserialize } from 'node:v8';
 import { isMainThread, MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
+import { commonJsBundleUrl } from '../../protocol/commonJsBundle.ts';
+import { isMap, isSet } from '../../protocol/valueTypes.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import { guestMarkerArgument, isGuest, markModuleLoading, resolveCompiledModule } from '../base/builtModule.ts';
@@ -66,13 +68,15 @@ export interface GuestLink {
  * The URL of the file that contains this code after bundling. Destructuring stops the build from replacing
  * `import.meta.url` with the module's original location.
  */
-const { url: moduleUrl } = import.meta;
+const { url: metaUrl } = import.meta;
+const moduleUrl = commonJsBundleUrl ?? metaUrl;
 
 /**
  * Returns the entry file for a thread or process, which is next to this module. If a bundler has put the application
  * and this library into one file, that file is used instead.
  */
 const resolveEntryFile = (name: 'guestThread' | 'guestProcess'): URL => {
+  if (commonJsBundleUrl !== undefined) return new URL(commonJsBundleUrl);
   const entry = resolveCompiledModule(new URL(`./${name}.ts`, import.meta.url));
   return existsSync(fileURLToPath(entry)) ? entry : new URL(moduleUrl);
 };
@@ -289,8 +293,8 @@ const checkDepth = (value: object): void => {
     if (ancestors.size === depthMax)
       throw new RangeError(`an event sent to a process must not be nested more than ${depthMax} levels deep`);
     ancestors.add(item);
-    if (item instanceof Map) for (const entry of item) entry.forEach(visit);
-    else if (item instanceof Set || Array.isArray(item)) for (const element of item) visit(element);
+    if (isMap(item)) for (const entry of item) entry.forEach(visit);
+    else if (isSet(item) || Array.isArray(item)) for (const element of item) visit(element);
     else for (const key in item) visit((item as Readonly<Record<string, unknown>>)[key]);
     ancestors.delete(item);
   };

@@ -14,19 +14,10 @@ import type { RecordedStep } from '../core/child/recordedStep.ts';
 import type { PersistedState } from '../core/machine/persistedState.ts';
 import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
 import type { Envelope, EventFailure, EventOutcome } from '../core/messaging/envelope.ts';
+import type { PassedDefinition } from './sameCode.ts';
 
-/** A serialised error. The receiver identifies it by its code. */
-export interface SerializedError {
-  readonly message: string;
-  /** Set only for a `StoreError`. */
-  readonly storeReason?: string;
-  /** The error's code, status and details. Set only for an `IsochronError`. */
-  readonly coded?: {
-    readonly code: string;
-    readonly status: number;
-    readonly details: Readonly<Record<string, string | number | boolean | readonly string[]>>;
-  };
-}
+/** The result of `encodeThrown`. */
+export type SerializedError = unknown;
 
 /** The result or the error of a call. */
 export type CallResult = { readonly value: unknown } | { readonly error: SerializedError };
@@ -45,6 +36,13 @@ export interface GuestSpec {
   readonly name: string;
   /** The URL of the module that exports the definition. */
   readonly module: string;
+  /** Set if `module` is a source whose build is outdated. */
+  readonly outdatedBuild: string | undefined;
+  readonly passed: PassedDefinition;
+  /** The environment variable by which the host recognises the guest's subprocesses. */
+  readonly subprocessMarker: string;
+  /** Whether the host has tracing. */
+  readonly isTraced: boolean;
   readonly isolation: 'thread' | 'process';
   readonly hungAfterMs: number;
   /** The origin of the host's monotonic clock, so that both sides measure the same elapsed time. */
@@ -83,6 +81,8 @@ export type MessageToGuest =
       readonly wantsReport?: true;
       /** The source of such an event. Default: `external`. */
       readonly source?: Envelope['source'];
+      /** The trace of the dispatch. Like the `trace` of other messages, it is a carrier (traceCarrier.ts). */
+      readonly trace?: string;
     }
   | { readonly type: 'stop' }
   /** Makes a singleton leave new tasks to its next process, and report `drained` when the running ones have finished. */
@@ -96,7 +96,13 @@ export type MessageToGuest =
   /**
    * Delivers a payload (`what`) to one of the guest's listeners. If `call` is set, the guest must reply under that id.
    */
-  | { readonly type: 'heard'; readonly listener: number; readonly what: unknown; readonly call?: number }
+  | {
+      readonly type: 'heard';
+      readonly listener: number;
+      readonly what: unknown;
+      readonly call?: number;
+      readonly trace?: string;
+    }
   /** The outcome of a call. */
   | { readonly type: 'answered'; readonly call: number; readonly outcome: CallResult }
   /** The bus rejected a subscription. */
@@ -119,6 +125,10 @@ export interface RemoteCall {
 /** A message from an isolated actor to its supervisor's thread. */
 export type MessageToHost =
   | { readonly type: 'started' }
+  /** The kernel's id of the guest's thread, under which it lists that thread's subprocesses. */
+  | { readonly type: 'thread'; readonly threadId: number }
+  /** The guest cannot tell whether it runs the code that the host was passed. */
+  | { readonly type: 'unverified'; readonly problem: string }
   | { readonly type: 'drained' }
   /** The actor declined to start. */
   | { readonly type: 'ignored' }
@@ -154,7 +164,7 @@ export type MessageToHost =
       readonly isEmitted: boolean;
     }
   | { readonly type: 'inspected'; readonly call: number; readonly outcome: CallResult }
-  | ({ readonly type: 'log' | 'bus' | 'notices' } & RemoteCall)
+  | ({ readonly type: 'log' | 'bus' | 'notices'; readonly trace?: string } & RemoteCall)
   /** Metric updates are batched, because they are frequent. */
   | { readonly type: 'metrics'; readonly calls: readonly RemoteCall[] }
   | { readonly type: 'fact'; readonly name: string; readonly value: unknown }
@@ -168,6 +178,7 @@ export type MessageToHost =
       readonly id: string;
       readonly event: AnyEventObject;
       readonly handled?: boolean;
+      readonly trace?: string | undefined;
     }
   /** Asks a singleton's host for a `sent` reply once everything up to now is committed. */
   | { readonly type: 'awaitCommit'; readonly call: number }
@@ -208,6 +219,7 @@ export interface OutboxSend {
   readonly call: number;
   readonly id: string;
   readonly encodedEvent: unknown;
+  readonly trace: string | undefined;
 }
 
 // ── The connection ──────────────────────────────────────────────────────────

@@ -5,10 +5,12 @@
  */
 import { serialize } from 'node:v8';
 import type { Transferable } from 'node:worker_threads';
-import { errorText, IsochronError } from '../../protocol/errors.ts';
-import { StoreError, type StoreErrorCode } from '../../storage/errors.ts';
+import { IsochronError } from '../../protocol/errors.ts';
+import { isError, isMap, isSet } from '../../protocol/valueTypes.ts';
+import { StoreError } from '../../storage/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import { withoutLiveRefs } from '../core/state/actorRefs.ts';
+import { copyThrown, decodeValue, encodeThrown } from '../core/state/values.ts';
 import { toPlainData } from '../observability/plain.ts';
 import { collectTypeHints, restoreTypes, type TypeHint } from './clonedTypes.ts';
 import type { CallResult, MessageToGuest, MessageToHost, SerializedError, SerializedView } from './messages.ts';
@@ -16,23 +18,13 @@ import { getTransferList } from './transfer.ts';
 
 // ── Errors and calls ────────────────────────────────────────────────────────
 
-export const serializeError = (error: unknown): SerializedError => {
-  if (!(error instanceof IsochronError)) return { message: errorText(error) };
-  const { code, status, details, message } = error;
-  return {
-    message,
-    coded: { code, status, details },
-    ...(error instanceof StoreError && { storeReason: error.reason }),
-  };
-};
+export const serializeError = (error: unknown): SerializedError => encodeThrown(error, 'transport');
 
-/** Rebuilds an error with the same code. Only store errors keep their class, because actors check for that class. */
-export const deserializeError = ({ message, storeReason, coded: errorFields }: SerializedError): Error => {
-  if (errorFields === undefined) return new Error(message);
-  const { code, status, details } = errorFields;
-  if (storeReason !== undefined)
-    return new StoreError(code as StoreErrorCode, String(details.file), storeReason, undefined, details);
-  return new IsochronError(code, status, message, { details });
+/** A store error regains its class, because actors check for that class. */
+export const deserializeError = (serialized: SerializedError): unknown => {
+  const error = decodeValue(serialized);
+  const isStoreError = error instanceof IsochronError && error.name === StoreError.name;
+  return isStoreError ? Object.setPrototypeOf(error, StoreError.prototype) : error;
 };
 
 /** Captures the result or the error of `run`. */
@@ -61,7 +53,7 @@ export const unwrapResult = (outcome: CallResult): unknown => {
 
 /** Tracks the calls to the other side that are awaiting a reply. */
 export class PendingCalls {
-  readonly #pending = new Map<number, { resolve(value: unknown): void; reject(error: Error): void }>();
+  readonly #pending = new Map<number, { resolve(value: unknown): void; reject(error: unknown): void }>();
   #lastId = 0;
 
   /** Returns an unused call id. */
@@ -129,23 +121,27 @@ const userDataMessageTypes: ReadonlySet<string> = new Set([
 
 type ReceivedMessage<T> = T & { readonly missing?: readonly MissingPart[]; readonly types?: readonly TypeHint[] };
 
+const withTypeHints = <T extends MessageToGuest | MessageToHost>(message: T): T => {
+  const types = userDataMessageTypes.has(message.type) ? collectTypeHints(message) : [];
+  return types.length === 0 ? message : { ...message, types };
+};
+
 /**
  * Sends a message. If structured clone cannot copy a part of it, the rest is sent, and reading that part throws.
  * @throws TypeError naming the part, if the message must arrive intact
  */
 export const sendMessage = <T extends MessageToGuest | MessageToHost>(message: T, send: (message: T) => void): void => {
   try {
-    const types = userDataMessageTypes.has(message.type) ? collectTypeHints(message) : [];
-    send(types.length === 0 ? message : { ...message, types });
+    send(withTypeHints(message));
   } catch (error) {
     const { copy, missing: missingParts } = copyCloneable(message);
     const [firstMissingPart] = missingParts;
-    // Every part can be cloned, so the error has another cause, such as a closed port.
-    if (firstMissingPart === undefined) throw error;
-    if (textMessageTypes.has(message.type)) send(toPlainData(message) as T);
+    // Only an error could not be cloned. If the failure has another cause, such as a closed port, this throws again.
+    if (firstMissingPart === undefined) send(withTypeHints(copy));
+    else if (textMessageTypes.has(message.type)) send(toPlainData(message) as T);
     // Silently drop the uncloneable parts of a bus message, because the bus's encoder would omit them anyway.
     else if (message.type === 'bus') send(copy);
-    else if (mayBePartial(message, missingParts)) send({ ...copy, missing: missingParts });
+    else if (mayBePartial(message, missingParts)) send({ ...withTypeHints(copy), missing: missingParts });
     else
       throw new TypeError(`${firstMissingPart.text}: it cannot be sent to another thread or process`, { cause: error });
   }
@@ -198,6 +194,8 @@ class CloneableCopier {
     if (typeof value !== 'object' || value === null) return value;
     const existingCopy = this.#copies.get(value);
     if (existingCopy !== undefined) return existingCopy;
+    // Structured clone fails on an error whose cause has an uncloneable part.
+    if (isError(value)) return copyThrown(value, 'transport');
     const isRecord = Object.prototype.toString.call(value) === '[object Object]';
     if (!isRecord && !Array.isArray(value)) return isCloneable(value) ? value : this.#omit(path, describeType(value));
     const copy: Record<string, unknown> | unknown[] = Array.isArray(value) ? [] : {};
@@ -236,9 +234,7 @@ const isCloneable = (value: object): boolean => {
 const describeType = (value: unknown): string => {
   if (typeof value !== 'object' || value === null) return `a ${typeof value}`;
   const name = value.constructor?.name ?? 'object';
-  return value instanceof Map || value instanceof Set
-    ? `a ${name} containing a value that cannot be copied`
-    : `a ${name}`;
+  return isMap(value) || isSet(value) ? `a ${name} containing a value that cannot be copied` : `a ${name}`;
 };
 
 /** The objects that have a missing part at any depth. */

@@ -1,14 +1,16 @@
 /** Defines a job: a function that the workers of a pool run. To the runtime, a worker is an ordinary actor. */
 import { isPromiseLike } from '../../timing/promises.ts';
+import { jobFunctions } from '../base/definitionOrigins.ts';
 import { type ActorDefinition, type ActorWorld, anyDefinition, defineActor } from '../core/definition/define.ts';
 import type { JobDefinition } from '../core/definition/job.ts';
 import { action } from '../core/definition/placeholder.ts';
 import { setup } from '../core/machine/xstate.ts';
 import { post } from '../core/messaging/recipient.ts';
+import type { SerializedError } from '../isolation/messages.ts';
 import { getTransferList, transfer } from '../isolation/transfer.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
-import { type SerializedFailure, serializeFailure } from './failures.ts';
+import { encodeJobError } from './failures.ts';
 import { type CallReply, GuestCalls } from './guestCalls.ts';
 
 /** A message from a pool to a worker. `call` is the id of one run of the job. */
@@ -22,7 +24,7 @@ export type JobReport =
   | { readonly type: 'job.progress'; readonly call: number; readonly value: unknown }
   | { readonly type: 'job.done'; readonly call: number; readonly value: unknown }
   /** With `job.resultLost`, the job has succeeded, but its result cannot be copied out of the worker. */
-  | { readonly type: 'job.failed' | 'job.resultLost'; readonly call: number; readonly error: SerializedFailure };
+  | { readonly type: 'job.failed' | 'job.resultLost'; readonly call: number; readonly error: SerializedError };
 
 /**
  * The function of a job. `signal` aborts when the result is no longer wanted, and the last argument reports progress.
@@ -70,6 +72,7 @@ export const defineJob = <Input, Output>(options: JobOptions<Input, Output>): Jo
   const { name, module, run, retries = 0, retriesErrors = false } = options;
   checkOptions(name, options, optionTable.defineJob);
   const effects = (world: ActorWorld) => createWorkerEffects(run as JobRun<unknown, unknown>, world);
+  jobFunctions.set(effects, run);
   return {
     ...defineActor({ name, machine: workerMachine, effects, ...(module === undefined ? {} : { module }) }),
     retries,
@@ -89,12 +92,12 @@ const createWorkerEffects = (run: JobRun<unknown, unknown>, world: ActorWorld) =
     try {
       post(world.self, transfer({ type: 'job.done', call: callId, value } satisfies JobReport, getTransferList(value)));
     } catch (error) {
-      post(world.self, { type: 'job.resultLost', call: callId, error: serializeFailure(error) } satisfies JobReport);
+      post(world.self, { type: 'job.resultLost', call: callId, error: encodeJobError(error) } satisfies JobReport);
     }
     controllersByCall.delete(callId);
   };
   const reportFailure = (callId: number, error: unknown): void => {
-    post(world.self, { type: 'job.failed', call: callId, error: serializeFailure(error) } satisfies JobReport);
+    post(world.self, { type: 'job.failed', call: callId, error: encodeJobError(error) } satisfies JobReport);
     controllersByCall.delete(callId);
   };
   const runJob = ({ call: callId, input, isIsolated }: Extract<JobCommand, { type: 'job' }>): void => {

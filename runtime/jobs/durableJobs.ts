@@ -9,18 +9,23 @@ import type { KeyedOptions } from '../durable/keyed/options.ts';
 import type { ChildDefinition } from '../supervisor/tree.ts';
 import type { Tracing } from '../world/world.ts';
 import { AttemptWriteBudget } from './attempts.ts';
+import { withoutInternals } from './failures.ts';
 import { describeJobs, type JobContext } from './jobChart.ts';
 import { type JobHost, JobRun } from './jobRun.ts';
 
 /** How long a job's actor stays in memory while it is finished or waiting. */
 const idleMs = 1_000;
 
-/** A failed job's state holds its stack for `run`, but callers over HTTP and NATS must not see it. */
-const withoutStack = ({ context }: { readonly context: JobContext }): { readonly context: JobContext } => {
-  const { error } = context;
-  if (error?.more === undefined) return { context };
-  const more = { ...error.more, stack: undefined, cause: undefined };
-  return { context: { ...context, error: { ...error, more } } };
+/** A job's state holds its errors in full for `run`, but callers over HTTP and NATS must not see all of them. */
+const projectJob = ({ context }: { readonly context: JobContext }): { readonly context: JobContext } => {
+  const { error, lastError } = context;
+  return {
+    context: {
+      ...context,
+      ...(error && { error: withoutInternals(error) }),
+      ...(lastError && { lastError: withoutInternals(lastError) }),
+    },
+  };
 };
 
 export type JobStorageOptions = Pick<KeyedOptions, 'keepMs' | 'shards' | 'shutdown' | 'runsHere'>;
@@ -71,7 +76,7 @@ export class DurableJobs implements JobHost {
   define(name: string, options: JobStorageOptions): ChildDefinition {
     return keyedWithRunner(
       describeJobs(name),
-      { ...options, idleMs, project: withoutStack },
+      { ...options, idleMs, project: projectJob },
       {
         backlog: this.backlog,
         listRunning: () =>

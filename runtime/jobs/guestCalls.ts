@@ -3,15 +3,15 @@
  * own address, where hostCalls.ts performs it.
  */
 import type { AnyEventObject } from 'xstate';
+import { bindToCurrentContext } from '../base/asyncContext.ts';
 import type { ActorWorld } from '../core/definition/define.ts';
 import type { Pool, RunOptions } from '../core/definition/job.ts';
 import type { RequestOptions } from '../core/definition/replies.ts';
 import { publicView } from '../core/machine/view.ts';
 import { type PoolFinder, post } from '../core/messaging/recipient.ts';
 import { encodeValue, isStorable } from '../core/state/values.ts';
-import type { SerializedView } from '../isolation/messages.ts';
-import { deserializeView } from '../isolation/serialization.ts';
-import { deserializeFailure, type SerializedFailure } from './failures.ts';
+import type { SerializedError, SerializedView } from '../isolation/messages.ts';
+import { deserializeError, deserializeView } from '../isolation/serialization.ts';
 
 export type PoolMethod = Exclude<keyof Pool<unknown, unknown>, 'id' | 'status'>;
 
@@ -37,20 +37,13 @@ export interface CallReply {
   readonly number: number;
   readonly isProgress?: true;
   readonly value?: unknown;
-  readonly error?: SerializedFailure;
-  /** The fields of a job's status that are errors, whose codes structured clone would drop. */
-  readonly errorFields?: Readonly<Record<string, SerializedFailure>>;
+  readonly error?: SerializedError;
   /** The `view` of a request's outcome. */
   readonly view?: (SerializedView & { readonly version: number | undefined }) | undefined;
 }
 
-const decodeReply = ({ value, errorFields = {}, view }: CallReply): unknown => {
-  for (const [name, error] of Object.entries(errorFields))
-    Object.assign(value as object, { [name]: deserializeFailure(error) });
-  return view === undefined
-    ? value
-    : Object.defineProperty(value, 'view', { value: publicView(deserializeView(view)) });
-};
+const decodeReply = ({ value, view }: CallReply): unknown =>
+  view === undefined ? value : Object.defineProperty(value, 'view', { value: publicView(deserializeView(view)) });
 
 export class GuestCalls {
   /** The World to pass to the job. */
@@ -119,12 +112,13 @@ export class GuestCalls {
         reject(signal?.reason);
       };
       signal?.addEventListener('abort', abort, { once: true });
+      const reportProgress = onProgress && bindToCurrentContext(onProgress);
       this.#listeners.set(number, (reply) => {
-        if (reply.isProgress) return onProgress?.(reply.value);
+        if (reply.isProgress) return reportProgress?.(reply.value);
         this.#listeners.delete(number);
         signal?.removeEventListener('abort', abort);
         if (reply.error === undefined) resolve(decodeReply(reply));
-        else reject(deserializeFailure(reply.error));
+        else reject(deserializeError(reply.error));
       });
     });
   }

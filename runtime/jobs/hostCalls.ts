@@ -3,8 +3,7 @@ import type { AnyEventObject } from 'xstate';
 import type { RunOptions } from '../core/definition/job.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { ActorRouter } from '../core/messaging/recipient.ts';
-import { serializeView } from '../isolation/serialization.ts';
-import { serializeFailure } from './failures.ts';
+import { serializeError, serializeView } from '../isolation/serialization.ts';
 import type { CallMessage, CallReply, GuestCall } from './guestCalls.ts';
 
 type ReplyFields = Omit<CallReply, 'type' | 'number'>;
@@ -40,13 +39,13 @@ export class HostCalls {
         this.#send({ type: 'reply', number, ...fields });
       } catch (error) {
         // The value cannot be copied to the worker, so the call fails with that error.
-        this.#send({ type: 'reply', number, error: serializeFailure(error) });
+        this.#send({ type: 'reply', number, error: serializeError(error) });
       }
     };
     const onProgress = (value: unknown): void => reply({ isProgress: true, value });
     this.#controllers.set(number, controller);
     const result = this.#perform(request, { signal, ...(request.wantsProgress && { onProgress }) });
-    reply(await result.catch((error: unknown) => ({ error: serializeFailure(error) })));
+    reply(await result.catch((error: unknown) => ({ error: serializeError(error) })));
     // A restarted worker uses the same numbers again.
     if (this.#controllers.get(number) === controller) this.#controllers.delete(number);
   }
@@ -58,11 +57,6 @@ export class HostCalls {
       return { value: { ...outcome }, view: view && { ...serializeView(view), version: view.version } };
     }
     const pool = this.#router.pool({ name: id, retries: 0, retriesErrors: false });
-    const value = await pool[method](argument as never, { ...options, ...waitOptions } as never);
-    if (method !== 'statusOf') return { value };
-    const errors = Object.entries(value as object).filter(
-      ([name, field]) => name !== 'result' && field instanceof Error,
-    );
-    return { value, errorFields: Object.fromEntries(errors.map(([name, error]) => [name, serializeFailure(error)])) };
+    return { value: await pool[method](argument as never, { ...options, ...waitOptions } as never) };
   }
 }

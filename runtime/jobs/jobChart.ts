@@ -8,17 +8,17 @@ import { setup } from '../core/machine/xstate.ts';
 import { restartableTag } from '../durable/activation/deadLetters.ts';
 import { lateEventsMeta } from '../durable/activation/failedEvents.ts';
 import { recordBytesMax } from '../durable/record.ts';
-import type { SerializedFailure } from './failures.ts';
+import type { StoredFailure } from './failures.ts';
 
 export interface JobContext {
   readonly input?: unknown;
   readonly progress?: unknown;
   readonly result?: unknown;
   /** Why the job has failed or, if it is done, why its result could not be stored. */
-  readonly error?: SerializedFailure;
+  readonly error?: StoredFailure;
   readonly failedAttempts?: number;
-  /** The error of the last attempt that was retried, without its stack. */
-  readonly lastError?: SerializedFailure | undefined;
+  /** The error of the last attempt that was retried. */
+  readonly lastError?: StoredFailure | undefined;
   /** When the job's delay or backoff ends. It is stored as a timer, so only the job's owner reports it here. */
   readonly dueMs?: number;
 }

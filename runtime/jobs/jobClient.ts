@@ -25,7 +25,7 @@ import { eventTimeoutMs } from '../durable/keyed/retryBudget.ts';
 import { encodeWithSizeLimit } from '../durable/record.ts';
 import { warnOnce } from '../options/warnings.ts';
 import type { DurableJobs } from './durableJobs.ts';
-import { deserializeFailure } from './failures.ts';
+import { errorOfFailure } from './failures.ts';
 import { type JobContext, type jobChart, runningTag, valueBytesMax } from './jobChart.ts';
 import { type Submissions, tryReadJob } from './submissions.ts';
 
@@ -251,14 +251,14 @@ const toStatus = ({ value, context, tags }: MachineView): JobStatus<unknown> => 
   const { progress, result, error, failedAttempts, lastError, dueMs } = context as JobContext;
   const report = progress !== undefined && { progress };
   if (value === 'done')
-    return { state: 'done', result, ...report, ...(error && { resultError: deserializeFailure(error) }) };
-  if (error !== undefined) return { state: 'failed', error: deserializeFailure(error), ...report };
+    return { state: 'done', result, ...report, ...(error && { resultError: errorOfFailure(error) }) };
+  if (error !== undefined) return { state: 'failed', error: errorOfFailure(error), ...report };
   if (value !== 'working') return { state: value === 'cancelled' ? 'cancelled' : 'unknown' };
   return {
     state: tags.has(runningTag) ? 'running' : 'waiting',
     ...report,
     ...(failedAttempts !== undefined && { failedAttempts }),
-    ...(lastError && { lastError: deserializeFailure(lastError) }),
+    ...(lastError && { lastError: errorOfFailure(lastError) }),
     ...(dueMs !== undefined && { dueMs }),
   };
 };
@@ -266,5 +266,5 @@ const toStatus = ({ value, context, tags }: MachineView): JobStatus<unknown> => 
 const unwrapResult = ({ value, context }: MachineView): unknown => {
   const { result, error } = context as JobContext;
   if (value === 'done' && error === undefined) return result;
-  throw error === undefined ? new DOMException('the job was cancelled', 'AbortError') : deserializeFailure(error);
+  throw error === undefined ? new DOMException('the job was cancelled', 'AbortError') : errorOfFailure(error);
 };

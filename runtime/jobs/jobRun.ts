@@ -20,10 +20,11 @@ import { crashesMax } from '../durable/activation/quarantine.ts';
 import { type Backlog, queuePositionAt } from '../durable/keyed/backlog.ts';
 import type { MachineRun, RunOwner } from '../durable/keyed/machineRun.ts';
 import { encodeWithSizeLimit } from '../durable/record.ts';
+import { redactedErrorText } from '../observability/log/redact.ts';
 import { currentCarrier } from '../observability/traceCarrier.ts';
 import type { Log, Tracing } from '../world/world.ts';
 import { type AttemptWriteBudget, JobAttempts } from './attempts.ts';
-import { serializeFailure, summarizeFailure } from './failures.ts';
+import { type StoredFailure, summarizeFailure, toStoredFailure } from './failures.ts';
 import { type JobCall, type JobCallHooks, ProgramDiedError } from './jobCall.ts';
 import {
   type JobContext,
@@ -360,7 +361,7 @@ export class JobRun implements MachineRun {
     if (!this.hasTask) return;
     this.#saveProgress();
     this.#host.log.error('output_not_stored', { unit: this.#owner.id, why: errorText(error) });
-    const context = { ...this.#context, input: undefined, error: serializeFailure(error) };
+    const context = { ...this.#context, input: undefined, error: toStoredFailure(error) };
     this.#finish('done', context, { error: summarizeFailure(error) });
   }
 
@@ -369,7 +370,13 @@ export class JobRun implements MachineRun {
     this.#saveProgress();
     const failedAttempts = (this.#context.failedAttempts ?? 0) + 1;
     try {
-      this.#save({ ...this.#context, failedAttempts, lastError: summarizeFailure(error) }, delayMs);
+      const save = (lastError: StoredFailure) => this.#save({ ...this.#context, failedAttempts, lastError }, delayMs);
+      try {
+        save(toStoredFailure(error));
+      } catch {
+        // The whole error does not fit into the record.
+        save(summarizeFailure(error));
+      }
     } catch {
       // The record has no space for the attempt, so the job fails with its own error instead of retrying without a limit.
       this.#fail(error);
@@ -387,15 +394,16 @@ export class JobRun implements MachineRun {
     if (!this.hasTask) return;
     this.#saveProgress();
     const { key, partition } = this.#owner;
-    const failure = { error: errorText(error), stack: errorStack(error) };
+    const failure = { error: redactedErrorText(error), stack: errorStack(error) };
     this.#host.log.warn('job_failed', { unit: this.#host.poolId, key, ...failure });
     this.#owner.addDeadLetter({
       event: submitEvent(this.#context.input, partition.clock.now()),
       reason: 'failed',
       ...failure,
+      thrown: error,
     });
     const shortError = summarizeFailure(error);
-    const context = { ...this.#context, error: serializeFailure(error) };
+    const context = { ...this.#context, error: toStoredFailure(error) };
     this.#finish('failed', context, { input: context.input, error: shortError }, { error: shortError });
   }
 

@@ -2,6 +2,7 @@
 import { availableParallelism } from 'node:os';
 import { LeaseLostError } from '../../bus/errors.ts';
 import { isBrokerFailure } from '../../storage/broker.ts';
+import { missingModuleMessage, moduleOf } from '../base/builtModule.ts';
 import type { ChildHandle, ChildHooks, Isolation, ProgramContext } from '../core/child/child.ts';
 import type { JobDefinition, JobStatus, Pool } from '../core/definition/job.ts';
 import { poolNotDurableError, UnitStateError } from '../core/errors.ts';
@@ -53,8 +54,8 @@ export interface JobsOptions
  */
 export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: JobsOptions = {}): ChildDefinition => {
   const faults = findOptionFaults(job.name, options, optionTable.jobs);
-  if (options.isolation !== 'inline' && workerDefinition(job as JobDefinition).module === undefined)
-    faults.push({ path: 'module', message: 'is missing: a worker needs it to load the job (module: import.meta.url)' });
+  if (options.isolation !== 'inline' && moduleOf(workerDefinition(job as JobDefinition)) === undefined)
+    faults.push({ path: 'module', message: missingModuleMessage });
   if (options.runsHere === false && options.keepMs === undefined)
     faults.push({ path: 'keepMs', message: 'is missing: with `runsHere: false`, only durable jobs can run' });
   if (faults.length > 0) throw DefinitionError.of(job.name, faults);

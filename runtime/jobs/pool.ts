@@ -11,6 +11,7 @@
 import { submitsOnlyState } from '../../protocol/supervisor/problems.ts';
 import type { Clock, Timer } from '../../timing/clock.ts';
 import { DeadlineError } from '../../timing/waiting.ts';
+import { bindToCurrentContext, runInEmptyContext } from '../base/asyncContext.ts';
 import {
   type ChildHandle,
   type ChildHooks,
@@ -21,10 +22,10 @@ import {
 import type { ExitReason } from '../core/child/exitReason.ts';
 import type { PoolStatus, RunOptions } from '../core/definition/job.ts';
 import { UnitStateError } from '../core/errors.ts';
-import { runUnattributed } from '../core/instance/attribution.ts';
 import { isInWatchedDispatch } from '../core/instance/watchedDispatch.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import type { MailboxOptions } from '../core/messaging/mailbox.ts';
+import { decodeValue } from '../core/state/values.ts';
 import { hasBroker } from '../durable/openStorage.ts';
 import { getTransferList, transfer } from '../isolation/transfer.ts';
 import { type Backoff, backoffDelayMs } from '../options/backoff.ts';
@@ -32,7 +33,6 @@ import { type ImplicitOptions, warnAboutDefault } from '../options/riskyDefaults
 import { startProgram } from '../supervisor/tree.ts';
 import type { JobReport } from './defineJob.ts';
 import { DurableJobs, type JobStorageOptions } from './durableJobs.ts';
-import { deserializeFailure } from './failures.ts';
 import {
   AbortListeners,
   JobCall,
@@ -194,7 +194,8 @@ export class JobPool implements ChildHandle, WorkerHooks {
       );
     const { clock } = this.#context.world;
     return new Promise((resolve, reject) => {
-      const call = this.#createCall(input, { resolve, reject, onProgress }, 0);
+      const hooks = { resolve, reject, onProgress: onProgress && bindToCurrentContext(onProgress) };
+      const call = this.#createCall(input, hooks, 0);
       if (signal !== undefined) call.onEnd(this.#abortListeners.on(signal, (reason) => this.#cancel(call, reason)));
       if (withinMs !== undefined) {
         const onTimeout = (): void => this.#cancel(call, new DeadlineError(`a job of ${this.id}`, withinMs));
@@ -233,7 +234,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
     // Postpone the assignment while the watchdog is timing a keyed actor, which would be blamed for an inline job's run
     // time.
     if (isInWatchedDispatch()) {
-      runUnattributed(() => this.clock.soon(() => this.#assignCalls()));
+      runInEmptyContext(() => this.clock.soon(() => this.#assignCalls()));
       return;
     }
     for (const worker of this.#workers) {
@@ -325,14 +326,19 @@ export class JobPool implements ChildHandle, WorkerHooks {
       call.reportProgress(report.value);
       return;
     }
+    // An aborted command may leave its children running beside the next attempt. They end with the worker.
+    if ((call.isOverdue || call.state === 'settled') && worker.hasSubprocesses()) {
+      worker.kill();
+      return;
+    }
     worker.call = undefined;
     worker.failures = 0;
     worker.attemptTimer.cancel();
     // A job that returns after its signal has aborted may have skipped part of its work.
     if (call.isOverdue) this.#onAttemptTimedOut(call);
     else if (report.type === 'job.done') call.succeed(report.value);
-    else if (report.type === 'job.resultLost') call.loseResult(deserializeFailure(report.error));
-    else this.#retryOrFail(call, deserializeFailure(report.error), 'failed', this.#options.job.retriesErrors);
+    else if (report.type === 'job.resultLost') call.loseResult(decodeValue(report.error) as Error);
+    else this.#retryOrFail(call, decodeValue(report.error) as Error, 'failed', this.#options.job.retriesErrors);
     this.#releaseWorker(worker);
   }
 

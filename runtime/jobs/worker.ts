@@ -2,13 +2,15 @@
 import type { AnyEventObject } from 'xstate';
 import { deferred } from '../../timing/promises.ts';
 import { Timeout } from '../../timing/timeout.ts';
+import { runInEmptyContext } from '../base/asyncContext.ts';
 import type { ChildHandle, ChildHooks, Isolation, ProgramContext } from '../core/child/child.ts';
 import { describeExit, type ExitReason } from '../core/child/exitReason.ts';
 import type { JobDefinition } from '../core/definition/job.ts';
 import { toExitReason } from '../core/errors.ts';
-import { runUnattributed } from '../core/instance/attribution.ts';
 import type { ActorRouter } from '../core/messaging/recipient.ts';
-import { createActorIncarnation } from '../isolation/isolatedUnit.ts';
+import { decodeValue } from '../core/state/values.ts';
+import { createActorIncarnation, IsolatedChild } from '../isolation/isolatedUnit.ts';
+import { redactedErrorText } from '../observability/log/redact.ts';
 import { currentCarrier } from '../observability/traceCarrier.ts';
 import { type JobCommand, type JobReport, workerDefinition } from './defineJob.ts';
 import type { CallMessage } from './guestCalls.ts';
@@ -92,7 +94,8 @@ export class Worker implements ChildHooks {
   #receive(message: JobReport | CallMessage): true {
     if (message.type === 'job.call') this.#inTrace(() => this.#hostCalls.receive(message));
     else {
-      if (message.type !== 'job.progress') this.#endSpan('error' in message ? message.error.message : undefined);
+      if (message.type !== 'job.progress' && this.#span !== undefined)
+        this.#endSpan('error' in message ? redactedErrorText(decodeValue(message.error)) : undefined);
       this.#hooks.onWorkerReport(this, message);
     }
     return true;
@@ -111,6 +114,11 @@ export class Worker implements ChildHooks {
     return this.#unit === undefined;
   }
 
+  /** Whether a process that one of the worker's jobs has started is still running. */
+  hasSubprocesses(): boolean {
+    return this.#unit instanceof IsolatedChild && this.#unit.hasSubprocesses();
+  }
+
   get pid(): number | null {
     return this.#unit?.view().pid ?? null;
   }
@@ -118,7 +126,7 @@ export class Worker implements ChildHooks {
   start(): void {
     this.incarnation++;
     try {
-      this.#unit = runUnattributed(() => this.#createIncarnation());
+      this.#unit = runInEmptyContext(() => this.#createIncarnation());
       this.#unit.start?.();
     } catch (error) {
       this.exited(toExitReason(error));

@@ -6,6 +6,7 @@
 
 import { toHex } from '../../protocol/bytes.ts';
 import { describeFunction } from '../../protocol/supervisor/withoutSchemas.ts';
+import { isBytes, isError, isMap, isSet } from '../../protocol/valueTypes.ts';
 import { isSecretField, withoutSecrets } from './log/redact.ts';
 
 /** Maximum depth of a displayed value. The limit also terminates cycles. */
@@ -105,7 +106,7 @@ class BoundedCopier {
   }
 
   #copyValue(value: unknown, reservedBytes: number): unknown {
-    const isTextOrBytes = typeof value === 'string' || value instanceof Uint8Array;
+    const isTextOrBytes = typeof value === 'string' || isBytes(value);
     if (isTextOrBytes && isSecretField(this.#fieldName ?? '', value))
       return this.#copyText(redactedText, reservedBytes);
     if (typeof value === 'string') return this.#copyText(value, reservedBytes);
@@ -122,8 +123,8 @@ class BoundedCopier {
     if (typeof value === 'number') return Number.isFinite(value) ? value : String(value);
     if (typeof value !== 'object' || value === null) return value;
     if (this.#options.bytes === 'length' && ArrayBuffer.isView(value)) return `${value.byteLength} bytes`;
-    if (value instanceof Uint8Array) return this.#copyBytes(value, reservedBytes);
-    if (value instanceof Error) return this.#copyError(value, reservedBytes);
+    if (isBytes(value)) return this.#copyBytes(value, reservedBytes);
+    if (isError(value)) return this.#copyError(value, reservedBytes);
     return formatDomElement(value) ?? this.#copyContainer(value, reservedBytes);
   }
 
@@ -166,7 +167,7 @@ class BoundedCopier {
     for (const item of Array.isArray(source) ? source.keys() : source) {
       if (this.#isFull(reservedBytes)) return [...copy, ellipsis];
       if (Array.isArray(source)) copy.push(this.#copyPart(source, item as number, reservedBytes));
-      else if (source instanceof Map) copy.push(this.#copyEntry(item as [unknown, unknown], reservedBytes));
+      else if (isMap(source)) copy.push(this.#copyEntry(item as [unknown, unknown], reservedBytes));
       else copy.push(this.copy(item, reservedBytes));
     }
     return copy;
@@ -255,10 +256,7 @@ class BoundedCopier {
 }
 
 const isList = (value: object): value is Iterable<unknown> =>
-  Array.isArray(value) ||
-  value instanceof Set ||
-  value instanceof Map ||
-  (ArrayBuffer.isView(value) && Symbol.iterator in value);
+  Array.isArray(value) || isSet(value) || isMap(value) || (ArrayBuffer.isView(value) && Symbol.iterator in value);
 
 /** Formats a DOM element as `<button#save>`. Copying it would pull in the whole document. */
 const formatDomElement = (value: object): string | undefined => {

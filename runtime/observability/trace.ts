@@ -6,6 +6,7 @@
 import type { Context, Span, SpanOptions, Tracer } from '@opentelemetry/api';
 import type { TracedMessage } from '../../bus/traced.ts';
 import { errorText } from '../../protocol/errors.ts';
+import { isError } from '../../protocol/valueTypes.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { isPromiseLike } from '../../timing/promises.ts';
 import { atEndOfTurn } from '../../timing/waiting.ts';
@@ -58,6 +59,10 @@ class OpenTelemetryTracing implements Tracing {
   /** Returns the active trace context. */
   here(): TraceContext {
     return this.#api.context.active();
+  }
+
+  resume<T>(trace: TraceContext, run: () => T): T {
+    return this.#api.context.with(trace as Context, run);
   }
 
   /** Runs an actor's handling of one event in a span. */
@@ -146,7 +151,7 @@ class OpenTelemetryTracing implements Tracing {
 
   #markFailed(span: Span, error: unknown): void {
     const text = errorText(error);
-    span.recordException(error instanceof Error ? error : text);
+    span.recordException(isError(error) ? error : text);
     span.setStatus({ code: this.#api.SpanStatusCode.ERROR, message: text });
   }
 

@@ -39,6 +39,28 @@ export const carrierOfHeaders = (headers: Headers): string =>
 export const currentCarrier = (tracing: Tracing | undefined): string | undefined =>
   tracing?.carrier?.() ?? tracing?.traceparent();
 
+/** Calls `run` in the trace of a carrier that came from another thread or process, if there is one. */
+export const runInTrace = <T>(tracing: Tracing | undefined, carrier: string | undefined, run: () => T): T =>
+  tracing === undefined || carrier === undefined ? run() : tracing.within(carrier, run);
+
+/** Adds the current trace to a message for another thread or process. */
+export const withTrace = <Message extends object>(tracing: Tracing | undefined, message: Message): Message => {
+  const trace = currentCarrier(tracing);
+  return trace === undefined ? message : { ...message, trace };
+};
+
+/** Returns a function that calls `run` in the current trace, from any async context. */
+export const bindToTrace = <T>(tracing: Tracing | undefined, run: () => T): (() => T) => {
+  if (tracing === undefined) return run;
+  const { resume } = tracing;
+  if (resume !== undefined) {
+    const trace = tracing.here();
+    return () => resume.call(tracing, trace, run) as T;
+  }
+  const carrier = currentCarrier(tracing);
+  return () => tracing.within(carrier, run);
+};
+
 /** Returns the entries of a `baggage` header, without their properties. */
 export const parseBaggage = (header: string): readonly (readonly [name: string, value: string])[] =>
   header.split(',').flatMap((member) => {

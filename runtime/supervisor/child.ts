@@ -8,6 +8,7 @@
 
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
+import { isError } from '../../protocol/valueTypes.ts';
 import type { Clock, Timer } from '../../timing/clock.ts';
 import type { ChildHandle, ChildHooks } from '../core/child/child.ts';
 import { type CrashSeries, withCrash } from '../core/child/crashSeries.ts';
@@ -535,7 +536,7 @@ export class Incarnation implements ChildHooks, AttributionTarget {
   crash(error: unknown): void {
     const { log } = this.child.supervisor.world;
     const reason = toExitReason(error);
-    const stack = error instanceof Error ? error.stack : undefined;
+    const stack = isError(error) ? error.stack : undefined;
     const fields = { unit: this.id, reason: describeExit(reason), stack };
     if (!this.#isCurrent) {
       log.warn('late_error', fields);

@@ -4,7 +4,7 @@
  * JavaScript.
  */
 import type { AnyStateMachine } from 'xstate';
-import { invalidModuleMessage, isModuleUrl } from '../base/builtModule.ts';
+import { invalidModuleMessage, isModuleUrl, missingModuleMessage, moduleOf } from '../base/builtModule.ts';
 import { findMachineProblem } from '../core/definition/define.ts';
 import { eventTypesOf } from '../core/definition/machineNames.ts';
 import { findOptionFaults } from '../options/check.ts';
@@ -218,9 +218,9 @@ const validateChildKind = (child: ChildDefinition, path: string): DefinitionFaul
       return [
         ...validateMachine(child.definition.machine, path),
         ...checkCondition(
-          !isIsolated || typeof child.definition.module === 'string',
+          !isIsolated || typeof moduleOf(child.definition) === 'string',
           `${path}.module`,
-          'is missing: an actor in a thread or process needs `module: import.meta.url`',
+          missingModuleMessage,
         ),
         ...checkCondition(
           !isIsolated || typeof child.definition.module !== 'string' || isModuleUrl(child.definition.module),

@@ -3,6 +3,7 @@
  * World (the injected environment: clock, bus, store and log), and starts the tree as an `ActorSystem`.
  */
 
+import { runInEmptyContext } from '../base/asyncContext.ts';
 import { isModuleLoading, startedOnImportMessage } from '../base/builtModule.ts';
 import { createClock } from '../clock/clock.ts';
 import { autoRunDueCallbacks } from '../clock/virtualClock.ts';
@@ -39,7 +40,8 @@ interface OptionsWithChildren extends Omit<CreateSystemOptions, 'tree'> {
  * the bus's error if either cannot be opened
  */
 export const createSystem = async (options: CreateSystemOptions | OptionsWithChildren): Promise<ActorSystem> =>
-  startSystem({ ...options, tree: resolveTree(options) });
+  // A system may be created during a request, whose context its timers and connections must not inherit.
+  runInEmptyContext(() => startSystem({ ...options, tree: resolveTree(options) }));
 
 const resolveTree = (options: CreateSystemOptions | OptionsWithChildren): SupervisorDefinition => {
   if (options.tree !== undefined) {

@@ -6,6 +6,7 @@
 
 import { errorText } from '../../protocol/errors.ts';
 import { Timeout } from '../../timing/timeout.ts';
+import { guardListener } from '../base/asyncContext.ts';
 import type { ChildHandle } from '../core/child/child.ts';
 import type { Observer } from '../core/runtimeWorld.ts';
 import { idPartOf } from '../durable/record.ts';
@@ -50,14 +51,12 @@ export class Observers {
    */
   watch(id: string, observer: Observer, wantsEmitted = false): () => void {
     const watchers = this.#watchers.get(id) ?? new Set();
+    const notify = guardListener(observer, (error) => {
+      unwatch();
+      this.#world.log.warn('observer_failed', { unit: id, error: errorText(error) });
+    });
     const guardedObserver: Observer = (event, snapshot, taken, isEmitted = false) => {
-      if (isEmitted !== wantsEmitted) return;
-      try {
-        observer(event, snapshot, taken);
-      } catch (error) {
-        unwatch();
-        this.#world.log.warn('observer_failed', { unit: id, error: errorText(error) });
-      }
+      if (isEmitted === wantsEmitted) notify(event, snapshot, taken);
     };
     const unwatch = (): void => {
       watchers.delete(guardedObserver);

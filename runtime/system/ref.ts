@@ -73,9 +73,8 @@ class TreeActorRef<M extends AnyStateMachine> implements ActorRef<M> {
   }
 
   on<T extends EmittedFrom<M>['type'] | '*'>(type: T, listener: (event: EmittedEvent<M, T>) => void): () => void {
-    const onEmitted = (event: AnyEventObject): void => {
-      if (type === '*' || type === event.type) listener(event as EmittedEvent<M, T>);
-    };
+    const onEmitted = (event: AnyEventObject): unknown =>
+      (type === '*' || type === event.type) && listener(event as EmittedEvent<M, T>);
     return this.#tree.watch(this.id, onEmitted, /* wantsEmitted */ true);
   }
 

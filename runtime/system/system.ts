@@ -1,10 +1,10 @@
 /** A supervision tree that can be started and stopped, together with its job pools, RPC methods and metrics. */
 
 import { deferred } from '../../timing/promises.ts';
+import { runInEmptyContext } from '../base/asyncContext.ts';
 import type { ExitReason } from '../core/child/exitReason.ts';
 import type { JobDefinition, Pool } from '../core/definition/job.ts';
 import { StartFailedError } from '../core/errors.ts';
-import { runUnattributed } from '../core/instance/attribution.ts';
 import { idPartOf } from '../durable/record.ts';
 import { createPoolHandle } from '../jobs/jobs.ts';
 import { type ChildMetrics, registerChildGauges } from '../observability/metrics/metricsActor.ts';
@@ -87,7 +87,7 @@ export class System extends RunningTree {
     if (this.isStopping) return;
     this.isStopping = true;
     if (this.#phase === 'new') this.#onTreeExited({ type: 'shutdown' });
-    else void runUnattributed(() => this.#drain.run(() => this.root.stop()));
+    else void runInEmptyContext(() => this.#drain.run(() => this.root.stop()));
   }
 
   /** Kills all children immediately, and then calls `onExit`. */
@@ -115,7 +115,7 @@ export class System extends RunningTree {
     for (const release of this.#cleanups.splice(0)) release();
     this.#startupOutcome.resolve(reason);
     this.#exited.resolve(reason);
-    runUnattributed(() => world.clock.soon(() => onExit(reason)));
+    runInEmptyContext(() => world.clock.soon(() => onExit(reason)));
   }
 
   /** Returns the pool that runs a job. */

@@ -5,6 +5,8 @@ import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import { DeadlineError, rejectOnAbort } from '../../timing/waiting.ts';
+import { bindToCurrentContext } from '../base/asyncContext.ts';
+import { areTimersFake } from '../clock/realTimers.ts';
 import { whenStalled } from '../clock/virtualClock.ts';
 import type { ExitReason } from '../core/child/exitReason.ts';
 import { ActorEndedError, MachineStartError, UnitStateError } from '../core/errors.ts';
@@ -40,14 +42,16 @@ export const withTimeout = async <Match, T>(
 ): Promise<T> => {
   let lastView: MachineView | undefined;
   let stopWatching: (() => void) | undefined;
-  const checkView = (view: MachineView): Match => {
+  const checkView = bindToCurrentContext((view: MachineView): Match => {
     lastView = view;
     return matchView(view);
-  };
+  });
   const timeoutError = (): Error => new DeadlineError(operation, withinMs, currentStateSuffix(lastView));
   const controller = new AbortController();
   const onStalled = (): void => {
-    const hint = '. The virtual clock is not moving: send the missing event, or call `await clock.advance(ms)` first';
+    const hint = areTimersFake()
+      ? '. The fake timers are not moving: send the missing event, or advance them first'
+      : '. The virtual clock is not moving: send the missing event, or call `await clock.advance(ms)` first';
     controller.abort(new StalledClockError(operation, stalledClockTimeoutMs, currentStateSuffix(lastView) + hint));
   };
   const cancel = (): void => controller.abort(signal?.reason);

@@ -152,6 +152,8 @@ export interface Tracing extends BusTracing {
    * trace.
    */
   here(): TraceContext;
+  /** Calls `run` in a trace context from `here`, without a span of its own. */
+  resume?<T>(trace: TraceContext, run: () => T): T;
   /** Wraps the dispatch of an event in a span, whose parent is `parent` or else the current span. */
   dispatch<T>(actor: string, event: string, run: () => T, parent?: TraceContext): T;
   /** Returns the current span as a W3C `traceparent`. */

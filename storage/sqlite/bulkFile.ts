@@ -1,6 +1,7 @@
 /** Crash-safe file operations outside SQLite: writing bulk data and syncing a folder. */
 import { closeSync, existsSync, fdatasyncSync, fsyncSync, openSync, readSync, writevSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { isError } from '../../protocol/valueTypes.ts';
 import { StoreError } from '../errors.ts';
 import type { BulkStorage } from '../store.ts';
 
@@ -51,7 +52,7 @@ export class BulkFile implements BulkStorage {
       return work(this.#descriptor);
     } catch (error) {
       if (error instanceof StoreError) throw error;
-      const code = error instanceof Error && 'code' in error ? error.code : undefined;
+      const code = isError(error) && 'code' in error ? error.code : undefined;
       const isFull = code === 'ENOSPC' || code === 'EDQUOT';
       const reason = isFull ? 'the disk is full' : `cannot be read or written (${String(error)})`;
       throw new StoreError(isFull ? 'STORE_FULL' : 'STORE_FAILED', this.#path, reason, error);

@@ -32,7 +32,9 @@ import { createRequire } from 'node:module';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
 import type Database from 'libsql';
+import { commonJsBundleUrl } from '../../protocol/commonJsBundle.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
+import { isError } from '../../protocol/valueTypes.ts';
 import { StoreError, type StoreErrorCode } from '../errors.ts';
 import { syncFolder } from './bulkFile.ts';
 import { checkFileClaim, claimFile, hasLiveOwner, releaseFile } from './fileClaim.ts';
@@ -66,7 +68,7 @@ const reasonByCode: Readonly<Record<StoreErrorCode, string>> = {
 };
 
 const sqliteCode = (error: unknown): string =>
-  error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : '';
+  isError(error) && 'code' in error && typeof error.code === 'string' ? error.code : '';
 
 export const toStoreError = (file: string, error: unknown): StoreError => {
   if (error instanceof StoreError) return error;
@@ -169,8 +171,12 @@ const finishCreating = (file: string, schema: SchemaHooks): void => {
   }
 };
 
-/** Keep this exact expression, by which file tracers such as that of Next.js find the dependency on libsql. */
-const requireModule = createRequire(import.meta.url);
+const requireSqlite = (): unknown => {
+  if (commonJsBundleUrl !== undefined) return createRequire(commonJsBundleUrl)('libsql');
+  // Keep this exact expression, by which file tracers such as that of Next.js find the dependency on libsql.
+  const requireModule = createRequire(import.meta.url);
+  return requireModule('libsql');
+};
 
 /**
  * Loads libsql on first use, so that applications without storage do not need it and `doctor` can report that it is
@@ -183,7 +189,7 @@ export const loadSqlite = (): typeof Database => {
   const { excludeNetwork = false } = report;
   report.excludeNetwork = true;
   try {
-    return requireModule('libsql') as typeof Database;
+    return requireSqlite() as typeof Database;
   } catch (cause) {
     const isAbsent = errorText(cause).startsWith("Cannot find module 'libsql'");
     const machine = `${process.platform} ${process.arch}`;

@@ -4,6 +4,7 @@
  * them is sent.
  */
 import type Database from 'libsql';
+import { isBytes } from '../../protocol/valueTypes.ts';
 import {
   type CorruptionHandler,
   checkKey,
@@ -141,7 +142,7 @@ class SqliteStore implements Store {
   }
 
   #decode(key: string, entry: unknown): StoreValue | undefined {
-    if (entry instanceof Uint8Array) return decodeEntry(key, entry, this.#onCorruption);
+    if (isBytes(entry)) return decodeEntry(key, entry, this.#onCorruption);
     this.#onCorruption(key, 'not bytes');
     return undefined;
   }
@@ -219,7 +220,7 @@ class SqliteStore implements Store {
       this.#statements.next.all([lowerBound(prefix, after), upperBound(prefix), count]),
     ) as readonly unknown[][];
     const [keys, lengths, values] = row ?? [];
-    if (typeof keys !== 'string' || !(values instanceof Uint8Array)) return [];
+    if (typeof keys !== 'string' || !isBytes(values)) return [];
     const bytes = new Uint8Array(values.buffer, values.byteOffset, values.length);
     const sizes = String(lengths).split(' ');
     let end = 0;

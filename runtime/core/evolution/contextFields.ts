@@ -4,8 +4,8 @@
  * the machine's context function with a *dummy*, a stand-in for the actor's input, which is not stored.
  */
 import type { AnyStateMachine } from 'xstate';
+import { isPlainObject } from '../../../protocol/valueTypes.ts';
 import { deepCopy } from '../machine/deepCopy.ts';
-import { isPlainObject } from '../state/values.ts';
 import type { ReportFinding } from './findings.ts';
 import { evaluateInitialContext, type Fields, hashFieldNames, initialContextOf } from './initialContext.ts';
 import { findConstantFields } from './inputDependence.ts';

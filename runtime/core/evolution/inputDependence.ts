@@ -10,6 +10,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { AnyStateMachine } from 'xstate';
+import { isMap, isSet } from '../../../protocol/valueTypes.ts';
 import { deepCopy } from '../machine/deepCopy.ts';
 import { originalOf } from '../state/actorSources.ts';
 import { createReadLimit } from './dummies.ts';
@@ -84,7 +85,7 @@ const locateReads = (
   return Object.entries(partsOf(value)).flatMap(([key, part]) => locateReads(part, reads, [...keys, key]));
 };
 
-const partsOf = (value: unknown): Fields => Object(value instanceof Map || value instanceof Set ? [...value] : value);
+const partsOf = (value: unknown): Fields => Object(isMap(value) || isSet(value) ? [...value] : value);
 
 /** Conversions are repeated with these numbers, which lie on both sides of most thresholds. */
 const conversionProbes = [0, 1_000_000];

@@ -1,5 +1,6 @@
 /** Runs a definition's `migrate` function on a stored state. */
 import { errorText } from '../../../protocol/errors.ts';
+import { runInEmptyContext } from '../../base/asyncContext.ts';
 import type { DelayedEvent, PersistedChild, PersistedState } from '../machine/persistedState.ts';
 import { type DurableOptions, findInvalidStateField } from '../state/restore.ts';
 import { collectChildren, collectTimers, mapDescendants, mapTimers } from '../state/storedTree.ts';
@@ -36,7 +37,8 @@ export const migrateState = (options: DurableOptions, version: number, state: Pe
   };
   let migrated: unknown;
   try {
-    migrated = migrate(state, version);
+    // A query migrates a state too, and must get the same result as the actor.
+    migrated = runInEmptyContext(() => migrate(state, version));
   } catch (error) {
     throw new Error(`the stored state is ${versionText}, and its migration failed: ${errorText(error)}`);
   }

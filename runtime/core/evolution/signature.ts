@@ -4,7 +4,7 @@
  * never cover a function's source text or name, so all inline functions look alike.
  */
 import type { AnyStateMachine, AnyTransitionDefinition } from 'xstate';
-import { isPlainObject } from '../state/values.ts';
+import { isPlainObject } from '../../../protocol/valueTypes.ts';
 
 export const signatureLength = 4;
 const radix = 36;

@@ -9,13 +9,17 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Clock } from '../../../timing/clock.ts';
+import { runInEmptyContext } from '../../base/asyncContext.ts';
 import { createClock } from '../../clock/clock.ts';
+import { bindToTrace } from '../../observability/traceCarrier.ts';
+import type { Tracing } from '../../world/world.ts';
 
 /** An incarnation to which errors can be attributed. */
 export interface AttributionTarget {
   readonly id: string;
   /** The incarnation's clock. Default: the real clock. */
   readonly clock?: Pick<Clock, 'now'>;
+  readonly tracing?: Tracing | undefined;
   /**
    * Terminates the incarnation with an error. Further calls do nothing.
    * @param isRejection true for an unhandled rejection, which another actor may have caused on Node 24 and later
@@ -25,13 +29,11 @@ export interface AttributionTarget {
 
 const attributionStorage = new AsyncLocalStorage<AttributionTarget>();
 
-export const runAttributedTo = <T>(target: AttributionTarget, run: () => T): T => attributionStorage.run(target, run);
-
-/**
- * Runs `run` outside any actor's context. Attribution slows codecs, signature checks and bus loops by a factor of 2 to
- * 3.
- */
-export const runUnattributed = <T>(run: () => T): T => attributionStorage.exit(run);
+/** Runs the code of a supervised child in an empty context. It stays in the current trace if the target has `tracing`. */
+export const runAttributedTo = <T>(target: AttributionTarget, run: () => T): T => {
+  const runInTrace = bindToTrace(target.tracing, run);
+  return runInEmptyContext(() => attributionStorage.run(target, runInTrace));
+};
 
 export const currentAttributionTarget = (): AttributionTarget | undefined => attributionStorage.getStore();
 

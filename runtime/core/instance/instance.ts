@@ -20,6 +20,7 @@ import type { EventReport } from '../../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { redactedErrorText } from '../../observability/log/redact.ts';
+import type { Tracing } from '../../world/world.ts';
 import {
   type ChildHandle,
   type ChildHooks,
@@ -257,6 +258,16 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
    */
   fireOverdue(): void {
     if (this.#phase !== 'running' || this.#dispatchDepth > 0 || this.#unpause !== undefined) return;
+    this.#runOutsideTrace(() => this.#runOverdueWork());
+  }
+
+  /** Overdue and deferred work must not get the trace and the baggage of the event that happens to release it. */
+  #runOutsideTrace(run: () => void): void {
+    if (this.tracing === undefined) run();
+    else this.tracing.apart(run);
+  }
+
+  #runOverdueWork(): void {
     for (const { lateMs, fire } of this.#parts.scope.findOverdueTimers()) {
       this.#sendScheduledEvents(lateMs);
       fire();
@@ -619,6 +630,10 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     return this.#environment.world.clock;
   }
 
+  get tracing(): Tracing | undefined {
+    return this.#environment.world.tracing;
+  }
+
   get inspect(): ((event: object) => void) | undefined {
     return this.#environment.world.inspect;
   }
@@ -832,7 +847,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   #replayDeferred(): void {
     this.#deferredEvents?.replay(
       (type) => this.#phase === 'running' && !this.#mustCatchUp && this.#parts.engine.handles(type),
-      (entry) => this.#replayEvent(entry),
+      (entry) => this.#runOutsideTrace(() => this.#replayEvent(entry)),
     );
   }
 

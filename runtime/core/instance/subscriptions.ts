@@ -12,6 +12,7 @@ import { type Topic, topics } from '../../../protocol/topics.ts';
 import type { Clock, Timer } from '../../../timing/clock.ts';
 import { isPromiseLike } from '../../../timing/promises.ts';
 import { deadline } from '../../../timing/waiting.ts';
+import { runInEmptyContext } from '../../base/asyncContext.ts';
 import { type BurstLog, createBurstLog } from '../../observability/log/logBurst.ts';
 import { DefinitionError } from '../../options/definitionError.ts';
 import { type ActorWorld, type AnyDefinition, type HearsEntry, type Refusal, refuse } from '../definition/define.ts';
@@ -28,7 +29,7 @@ import {
   validateBySchema,
 } from '../messaging/userVerbs.ts';
 import type { RuntimeWorld } from '../runtimeWorld.ts';
-import { type AttributionTarget, runAttributedTo, runUnattributed } from './attribution.ts';
+import { type AttributionTarget, runAttributedTo } from './attribution.ts';
 import type { Scope } from './scope.ts';
 
 type AnyReceiver = (message: BusMessage, snapshot: MachineView) => ReceiverResult;
@@ -145,8 +146,8 @@ export class Subscriptions {
       );
     };
     // The message may be broadcast (`hear`) or addressed to this node (`receive`).
-    this.#parts.scope.addCleanup(runUnattributed(() => bus.hear(name, handler, { subject })));
-    this.#parts.scope.addCleanup(runUnattributed(() => bus.receive(name, handler)));
+    this.#parts.scope.addCleanup(runInEmptyContext(() => bus.hear(name, handler, { subject })));
+    this.#parts.scope.addCleanup(runInEmptyContext(() => bus.receive(name, handler)));
   }
 
   /**
@@ -163,7 +164,7 @@ export class Subscriptions {
     };
     // A topic with the mode `say` is broadcast, and any other is addressed to this node.
     const listen = () => (spec.mode === 'say' ? bus.hear(topic, handler) : bus.receive(topic, handler));
-    this.#parts.scope.addCleanup(runUnattributed(listen));
+    this.#parts.scope.addCleanup(runInEmptyContext(listen));
   }
 
   /** Lets a receiver map a message to an event for the actor. The receiver may also skip or reject the message. */
@@ -229,7 +230,7 @@ export class Subscriptions {
     };
     const { subject, summary } = methodOptions;
     const subscribe = () => this.#parts.world.bus.answer(verb, handleUntilExit, { subject, summary });
-    this.#parts.scope.addCleanup(runUnattributed(subscribe));
+    this.#parts.scope.addCleanup(runInEmptyContext(subscribe));
   }
 
   /**
@@ -245,7 +246,7 @@ export class Subscriptions {
         // Reject from a timer even if the delay is 0, so that a reply that is already available, such as one from the
         // final state, wins the race.
         const graceMs = world.isStopping?.() && !this.#subscriber.hasCrashed ? shutdownGraceMs : 0;
-        timer = runUnattributed(() =>
+        timer = runInEmptyContext(() =>
           clock.after(graceMs, () => reject(new UnitStateError(id, 'exited before it could reply'))),
         );
       };

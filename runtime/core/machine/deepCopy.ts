@@ -1,4 +1,5 @@
 /** Copies a context, so that changing the copy leaves the original as it is. This file also runs in the browser. */
+import { isDate, isMap, isPlainObject, isSet } from '../../../protocol/valueTypes.ts';
 
 /**
  * Deep-copies everything that an `assign` could mutate by mistake. Class instances are not copied, because a copy would
@@ -16,19 +17,19 @@ export const deepCopy = (value: unknown, copies = new Map<unknown, unknown>()): 
     shareOtherProperties(value, copy);
     return Object.setPrototypeOf(copy, Object.getPrototypeOf(value) as object | null);
   }
-  if (value instanceof Map) {
+  if (isMap(value)) {
     const copy = cacheCopy(new Map<unknown, unknown>());
     for (const [key, item] of value) copy.set(deepCopy(key, copies), deepCopy(item, copies));
     return copy;
   }
-  if (value instanceof Set) {
+  if (isSet(value)) {
     const copy = cacheCopy(new Set<unknown>());
     for (const item of value) copy.add(deepCopy(item, copies));
     return copy;
   }
-  if (value instanceof Date) return cacheCopy(new Date(value));
+  if (isDate(value)) return cacheCopy(new Date(value));
   if (ArrayBuffer.isView(value) && !(value instanceof DataView)) return cacheCopy(copyTypedArray(value));
-  if (!isPlainObject(value)) return value;
+  if (typeof value !== 'object' || value === null || !isPlainObject(value)) return value;
   const copy: object = cacheCopy(Object.create(Object.getPrototypeOf(value) as object | null));
   for (const [key, item] of Object.entries(value)) {
     Object.defineProperty(copy, key, {
@@ -52,9 +53,3 @@ const shareOtherProperties = (source: object, copy: object): void => {
 
 /** Copies any typed array. `Buffer` overrides `slice` with a version that does not copy. */
 const copyTypedArray = (bytes: ArrayBufferView): unknown => Uint8Array.prototype.slice.call(bytes);
-
-const isPlainObject = (value: unknown): value is object => {
-  if (typeof value !== 'object' || value === null) return false;
-  const prototype: unknown = Object.getPrototypeOf(value);
-  return prototype === null || prototype === Object.prototype;
-};

@@ -3,8 +3,9 @@
  * throws, and the dead letter would otherwise hold the changed event.
  */
 import type { AnyEventObject } from 'xstate';
+import { isPlainObject } from '../../../protocol/valueTypes.ts';
 import { deepCopy } from '../machine/deepCopy.ts';
-import { isPlainObject, isStorable } from '../state/values.ts';
+import { isStorable } from '../state/values.ts';
 import { callerOf, hideCaller, withCaller } from './caller.ts';
 
 /**

@@ -25,6 +25,8 @@ export interface StoredDeadLetter {
   readonly error?: string | undefined;
   /** That error's name, application stack frames and causes, with secrets redacted. Do not show it to end users. */
   readonly stack?: string | undefined;
+  /** The error of a failed job, with its fields and causes. A failed task's error is in `event.error`. */
+  readonly thrown?: unknown;
   /** Whether the event came from the actor's own task or timer. Such an event skips schema validation when resent. */
   readonly isInternal?: boolean | undefined;
   /** @internal Identifies the event, which may have been stored twice around a crash or a restore. */
@@ -70,7 +72,7 @@ export interface DeadLettersQuery {
 }
 
 export interface FailedEvent
-  extends Pick<StoredDeadLetter, 'event' | 'reason' | 'error' | 'stack' | 'isInternal'>,
+  extends Pick<StoredDeadLetter, 'event' | 'reason' | 'error' | 'stack' | 'thrown' | 'isInternal'>,
     Omit<ResentEvent, 'wasIgnored'> {
   /** Deduplicates the dead letter if its event is retried. */
   readonly id: string;

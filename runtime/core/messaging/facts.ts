@@ -3,6 +3,8 @@
  * Because the last value is retained, the start order does not matter. Facts do not use NATS, so they work without a
  * server.
  */
+
+import { isBytes, isPlainObject } from '../../../protocol/valueTypes.ts';
 import { checkOptions } from '../../options/check.ts';
 import { optionTable } from '../../options/table.ts';
 
@@ -40,11 +42,8 @@ export const fact = <T>(name: string, options: FactOptions<T> = {}): Fact<T> => 
  * Returns whether a value can be compared by its own properties. Dates, maps, sets and other class instances cannot,
  * because they may hold internal data.
  */
-const isComparableByKeys = (value: unknown): value is Readonly<Record<string, unknown>> => {
-  if (typeof value !== 'object' || value === null) return false;
-  const prototype: unknown = Object.getPrototypeOf(value);
-  return prototype === Object.prototype || prototype === null || Array.isArray(value) || value instanceof Uint8Array;
-};
+const isComparableByKeys = (value: unknown): value is Readonly<Record<string, unknown>> =>
+  isPlainObject(value) || Array.isArray(value) || isBytes(value);
 
 const shallowEqual = (a: unknown, b: unknown): boolean => {
   if (Object.is(a, b)) return true;

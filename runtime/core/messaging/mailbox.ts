@@ -13,11 +13,11 @@
 import { inspect } from 'node:util';
 import type { AnyEventObject } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
+import { runInEmptyContext } from '../../base/asyncContext.ts';
 import { Fifo } from '../../base/fifo.ts';
 import type { ActorMeters } from '../../observability/metrics/metricsActor.ts';
 import type { Overflow } from '../../options/overflow.ts';
 import type { TraceContext, Tracing } from '../../world/world.ts';
-import { runUnattributed } from '../instance/attribution.ts';
 import { isInWatchedDispatch } from '../instance/watchedDispatch.ts';
 import type { DeadLetterReason } from './deadLetters.ts';
 import type { Envelope } from './envelope.ts';
@@ -136,9 +136,11 @@ export class Mailbox {
     this.#meters?.recordEnqueue(this.depth);
     if (scheduler.busy || this.#receiver === undefined || this.depth > 0 || this.#isAtCapacity(this.#receiver))
       return this.#enqueue(envelope);
+    const receiver = this.#receiver;
+    const trace = this.#host.tracing?.here();
     scheduler.begin();
     try {
-      return this.#handle(this.#receiver, envelope, 0, undefined);
+      return runInEmptyContext(() => this.#handle(receiver, envelope, 0, trace));
     } finally {
       scheduler.end();
     }
@@ -277,7 +279,7 @@ export class Mailbox {
     if (message === undefined) return;
     this.#admitBlockedSender();
     const waitedMs = this.#meters === undefined ? 0 : this.#host.clock.elapsed() - message.atMs;
-    this.#handle(receiver, message.envelope, waitedMs, message.trace);
+    runInEmptyContext(() => this.#handle(receiver, message.envelope, waitedMs, message.trace));
     this.#schedule();
   }
 
@@ -359,7 +361,7 @@ export class Scheduler {
     this.#runQueue.put(mailbox);
     // The watchdog is timing a keyed actor, whose dispatch runs outside this scheduler and will not drain the run
     // queue. Schedule a run for when that dispatch has finished.
-    if (!this.#isDispatching && isInWatchedDispatch()) runUnattributed(() => this.#clock.soon(() => this.run()));
+    if (!this.#isDispatching && isInWatchedDispatch()) runInEmptyContext(() => this.#clock.soon(() => this.run()));
   }
 
   /** Handles queued messages in batches, and yields to the event loop between batches. */
@@ -376,7 +378,7 @@ export class Scheduler {
 
   #yield(): void {
     this.#isYielding = true;
-    runUnattributed(() =>
+    runInEmptyContext(() =>
       // Use a timer, because `soon` callbacks run before all timers and would starve them.
       this.#clock.after(0, () => {
         this.#isYielding = false;

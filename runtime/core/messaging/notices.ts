@@ -3,6 +3,7 @@
  * monitors. An `incarnation` is the number of one run of an actor, and increases with each restart.
  */
 import type { AnyEventObject, AnyStateMachine, EventFromLogic } from 'xstate';
+import { guardListener } from '../../base/asyncContext.ts';
 import type { ExitReason } from '../child/exitReason.ts';
 
 /** An actor has started. An `incarnation` above 1 means that it was restarted. */
@@ -73,25 +74,18 @@ export class Notices {
     const key = id ?? allChildren;
     const listeners = this.#listeners.get(key) ?? new Set();
     this.#listeners.set(key, listeners);
-    // Wrap the listener, because the same function may be subscribed twice.
-    const subscription: NoticeListener = (notice) => listener(notice);
+    const subscription: NoticeListener = guardListener(listener, (error, notice) => {
+      this.#removeListener(key, listeners, subscription);
+      this.#onListenerError(notice.id, error);
+    });
     listeners.add(subscription);
     return () => this.#removeListener(key, listeners, subscription);
   }
 
   publish(notice: Notice): void {
     if (this.#listeners.size === 0) return;
-    for (const key of [notice.id, allChildren]) {
-      const listeners = this.#listeners.get(key);
-      for (const listener of [...(listeners ?? [])]) {
-        try {
-          listener(notice);
-        } catch (error) {
-          if (listeners !== undefined) this.#removeListener(key, listeners, listener);
-          this.#onListenerError(notice.id, error);
-        }
-      }
-    }
+    for (const key of [notice.id, allChildren])
+      for (const listener of [...(this.#listeners.get(key) ?? [])]) listener(notice);
   }
 
   /** Removes all listeners of a child that will produce no more notices. */

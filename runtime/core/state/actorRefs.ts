@@ -3,8 +3,9 @@
  * in addition, so that refs to a parent or a sibling survive too.
  */
 import type { AnyActorRef } from 'xstate';
+import { isMap, isPlainObject, isSet } from '../../../protocol/valueTypes.ts';
 import { isActorRef, parentActorOf } from '../machine/xstatePrivate.ts';
-import { isPlainObject, mapChildren } from './values.ts';
+import { mapChildren } from './values.ts';
 
 /** The ids of the children that lead from the root machine to an actor. The path of the root is empty. */
 export type ActorPath = readonly string[];
@@ -56,11 +57,11 @@ const deepReplace = <T>(root: T, replace: (value: object) => object | undefined)
   };
   const visitParts = (value: object): object => {
     if (Array.isArray(value) || isPlainObject(value)) return mapChildren(value, visit);
-    if (!(value instanceof Map || value instanceof Set)) return value;
+    if (!(isMap(value) || isSet(value))) return value;
     const items = [...value];
     const newItems = mapChildren(items, visit);
     if (newItems === items) return value;
-    return value instanceof Map ? new Map(newItems as [unknown, unknown][]) : new Set(newItems as unknown[]);
+    return isMap(value) ? new Map(newItems as [unknown, unknown][]) : new Set(newItems as unknown[]);
   };
   return visit(root) as T;
 };

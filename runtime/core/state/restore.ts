@@ -3,6 +3,7 @@
  * XState itself loses `after` timers on a restore.
  */
 import type { AnyStateMachine, MachineContext } from 'xstate';
+import { isBytes } from '../../../protocol/valueTypes.ts';
 import { backoffMs } from '../../../timing/backoff.ts';
 import { wasClockSetSince } from '../../../timing/unsetClock.ts';
 import { DefinitionError } from '../../options/definitionError.ts';
@@ -230,7 +231,7 @@ export const retryDelayMs = (retry: RetryState | undefined, nowMs: number, backo
 export class UnrestorableError extends Error {}
 
 const isRecord = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array);
+  typeof value === 'object' && value !== null && !Array.isArray(value) && !isBytes(value);
 
 const isDuration = (value: unknown): boolean => typeof value === 'number' && Number.isFinite(value) && value >= 0;
 

@@ -10,11 +10,11 @@
  * CBOR cannot preserve a `Buffer`, a negative zero or a lone surrogate. Each is wrapped in an object with the tag
  * `Object`. Its field `as` names the exact type, and `value` holds a plain approximation for release 0.5.
  */
-import { types } from 'node:util';
-import { IsochronError } from '../../../protocol/errors.ts';
+
+import { isBytes, isDate, isError, isMap, isPlainObject } from '../../../protocol/valueTypes.ts';
 import type { StoreValue } from '../../../storage/store.ts';
-import { InterruptedError } from '../errors.ts';
 import { isActorRef } from '../machine/xstatePrivate.ts';
+import { ErrorParts, errorClasses, isBuiltInContainer, type ThrownValueUse, toStorableThrown } from './thrownValues.ts';
 
 /** Thrown for a value that cannot be stored. The message gives the value's path and the reason. */
 export class UnstorableError extends Error {}
@@ -34,26 +34,6 @@ export const stateStartDepth = -1;
  */
 const undefinedPathsMax = 1_000;
 const encodedUndefined = { [typeField]: 'undefined' };
-
-/** An error of another class is restored as the first of these that it extends, with its own `name` and fields. */
-const errorClasses = {
-  InterruptedError,
-  IsochronError,
-  DOMException,
-  AggregateError,
-  EvalError,
-  RangeError,
-  ReferenceError,
-  SyntaxError,
-  TypeError,
-  URIError,
-  Error,
-};
-
-export const isPlainObject = (value: object): boolean => {
-  const prototype: unknown = Object.getPrototypeOf(value);
-  return prototype === Object.prototype || prototype === null;
-};
 
 /** CBOR needs at most this many bytes for a number, or for the header of any other item. */
 const itemBytesMax = 9;
@@ -92,8 +72,6 @@ class Encoder {
    * those objects anyway, so `undefined` may be tagged there too.
    */
   #isTagged = false;
-  /** The errors that enclose the current value. */
-  #enclosingErrors: readonly Error[] | undefined;
 
   constructor(root: Path, undefinedPaths?: Path[]) {
     this.#path = [...root];
@@ -133,7 +111,7 @@ class Encoder {
     if (value === undefined) return encodedUndefined;
     if (typeof value === 'function' || typeof value === 'symbol') throw this.#unstorableError(`is a ${typeof value}`);
     if (Object.is(value, -0)) return wrapWithExactType('-0', 0);
-    if (value instanceof Uint8Array) return this.#encodeBytes(value);
+    if (isBytes(value)) return this.#encodeBytes(value);
     // A bigint can have any size.
     if (typeof value === 'bigint') this.bytesMax = Number.POSITIVE_INFINITY;
     if (typeof value !== 'object' || value === null) return value;
@@ -171,20 +149,15 @@ class Encoder {
   }
 
   #encodeTagged(value: object, depth: number): Fields {
-    if (value instanceof Error || types.isNativeError(value)) return this.#encodeError(value, depth);
     if (isPlainObject(value)) return this.#encodeTaggedObject(value as Fields, depth);
-    switch (Object.getPrototypeOf(value)) {
-      case Date.prototype:
-        return { [typeField]: 'Date', value: (value as Date).getTime() };
-      case Map.prototype:
-        return { [typeField]: 'Map', value: this.#encodeList(value as Map<unknown, unknown>, depth) };
-      case Set.prototype:
-        return { [typeField]: 'Set', value: this.#encodeList(value as Set<unknown>, depth) };
-      default:
-        throw this.#unstorableError(
-          isActorRef(value) ? unknownActorMessage : `is an instance of ${value.constructor?.name ?? 'a class'}`,
-        );
-    }
+    const parts = isError(value) ? toStorableThrown(value, 'storage', depthMax - depth + 1) : value;
+    if (parts instanceof ErrorParts) return this.#encodeError(parts, depth);
+    if (!isBuiltInContainer(value))
+      throw this.#unstorableError(
+        isActorRef(value) ? unknownActorMessage : `is an instance of ${value.constructor?.name ?? 'a class'}`,
+      );
+    if (isDate(value)) return { [typeField]: 'Date', value: value.getTime() };
+    return { [typeField]: isMap(value) ? 'Map' : 'Set', value: this.#encodeList(value, depth) };
   }
 
   /** Wraps a plain object that `needsEscaping`. Fields whose names CBOR would change go into the list `entries`. */
@@ -202,35 +175,28 @@ class Encoder {
     return tagged;
   }
 
-  #encodeError(error: Error, depth: number): Fields {
-    const enclosingErrors = this.#enclosingErrors ?? [];
-    // Detect the cycle explicitly, because reaching the depth limit would take exponential time if several fields are
-    // circular.
-    if (enclosingErrors.includes(error)) throw this.#unstorableError('is circular');
-    this.#enclosingErrors = [...enclosingErrors, error];
-    const [type = 'Error'] = Object.entries(errorClasses).find(([, errorClass]) => error instanceof errorClass) ?? [];
+  #encodeError({ type, name, message, fields, hidden }: ErrorParts, depth: number): Fields {
     this.bytesMax = Number.POSITIVE_INFINITY;
-    const fields: Fields = {};
-    const hiddenFields: Fields = {};
-    for (const name of Object.getOwnPropertyNames(error)) {
-      const value = name === 'message' || name === '__proto__' ? undefined : this.#encodeErrorField(error, name, depth);
-      const group = Object.prototype.propertyIsEnumerable.call(error, name) ? fields : hiddenFields;
-      if (value !== undefined) group[name] = value;
-    }
-    this.#enclosingErrors = enclosingErrors;
-    const message = String(error.message);
-    if (!isWellFormed(message)) hiddenFields.message = this.#encodeChild('message', message, depth);
-    return { [typeField]: 'Error', type, name: String(error.name), message, fields, hidden: hiddenFields };
+    return {
+      [typeField]: 'Error',
+      type,
+      name,
+      message,
+      fields: this.#encodeErrorFields(fields, depth),
+      hidden: this.#encodeErrorFields(isWellFormed(message) ? hidden : { ...hidden, message }, depth),
+    };
   }
 
-  /**
-   * Encodes one field of an error. An unstorable field, such as a socket, is omitted, so that every error can be
-   * stored.
-   */
-  #encodeErrorField(error: Error, name: string, depth: number): unknown {
+  #encodeErrorFields(fields: Fields, depth: number): Fields {
+    const entries = Object.entries(fields).map(([name, value]) => [name, this.encodeOrOmit(value, depth + 1)]);
+    return Object.fromEntries(entries.filter(([, value]) => value !== undefined));
+  }
+
+  /** Encodes a part of a thrown value. It is omitted if escaping has pushed it past the depth limit. */
+  encodeOrOmit(value: unknown, depth: number): unknown {
     const { length } = this.#path;
     try {
-      return this.#encodeChild(name, Reflect.get(error, name), depth);
+      return this.encode(value, depth);
     } catch {
       this.#path.length = length;
       return undefined;
@@ -256,6 +222,22 @@ const unknownActorMessage =
  */
 export const encodeValue = (value: unknown, name: string, depth = 0): unknown =>
   new Encoder([name]).encode(value, depth);
+
+/** The depth of an error in an event, or in the state of a job. */
+const thrownDepth = 3;
+
+/** Like `encodeValue`, for anything that was thrown. It never fails, and `decodeValue` is its inverse. */
+export const encodeThrown = (thrown: unknown, use: ThrownValueUse): unknown =>
+  new Encoder([]).encodeOrOmit(toStorableThrown(thrown, use, depthMax - thrownDepth), thrownDepth);
+
+/** Returns a thrown value as it would be after it was stored or sent. */
+export const copyThrown = (thrown: unknown, use: ThrownValueUse): unknown => decodeValue(encodeThrown(thrown, use));
+
+/** Prepares the event of a failed task for the store, whatever the task has thrown. Other events are unchanged. */
+export const withStorableError = <E extends { readonly type: string; readonly error?: unknown }>(event: E): E =>
+  event.error !== undefined && String(event.type).startsWith('xstate.error.')
+    ? { ...event, error: copyThrown(event.error, 'storage') }
+    : event;
 
 /** A validated copy of a state. */
 export interface StateCopy {
@@ -302,7 +284,7 @@ export const isStorable = (value: unknown, depth = 0): boolean => {
 
 /** The inverse of `encodeValue`. It never changes its argument, and returns plain data without copying it. */
 export const decodeValue = (value: unknown): unknown => {
-  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;
+  if (typeof value !== 'object' || value === null || isBytes(value)) return value;
   return Object.hasOwn(value, typeField) ? decodeTagged(value as Fields) : mapChildren(value, decodeValue);
 };
 

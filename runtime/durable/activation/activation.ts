@@ -21,6 +21,7 @@ import { randomId } from '../../../protocol/bytes.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { CommitWaiter, Ownership } from '../../../storage/actorStorage.ts';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
+import { runInEmptyContext } from '../../base/asyncContext.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { crashFields, UnitStateError } from '../../core/errors.ts';
 import type { DispatchResult } from '../../core/instance/dispatch.ts';
@@ -231,7 +232,7 @@ export class Activation<R extends Runner> {
 
   /** Commits pending changes, unless the loop is already running and will do so. */
   flush(): void {
-    if (this.#phase === 'idle') void this.#loop();
+    if (this.#phase === 'idle') void runInEmptyContext(() => this.#loop());
   }
 
   /** Dispatches the events that have not been handled before, and resolves once their effect is committed. */
@@ -450,8 +451,7 @@ export class Activation<R extends Runner> {
     if (resendsStoredLetter(batch)) record.letters.retrySoon();
     const { tracing } = this.#options.host.world;
     const { traces } = batch;
-    // The loop inherits the trace context of whichever sender started it. Switch to this batch's context, so that
-    // anything the machine invokes at its start belongs to the right trace.
+    // Anything that the machine invokes at its start belongs to the trace of this batch.
     const preparation =
       tracing && traces ? tracing.within(traces[0], () => runner.prepare(batch)) : runner.prepare(batch);
     return andThen(preparation, () => this.#dispatchAll(runner, batch, failures));

@@ -22,7 +22,7 @@ import type {
   StoredDeadLetter,
   StoredDeadLetters,
 } from '../../core/messaging/deadLetterQueue.ts';
-import { decodeValue, encodeValue, isStorable } from '../../core/state/values.ts';
+import { decodeValue, encodeThrown, encodeValue, isStorable, withStorableError } from '../../core/state/values.ts';
 import { type BurstLog, createBurstLog } from '../../observability/log/logBurst.ts';
 import { toBoundedPlainData } from '../../observability/plain.ts';
 import { warnOnce } from '../../options/warnings.ts';
@@ -59,6 +59,7 @@ const deadLetterSchema = z.object({
   reason: z.string(),
   error: z.string().optional(),
   stack: z.string().optional(),
+  thrown: z.unknown().optional(),
   isInternal: z.boolean().optional(),
   eventId: z.string().optional(),
   originalId: z.string().optional(),
@@ -127,7 +128,7 @@ export class DeadLetterStore implements StoredDeadLetters {
     const { clock, jetStream } = this.#world;
     const limit = Math.min(recordBytesMax, (jetStream?.maxPayload ?? Number.POSITIVE_INFINITY) - envelopeBytesMax);
     return letters.map(({ id, event, reason, error, stack, isInternal = false, eviction, ...resent }) => {
-      const { originalId, receiver, input } = resent;
+      const { originalId, receiver, input, thrown } = resent;
       const letter = {
         atMs: clock.now(),
         key,
@@ -137,12 +138,14 @@ export class DeadLetterStore implements StoredDeadLetters {
         ...(eviction !== undefined && { eviction }),
         ...(originalId !== undefined && { originalId }),
         ...(receiver !== undefined && { receiver }),
-        event: encodeEvent(event, limit),
+        event: encodeEvent(withStorableError(event), limit),
         ...(error !== undefined && { error: error.slice(0, errorLengthMax) }),
       };
       const withInput = input === undefined ? letter : { ...letter, input };
-      // The stack and then the input give way to an event that needs all the space.
-      for (const candidate of [stack === undefined ? withInput : { ...withInput, stack }, withInput]) {
+      const withStack = stack === undefined ? withInput : { ...withInput, stack };
+      const withThrown = thrown === undefined ? withStack : { ...withStack, thrown: encodeThrown(thrown, 'storage') };
+      // The thrown value, the stack and then the input give way to an event that needs all the space.
+      for (const candidate of new Set([withThrown, withStack, withInput])) {
         const data = encodeCbor(candidate);
         if (data.length <= limit) return { id, data };
       }
@@ -230,12 +233,16 @@ const decodeDeadLetter = ({
 }): StoredDeadLetter => {
   const stored = deadLetterSchema.parse(decodeCborKeepingBigints(data));
   const { event, isInternal: wasInternal, eventId, originalId = eventId, receiver, input, eviction, ...rest } = stored;
-  const letter = rest as Omit<StoredDeadLetter, 'number' | 'event'>;
+  const { thrown, ...letter } = rest as Omit<StoredDeadLetter, 'number' | 'event'>;
   // Releases up to 0.5 did not store `isInternal`, so infer it from the event type. An invalid event always came from
   // outside, whatever its type.
   const isInternal = wasInternal ?? (letter.reason !== 'invalid' && internalTypePattern.test(event.type));
   const decoded = { number, ...letter, ...(isInternal && { isInternal }), event: decodeValue(event) as AnyEventObject };
   const resent = { originalId, receiver, input, wasIgnored: eviction === 'first' };
-  // These two fields are internal, so they are not enumerable.
-  return Object.defineProperties(decoded, { eventId: { value: eventId }, resent: { value: resent } });
+  // These fields are not enumerable, so that they stay out of replies to operators.
+  return Object.defineProperties(decoded, {
+    eventId: { value: eventId },
+    resent: { value: resent },
+    thrown: { value: decodeValue(thrown) },
+  });
 };

@@ -17,6 +17,7 @@ import { decodeCbor, encodeCbor } from '../../../bus/codec.ts';
 import { concatBytes } from '../../../protocol/bytes.ts';
 import { aesGcmOpen, aesGcmSeal } from '../../../protocol/crypto.ts';
 import type { HistoryStep } from '../../../protocol/supervisor/verbs.ts';
+import { isBytes } from '../../../protocol/valueTypes.ts';
 import type { HistoryLog } from '../../../storage/actorStorage.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { Clock } from '../../../timing/clock.ts';
@@ -24,7 +25,7 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { MachineView } from '../../core/machine/view.ts';
 import type { TakenTransition } from '../../core/machine/xstatePrivate.ts';
 import { exposeCaller } from '../../core/messaging/caller.ts';
-import { encodeValue, isStorable } from '../../core/state/values.ts';
+import { encodeValue, isStorable, withStorableError } from '../../core/state/values.ts';
 import { redactedErrorText, withoutSecrets } from '../../observability/log/redact.ts';
 import { toBoundedPlainData } from '../../observability/plain.ts';
 import type { Random } from '../../world/world.ts';
@@ -192,7 +193,7 @@ export class ActorHistory {
   }
 
   #copyEvent(event: AnyEventObject): Pick<Step, 'event' | 'exactEvent'> {
-    const { plain, exact, isCut } = copyFields(this.#sanitize(event, 'event'), eventBytesMax);
+    const { plain, exact, isCut } = copyFields(this.#sanitize(withStorableError(event), 'event'), eventBytesMax);
     return { event: { ...plain, type: event.type, ...(isCut && { cut: true }) }, exactEvent: exact };
   }
 
@@ -281,7 +282,7 @@ const isUnchangedByEncoding = (value: unknown): boolean => value !== undefined &
  */
 const withoutCredentials = (encoded: unknown): unknown => {
   if (typeof encoded === 'string') return withoutSecrets(encoded);
-  if (typeof encoded !== 'object' || encoded === null || encoded instanceof Uint8Array) return encoded;
+  if (typeof encoded !== 'object' || encoded === null || isBytes(encoded)) return encoded;
   if (Array.isArray(encoded)) return encoded.map(withoutCredentials);
   return Object.fromEntries(Object.entries(encoded).map(([name, part]) => [name, withoutCredentials(part)]));
 };

@@ -6,6 +6,7 @@
  * hash of its id and an optional suffix, such as the caller's scope (requestScopes.ts).
  */
 import { sha256Hex } from '../../../protocol/crypto.ts';
+import { isBytes } from '../../../protocol/valueTypes.ts';
 import type { StoredDeadLetter } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import {
@@ -111,7 +112,7 @@ const hashText = (seed: number, text: string): number => {
  */
 const hashValue = (value: unknown): number => {
   if (typeof value !== 'object' || value === null) return hashText(typeof value === 'string' ? 1 : 2, String(value));
-  if (value instanceof Uint8Array) return value.reduce(mixHash, 3);
+  if (isBytes(value)) return value.reduce(mixHash, 3);
   if (Array.isArray(value)) return value.map(hashValue).reduce(mixHash, 4);
   // Hash a `Buffer`, a negative zero or ill-formed text without its type tag, to match the fingerprints of release 0.5.
   if (isExactTypeWrapper(value)) return hashValue(decodeValue(value));

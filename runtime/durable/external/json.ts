@@ -4,6 +4,7 @@
  */
 import { toHex, utf8 } from '../../../protocol/bytes.ts';
 import { sha256 } from '../../../protocol/crypto.ts';
+import { isBytes, isDate, isError, isMap, isSet } from '../../../protocol/valueTypes.ts';
 
 /**
  * Converts a value to JSON-compatible data. It must have no cycles or functions, which is true of every stored value.
@@ -11,11 +12,11 @@ import { sha256 } from '../../../protocol/crypto.ts';
 export const toWire = (value: unknown): unknown => {
   if (typeof value === 'bigint') return String(value);
   if (typeof value !== 'object' || value === null) return value ?? null;
-  if (value instanceof Uint8Array) return toHex(value);
-  if (value instanceof Date) return value.toJSON();
+  if (isBytes(value)) return toHex(value);
+  if (isDate(value)) return value.toJSON();
   // Omit an error's stack, cause and other fields, which may reveal server internals.
-  if (value instanceof Error) return { name: value.name, message: value.message };
-  if (Array.isArray(value) || value instanceof Map || value instanceof Set) return Array.from(value, toWire);
+  if (isError(value)) return { name: value.name, message: value.message };
+  if (Array.isArray(value) || isMap(value) || isSet(value)) return Array.from(value, toWire);
   const fields = Object.entries(value).filter(([, field]) => field !== undefined);
   return Object.fromEntries(fields.map(([name, field]) => [name, toWire(field)]));
 };

@@ -8,6 +8,7 @@
 import type { AnyEventObject } from 'xstate';
 import { randomId } from '../../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
+import { isError } from '../../../protocol/valueTypes.ts';
 import type { ActorStorage, Placement } from '../../../storage/actorStorage.ts';
 import { deadline } from '../../../timing/waiting.ts';
 import {
@@ -330,7 +331,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   post(token: string, key: string, event: AnyEventObject, options: PostOptions = {}): Promise<EventOutcome> {
     const { sender: request, resent, onReport } = options;
     const encoded = this.#encode(event);
-    if (encoded instanceof Error) return Promise.resolve(failed('unsendable'));
+    if (isError(encoded)) return Promise.resolve(failed('unsendable'));
     return this.#enqueue(token, key, encoded, { request, resent, onReport });
   }
 
@@ -338,8 +339,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const { sender: request, scope = localScope, onReport } = options ?? {};
     const encoded = this.#encode(event);
     const input = options?.input === undefined ? undefined : this.#encode(event, options.input, 'input');
-    if (encoded instanceof Error) return { outcome: failed('unsendable'), reply: encodeError(encoded) };
-    if (input instanceof Error) return { outcome: failed('unsendable'), reply: encodeError(input) };
+    if (isError(encoded)) return { outcome: failed('unsendable'), reply: encodeError(encoded) };
+    if (isError(input)) return { outcome: failed('unsendable'), reply: encodeError(input) };
     let result: CallResult | undefined;
     const onResult = ({ outcomes, results, isReused }: BatchResult, index: number): void => {
       const { reply, view, isIgnored } = results?.[index] ?? {};
@@ -425,7 +426,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     } catch (error) {
       this.#context.world.log.warn('event_unsendable', { unit: this.id, error: errorText(error) });
       this.#hooks.undelivered?.(event, 'unsendable');
-      return error instanceof Error ? error : new Error(errorText(error));
+      return isError(error) ? error : new Error(errorText(error));
     }
   }
 

@@ -2,6 +2,7 @@
  * Encodes and decodes a keyed actor's view (its state as callers see it), so that it can be sent to another process.
  */
 import { decodeCborKeepingBigints, encodeCbor } from '../../../bus/codec.ts';
+import { isBytes } from '../../../protocol/valueTypes.ts';
 import { CborItem } from '../../../storage/cborItem.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { MachineView } from '../../core/machine/view.ts';
@@ -53,7 +54,7 @@ export const withoutUnstoredFields = (view: MachineView, { durable }: AnyDefinit
 
 /** @param encoded the result of `encodeView`, or its CBOR bytes */
 export const decodeView = (encoded: unknown): MachineView => {
-  const view = decodeValue(encoded instanceof Uint8Array ? decodeCborKeepingBigints(encoded) : encoded) as MachineView;
+  const view = decodeValue(isBytes(encoded) ? decodeCborKeepingBigints(encoded) : encoded) as MachineView;
   const context = view.context instanceof CborItem ? valueFromBytes(view.context.encoded) : view.context;
   return { ...view, context, tags: new Set(view.tags), error: undefined };
 };

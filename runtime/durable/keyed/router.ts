@@ -11,6 +11,7 @@
 
 import type { AnyEventObject } from 'xstate';
 import { AskTimeoutError } from '../../../bus/errors.ts';
+import { isBytes } from '../../../protocol/valueTypes.ts';
 import { isBrokerFailure } from '../../../storage/broker.ts';
 import { retryDelayMs } from '../../../storage/retry.ts';
 import type { Clock } from '../../../timing/clock.ts';
@@ -471,7 +472,7 @@ const valueOverheadBytes = 16;
 
 /** Estimates the memory that plain data takes. Encoding it would cost more than handling a small event. */
 const estimatedBytesOf = (value: unknown): number => {
-  if (typeof value === 'string' || value instanceof Uint8Array) return valueOverheadBytes + value.length;
+  if (typeof value === 'string' || isBytes(value)) return valueOverheadBytes + value.length;
   if (typeof value !== 'object' || value === null) return valueOverheadBytes;
   let bytes = valueOverheadBytes;
   for (const name of Object.keys(value)) bytes += name.length + estimatedBytesOf(value[name as keyof object]);

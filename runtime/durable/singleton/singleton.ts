@@ -4,6 +4,7 @@
  * cannot start, and it may run in a thread or a process.
  */
 import type { AnyStateMachine } from 'xstate';
+import { missingModuleMessage, moduleOf } from '../../base/builtModule.ts';
 import type { ChildHandle, ChildHooks, ProgramContext } from '../../core/child/child.ts';
 import { type ActorDefinition, anyDefinition, rejectBareMachine } from '../../core/definition/define.ts';
 import { defaultMailbox } from '../../core/messaging/mailbox.ts';
@@ -46,11 +47,11 @@ export const singleton = <M extends AnyStateMachine>(
     capacity = defaultMailbox.capacity,
     ...childOptions
   } = options;
-  const { durable, module, name } = definition;
+  const { durable, name } = definition;
   if (durable === undefined)
     throw new DefinitionError(name, 'durable', 'is missing: the next process resumes from the stored state');
-  if (isolation !== 'inline' && module === undefined)
-    throw new DefinitionError(name, 'module', 'is missing: a thread or process needs it to load the actor');
+  if (isolation !== 'inline' && moduleOf(definition) === undefined)
+    throw new DefinitionError(name, 'module', missingModuleMessage);
   const actor = anyDefinition(definition);
   const start = (hooks: ChildHooks, incarnation: number, context?: ProgramContext): ChildHandle => {
     const programContext = context as ProgramContext;

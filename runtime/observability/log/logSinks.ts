@@ -8,6 +8,7 @@
  */
 import { closeSync, existsSync, mkdirSync, openSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { isError } from '../../../protocol/valueTypes.ts';
 import type { Clock } from '../../../timing/clock.ts';
 
 /** The buffer is flushed immediately when it exceeds this size. */
@@ -32,7 +33,7 @@ interface LogSink {
   close(): void;
 }
 
-const toError = (error: unknown): Error => (error instanceof Error ? error : new Error(String(error)));
+const toError = (error: unknown): Error => (isError(error) ? error : new Error(String(error)));
 
 class StreamSink implements LogSink {
   readonly #stream: LogDestination;
@@ -77,7 +78,7 @@ class StreamSink implements LogSink {
 
   #fail(error: unknown): void {
     // Stop writing after a broken pipe, which is permanent. Keep trying after other errors, such as a full disk.
-    this.#isBroken ||= error instanceof Error && 'code' in error && error.code === 'EPIPE';
+    this.#isBroken ||= isError(error) && 'code' in error && error.code === 'EPIPE';
     this.#onError(toError(error));
   }
 }

@@ -5,6 +5,7 @@
 
 import { errorText } from '../../../protocol/errors.ts';
 import { type KeySecretField, keySecretFields } from '../../../protocol/identity/keySecrets.ts';
+import { isError } from '../../../protocol/valueTypes.ts';
 
 const keySecrets = Object.entries<KeySecretField>(keySecretFields).map(([name, field]) => ({
   ...field,
@@ -22,6 +23,8 @@ const commonKeySecrets = keySecrets.filter(({ isCommonName }) => isCommonName);
  * `natsKey`.
  */
 const secretSuffixPattern = `(?:[sS]ecret|[pP]assword|[pP]assphrase|[tT]oken|(?:[pP]rivate|[sS]ecret)_?[kK]ey|${uniqueKeyNamesPattern})`;
+/** Matches the start of the query parameters in which web services accept a key or a signature. */
+const queryCredentialPattern = '(?:[aA]pi[_-]?[kK]ey|[?&](?:sig|[\\w-]*[sS]ignature))=';
 const quotedTextPattern = '(?:[^"\\\\\\n]|\\\\.)*';
 
 /** Matches secrets. Captured groups are kept in the output, to show what was removed. */
@@ -35,12 +38,18 @@ const secretsPattern = new RegExp(
     // Credentials in a URL. A NATS URL has no path, so everything up to the last @ counts as credentials.
     '((?:nats|route|tls|wss?)://)[^\\s"\'\\\\]+(?=@)',
     '(://)[^\\s/?#"\'\\\\]+(?=@)',
-    `(Bearer |${secretSuffixPattern}=)[^\\s&"'\\\\]+`,
+    `(Bearer |${secretSuffixPattern}=|${queryCredentialPattern})[^\\s&"'\\\\]+`,
     // A field in JSON, in JSON embedded in a string, or in an object as Node prints it.
     `((?:[sS]eed|${secretSuffixPattern})\\\\*["']?: ?\\\\*")${quotedTextPattern}`,
     `((?:[sS]eed|${secretSuffixPattern}): ')[^'\\n]*`,
     // A `key` field is secret, unless it is the key of a store entry, such as `election.term`.
     `("key":")(?![a-z][A-Za-z]*\\.)${quotedTextPattern}`,
+    // A header line of an HTTP request.
+    `((?:[aA]uthorization|[cC]ookie|-[aA]pi-[kK]ey): )(?=\\w+[ =]\\S|[\\w-]{16})(?!Bearer )[^\\r\\n"'\\\\]+`,
+    // An element of an XML document.
+    `(${secretSuffixPattern}>)[^<\\n]{1,1024}(?=</)`,
+    // Google's API keys, which its services accept in a query parameter named `key`.
+    'AIza[\\w-]{35}',
   ].join('|'),
   'g',
 );
@@ -68,9 +77,12 @@ const withoutKeySecrets = (text: string): string =>
     : text;
 
 export const withoutSecrets = (text: string): string =>
-  withoutKeySecrets(text).replace(secretsPattern, '$1$2$3$4$5$6[redacted]');
+  withoutKeySecrets(text).replace(secretsPattern, '$1$2$3$4$5$6$7$8[redacted]');
 
-const secretNamePattern = new RegExp(`(?:seed|passwd|authorization|api[_-]?key|${secretSuffixPattern})$`, 'i');
+const secretNamePattern = new RegExp(
+  `(?:^auth|seed|passwd|authorization|cookie|(?:api|access|subscription)[_-]?key|${secretSuffixPattern})$`,
+  'i',
+);
 
 const commonNameRules = commonKeySecrets.map(({ bytes, namePattern }) => ({
   bytes,
@@ -110,6 +122,6 @@ export const toLogField = (value: unknown): string | number | boolean | null => 
   if (value === null || typeof value === 'boolean') return value;
   if (typeof value === 'number') return Number.isFinite(value) ? value : String(value);
   if (typeof value === 'string') return truncate(value);
-  if (value instanceof Error) return truncate(`${value.name}: ${value.message}`);
+  if (isError(value)) return truncate(`${value.name}: ${value.message}`);
   return truncate(typeof value === 'object' ? safeStringify(value) : String(value));
 };

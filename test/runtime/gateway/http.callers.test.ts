@@ -1,4 +1,5 @@
 /** The identity that `authorize` returns separates idempotency keys, and reaches the machine. */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import { z } from 'zod';
@@ -45,6 +46,18 @@ test('one id is a separate request for each caller and for the application, even
     expect(replies, attempt).toEqual(['1 ann', '2 bob', '3 nobody', '4 nobody']);
     await stop();
   }
+});
+
+test('a subscriber never receives a state that was projected in the request context of another', async () => {
+  const users = new AsyncLocalStorage<string>();
+  const project = ({ context }: { context: object }) => ({ context: { ...context, viewer: users.getStore() } });
+  const { follow, post, deployment } = await startGateway(defineVouchers(), {}, { project });
+  await users.run('ann', () => follow('a'));
+  const stream = await users.run('bob', () => follow('a'));
+  await post('a', claim);
+  await deployment.clock.advance(1_000);
+  expect(stream.text).toContain('"count":1');
+  expect(stream.text).not.toContain('ann');
 });
 
 test('concurrent requests keep their callers on the way to another process', { tags: 'slow' }, async () => {

@@ -4,7 +4,7 @@ import { DefinitionError, fact, IsochronError } from '../../../index.ts';
 import { resolveCompiledModule } from '../../../runtime/base/builtModule.ts';
 import { FactBoard } from '../../../runtime/core/messaging/facts.ts';
 import { guestProcessExitReason, guestThreadExitReason } from '../../../runtime/isolation/childProcess.ts';
-import { findDefinition } from '../../../runtime/isolation/guest.ts';
+import { findDefinition } from '../../../runtime/isolation/guestDefinition.ts';
 import { inheritedOptions } from '../../../runtime/isolation/link.ts';
 import type { MessageToGuest, MessageToHost } from '../../../runtime/isolation/messages.ts';
 import {

@@ -69,7 +69,7 @@ test.each([
   const { status, stderr } = await runBundled(
     `${definitions}const main = () => createSystem({ tree: ${tree}, staysUp: true });\n${start}`,
   );
-  expect(stderr).toContain('in a bundle, call createSystem only if');
+  expect(stderr).toContain('in a bundle, import `isIsolated`');
   expect(status).toBe(1);
 });
 

@@ -65,7 +65,7 @@ test('an error keeps its built-in class, name, message, stack, cause and storabl
     expect(error).toBeInstanceOf(RangeError);
     expect(error).toMatchObject({ name: 'Declined', message: 'no funds', code: 51, stack: original.stack });
     expect(error.cause).toBeInstanceOf(DOMException);
-    expect([(error.cause as Error).name, error.request]).toEqual(['TimeoutError', undefined]);
+    expect([(error.cause as Error).name, error.request]).toEqual(['TimeoutError', {}]);
   }
 });
 
