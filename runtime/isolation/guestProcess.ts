@@ -82,8 +82,8 @@ const killGroup = (): void => {
 
 // A bundler may inline this module into the application, so it must do nothing outside a guest.
 if (isGuest && isMainThread) {
-  // On Windows the guest shares its host's console, so Ctrl-C would kill it before the host can stop it gracefully.
-  if (process.platform === 'win32') for (const signal of ['SIGINT', 'SIGBREAK']) process.on(signal, () => {});
+  // systemd signals every process of a service, as Ctrl-C does on Windows. Only the host decides when its guests end.
+  for (const signal of ['SIGTERM', 'SIGINT', 'SIGBREAK']) process.on(signal, () => {});
   process.once('disconnect', killGroup);
   if (process.connected) runGuest(createProcessPort());
   else killGroup();

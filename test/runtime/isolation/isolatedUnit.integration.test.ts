@@ -31,7 +31,7 @@ const ends: readonly (readonly [deed: string, reason: object, only?: Isolated])[
   ['spawnAndHang', { type: 'hung', at: { actor: 'node-1/doer', ...at } }],
   // A signal affects the whole process, so these cases need process isolation.
   ['killSelf', { type: 'killed', signal: 'SIGKILL' }, 'process'],
-  ['terminateSelf', { type: 'killed', signal: 'SIGTERM' }, 'process'],
+  ['terminateSelf', { type: 'killed', signal: 'SIGHUP' }, 'process'],
   ['abort', { type: 'killed', signal: 'SIGABRT' }, 'process'],
 ];
 

@@ -37,7 +37,7 @@ const commands = {
   exit3: () => process.exit(3),
   abort: () => process.abort(),
   killSelf: () => process.kill(process.pid, 'SIGKILL'),
-  terminateSelf: () => process.kill(process.pid, 'SIGTERM'),
+  terminateSelf: () => process.kill(process.pid, 'SIGHUP'),
   fill,
   hang: () => spin(1e9),
   busy: () => spin(600),
