@@ -74,6 +74,7 @@ export {
 export type { Finding } from './runtime/core/evolution/findings.ts';
 export { matchStoredState, type StateMatch } from './runtime/core/evolution/matchStored.ts';
 export { now } from './runtime/core/instance/attribution.ts';
+export { type FromJobOptions, fromJob } from './runtime/core/machine/fromJob.ts';
 export type { PersistedState } from './runtime/core/machine/persistedState.ts';
 export type { MachineView, Projection, View } from './runtime/core/machine/view.ts';
 export type { ActorRef, WaitOptions } from './runtime/core/messaging/actorRef.ts';

@@ -36,6 +36,7 @@ export { action, activity, type Placeholder, task } from './core/definition/plac
 export type { AnyErrors, AnyReplies, Requestable } from './core/definition/replies.ts';
 export { StartDeclinedError } from './core/errors.ts';
 export { now } from './core/instance/attribution.ts';
+export { type FromJobOptions, fromJob } from './core/machine/fromJob.ts';
 export type { PersistedState } from './core/machine/persistedState.ts';
 export { callerOf } from './core/messaging/caller.ts';
 export { type Fact, fact } from './core/messaging/facts.ts';

@@ -28,6 +28,7 @@ import {
   delay,
   every,
   fact,
+  fromJob,
   hears,
   httpHandler,
   jobs,
@@ -182,6 +183,17 @@ await shopSystem.stop();
 const double = defineJob({ name: 'double', module: import.meta.url, run: ({ number }) => 2 * number });
 await house.startChild('house', jobs(double, { isolation: 'inline' }));
 assert.equal(await house.pool(double).run({ number: 21 }), 42);
+
+// ── fromJob
+const quote = defineActor({
+  name: 'quote',
+  machine: setup({ actors: { double: fromJob(double) } }).createMachine({
+    initial: 'computing',
+    states: { computing: { invoke: { src: 'double', input: { number: 21 }, onDone: 'ready' } }, ready: {} },
+  }),
+});
+await house.startChild('house', actor(quote));
+await house.actor(quote).waitFor(({ value }) => value === 'ready');
 
 // ── timesOf, now
 const rent = defineActor({

@@ -31,6 +31,7 @@ import { currentThreadId } from './descendants.ts';
 import { loadDefinition } from './guestDefinition.ts';
 import { GuestOutbox } from './guestOutbox.ts';
 import { GuestSubprocesses } from './guestSubprocesses.ts';
+import { toGuestTask } from './guestTasks.ts';
 import { callHost, createGuestWorld, type GuestWorld } from './guestWorld.ts';
 import { type GuestPort, type GuestSpec, guestWatchFd, type MessageToGuest, type MessageToHost } from './messages.ts';
 import { captureResult, deserializeError, PendingCalls, serializeView } from './serialization.ts';
@@ -39,7 +40,6 @@ type EventMessage = Extract<MessageToGuest, { readonly type: 'event' }>;
 
 /** How often gauges that are computed on demand are sent to the host. */
 const gaugeRefreshMs = 5_000;
-const drainPollMs = 20;
 
 /** Waits for the host's start message, and then starts the incarnation. */
 export const runGuest = (port: GuestPort): void => {
@@ -64,7 +64,7 @@ class Guest {
   #instance: Instance | undefined;
   #tracing: Tracing | undefined;
   #isStopping = false;
-  #isDraining = false;
+  #admissionMs: number | undefined;
   #isObserved: boolean;
   /** Whether an event is being handled and has not been acknowledged to the host yet. */
   #isHandlingEvent = false;
@@ -118,7 +118,6 @@ class Guest {
       this.#instance = instance;
       // An observer may have been added or removed since the start message was sent.
       this.#updateObserver();
-      if (this.#isDraining) instance.holdTasks(() => true);
       instance.start();
       this.#port.send({ type: 'state', state: instance.view().state });
       // A singleton replays its stored deferred events after its start, and must not wait for a further event to do so.
@@ -184,8 +183,12 @@ class Guest {
   }
 
   #createTransaction(outbox: GuestOutbox): SingletonTransaction {
+    const getAdmissionMs = () => this.#admissionMs;
     return {
       kind: 'singleton',
+      get admissionMs() {
+        return getAdmissionMs();
+      },
       acceptDispatch: () => outbox.flush(),
       discardDispatch: () => {
         for (const { call: callId } of outbox.discard()) this.#calls.settle(callId, { value: false });
@@ -254,7 +257,7 @@ class Guest {
         this.#instance?.stop();
         break;
       case 'drain':
-        this.#drain();
+        this.#drain(message.admissionMs);
         break;
       case 'watch':
         this.#isObserved = message.on;
@@ -335,11 +338,10 @@ class Guest {
 
   // ── Exit ──────────────────────────────────────────────────────────────────
 
-  #drain(): void {
-    this.#isDraining = true;
-    this.#instance?.holdTasks(() => true);
-    if (this.#instance?.listRunningTasks().length) this.#guestWorld.world.clock.after(drainPollMs, () => this.#drain());
-    else this.#port.send({ type: 'drained' });
+  #drain(admissionMs: number): void {
+    this.#admissionMs = admissionMs;
+    this.#instance?.tasks.review();
+    this.#port.send({ type: 'tasks', running: this.#instance?.tasks.listRunning(true).map(toGuestTask) ?? [] });
   }
 
   #crash(error: unknown): void {

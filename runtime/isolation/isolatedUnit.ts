@@ -64,6 +64,7 @@ import { DefinitionError } from '../options/definitionError.ts';
 import { warnOnce } from '../options/warnings.ts';
 import { type Activity, hungAfterMsDefault } from '../watchdog/activityBoard.ts';
 import { InFlightEvents, SubprocessTracker } from './guestResources.ts';
+import { GuestTasks } from './guestTasks.ts';
 import { HostWorld } from './hostWorld.ts';
 import { type GuestLink, type LinkHooks, ProcessLink, ThreadLink } from './link.ts';
 import type {
@@ -236,7 +237,7 @@ export class IsolatedChild implements ChildHandle {
   #phase: GuestPhase = 'running';
   /** The first exit reason reported by the guest or the host. `ignored` means that the actor declined to start. */
   #exitReason: ExitReason | 'ignored' | undefined;
-  #drainPhase: 'none' | 'draining' | 'drained' = 'none';
+  #tasks: GuestTasks | undefined;
   /** The timeout of the current phase. */
   readonly #phaseTimer: Timeout;
   /** The events that the guest had deferred. They are older than those in flight. */
@@ -448,8 +449,8 @@ export class IsolatedChild implements ChildHandle {
       case 'unverified':
         warnOnce('ISOCHRON_UNVERIFIED_CODE', this.definition.name, message.problem);
         break;
-      case 'drained':
-        this.#drainPhase = 'drained';
+      case 'tasks':
+        this.tasks.onReport(message.running);
         break;
       case 'ignored':
         this.#onExitReported('ignored');
@@ -564,16 +565,11 @@ export class IsolatedChild implements ChildHandle {
 
   // ── Exit ──────────────────────────────────────────────────────────────────
 
-  /** Like `Instance.holdTasks`, but the tasks are held permanently. */
-  holdTasks(): void {
-    if (this.#drainPhase !== 'none') return;
-    this.#drainPhase = 'draining';
-    this.#send({ type: 'drain' });
-  }
-
-  /** The guest's tasks are not visible here, so they count as one, from `holdTasks` until they have all finished. */
-  listRunningTasks(): readonly object[] {
-    return this.#drainPhase === 'draining' ? [this] : [];
+  get tasks(): GuestTasks {
+    this.#tasks ??= new GuestTasks(this.#options.transaction, (admissionMs) =>
+      this.#send({ type: 'drain', admissionMs }),
+    );
+    return this.#tasks;
   }
 
   hasSubprocesses(): boolean {

@@ -14,6 +14,7 @@ import type { RecordedStep } from '../core/child/recordedStep.ts';
 import type { PersistedState } from '../core/machine/persistedState.ts';
 import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
 import type { Envelope, EventFailure, EventOutcome } from '../core/messaging/envelope.ts';
+import type { GuestTask } from './guestTasks.ts';
 import type { PassedDefinition } from './sameCode.ts';
 
 /** The result of `encodeThrown`. */
@@ -85,8 +86,8 @@ export type MessageToGuest =
       readonly trace?: string;
     }
   | { readonly type: 'stop' }
-  /** Makes a singleton leave new tasks to its next process, and report `drained` when the running ones have finished. */
-  | { readonly type: 'drain' }
+  /** Tells a singleton which new tasks may start, and asks for its running ones. */
+  | { readonly type: 'drain'; readonly admissionMs: number }
   | { readonly type: 'watch'; readonly on: boolean }
   /** Requests the machine's state, or a preview of an event. */
   | { readonly type: 'inspect'; readonly call: number; readonly preview: AnyEventObject | undefined }
@@ -129,7 +130,7 @@ export type MessageToHost =
   | { readonly type: 'thread'; readonly threadId: number }
   /** The guest cannot tell whether it runs the code that the host was passed. */
   | { readonly type: 'unverified'; readonly problem: string }
-  | { readonly type: 'drained' }
+  | { readonly type: 'tasks'; readonly running: readonly GuestTask[] }
   /** The actor declined to start. */
   | { readonly type: 'ignored' }
   /** The guest's last message, after which the thread or process terminates itself. */

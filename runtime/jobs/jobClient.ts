@@ -21,7 +21,7 @@ import { isHandled } from '../core/messaging/envelope.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { decodeValue } from '../core/state/values.ts';
 import { syntheticSenderId } from '../durable/activation/outcomes.ts';
-import { eventTimeoutMs } from '../durable/keyed/retryBudget.ts';
+import { eventTimeoutMs } from '../durable/activation/retryBudget.ts';
 import { encodeWithSizeLimit } from '../durable/record.ts';
 import { warnOnce } from '../options/warnings.ts';
 import type { DurableJobs } from './durableJobs.ts';

@@ -4,6 +4,7 @@
  */
 import { errorText } from '../../protocol/errors.ts';
 import { Timeout } from '../../timing/timeout.ts';
+import type { DrainableTasks, RunningWork } from '../core/child/draining.ts';
 import type { ExitReason } from '../core/child/exitReason.ts';
 import { legacyKeepLetter, submitEvent } from '../core/definition/job.ts';
 import { errorStack } from '../core/errorStack.ts';
@@ -75,7 +76,7 @@ export interface JobHost {
   onEnded(token: string, run: JobRun): void;
 }
 
-export class JobRun implements MachineRun {
+export class JobRun implements MachineRun, DrainableTasks {
   readonly #host: JobHost;
   readonly #owner: RunOwner;
   readonly #attempts: JobAttempts;
@@ -90,8 +91,9 @@ export class JobRun implements MachineRun {
   #unsavedProgress: { readonly progress: unknown } | undefined;
   /** Ends the delay of a delayed job, or the progress throttle of a running one. */
   readonly #timer: Timeout;
-  /** Set during a drain, in which a job starts only if running work is waiting for it. */
-  #isHeld: (() => boolean) | undefined;
+  /** Stands for the job in a drain. It is replaced when the job gets a worker, so that the wait uses none of its time. */
+  #work: RunningWork | undefined;
+  #isHandedOver = false;
 
   constructor(host: JobHost, owner: RunOwner) {
     this.#host = host;
@@ -106,6 +108,15 @@ export class JobRun implements MachineRun {
 
   get hasTask(): boolean {
     return this.#phase === 'admitted' || this.#phase === 'running';
+  }
+
+  get tasks(): DrainableTasks {
+    return this;
+  }
+
+  /** During a drain, a job starts only if running work is waiting for it. */
+  get #isHeld(): boolean {
+    return this.#isHandedOver || this.#owner.admissionMs === 0;
   }
 
   /** When the current attempt got its worker, if the job is running. */
@@ -146,7 +157,8 @@ export class JobRun implements MachineRun {
     const isUnknown = this.#phase === 'unknown';
     if (event.type === 'submit' && isUnknown)
       return this.#submit(event.input, Number.isFinite(event.delayMs) ? event.delayMs : 0);
-    if (event.type !== 'cancel' || isUnknown) return { outcome: event.type === 'submit' ? handled : ignored };
+    if (event.type !== 'cancel' || (isUnknown && event.preventsSubmission !== true))
+      return { outcome: event.type === 'submit' ? handled : ignored };
     this.#finish('cancelled', this.#context);
     return { outcome: handled, report: { effect: 'transition', from: 'working', to: 'cancelled' } };
   }
@@ -241,7 +253,7 @@ export class JobRun implements MachineRun {
     this.#host.onStarted(token, this, crashCount > 1, () => {
       // The failure is deferred, because the caller expects the run to outlive its start.
       if (crashCount >= crashesMax) partition.clock.soon(() => this.#fail(new ProgramDiedError(key, crashesMax)));
-      else if (this.#isHeld?.() !== true) this.#callWorker();
+      else if (!this.#isHeld) this.#callWorker();
     });
   }
 
@@ -249,8 +261,8 @@ export class JobRun implements MachineRun {
   #takeTurn(): boolean {
     const { partition, token } = this.#owner;
     const { backlog } = this.#host;
-    if (this.#isHeld === undefined) return backlog.enter(partition, token, this.#submission.position);
-    const isHeld = this.#isHeld();
+    if (this.#owner.admissionMs === undefined) return backlog.enter(partition, token, this.#submission.position);
+    const isHeld = this.#isHeld;
     if (isHeld) backlog.add(partition, token, this.#submission.position);
     else backlog.remove(partition, token);
     return !isHeld;
@@ -277,6 +289,7 @@ export class JobRun implements MachineRun {
   /** Resolves once the submission and this attempt are committed, or the call has been cancelled. */
   #commitAttempt(): Promise<unknown> {
     this.#phase = 'running';
+    this.#work = undefined;
     const { record, partition } = this.#owner;
     this.#startedMs = Math.round(partition.clock.now());
     const isInherited = this.#submission.storedBy !== partition.processId;
@@ -285,24 +298,19 @@ export class JobRun implements MachineRun {
     return this.#owner.whenCommitted().catch(() => this.kill());
   }
 
-  /** A job that gets a worker counts as a new task, so that the wait for the worker does not use up its time. */
-  listRunningTasks(): readonly object[] {
-    if (!this.hasTask) return [];
-    return [this.#phase === 'running' && this.#call !== undefined ? this.#call : this];
+  listRunning(): readonly RunningWork[] {
+    this.#work ??= { limitMs: Number.POSITIVE_INFINITY };
+    return this.hasTask ? [this.#work] : [];
   }
 
-  holdTasks(isHolding: () => boolean): void {
-    this.#isHeld = isHolding;
-    if (this.#phase === 'admitted' && isHolding()) this.#returnToBacklog();
-  }
-
-  startHeldTasks(): void {
-    this.fireOverdue();
+  review(): void {
+    if (!this.#isHeld) this.fireOverdue();
+    else if (this.#phase === 'admitted') this.#returnToBacklog();
   }
 
   /** Interrupts a job that has not finished in time. That counts neither as a failed attempt nor as a crash. */
   prepareHandover(): void {
-    this.#isHeld = () => true;
+    this.#isHandedOver = true;
     if (!this.hasTask) return;
     this.#saveProgress();
     this.#attempts.withdraw();

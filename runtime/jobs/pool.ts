@@ -19,6 +19,7 @@ import {
   type ProgramContext,
   reportFailedEvent,
 } from '../core/child/child.ts';
+import type { DrainRequest } from '../core/child/draining.ts';
 import type { ExitReason } from '../core/child/exitReason.ts';
 import type { PoolStatus, RunOptions } from '../core/definition/job.ts';
 import { UnitStateError } from '../core/errors.ts';
@@ -418,8 +419,8 @@ export class JobPool implements ChildHandle, WorkerHooks {
     this.#backoffTimers.set(timer, call);
   }
 
-  drain(deadlineMs: number): Promise<unknown> | undefined {
-    return this.#durableJobs?.drain?.(deadlineMs);
+  drain(request: DrainRequest): Promise<unknown> | undefined {
+    return this.#durableJobs?.drain?.(request);
   }
 
   get acceptsCalls(): boolean {
@@ -439,7 +440,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
 
   /** The pool exits with the actors of its durable jobs, which wait for the running jobs. */
   async #stopDurableJobs(): Promise<void> {
-    void this.drain(Number.POSITIVE_INFINITY);
+    void this.drain({ deadlineMs: Number.POSITIVE_INFINITY });
     await this.submissions.drain();
     this.#durableJobs?.stop();
   }

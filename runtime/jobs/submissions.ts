@@ -7,13 +7,13 @@ import type { Clock } from '../../timing/clock.ts';
 import { deferred } from '../../timing/promises.ts';
 import { settlesWithin } from '../../timing/waiting.ts';
 import { whenStalled } from '../clock/virtualClock.ts';
+import { stalledClockTimeoutMs } from '../core/child/draining.ts';
 import { legacyKeepLetter, submitEvent } from '../core/definition/job.ts';
 import { UnitStateError } from '../core/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import { isHandled } from '../core/messaging/envelope.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import type { RuntimeWorld } from '../core/runtimeWorld.ts';
-import { stalledClockTimeoutMs } from '../durable/keyed/draining.ts';
 import { type BurstLog, createBurstLog } from '../observability/log/logBurst.ts';
 import { PoolStoppedError } from './jobCall.ts';
 

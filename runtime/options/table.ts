@@ -327,6 +327,7 @@ export const optionTable = {
     delayMs: withSynonyms(duration, 'delay', 'startAfter'),
     id: withSynonyms(anything, 'idempotencyKey', 'jobId'),
   },
+  fromJob: { pool: text, cancels: withSynonyms(flag, 'cancel') },
   resultOf: { withinMs, signal, onProgress: callback },
   ask: { ...sendOptions, timeoutMs: withSynonyms(anything, 'withinMs'), signal, also: lenient(callback) },
   say: { ...sendOptions, offline: lenient(oneOf('drop', 'keep')) },

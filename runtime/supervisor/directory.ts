@@ -20,6 +20,7 @@ import { warnOnce } from '../options/warnings.ts';
 import type { Destination, DestinationChild, DurableExtension } from './destination.ts';
 import { DetachedCrashes } from './detachedCrashes.ts';
 import { type ChildDefinition, childNameOf, leafChildrenOf } from './tree.ts';
+import { TreeDrain } from './treeDrain.ts';
 
 /** What the directory needs from a child in order to route messages to it. */
 export interface DirectoryEntry extends DestinationChild {
@@ -34,6 +35,7 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
   readonly scheduler: Scheduler;
   readonly deadLetters: DeadLetters;
   readonly notices: Notices;
+  readonly drain: TreeDrain;
   readonly detachedCrashes = new DetachedCrashes();
   /** Ids of inline actors that did not stop in time. */
   readonly unresponsive = new Set<string>();
@@ -74,6 +76,7 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
     this.idOf = idOf;
     this.metered = metered;
     this.scheduler = new Scheduler(clock);
+    this.drain = new TreeDrain(clock);
     this.deadLetters = new DeadLetters(clock, metrics);
     this.notices = new Notices((unit, error) => log.warn('observer_failed', { unit, error: errorText(error) }));
   }
@@ -93,6 +96,11 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
         this.awaitableIds.add(id);
       else this.awaitableIds.delete(id);
     }
+  }
+
+  /** Lists the keyed children, singletons and pools. */
+  listAwaitable(): readonly Entry[] {
+    return [...this.awaitableIds].flatMap((id) => this.children.get(id) ?? []);
   }
 
   /** Returns the id of a keyed actor if the definition is keyed, and otherwise of the child with this custom name. */

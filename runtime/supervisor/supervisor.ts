@@ -30,6 +30,7 @@ import type { Directory } from './directory.ts';
 import { type ExitPrediction, explainExit } from './explain.ts';
 import type { ChildState, SupervisorAction, SupervisorInput, SupervisorPhase } from './model.ts';
 import { initialState, type SupervisorState } from './state.ts';
+import { StopDrain } from './stopDrain.ts';
 import {
   type ChildDefinition,
   childNameOf,
@@ -53,6 +54,7 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
   readonly #pendingActions = new Fifo<SupervisorAction>();
   #definition: SupervisorDefinition;
   #observer: Observer | undefined;
+  #stopDrain: StopDrain | undefined;
   #isPerformingActions = false;
   #isStarted = false;
   /** The exit reason. Once it is set, the only remaining children are those being killed. */
@@ -308,12 +310,18 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
         break;
       case 'stop': {
         const { id, incarnation, deadlineMs } = action;
-        this.#requireChild(id).stop(deadlineMs, () => this.input({ type: 'shutdown.overdue', id, incarnation }));
+        const child = this.#requireChild(id);
+        const onOverdue = () => this.input({ type: 'shutdown.overdue', id, incarnation });
+        this.#afterDrain(child, () => child.stop(deadlineMs, onOverdue));
         break;
       }
-      case 'kill':
-        this.killChild(action.id);
+      case 'kill': {
+        const child = this.#children.get(action.id);
+        const isOverdue = this.childState(action.id)?.rules.shutdown !== 'kill';
+        if (isOverdue || child === undefined) child?.kill();
+        else this.#afterDrain(child, () => child.kill());
         break;
+      }
       case 'waitBackoff': {
         const { id, incarnation, delayMs } = action;
         this.#requireChild(id).startTimer(delayMs, () => this.input({ type: 'backoff.ended', id, incarnation }));
@@ -330,6 +338,11 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
       case 'exit':
         this.#beginExit(this.#withFullId(action.reason));
     }
+  }
+
+  #afterDrain(child: Child, stop: () => void): void {
+    this.#stopDrain ??= new StopDrain(this, this.#children);
+    this.#stopDrain.before(child, stop);
   }
 
   /** Replaces the failed child's name in an exit reason with its full id, `<node>/<name>`. */

@@ -60,5 +60,8 @@ export const createDurableRouter = ({
     target?.actors.expedite?.(target.token, target.key, depth);
   };
 
-  return { send, request, pool, expedite };
+  const findUnavailableHost = (id: string): string | undefined =>
+    waits.isUnavailable(directory.hostIdOf(id)) ? directory.hostIdOf(id) : undefined;
+
+  return { send, request, pool, expedite, findUnavailableHost };
 };

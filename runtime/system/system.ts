@@ -12,7 +12,6 @@ import { childStatusOf } from '../supervisor/views.ts';
 import { createDurableRouter } from './durableRouter.ts';
 import { createActorRef } from './ref.ts';
 import { RunningTree, type TreeOptions } from './runningTree.ts';
-import { SystemDrain } from './systemDrain.ts';
 import { type ProcessInfo, serveSystemMethods } from './systemVerbs.ts';
 import { waitingForPool } from './waitingPool.ts';
 
@@ -27,7 +26,6 @@ export class System extends RunningTree {
   readonly #startupOutcome = deferred<ExitReason | undefined>();
   readonly #started: Promise<void>;
   readonly #exited = deferred<ExitReason>();
-  readonly #drain: SystemDrain;
   #phase: 'new' | 'started' | 'ended' = 'new';
 
   constructor(options: SystemOptions) {
@@ -45,7 +43,6 @@ export class System extends RunningTree {
       pool: (job, poolName = job.name) => this.#createPoolHandle(job, poolName, /* isCallerDurable */ true),
       isStopping: () => this.isStopping,
     });
-    this.#drain = new SystemDrain(this.clock, this.directory.children);
     this.#started = this.#startupOutcome.promise.then((exitReason) => {
       if (exitReason !== undefined) throw new StartFailedError(exitReason);
     });
@@ -83,11 +80,12 @@ export class System extends RunningTree {
    * @param withinMs the time after which the caller will kill the system
    */
   stop(withinMs?: number): void {
-    if (withinMs !== undefined) this.#drain.limitTo(withinMs);
+    if (withinMs !== undefined) this.directory.drain.limitTo(withinMs);
     if (this.isStopping) return;
     this.isStopping = true;
     if (this.#phase === 'new') this.#onTreeExited({ type: 'shutdown' });
-    else void runInEmptyContext(() => this.#drain.run(() => this.root.stop()));
+    // The supervisors are not told yet, so they still restart a child that the draining work needs.
+    else this.directory.drain.run({ listChildren: () => this.directory.listAwaitable() }, () => this.root.stop());
   }
 
   /** Kills all children immediately, and then calls `onExit`. */

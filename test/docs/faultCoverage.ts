@@ -11,7 +11,7 @@ Keyed actors | A disk is full or failing | runtime/durable/keyed/keyed.acknowled
 Keyed actors | A stale process or old data returns | runtime/durable/keyed/keyed.acknowledgements.integration | nothing is lost or duplicated while the server stalls, drops replies and fills up, and processes pause and die
 Keyed actors | A stale process or old data returns | runtime/durable/keyed/keyed.faults.integration | during an upgrade, an old process never resumes from a newer state, and its events wait for a new process
 Keyed actors | A stale process or old data returns | long/answered | after a rollback to an old store is accepted, work resumes and only later writes are lost
-Keyed actors | An input causes a hang or crash | runtime/durable/keyed/hangWatch.integration | on %s, an event that hangs costs one process and is then quarantined
+Keyed actors | An input causes a hang or crash | runtime/durable/activation/hangWatch.integration | on %s, an event that hangs costs one process and is then quarantined
 Keyed actors | An input causes a hang or crash | runtime/durable/keyed/keyed.integration | an event that kills every process is quarantined, and other events continue
 
 Durable jobs | A server stalls | runtime/durable/keyed/keyed.acknowledgements.integration | nothing is lost or duplicated while the server stalls, drops replies and fills up, and processes pause and die

@@ -15,6 +15,7 @@ import type { Observer, RuntimeWorld } from '../runtimeWorld.ts';
 import type { StoredEntries } from '../state/pendingWork.ts';
 import type { LegacyChildHandle, LegacyChildHooks } from './compat.ts';
 import type { CrashSeries } from './crashSeries.ts';
+import type { DrainRequest } from './draining.ts';
 import type { ExitReason } from './exitReason.ts';
 import type { RecordedStep } from './recordedStep.ts';
 
@@ -98,11 +99,10 @@ export interface ChildHandle extends LegacyChildHandle {
   /** The keyed actors that the child hosts. */
   readonly byKey?: KeyedActors | undefined;
   /**
-   * @internal Lets the running durable work finish before the system stops, while the child still serves calls. Returns
+   * @internal Lets the running durable work finish before a stop, while the child still serves calls. Returns
    * undefined if none is running. It is called repeatedly, because the work of one child can start work in another.
-   * @param deadlineMs when to stop waiting, on the monotonic clock
    */
-  drain?(deadlineMs: number): Promise<unknown> | undefined;
+  drain?(request: DrainRequest): Promise<unknown> | undefined;
   /** @internal Whether a child that has been told to stop still serves the calls of durable tasks and jobs. */
   readonly acceptsCalls?: boolean;
   /** Requests a graceful stop. The child must then call `ChildHooks.exited`. This is called at most once. */

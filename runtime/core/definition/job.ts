@@ -167,3 +167,6 @@ export const legacyKeepLetter = { isFromOutbox: true } as const;
 /** Returns the event that submits a durable job. The time makes each submission a distinct event. */
 export const submitEvent = (input: unknown, atMs: number, delayMs = 0) =>
   ({ type: 'submit', input, atMs, ...(delayMs > 0 && { delayMs }) }) as const;
+
+/** Cancels a durable job even if its submission has not arrived yet. Releases up to 0.9 ignore it in that case. */
+export const cancelEvent = { type: 'cancel', preventsSubmission: true } as const;

@@ -21,6 +21,8 @@ export class Delivery implements Selection {
   isApplied = false;
   /** Computes the reply, if the event is a request. */
   readonly listener: DeliveryListener | undefined;
+  /** The delivery inside which this one runs. A deferred event is replayed inside the delivery that released it. */
+  outer: Delivery | undefined;
   #keyCount = 0;
 
   constructor(envelope: Envelope, event: AnyEventObject, listener?: DeliveryListener) {

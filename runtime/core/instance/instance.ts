@@ -2,6 +2,7 @@
  * An instance is one incarnation (one run, from start to exit) of an actor on the current thread. It coordinates the
  * lifecycle of these parts:
  * - the engine, which runs the XState machine and its effects;
+ * - the deliveries, which pass each event to the engine and compute its outcome;
  * - the scope, which owns the timers and subscriptions, and releases them at the exit;
  * - the saver, which saves the state so that a later incarnation can resume from it (runtime/core/state/);
  * - the hooks, through which the instance reports to its supervisor;
@@ -10,9 +11,9 @@
  * A dispatch is one synchronous run of the actor's code, for an event, a timer or a task result. An error during a
  * dispatch crashes the instance, and the state is saved after each successful dispatch.
  *
- * To follow an event, start at `dispatch`. It parses the envelope's event, `#send` passes that to the engine, the
- * `Delivery` computes the outcome and the reply, and `#endDispatch` saves the state and replays deferred events. XState
- * reports a handler's error to `error`, which leads to `crash` instead.
+ * To follow an event, start at `dispatch`, which hands it to deliveries.ts. The event runs inside `guard`, after which
+ * `#endDispatch` saves the state and replays deferred events. XState reports a handler's error to `error`, which leads
+ * to `crash` instead.
  */
 import type { AnyActorRef, AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
@@ -21,42 +22,33 @@ import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { redactedErrorText } from '../../observability/log/redact.ts';
 import type { Tracing } from '../../world/world.ts';
-import {
-  type ChildHandle,
-  type ChildHooks,
-  type ChildView,
-  reportFailedEvent,
-  returnEnvelopes,
-} from '../child/child.ts';
+import { type ChildHandle, type ChildHooks, type ChildView, reportFailedEvent } from '../child/child.ts';
 import { type ExitReason, isAbnormal } from '../child/exitReason.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import { errorStack } from '../errorStack.ts';
 import { crashFields, PreviewError, toExitReason, UnitStateError } from '../errors.ts';
 import type { Effects } from '../machine/effects.ts';
-import type { EngineHost } from '../machine/engine.ts';
-import { findTask, interruptTask, interruptType } from '../machine/interruption.ts';
-import { continueJobWait, isWaitTransferable } from '../machine/jobWaits.ts';
+import type { Engine, EngineHost } from '../machine/engine.ts';
+import { continueJobWait } from '../machine/jobWaits.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { EventPreview } from '../machine/preview.ts';
+import { findRecord } from '../machine/taskRecord.ts';
+import type { Tasks } from '../machine/tasks.ts';
 import type { MachineView } from '../machine/view.ts';
 import { exposeCaller } from '../messaging/caller.ts';
-import { copyEvent } from '../messaging/copyEvent.ts';
 import {
   type Envelope,
   type EventFailure,
-  type EventOutcome,
   externalEnvelope,
   failed,
-  handled,
-  ignored,
   internalEnvelope,
   isHandled,
 } from '../messaging/envelope.ts';
-import { validateCopy, validateEvent } from '../messaging/validateEvent.ts';
+import { type ActorRouter, nullRouter } from '../messaging/recipient.ts';
 import type { Observer, RuntimeWorld } from '../runtimeWorld.ts';
 import { hasActiveSchedules } from '../schedules/pending.ts';
 import { ScheduleRunner } from '../schedules.ts';
-import { finalStateOf, lostOutputEvent, storeWithFallbacks, withoutOutput } from '../state/finished.ts';
+import type { CapturedDelay } from '../state/capturedState.ts';
 import { IdempotencyKeys } from '../state/idempotencyKeys.ts';
 import type { StateToRestore } from '../state/restoration.ts';
 import { UnrestorableError } from '../state/restore.ts';
@@ -64,9 +56,10 @@ import type { StateSaver } from '../state/stateSaver.ts';
 import { findTaskSlots, type TaskSlots } from '../state/taskSlots.ts';
 import { ActorStatus } from './actorStatus.ts';
 import { runAttributedTo } from './attribution.ts';
-import { type DeferredEvent, DeferredEvents } from './deferredEvents.ts';
-import { Delivery } from './delivery.ts';
+import { DeferredEvents } from './deferredEvents.ts';
+import { Deliveries, type DeliveryHost } from './deliveries.ts';
 import { type DeliveryListener, type DispatchResult, toCrashResult, toReport } from './dispatch.ts';
+import { storeFinalState } from './finalState.ts';
 import {
   createParts,
   createSaver,
@@ -97,18 +90,18 @@ type InstancePhase =
   | 'ended'
   | 'crashed';
 
-export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner {
+export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner, DeliveryHost {
   readonly id: string;
   readonly definition: AnyDefinition;
   /** When this definition took over a stored actor. New and edited schedules start then. */
   readonly deployedAtMs: number | undefined;
   /** What the last crash threw. The exit reason holds only its text. */
   crashError: unknown;
-  readonly #environment: InstanceEnvironment;
-  readonly #hooks: ChildHooks;
+  readonly environment: InstanceEnvironment;
+  readonly hooks: ChildHooks;
   readonly #status: ActorStatus;
   readonly #stateSaver: StateSaver | undefined;
-  readonly #deferredEvents: DeferredEvents | undefined;
+  readonly #deliveries: Deliveries;
   #phase: InstancePhase = 'running';
   /** The error that made the state `unrestorable`. */
   #restoreError: unknown;
@@ -122,11 +115,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /** Nesting depth of dispatches. The state is saved after the outermost dispatch. */
   #dispatchDepth = 0;
   #dispatchStartMs = 0;
-  /** The events being handled, innermost last. A deferred event is replayed inside the delivery that released it. */
-  readonly #deliveries: Delivery[] = [];
   #exitReason: ExitReason | undefined;
-  /** Set while the actor is being drained. See `holdTasks`. */
-  #isHoldingTasks: (() => boolean) | undefined;
   /** Resumes the engine. It is set only while the instance is paused. */
   #unpause: (() => void) | undefined;
 
@@ -144,15 +133,16 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     const log = world.log.child({ actor: id.slice(id.indexOf('/') + 1) });
     const { inbox, router, storesResult, transaction } = options;
     const keyed = transaction?.kind === 'keyed' ? transaction : undefined;
-    this.#environment = { world, log, inbox, router, storesResult, transaction, keyed };
-    this.#hooks = hooks;
-    this.#stateSaver = createSaver(this, this.#environment, hooks, options);
-    this.#deferredEvents = DeferredEvents.open(definition, this.#stateSaver?.durable, transaction !== undefined);
+    this.environment = { world, log, inbox, router, storesResult, transaction, keyed };
+    this.hooks = hooks;
+    this.#stateSaver = createSaver(this, this.environment, hooks, options);
+    const deferred = DeferredEvents.open(definition, this.#stateSaver?.durable, transaction !== undefined);
+    this.#deliveries = new Deliveries(this, deferred);
     this.#status = new ActorStatus(definition, id, world, log, hooks);
     this.#observer = world.observerOf(id);
     try {
       const savedState = this.#stateSaver?.loadInitialState(options.restore);
-      this.#parts = (savedState && this.#tryRestore(savedState)) ?? createParts(this, this.#environment);
+      this.#parts = (savedState && this.#tryRestore(savedState)) ?? createParts(this, this.environment);
     } catch (error) {
       this.#phase = 'ended';
       this.#status.end();
@@ -171,20 +161,20 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       this.#restartMachine(() => this.#stateSaver?.loadInitialState(this.persist()));
     if (this.#phase === 'unrestorable') this.#restartMachine(() => void this.#stateSaver?.reject(this.#restoreError));
     if (!this.storesDeadLetters) this.#replayDeferred();
-    if (!this.#isOpen) return;
+    if (!this.isOpen) return;
     const { world } = this.#parts;
     if (world !== undefined && hasSubscriptions(this.definition))
       this.guard(() => new Subscriptions(this, { ...this.#parts, world }).start());
     // The due schedules and deferred events of a keyed actor or singleton are left to `fireOverdue`, so that their
     // failure is not mistaken for a failed start.
     if (!this.#mustCatchUp && !this.storesDeadLetters) this.#sendScheduledEvents(0);
-    if (this.#isOpen) this.#hooks.started();
+    if (this.isOpen) this.hooks.started();
   }
 
   /** Creates the parts from a saved state. Returns undefined if the machine cannot use that state. */
   #tryRestore(savedState: StateToRestore): InstanceParts | undefined {
     try {
-      const parts = createParts(this, this.#environment, savedState);
+      const parts = createParts(this, this.environment, savedState);
       this.#phase = 'restoring';
       return parts;
     } catch (error) {
@@ -197,7 +187,6 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   #startMachine(): void {
     this.#scheduleRunner = this.#createScheduleRunner();
-    if (this.#isHoldingTasks !== undefined) this.holdTasks(this.#isHoldingTasks);
     this.guard(() => {
       this.#parts.engine.start();
       this.#mustCatchUp = this.#phase !== 'running' && this.#parts.scope.findOverdueTimers().length > 0;
@@ -212,13 +201,13 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /** Replaces the machine with one that starts from the state that `getState` returns, or from scratch. */
   #restartMachine(getState: () => StateToRestore | undefined): void {
     this.#phase = 'stopping';
-    this.#environment.transaction?.discardDispatch();
+    this.environment.transaction?.discardDispatch();
     this.#parts.scope.close();
     this.#parts.engine.stop();
     this.#phase = 'running';
     try {
       const savedState = getState();
-      this.#parts = createParts(this, this.#environment, savedState);
+      this.#parts = createParts(this, this.environment, savedState);
       if (savedState !== undefined) this.#phase = 'resuming';
     } catch (error) {
       this.crash(error);
@@ -228,7 +217,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   }
 
   /** Whether the instance still handles events and owns resources. */
-  get #isOpen(): boolean {
+  get isOpen(): boolean {
     return this.#phase !== 'stopping' && !this.#hasExited;
   }
 
@@ -238,13 +227,13 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   }
 
   get #isSingleton(): boolean {
-    return this.#environment.transaction?.kind === 'singleton';
+    return this.environment.transaction?.kind === 'singleton';
   }
 
   // ── Deadlines ────────────────────────────────────────────────────────────
 
   #createScheduleRunner(): ScheduleRunner | undefined {
-    const { store } = this.#environment.world;
+    const { store } = this.environment.world;
     const durable = this.#stateSaver?.durable;
     // A definition without schedules still has to record that it has removed the stored ones.
     const every = durable && (this.definition.every ?? (hasActiveSchedules(store, this.id) ? {} : undefined));
@@ -273,7 +262,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       fire();
     }
     this.#sendScheduledEvents(0);
-    if (this.#mustCatchUp && this.#isOpen) {
+    if (this.#mustCatchUp && this.isOpen) {
       this.#mustCatchUp = false;
       this.#parts.engine.resumeWork();
     }
@@ -292,7 +281,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   #sendScheduledEvents(lateMs: number): void {
     const runner = this.#scheduleRunner;
     if (runner === undefined) return;
-    for (const schedule of runner.findDue(lateMs)) if (this.#isOpen) this.guard(() => runner.send(schedule));
+    for (const schedule of runner.findDue(lateMs)) if (this.isOpen) this.guard(() => runner.send(schedule));
   }
 
   // ── Delivering events ────────────────────────────────────────────────────
@@ -315,109 +304,32 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Handles an event synchronously, and returns what became of it. The caller is responsible for its dead letter. */
   dispatch(envelope: Envelope, listener?: DeliveryListener, activity?: AnyActorRef): DispatchResult {
-    if (!this.#isOpen) return { outcome: failed('stopped') };
+    if (!this.isOpen) return { outcome: failed('stopped') };
     this.catchUp(envelope);
-    if (!this.#isOpen) return this.#crashResult ?? { outcome: failed('stopped') };
-    const event = this.#parse(envelope, listener);
-    if (event === undefined) return { outcome: failed('invalid') };
-    const delivery = new Delivery(envelope, event, listener);
-    this.#deliveries.push(delivery);
-    const isRepair = envelope.source === 'internal' || this.#isTaskRetryRequest(delivery);
-    const outcome = isRepair ? this.#repair(delivery) : this.#send(delivery, activity);
-    this.#deliveries.pop();
-    return (delivery.isApplied ? undefined : this.#crashResult) ?? { outcome, report: delivery.report };
+    if (!this.isOpen) return this.crashResult ?? { outcome: failed('stopped') };
+    return this.#deliveries.deliver(envelope, listener, activity);
   }
 
-  get #crashResult(): DispatchResult | undefined {
+  get crashResult(): DispatchResult | undefined {
     return this.#exitReason !== undefined && isAbnormal(this.#exitReason) ? toCrashResult(this.#exitReason) : undefined;
-  }
-
-  /** Returns the event for the machine, or undefined if it is invalid. An event that may be stored later is copied. */
-  #parse({ event, source }: Envelope, listener: DeliveryListener | undefined): AnyEventObject | undefined {
-    if (source === 'internal') return copyEvent(event);
-    if (source === 'schedule') return validateEvent(this.definition, event) ?? event;
-    const validate = this.storesDeadLetters && source === 'external' ? validateCopy : validateEvent;
-    const parsed = validate(this.definition, event, this.#environment.log, listener);
-    if (parsed === undefined)
-      this.#environment.world.tracing?.fail?.('the event does not match the schema in `accepts`');
-    return parsed;
-  }
-
-  /** Sends an event to the root machine in a dispatch of its own. */
-  #send(delivery: Delivery, activity?: AnyActorRef): EventOutcome {
-    const { envelope, event, isTracked } = delivery;
-    const { engine } = this.#parts;
-    this.guard(() => {
-      if (isTracked) {
-        engine.noteEvent(event);
-        delivery.begin(this.look());
-      }
-      engine.send(event, envelope.source, activity);
-      if (isTracked) delivery.end(this.look(), this.#isOpen);
-      // The first dead letter of a resent event was removed when the event was deferred.
-      if (delivery.effect === 'rejected' && envelope === this.#deferredEvents?.replaying && this.#isOpen)
-        this.reportDeadLetter(envelope, { reason: 'failed', error: 'every guard rejected this resent event' });
-    });
-    return delivery.outcome;
-  }
-
-  /** An actor without stored dead letters cannot resend one, so it retries a failed task on receiving its error event. */
-  #isTaskRetryRequest(delivery: Delivery): boolean {
-    if (!this.isSaved || this.storesDeadLetters || !String(delivery.event.type).startsWith('xstate.error.'))
-      return false;
-    return 'rerun' in (this.#parts.engine.planRepair(delivery.event, undefined) ?? {});
-  }
-
-  /** Applies the resent dead letter of a task or a timer. It is ignored if the machine is no longer waiting for it. */
-  #repair(delivery: Delivery): EventOutcome {
-    const { event, envelope } = delivery;
-    const { engine } = this.#parts;
-    if (event.type === interruptType) return this.#interrupt(delivery);
-    const repair = engine.planRepair(event, envelope.receiver);
-    if (!this.#isOpen) return ignored;
-    if (repair === undefined && !envelope.receiver?.length && this.#deferredEvents?.defers(event))
-      return this.#send(delivery);
-    delivery.begin(this.look());
-    const effect = repair === undefined ? 'unhandled' : engine.repair(repair);
-    delivery.end(this.look(), this.#isOpen, effect);
-    return effect === 'transition' || effect === 'rerun' ? handled : ignored;
-  }
-
-  /** Ends a running task for an operator. If the machine then crashes, the task is to blame, and not this request. */
-  #interrupt(delivery: Delivery): EventOutcome {
-    const task = findTask(this.#parts.engine.runningTasks, delivery.event.task);
-    delivery.begin(this.look());
-    if (task !== undefined) {
-      delivery.report &&= { ...delivery.report, reason: 'interrupted' };
-      this.#markApplied();
-      this.guard(() => interruptTask(task));
-    }
-    delivery.end(this.look(), this.#isOpen, task === undefined ? 'unhandled' : 'transition');
-    return task === undefined ? ignored : handled;
-  }
-
-  /** Records that the current events have taken effect, so that a later crash does not make them dead letters. */
-  #markApplied(): void {
-    for (const delivery of this.#deliveries) delivery.isApplied = true;
-    this.#hooks.applied?.();
   }
 
   /** The report of the event that is being dispatched, for a caller that must reply as soon as the machine finishes. */
   get currentReport(): EventReport | undefined {
-    const report = this.#deliveries[0]?.report;
+    const report = this.#deliveries.outermost?.report;
     return report && { to: this.look().value, ...report };
   }
 
   /** Whether this is a keyed actor or a singleton, whose dead letters are stored and can be resent. */
   get storesDeadLetters(): boolean {
-    return this.#environment.transaction !== undefined;
+    return this.environment.transaction !== undefined;
   }
 
   /** Reports a dead letter to the instance's owner. Without an owner, dead letters are only counted. */
   reportDeadLetter(envelope: Envelope, failure: EventFailure): void {
-    reportFailedEvent(this.#hooks, { ...envelope, event: exposeCaller(envelope.event) }, failure);
-    if ((this.#hooks.eventFailed ?? this.#hooks.undelivered) !== undefined) return;
-    this.#environment.world.metrics.count('dead_letters_total', {
+    reportFailedEvent(this.hooks, { ...envelope, event: exposeCaller(envelope.event) }, failure);
+    if ((this.hooks.eventFailed ?? this.hooks.undelivered) !== undefined) return;
+    this.environment.world.metrics.count('dead_letters_total', {
       actor: this.definition.name,
       reason: failure.reason,
     });
@@ -425,7 +337,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Accepts an event from the instance's own subscriptions or schedules. It goes through the mailbox, if there is one. */
   accept(event: AnyEventObject, source: Envelope['source'] = 'external'): void {
-    const { inbox } = this.#environment;
+    const { inbox } = this.environment;
     if (inbox === undefined) this.guard(() => this.#parts.engine.send(event, source));
     else inbox.post({ event, source });
   }
@@ -486,13 +398,13 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Returns whether only an external event can change the state. */
   isQuiescent(): boolean {
-    return !this.#deferredEvents?.size && this.#isIdle(0);
+    return !this.#deliveries.deferred?.size && this.#isIdle(0);
   }
 
   /** Returns whether the instance is waiting only for events and for delays, which its stored state preserves. */
   canPassivate(): boolean {
     const scheduleTimerCount = this.#scheduleRunner === undefined ? 0 : 1;
-    return !this.#deferredEvents?.hasUnstored && this.#isIdle(this.#parts.engine.delayCount + scheduleTimerCount);
+    return !this.#deliveries.deferred?.hasUnstored && this.#isIdle(this.#parts.engine.delayCount + scheduleTimerCount);
   }
 
   /** Returns whether the instance has no work in progress and at most `timersMax` timers. */
@@ -503,7 +415,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   }
 
   get hasDeferredEvents(): boolean {
-    return Boolean(this.#deferredEvents?.size);
+    return Boolean(this.#deliveries.deferred?.size);
   }
 
   get hasTask(): boolean {
@@ -515,31 +427,31 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     return this.#parts.scope.resourceCounts;
   }
 
-  // ── Draining ─────────────────────────────────────────────────────────────
+  // ── Tasks ────────────────────────────────────────────────────────────────
 
-  /** Returns the tasks that a stop would interrupt. With `savesJobWaits`, a task that only awaits a job is not one. */
-  listRunningTasks(savesJobWaits = true): readonly object[] {
-    return this.#parts.engine.runningTasks.filter((task) => !savesJobWaits || !isWaitTransferable(task, this.clock));
+  get engine(): Engine {
+    return this.#parts.engine;
   }
 
-  /** Leaves new tasks to the actor's next process, whenever `isHolding` returns true. */
-  holdTasks(isHolding: () => boolean): void {
-    this.#isHoldingTasks = isHolding;
-    this.#parts.engine.openLauncher().holdWhile(isHolding);
+  get tasks(): Tasks {
+    return this.#parts.engine.tasks;
   }
 
-  startHeldTasks(): void {
-    this.#parts.engine.openLauncher().startHeldTasks();
+  get admissionMs(): number | undefined {
+    return this.environment.transaction?.admissionMs;
   }
 
-  /** Adds to the saved state what the next process needs in order to continue the tasks. */
-  prepareHandover(): void {
-    if (this.#isHealthy) this.#parts.engine.saveJobWaits();
+  get savedTimers(): readonly CapturedDelay[] {
+    return this.#stateSaver?.timers ?? [];
+  }
+
+  onHeldTaskTimedOut(name: string): void {
+    this.environment.log.warn('held_task_timed_out', { unit: this.id, work: name });
   }
 
   resumeJobWait(task: AnyActorRef, signal: AbortSignal): Promise<unknown> | undefined {
-    const job = this.isSaved ? this.#parts.engine.state.resumptionOf(task) : undefined;
-    if (typeof job !== 'object') return undefined;
+    const job = findRecord(task)?.savedJob;
+    if (job === undefined) return undefined;
     const pool = this.#parts.world?.pool({ name: job.pool, retries: 0, retriesErrors: false });
     return pool && continueJobWait(pool, job, signal, this.clock);
   }
@@ -548,7 +460,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Releases everything, then waits for running effects to settle. The supervisor enforces the deadline. */
   stop(): void {
-    if (!this.#isOpen) return;
+    if (!this.isOpen) return;
     this.#phase = 'stopping';
     const pendingWork = this.#release();
     const onStopped = () => this.#finish('ended', { type: 'shutdown' });
@@ -571,7 +483,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     }
     // In these phases, `start` is about to replace the machine, so the instance does not exit.
     if (this.#phase === 'unrestorable' || this.#phase === 'resumeFailed') return;
-    const { log, world } = this.#environment;
+    const { log, world } = this.environment;
     const fields = crashFields(error);
     if (this.#hasExited) {
       // The actor has already exited, so there is nothing to restart, but the error must still be logged.
@@ -581,16 +493,16 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     }
     this.crashError = error;
     const crashLocation = { state: this.#status.state, event: this.#parts?.engine.currentEvent?.type ?? '' };
-    if (this.#deliveries.at(-1)?.listener?.recordError(error) !== true) {
+    if (this.#deliveries.current?.listener?.recordError(error) !== true) {
       log.error('actor_crashed', { ...fields, ...crashLocation, ...(isRejection && { unhandled: 'rejection' }) });
       world.tracing?.fail?.(redactedErrorText(error));
     }
     // Discard the failed dispatch's outgoing events first. Otherwise the next step, which saves a state, would commit
     // them.
-    if (this.#isSingleton) this.#environment.transaction?.discardDispatch();
+    if (this.#isSingleton) this.environment.transaction?.discardDispatch();
     this.#stateSaver?.durable?.discardStaged();
     this.#idempotencyKeys?.onDispatchEnded(/* hasFailed */ true);
-    if (this.#isOpen && this.#removeCrashCause(error) && this.#phase === 'resuming') this.#phase = 'resumeFailed';
+    if (this.isOpen && this.#removeCrashCause(error) && this.#phase === 'resuming') this.#phase = 'resumeFailed';
     else this.#finish('crashed', toExitReason(error, crashLocation));
   }
 
@@ -602,9 +514,9 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     const { engine } = this.#parts;
     try {
       if (engine.cause?.isScheduled) this.#scheduleRunner?.stageForLastGoodState();
-      const hasSpaceForDeadLetter = this.#environment.transaction?.hasSpaceForDeadLetter() ?? true;
+      const hasSpaceForDeadLetter = this.environment.transaction?.hasSpaceForDeadLetter() ?? true;
       const verdict = this.#stateSaver?.onCrashed(engine, { error, hasSpaceForDeadLetter });
-      if (verdict?.abandoned !== undefined) this.#environment.log.warn('retries_ended', verdict.abandoned);
+      if (verdict?.abandoned !== undefined) this.environment.log.warn('retries_ended', verdict.abandoned);
       const letter = verdict?.deadLetter;
       if (letter !== undefined)
         this.reportDeadLetter(letter, { reason: 'crashed', error: redactedErrorText(error), stack: errorStack(error) });
@@ -627,15 +539,19 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   // ── EngineHost, ScopeOwner ────────────────────────────────────────────────
 
   get clock(): Clock {
-    return this.#environment.world.clock;
+    return this.environment.world.clock;
   }
 
   get tracing(): Tracing | undefined {
-    return this.#environment.world.tracing;
+    return this.environment.world.tracing;
   }
 
   get inspect(): ((event: object) => void) | undefined {
-    return this.#environment.world.inspect;
+    return this.environment.world.inspect;
+  }
+
+  get router(): ActorRouter {
+    return this.environment.router ?? nullRouter;
   }
 
   get effects(): Effects {
@@ -657,7 +573,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Called for an interrupted task that cannot be retried and has no `onError` handler. */
   onTaskAbandoned(event: AnyEventObject): void {
-    this.#environment.log.error('work_abandoned', { child: String(event.actorId) });
+    this.environment.log.error('work_abandoned', { child: String(event.actorId) });
     this.reportDeadLetter(internalEnvelope(event), { reason: 'crashed', error: errorText(event.error) });
   }
 
@@ -672,19 +588,19 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Whether the engine must report emitted events: to an observer, or for a keyed actor to store them. */
   get wantsEmitted(): boolean {
-    return this.isObserved || this.#environment.keyed !== undefined;
+    return this.isObserved || this.environment.keyed !== undefined;
   }
 
   /** Called by the engine for each transition and each emitted event. */
   observe(...observation: Parameters<Observer>): void {
     const [event, , , isEmitted] = observation;
-    if (isEmitted === true) this.#environment.keyed?.emit(event);
+    if (isEmitted === true) this.environment.keyed?.emit(event);
     try {
       this.#observer?.(...observation);
     } catch (error) {
       // A failing observer must not harm the actor.
       this.#observer = undefined;
-      this.#environment.log.warn('observer_failed', { error: errorText(error) });
+      this.environment.log.warn('observer_failed', { error: errorText(error) });
     }
   }
 
@@ -693,22 +609,17 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
    * running and has only left the state that started the effect.
    */
   onLateResult(): void {
-    if (!this.#isOpen) this.#environment.world.metrics.count('late_messages_total', { actor: this.definition.name });
+    if (!this.isOpen) this.environment.world.metrics.count('late_messages_total', { actor: this.definition.name });
   }
 
   /** Defers or counts an unhandled event. This is not an error, because a statechart may ignore events. */
   unhandled(event: AnyEventObject): void {
-    // An event from a timer, a task or a child machine has no delivery.
-    const delivery = this.#deliveries.findLast((candidate) => candidate.event === event);
-    const fallback = this.#deferredEvents?.offer(event, delivery?.envelope) ?? 'unhandled';
-    if (delivery !== undefined) delivery.fallback = fallback;
-    else if (fallback === 'overflow') this.reportDeadLetter(internalEnvelope(event), { reason: 'overflow' });
-    if (fallback === 'deferred') return;
-    this.#environment.world.metrics.count('events_unhandled_total', { actor: this.definition.name });
+    if (this.#deliveries.offerForDeferral(event)) return;
+    this.environment.world.metrics.count('events_unhandled_total', { actor: this.definition.name });
     const { cause } = this.#parts.engine;
     const fields = { event: event.type, state: this.#status.state };
-    if (cause?.isScheduled && cause.event === event) this.#environment.log.info('schedule_ignored', fields);
-    else this.#environment.log.debug('event_unhandled', fields);
+    if (cause?.isScheduled && cause.event === event) this.environment.log.info('schedule_ignored', fields);
+    else this.environment.log.debug('event_unhandled', fields);
   }
 
   /** Runs the actor's code as a dispatch, so that an error crashes this instance. It is not an XState guard. */
@@ -724,7 +635,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Called by XState after every transition. */
   next(snapshot: MachineView): void {
-    if (!this.#isOpen) return;
+    if (!this.isOpen) return;
     // Results of XState's own logic, such as `fromPromise`, arrive outside a dispatch if the actor does not save its
     // state. Open a dispatch for them, so that errors are attributed to this instance.
     if (this.#dispatchDepth === 0) {
@@ -746,12 +657,13 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Called by XState when the machine reaches a final state, and also when it is stopped. */
   complete(): void {
-    if (!this.#isOpen) return;
-    const { storesResult, keyed } = this.#environment;
+    if (!this.isOpen) return;
+    const { storesResult, keyed } = this.environment;
     try {
-      this.#deliveries.at(-1)?.listener?.after(this.look(), true, true);
+      this.#deliveries.current?.listener?.after(this.look(), true, true);
+      this.#parts.engine.settleEndedTasks();
       if (keyed !== undefined) keyed.storeResult(this.look());
-      else if (storesResult === true) this.#storeResult();
+      else if (storesResult === true) storeFinalState(this, this.#stateSaver?.durable);
       this.#reportCancelledRetries(this.#stateSaver?.findCancelledRetries(this.#parts.engine, []) ?? []);
     } catch (error) {
       this.#stateSaver?.noteUnstorable(error);
@@ -761,18 +673,6 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.#finish('ended', { type: 'normal' });
   }
 
-  #storeResult(): void {
-    const state = finalStateOf(this.definition, this.look());
-    const durable = this.#stateSaver?.durable;
-    // The workflow has run, so it must be recorded as finished even if its output or context cannot be stored.
-    const error = storeWithFallbacks([state, withoutOutput(state), { value: state.value, context: {} }], (candidate) =>
-      durable?.saveFinal(candidate),
-    );
-    if (error === undefined) return;
-    this.#environment.log.error('output_not_stored', { why: errorText(error) });
-    this.reportDeadLetter(internalEnvelope(lostOutputEvent(error)), { reason: 'crashed', error: errorText(error) });
-  }
-
   /** Returns how long the machine has been in its current state. */
   stateMs(): number {
     return this.#status.stateMs();
@@ -780,14 +680,14 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Logs an error from a cleanup step, which must not keep the other steps from running. */
   releaseFailed(error: unknown): void {
-    this.#environment.log.warn('release_failed', { error: errorText(error) });
+    this.environment.log.warn('release_failed', { error: errorText(error) });
   }
 
   /** Returns the idempotency key of the running effect. */
   async getIdempotencyKey(): Promise<string> {
     const { id } = this;
     const effect = this.#parts?.engine.effectRunner.running;
-    const keys = this.#openIdempotencyKeys();
+    const keys = this.idempotencyKeys;
     if (keys === undefined)
       throw new UnitStateError(id, 'has no idempotency keys: only keyed actors and singletons do');
     if (effect === undefined)
@@ -795,20 +695,16 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
         id,
         'requested an idempotency key too late: an effect must request it before its first `await`',
       );
-    if (effect.actor === undefined) return this.#deliveries.at(-1)?.nextIdempotencyKey() ?? keys.get(undefined);
-    return keys.get({ path: effect.path, identity: effect.actor, isResumed: this.#parts.engine.isResuming });
+    if (effect.actor === undefined) return this.#deliveries.current?.nextIdempotencyKey() ?? keys.get(undefined);
+    return keys.get(effect.actor);
   }
 
   findTaskSlots(task: AnyActorRef): TaskSlots | undefined {
-    return findTaskSlots(this.definition, this.#environment.world.random, task);
+    return findTaskSlots(this.definition, this.environment.world.random, task);
   }
 
-  forgetIdempotencyKey(taskPath: string): void {
-    this.#openIdempotencyKeys()?.forget(taskPath);
-  }
-
-  #openIdempotencyKeys(): IdempotencyKeys | undefined {
-    const { transaction, world } = this.#environment;
+  get idempotencyKeys(): IdempotencyKeys | undefined {
+    const { transaction, world } = this.environment;
     const durable = this.#stateSaver?.durable;
     if (transaction === undefined || durable === undefined) return undefined;
     this.#idempotencyKeys ??= new IdempotencyKeys(this.id, durable, world.random, () => transaction.whenCommitted());
@@ -823,7 +719,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   // ── Dispatch and exit ─────────────────────────────────────────────────────
 
   #beginDispatch(): void {
-    const { holders: dispatchHooks } = this.#environment.world;
+    const { holders: dispatchHooks } = this.environment.world;
     if (this.#dispatchDepth++ === 0 && dispatchHooks !== undefined) this.#dispatchStartMs = dispatchHooks.begins();
     this.#status.beginDispatch();
   }
@@ -833,47 +729,25 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.#status.endDispatch();
     if (--this.#dispatchDepth > 0) return;
     const { engine } = this.#parts;
-    this.#environment.world.holders?.ends(this.#dispatchStartMs, this.id, this.#status.state, engine.currentEvent);
+    this.environment.world.holders?.ends(this.#dispatchStartMs, this.id, this.#status.state, engine.currentEvent);
     if (this.#stateSaver !== undefined && this.#isHealthy) this.#save(this.#stateSaver);
-    if (this.#isHealthy) this.#environment.transaction?.acceptDispatch();
+    if (this.#isHealthy) this.environment.transaction?.acceptDispatch();
     engine.endDispatch();
     this.#replayDeferred();
   }
 
-  /**
-   * Replays deferred events. They are not validated again, because the `accepts` schema may have transformed them into
-   * a shape that it would reject.
-   */
   #replayDeferred(): void {
-    this.#deferredEvents?.replay(
+    this.#deliveries.deferred?.replay(
       (type) => this.#phase === 'running' && !this.#mustCatchUp && this.#parts.engine.handles(type),
-      (entry) => this.#runOutsideTrace(() => this.#replayEvent(entry)),
+      (entry) => this.#runOutsideTrace(() => this.#deliveries.replay(entry)),
     );
-  }
-
-  #replayEvent({ envelope, event }: DeferredEvent): void {
-    this.#markApplied();
-    const delivery = new Delivery(envelope, this.storesDeadLetters ? copyEvent(event) : event);
-    this.#deliveries.push(delivery);
-    this.#send(delivery);
-    this.#deliveries.pop();
-  }
-
-  /** Decides what becomes of the deferred events at the exit. One that crashed the actor becomes a dead letter. */
-  #closeDeferred(deferred: DeferredEvents, reason: ExitReason): void {
-    if (reason.type === 'error' && deferred.replaying !== undefined)
-      this.reportDeadLetter(deferred.replaying, { reason: 'crashed', error: reason.message, stack: reason.stack });
-    // Stored events are kept if the actor will run again: after a stop or a crash, or if it is a singleton that
-    // restarts after its final state. All other events are handed back.
-    const restartsWhenDone = this.#isSingleton && !this.#environment.storesResult;
-    const keepsStored = reason.type !== 'normal' || restartsWhenDone;
-    returnEnvelopes(this.#hooks, deferred.close(keepsStored));
   }
 
   #save(saver: StateSaver): void {
     // Do not save while paused, because a task may have finished without the machine having received its result.
     if (this.#unpause !== undefined) return;
     try {
+      this.#parts.engine.settleEndedTasks();
       this.#scheduleRunner?.stageForCurrentState();
       const cancelledEvents = saver.dispatched(this.#parts.engine);
       saver.durable?.flushStaged();
@@ -912,7 +786,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /** Releases whatever is left and reports the exit. Further calls do nothing. */
   #finish(phase: 'ended' | 'crashed', reason: ExitReason): void {
     if (this.#hasExited) return;
-    const isOpen = this.#isOpen;
+    const isOpen = this.isOpen;
     this.#phase = phase;
     this.#exitReason = reason;
     if (isOpen) void this.#release();
@@ -921,7 +795,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       this.#stateSaver?.durable?.forget();
       this.#scheduleRunner?.deleteStored();
     }
-    if (this.#deferredEvents !== undefined) this.#closeDeferred(this.#deferredEvents, reason);
-    this.#hooks.exited(reason);
+    this.#deliveries.close(reason);
+    this.hooks.exited(reason);
   }
 }

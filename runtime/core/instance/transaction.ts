@@ -4,11 +4,12 @@
  * dispatches that have no caller, so the actor's instance itself reports whether each one succeeded.
  */
 import type { AnyEventObject } from 'xstate';
+import type { Admission } from '../child/draining.ts';
 import type { MachineView } from '../machine/view.ts';
 
 export type Transaction = SingletonTransaction | KeyedTransaction;
 
-interface DispatchBoundary {
+interface DispatchBoundary extends Admission {
   /** The machine has handled an event, a delay or a task result. The events that it sent belong in the next commit. */
   acceptDispatch(): void;
   /** The last dispatch has failed, so the events that it sent must be dropped. The instance may or may not exit. */

@@ -1,5 +1,5 @@
 /**
- * Tracks whether a keyed actor is handling an event that the hang watchdog is timing (durable/keyed/hangWatch.ts).
+ * Tracks whether a keyed actor is handling an event that the hang watchdog is timing (durable/activation/hangWatch.ts).
  * Schedulers and pools postpone the code of other actors meanwhile, so that their time is not charged to that event.
  */
 let depth = 0;

@@ -14,6 +14,7 @@ import type { Envelope } from '../messaging/envelope.ts';
 import { pathOf } from '../state/actorRefs.ts';
 import { noteTaskResult } from './jobWaits.ts';
 import { effectFailedType } from './taskLogic.ts';
+import { findRecord, recordOf } from './taskRecord.ts';
 import { sendToParent } from './xstatePrivate.ts';
 
 export type Effects = Readonly<Record<string, (...args: readonly unknown[]) => unknown>>;
@@ -40,7 +41,6 @@ export interface EffectHost {
 
 const effectDoneType = 'effect.done';
 const runningAction = { path: '' };
-const controllers = new WeakMap<object, AbortController>();
 
 export class EffectRunner {
   /** The effect that is running synchronously, before its first `await`. An action has no actor, and an empty path. */
@@ -67,7 +67,7 @@ export class EffectRunner {
     const controller = new AbortController();
     const { signal } = controller;
     const path = pathOf(actor).join('/');
-    controllers.set(actor, controller);
+    recordOf(actor).controller = controller;
     host.scope.beginEffect(controller);
     const send = (event: AnyEventObject): void => {
       if (signal.aborted) host.onLateResult();
@@ -94,7 +94,7 @@ export class EffectRunner {
 
   /** Aborts the signal of a task or an activity. */
   end(actor: AnyActorRef): void {
-    const controller = controllers.get(actor);
+    const controller = findRecord(actor)?.controller;
     if (controller !== undefined) this.#host.scope.endEffect(controller);
   }
 
@@ -103,10 +103,19 @@ export class EffectRunner {
     const effect = effects[name];
     // `checkEffects` requires only the root machine's effects.
     if (effect === undefined) throw new Error(`unprovided effect: add '${name}' to \`effects\`, for a child machine`);
+    return this.#runAs(running, () => effect.apply(effects, args));
+  }
+
+  /** Runs the runtime's own code like an action, so that the events which it sends go through the outbox. */
+  runAsAction(run: () => unknown): void {
+    this.#runAs(runningAction, run);
+  }
+
+  #runAs(running: EffectRunner['running'], run: () => unknown): unknown {
     const outerEffect = this.running;
     this.running = running;
     try {
-      return effect.apply(effects, args);
+      return run();
     } finally {
       this.running = outerEffect;
     }

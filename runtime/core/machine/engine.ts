@@ -7,7 +7,8 @@
  *
  * The engine's host is the actor instance that owns it. A dispatch is one synchronous run of the machine, with all the
  * consequences of one event. The engine passes events to XState, and remembers what caused the dispatch, so that a
- * crash can be blamed on the right timer or task. effects.ts runs the definition's actions, tasks and activities.
+ * crash can be blamed on the right timer or task. effects.ts runs the definition's actions, tasks and activities, and
+ * tasks.ts decides when a task's code starts.
  */
 import type { AnyActor, AnyActorRef, AnyEventObject, AnyStateMachine, Snapshot, Subscription } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
@@ -19,20 +20,20 @@ import { hasEventType, isMachine } from '../definition/machineNames.ts';
 import type { Scope } from '../instance/scope.ts';
 import { copyEvent, prepareReset } from '../messaging/copyEvent.ts';
 import { type Envelope, type EventFailure, internalEnvelope } from '../messaging/envelope.ts';
+import type { ActorRouter } from '../messaging/recipient.ts';
 import { type ActorPath, pathOf } from '../state/actorRefs.ts';
 import type { DispatchCause } from '../state/crashRecovery.ts';
 import { applyRepair, planRepair, type Repair } from '../state/failedTasks.ts';
 import { MachineState } from '../state/machineState.ts';
 import { Restoration, type RestorationHost, rootSnapshotOf, type StateToRestore } from '../state/restoration.ts';
 import { UnrestorableError } from '../state/restore.ts';
-import type { TaskSlots } from '../state/taskSlots.ts';
 import { warnAboutFailedTask, warnAboutInterruptedTask } from '../state/taskWarnings.ts';
 import { createEffectBinder, type EffectHost, EffectRunner, type TransitionScope } from './effects.ts';
 import { copyWithSafetyChecks } from './guardedMachine.ts';
-import { findAwaitedJob } from './jobWaits.ts';
 import { type EventPreview, previewEvent } from './preview.ts';
-import { TaskLauncher } from './taskLauncher.ts';
 import { isTaskLogic } from './taskLogic.ts';
+import { recordOf } from './taskRecord.ts';
+import { type TaskHost, Tasks } from './tasks.ts';
 import type { MachineView } from './view.ts';
 import { createActor } from './xstate.ts';
 import {
@@ -42,7 +43,6 @@ import {
   interceptEvents,
   isEventHandled,
   logicOf,
-  onActorStart,
   type Relay,
   reportSelections,
   runningActorsOf,
@@ -52,8 +52,9 @@ import {
 } from './xstatePrivate.ts';
 
 /** What the engine needs from the instance whose machine it runs. */
-export interface EngineHost extends EffectHost {
-  readonly definition: AnyDefinition;
+export interface EngineHost extends EffectHost, TaskHost {
+  /** Reaches the other actors and the pools. */
+  readonly router: ActorRouter;
   /** An XState inspector, which also sees events inside child actors. */
   readonly inspect: ((event: object) => void) | undefined;
   /** Whether an observer is attached. Observations are built only when there is an observer. */
@@ -69,10 +70,6 @@ export interface EngineHost extends EffectHost {
     takenTransitions: readonly TakenTransition[],
     isEmitted?: boolean,
   ): void;
-  /** Returns the slots that limit a task's concurrency, if there is a limit. */
-  findTaskSlots(task: AnyActorRef): TaskSlots | undefined;
-  /** See `IdempotencyKeys.forget`. */
-  forgetIdempotencyKey(taskPath: string): void;
   /** Reports an interrupted task that cannot be retried and has no `onError` handler. */
   onTaskAbandoned(event: AnyEventObject): void;
   reportDeadLetter(envelope: Envelope, failure: EventFailure): void;
@@ -88,21 +85,9 @@ export interface EngineHost extends EffectHost {
   releaseFailed(error: unknown): void;
 }
 
-/** The values that `#runStep` assigns to `Engine.cause` and `Engine.isResuming` while its callback runs. */
-interface StepOptions {
-  readonly cause?: DispatchCause | undefined;
-  readonly isResuming: boolean;
-}
-
-/** A task that a resent dead letter has started again, with the durable jobs that it has retried. */
-interface RetriedTask {
-  readonly task: AnyActorRef;
-  readonly jobs: Set<string>;
-}
-
 export class Engine {
   readonly #actor: AnyActor;
-  readonly #host: EngineHost;
+  readonly host: EngineHost;
   readonly #clock: Clock;
   /** The restore in progress, or undefined once it is complete. */
   #restoration: Restoration | undefined;
@@ -110,19 +95,14 @@ export class Engine {
   currentEvent: AnyEventObject | undefined;
   /** What started the current dispatch. Only actors that save their state use it. */
   cause: DispatchCause | undefined;
-  /**
-   * Whether a task that starts now is the retry of a task from the saved state, and so must reuse its idempotency key.
-   */
-  isResuming = false;
   /** Events queued while the engine is paused. */
   #pausedEvents: Parameters<Relay>[] | undefined;
   /** XState's original function for passing events between actors. It is set once events are intercepted. */
   #relay: Relay | undefined;
   #state: MachineState | undefined;
   #effectRunner: EffectRunner | undefined;
-  #launcher: TaskLauncher | undefined;
+  #tasks: Tasks | undefined;
   #emitSubscription: Subscription | undefined;
-  #retriedTasks: readonly RetriedTask[] | undefined;
 
   /**
    * Creates the actor without starting it. An error from the machine's context factory surfaces in `start()`.
@@ -130,7 +110,7 @@ export class Engine {
    * @throws UnrestorableError if the machine does not have the state to be restored
    */
   constructor(machine: AnyStateMachine, input: unknown, clock: Scope, host: EngineHost, savedState?: StateToRestore) {
-    this.#host = host;
+    this.host = host;
     this.#clock = clock;
     this.#actor = createActor(machine, {
       clock,
@@ -163,32 +143,35 @@ export class Engine {
   #onInterceptedEvent(...relayArgs: Parameters<Relay>): void {
     const [source, target, event] = relayArgs;
     if (this.#pausedEvents !== undefined) this.#pausedEvents.push(relayArgs);
-    else if (!this.#host.isDispatching) this.#host.guard(() => this.#onInterceptedEvent(...relayArgs));
+    else if (!this.host.isDispatching) this.host.guard(() => this.#onInterceptedEvent(...relayArgs));
     else {
       const isTimer = source === target && isMachine(logicOf(target));
       this.cause ??= { source, target, event, resetEvent: isTimer ? prepareReset(event) : undefined };
       if (isTimer && isOrphanedTimer(target, event))
-        this.#host.reportDeadLetter(internalEnvelope(event, pathOf(target)), {
+        this.host.reportDeadLetter(internalEnvelope(event, pathOf(target)), {
           reason: 'crashed',
           error: orphanedText,
         });
       if (source !== undefined && source !== target && event.type === `xstate.error.actor.${source.id}`)
-        warnAboutFailedTask(this.#host.definition, this.state, source, event);
+        warnAboutFailedTask(this.host.definition, source, event);
       this.#relay?.(source, target, event);
     }
   }
 
   /** Starts the machine. After a restore, the caller must call `resumeWork` next. */
   start(): void {
-    const { concurrency, retriesErrors } = this.#host.definition.restore ?? {};
-    if (concurrency !== undefined || retriesErrors === true) this.openLauncher();
+    const { concurrency, retriesErrors } = this.host.definition.restore ?? {};
+    if (concurrency !== undefined || retriesErrors === true || this.host.admissionMs !== undefined) this.#openTasks();
     this.noteEvent(initEvent);
     this.#actor.start();
     if (this.#restoration === undefined) return;
     this.#restoration.resumeState(this.state, this.#clock.now());
+    const { restoredWork } = this.#restoration;
+    if (restoredWork.length > 0) this.host.idempotencyKeys?.adopt(restoredWork);
+    for (const task of restoredWork) if (recordOf(task).phase === 'held') this.tasks.watch(task);
     // Subscribe only now, so that the host never sees the machine without its children.
-    this.#actor.subscribe(this.#host);
-    this.#host.next(this.view());
+    this.#actor.subscribe(this.host);
+    this.host.next(this.view());
   }
 
   /** Restarts the tasks that were running in the restored state, or reports their interruption to the machine. */
@@ -197,69 +180,45 @@ export class Engine {
     if (restoration === undefined) return;
     this.#restoration = undefined;
     const host: RestorationHost = {
-      state: this.state,
-      // A task that an `onError` transition starts is a new invocation, even if it has the id of the interrupted one.
-      step: (cause, run) => this.#runStep({ cause, isResuming: cause.step === 'restart' }, run),
-      // A delayed retry also continues the stored task, so it must get the same idempotency key.
-      stepAfter: (delayMs, cause, run) => this.#runStepAfter(delayMs, { cause, isResuming: true }, run),
-      onInterrupted: () => warnAboutInterruptedTask(this.#host.definition),
-      abandoned: (event) => this.#host.onTaskAbandoned(event),
+      step: (cause, run) => this.#runStep(run, cause),
+      stepAfter: (delayMs, cause, run) => this.#runStepAfter(delayMs, run, cause),
+      onReinvoked: (child) => this.host.idempotencyKeys?.adopt([child]),
+      onInterrupted: () => warnAboutInterruptedTask(this.host.definition),
+      abandoned: (event) => this.host.onTaskAbandoned(event),
     };
     restoration.resumeWork(host, this.#clock.now());
   }
 
   /** Runs a step that no event has triggered, such as restarting a task, as a dispatch of its own. */
-  #runStep({ cause, isResuming }: StepOptions, run: () => void): void {
+  #runStep(run: () => void, cause?: DispatchCause): void {
     if (this.view().status !== 'active') return;
-    const wasResuming = this.isResuming;
-    this.isResuming = isResuming;
-    this.#host.guard(() => {
+    this.host.guard(() => {
       this.cause = cause;
       run();
     });
-    this.isResuming = wasResuming;
   }
 
   /** Runs a step after a delay. It is postponed while the engine is paused, because no task may start then. */
-  #runStepAfter(delayMs: number, options: StepOptions, run: () => void): void {
+  #runStepAfter(delayMs: number, run: () => void, cause?: DispatchCause): void {
     this.#clock.after(delayMs, () => {
-      if (this.#pausedEvents === undefined) this.#runStep(options, run);
-      else this.#runStepAfter(pausedPollMs, options, run);
+      if (this.#pausedEvents === undefined) this.#runStep(run, cause);
+      else this.#runStepAfter(pausedPollMs, run, cause);
     });
   }
 
-  /** Returns the launcher of the tasks that start from now on. It is created lazily, because most actors need none. */
-  openLauncher(): TaskLauncher {
-    if (this.#launcher !== undefined) return this.#launcher;
-    const host = this.#host;
-    const launcher = new TaskLauncher({
-      state: this.state,
-      scope: host.scope,
-      restore: host.definition.restore,
-      findSlots: (task) => host.findTaskSlots(task),
-      isResuming: () => this.isResuming,
-      runStepAfter: (delayMs, isResuming, run) => this.#runStepAfter(delayMs, { isResuming }, run),
-      onPostponed: (task) => host.forgetIdempotencyKey(pathOf(task).join('/')),
-    });
-    onActorStart(this.#actor, (actor) => launcher.intercept(actor));
-    this.#launcher = launcher;
-    return launcher;
+  /** The table of tasks. It is created on first use, because most tasks simply start with their state. */
+  get tasks(): Tasks {
+    return this.#openTasks();
   }
 
-  /** The tasks and promises whose code is running. */
-  get runningTasks(): readonly AnyActorRef[] {
-    return runningActorsOf(this.#actor).filter(
-      (actor) => isTaskLogic(logicOf(actor)) && this.#launcher?.isWaiting(actor) !== true,
-    );
+  #openTasks(): Tasks {
+    this.#tasks ??= new Tasks(this.#actor, this.host, (delayMs, run) => this.#runStepAfter(delayMs, run));
+    return this.#tasks;
   }
 
-  /** Saves the job of each task that only awaits one, so that the next process continues the wait. */
-  saveJobWaits(): void {
-    const tasks = this.runningTasks.filter((task) => findAwaitedJob(task) !== undefined);
-    if (tasks.length === 0) return;
-    this.#host.guard(() => {
-      for (const task of tasks) this.state.setResumption(task, findAwaitedJob(task));
-    });
+  /** See `Tasks.settleEnded`. */
+  settleEndedTasks(): void {
+    this.#tasks?.settleEnded(this.cause?.source !== undefined && this.cause.source === this.cause.target);
   }
 
   /**
@@ -267,10 +226,10 @@ export class Engine {
    * effect. This is a dispatch, because it evaluates `onError` guards, which may throw.
    */
   planRepair(event: AnyEventObject, receiver: ActorPath | undefined): Repair | undefined {
-    const { definition, storesDeadLetters } = this.#host;
+    const { definition, storesDeadLetters } = this.host;
     const options = { root: this.#actor, state: this.state, receiver, matchesById: !storesDeadLetters };
     let repair: Repair | undefined;
-    this.#host.guard(() => {
+    this.host.guard(() => {
       repair = planRepair(event, { ...options, idempotent: definition.restore?.idempotent ?? [] });
     });
     return repair;
@@ -279,26 +238,19 @@ export class Engine {
   /** Applies a plan from `planRepair`, and returns what it did. */
   repair(repair: Repair): EventReport['effect'] {
     let effect: EventReport['effect'] = 'transition';
-    this.#runStep({ isResuming: 'rerun' in repair }, () => {
+    this.#runStep(() => {
       effect = applyRepair(repair, (task) => {
-        this.#retriedTasks = [...this.#runningRetriedTasks, { task, jobs: new Set() }];
+        recordOf(task).retriedJobs = new Set();
+        this.host.idempotencyKeys?.adopt([task]);
+        this.tasks.watch(task);
       });
     });
     return effect;
   }
 
-  get #runningRetriedTasks(): readonly RetriedTask[] {
-    return this.#retriedTasks?.filter(({ task }) => task.getSnapshot().status === 'active') ?? [];
-  }
-
-  /**
-   * Returns whether this durable job should run again if it has failed. That is so while a task runs whose dead letter
-   * was resent, and only once for each job, so that a task which polls its job cannot restart it endlessly.
-   */
+  /** See `Tasks.claimJobRetry`. */
   claimJobRetry(job: string): boolean {
-    const retriedTask = this.#runningRetriedTasks.find(({ jobs }) => !jobs.has(job));
-    retriedTask?.jobs.add(job);
-    return retriedTask !== undefined;
+    return this.#tasks?.claimJobRetry(job) === true;
   }
 
   /** Sends a parsed event to the root machine. XState then calls `transition`, and afterwards runs the effects. */
@@ -311,7 +263,7 @@ export class Engine {
 
   /** Computes the root machine's next state, and tells the host about the event and whether it was handled. */
   transition(machine: AnyStateMachine, snapshot: Snapshot<unknown>, event: AnyEventObject, scope: TransitionScope) {
-    const host = this.#host;
+    const host = this.host;
     // The machine gets a task's original output, because it may compare that with its context by identity.
     this.noteEvent(host.storesDeadLetters && event.output !== undefined ? copyEvent(event) : event);
     board.setCurrentEvent(event.type);
@@ -334,7 +286,7 @@ export class Engine {
   }
 
   get effectRunner(): EffectRunner {
-    this.#effectRunner ??= new EffectRunner(this.#host);
+    this.#effectRunner ??= new EffectRunner(this.host);
     return this.#effectRunner;
   }
 
@@ -343,7 +295,7 @@ export class Engine {
     if (isEnabled === (this.#emitSubscription !== undefined)) return;
     this.#emitSubscription?.unsubscribe();
     this.#emitSubscription = isEnabled
-      ? this.#actor.on('*', (event) => this.#host.observe(event, this.view(), [], true))
+      ? this.#actor.on('*', (event) => this.host.observe(event, this.view(), [], true))
       : undefined;
   }
 
@@ -413,7 +365,7 @@ export class Engine {
 
   stop(): void {
     this.#actor.stop();
-    stopDescendants(this.#actor, (error) => this.#host.releaseFailed(error));
+    stopDescendants(this.#actor, (error) => this.host.releaseFailed(error));
     this.currentEvent = undefined;
   }
 }
@@ -439,7 +391,7 @@ const engineSymbol: unique symbol = Symbol('engine');
 /** An XState actor system, tagged with the engine that runs it. */
 type HostedSystem = object & { [engineSymbol]?: Engine };
 
-const engineOf = (system: HostedSystem): Engine => {
+export const engineOf = (system: HostedSystem): Engine => {
   const engine = system[engineSymbol];
   if (engine === undefined) throw new Error('an effect ran in an XState actor system that Isochron does not host');
   return engine;

@@ -1,6 +1,7 @@
 /**
  * Recognises a task that only awaits a durable job, because it returns the very promise of `pool.run` or
  * `pool.resultOf`. Such a task has no code left to run, so another process can continue its wait without repeating it.
+ * `fromJob` replaces this form, which programs written for 0.9 rely on.
  */
 import { serialize } from 'node:v8';
 import type { AnyActorRef } from 'xstate';
@@ -8,14 +9,7 @@ import type { Clock } from '../../../timing/clock.ts';
 import { type Pool, type RunOptions, withStoredListener } from '../definition/job.ts';
 import { decodeValue, encodeWithSizeEstimate, isStorable } from '../state/values.ts';
 import type { AwaitedJob } from './persistedState.ts';
-
-interface JobWait {
-  readonly job: AwaitedJob;
-  readonly signal: AbortSignal | undefined;
-  readonly startedAtMs: number;
-  isStored: boolean;
-  submission?: AwaitedJob['submission'];
-}
+import { findRecord, type JobWait, recordOf } from './taskRecord.ts';
 
 /** The input must fit into the actor's state. */
 const submissionBytesMax = 100_000;
@@ -30,7 +24,7 @@ const copySubmission = (input: unknown): AwaitedJob['submission'] => {
   return fits ? { input: decodeValue(value) } : undefined;
 };
 
-/** The waits by their promise, and by the task that has returned that promise. */
+/** The waits by their promise. */
 const jobWaits = new WeakMap<object, JobWait>();
 
 /** Returns a pool whose promises `noteTaskResult` recognises. */
@@ -64,21 +58,20 @@ export const withJobWaits = <Input, Output>(pool: Pool<Input, Output>, clock: Cl
 export const noteTaskResult = (task: AnyActorRef, result: object, taskSignal: AbortSignal): boolean => {
   const wait = jobWaits.get(result);
   const isOnlyWaiting = wait !== undefined && (wait.signal ?? taskSignal) === taskSignal;
-  if (isOnlyWaiting) jobWaits.set(task, wait);
-  else jobWaits.delete(task);
+  recordOf(task).jobWait = isOnlyWaiting ? wait : undefined;
   return isOnlyWaiting;
 };
 
 /** Returns the job that a task awaits, if another process could continue the wait. */
 export const findAwaitedJob = (task: AnyActorRef): AwaitedJob | undefined => {
-  const wait = jobWaits.get(task);
+  const wait = findRecord(task)?.jobWait;
   if (wait?.isStored) return wait.job;
   return wait?.submission && { ...wait.job, submission: wait.submission };
 };
 
 /** Checks whether a drain may leave a task's wait to the next process now. */
 export const isWaitTransferable = (task: AnyActorRef, clock: Clock): boolean => {
-  const wait = jobWaits.get(task);
+  const wait = findRecord(task)?.jobWait;
   if (wait?.submission === undefined) return wait?.isStored === true;
   return clock.elapsed() >= wait.startedAtMs + submissionWaitMs;
 };

@@ -1,4 +1,4 @@
-import type { AnyActorLogic, AnyEventObject } from 'xstate';
+import type { AnyActorLogic, AnyActorRef, AnyEventObject } from 'xstate';
 import { isMachine } from '../definition/machineNames.ts';
 import { placeholderKind } from '../definition/placeholder.ts';
 import { createRejectionEvent, isPromiseLogic } from './xstatePrivate.ts';
@@ -14,3 +14,16 @@ export const effectFailedType = 'effect.failed';
 /** Returns the event that makes a task or a promise fail. */
 export const createFailureEvent = (logic: AnyActorLogic, error?: unknown): AnyEventObject =>
   placeholderKind(logic) === 'task' ? { type: effectFailedType, error } : createRejectionEvent(error);
+
+interface JobLogic {
+  /** Called when the state of the task has ended before its job. */
+  onAbandoned(task: AnyActorRef): void;
+}
+
+const jobLogicSymbol = Symbol('jobLogic');
+
+/** Marks the logic that `fromJob` returns. */
+export const withJobLogic = <Logic extends AnyActorLogic>(logic: Logic, jobLogic: JobLogic): Logic =>
+  Object.assign(logic, { [jobLogicSymbol]: jobLogic });
+
+export const findJobLogic = (logic: AnyActorLogic): JobLogic | undefined => Reflect.get(logic, jobLogicSymbol);

@@ -280,6 +280,9 @@ export const isActorRef = (value: object): value is AnyActorRef =>
 
 export const logicOf = (actor: AnyActorRef): AnyActorLogic => internalsOf(actor).logic;
 
+/** Whether an actor has finished or was stopped. The snapshot of one that had never started does not show that. */
+export const hasStopped = (actor: AnyActorRef): boolean => internalsOf(actor)._processingStatus === stoppedStatus;
+
 export const parentActorOf = (actor: AnyActorRef): AnyActorRef | undefined => actor._parent;
 
 /** XState's own actions are functions that keep the user's arguments in these properties. */
@@ -408,7 +411,7 @@ function register(this: TrackedSystem, sessionId: string, actor: AnyActorRef): s
 function unregister(this: TrackedSystem, actor: AnyActorRef): void {
   // Stop tracking an actor only once it has stopped. XState unregisters a child before stopping it, and never stops it
   // if the transition then throws.
-  if (internalsOf(actor)._processingStatus === stoppedStatus) this[trackingSymbol].running?.delete(actor);
+  if (hasStopped(actor)) this[trackingSymbol].running?.delete(actor);
   this[trackingSymbol]._unregister(actor);
 }
 

@@ -42,6 +42,8 @@ export interface NamedDefinition {
 export interface DurableRouter extends Required<Pick<ActorRouter, 'send' | 'request' | 'pool'>> {
   /** See `KeyedActors.expedite`. */
   expedite(id: string, depth: number): void;
+  /** Returns the id of the child through which an actor is reached, if calls to it have to wait. */
+  findUnavailableHost(id: string): string | undefined;
 }
 
 /** Routes events to the other actors in a tree. */
@@ -64,6 +66,8 @@ export interface ActorRouter {
   readonly request?: (id: string, event: AnyEventObject, options?: RequestOptions) => Promise<RequestOutcome>;
   /** @internal */
   readonly durableRouter?: DurableRouter | undefined;
+  /** @internal See `KeyedActors.expedite`. Only the router of an outbox has this method. */
+  expedite?(id: string, depth: number): void;
   /** Sends without an acknowledgement, which halves the number of messages between threads. Default: `send`. */
   post?(id: string, event: AnyEventObject): void;
   /**
@@ -186,7 +190,7 @@ export const post = (to: Recipient, event: AnyEventObject): void => {
   else void to.send(event);
 };
 
-const throwPoolUnavailable = (): never => {
+export const throwPoolUnavailable = (): never => {
   throw new TypeError('pools are available to jobs and inline actors only: run the job from an inline actor');
 };
 

@@ -6,6 +6,7 @@
 import type { AnyActorRef, AnyEventObject } from 'xstate';
 import { isMachine } from '../definition/machineNames.ts';
 import { placeholderKind } from '../definition/placeholder.ts';
+import { recordOf } from '../machine/taskRecord.ts';
 import { createErrorEvent, isPromiseResult, logicOf } from '../machine/xstatePrivate.ts';
 import { type Envelope, internalEnvelope } from '../messaging/envelope.ts';
 import { pathOf } from './actorRefs.ts';
@@ -58,7 +59,7 @@ export const defaultTaskAttempts = 3;
 const timerAttemptsMax = 8;
 
 /**
- * Finds the timer or task that caused a crash, and records in `state` whether it is retried or abandoned. Returns
+ * Finds the timer or task that caused a crash, and records whether it is retried or abandoned. Returns
  * undefined if an external event is to blame, because such an event is not repeated.
  */
 export const planCrashRecovery = (
@@ -76,7 +77,8 @@ export const planCrashRecovery = (
   );
   if (child === undefined) return undefined;
   const { actor } = child;
-  const lastRetry = state.retries.get(actor);
+  const record = recordOf(actor);
+  const lastRetry = record.retry;
   const error = shortErrorText(crash.error);
   const taskRetry = { ...nextTaskRetry(lastRetry, nowMs, backoff), error };
   const mayRetry = isIdempotent(child, captured, idempotent) && taskRetry.failures < attempts;
@@ -87,7 +89,7 @@ export const planCrashRecovery = (
     return { captured, deadLetter, abandoned: { work: sourceOfTask(actor), attempts: taskRetry.failures } };
   }
   const retry = recovery === 'retry' ? taskRetry : { ...nextRetry(lastRetry, nowMs), error };
-  state.retries.set(actor, retry);
+  record.retry = retry;
   // A subscription is retried indefinitely, so only the first of its consecutive failures becomes a dead letter.
   return recovery === 'retry' || retry.failures > 1 ? { captured } : { captured, deadLetter };
 };
@@ -111,9 +113,9 @@ const planTimerRetry = (
   const { event, target } = timer.send;
   const deadLetter = internalEnvelope(event, pathOf(target));
   const { delayed } = captured;
-  const retry = { ...nextRetry(state.retries.get(event), nowMs), error: shortErrorText(error) };
+  const retry = { ...nextRetry(state.timerRetries.get(event), nowMs), error: shortErrorText(error) };
   const abandoned = { work: event.type, attempts: retry.failures };
-  state.retries.set(event, retry);
+  state.timerRetries.set(event, retry);
   if (hasSpaceForDeadLetter && (isUnstorable || retry.failures >= timerAttemptsMax))
     return { captured: { ...captured, delayed: delayed.filter((delay) => delay !== timer) }, deadLetter, abandoned };
   return { captured: delayed.includes(timer) ? captured : { ...captured, delayed: [...delayed, timer] } };

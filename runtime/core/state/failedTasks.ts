@@ -5,6 +5,7 @@
 import type { AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import type { EventReport } from '../../../protocol/supervisor/verbs.ts';
 import { isMachine } from '../definition/machineNames.ts';
+import { findRecord } from '../machine/taskRecord.ts';
 import {
   afterEventPrefix,
   handlesErrorEvent,
@@ -62,9 +63,11 @@ export const planRepair = (event: AnyEventObject, options: RepairOptions): Repai
   const captured = state.capture(undefined);
   if (captured === undefined) return undefined;
   const failedTasks = captured.children.filter(({ snapshot }) => snapshot.status === 'error');
-  const tasksForDeadLetter = failedTasks.filter(({ actor }) => state.failures.get(actor)?.letter === event.type);
+  const tasksForDeadLetter = failedTasks.filter(({ actor }) => findRecord(actor)?.failure?.letter === event.type);
   // Releases up to 0.5 did not record which dead letter belongs to a task, so their tasks are matched by id.
-  const tasksMatchableById = failedTasks.filter(({ actor }) => options.matchesById || !state.failures.has(actor));
+  const tasksMatchableById = failedTasks.filter(
+    ({ actor }) => options.matchesById || findRecord(actor)?.failure === undefined,
+  );
   if (event.type.startsWith(taskEventPrefix) && !isEventHandled(captured.snapshot, event.type))
     return planRerun(tasksForDeadLetter, captured, options);
   const [, outcome, storedId = ''] = resultPattern.exec(event.type) ?? [];
@@ -123,16 +126,16 @@ const hasPath = (actor: AnyActorRef, path: ActorPath): boolean => {
 const planRerun = (
   failedTasks: readonly CapturedChild[],
   captured: CapturedState,
-  { root, state, idempotent }: RepairOptions,
+  { root, idempotent }: RepairOptions,
   limit = failedTasks.length,
 ): Repair | undefined => {
   // A task that succeeded, but whose result was lost, must not repeat its effect unless that is safe.
   const mayRun = (task: CapturedChild): boolean =>
-    state.failures.get(task.actor)?.isIncomplete === true || isIdempotent(task, captured, idempotent);
+    findRecord(task.actor)?.failure?.isIncomplete === true || isIdempotent(task, captured, idempotent);
   const tasks = failedTasks.filter(mayRun).slice(0, limit);
   const start = ({ actor, parent }: CapturedChild, onRerun: RerunListener): boolean => {
     const owner = parent?.actor ?? root;
-    const failure = state.failures.get(actor);
+    const failure = findRecord(actor)?.failure;
     const src = sourceOfChild((owner.getSnapshot() as AnyMachineSnapshot).machine, actor);
     const task = reinvoke({ owner, actor }, failure?.hasInput ? { src, input: () => failure.input } : undefined);
     if (task === undefined) return false;

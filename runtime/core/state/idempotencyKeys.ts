@@ -3,27 +3,23 @@
  * stored with the state that contains the invocation, and committed before the task may use it. A task that is
  * restarted from that state gets the same key again.
  */
+import type { AnyActorRef } from 'xstate';
 import { randomId } from '../../../protocol/bytes.ts';
 import { ownValue } from '../../../protocol/ownValue.ts';
 import type { World } from '../../world/world.ts';
 import { UnitStateError } from '../errors.ts';
+import { recordOf } from '../machine/taskRecord.ts';
+import { pathOf } from './actorRefs.ts';
 import type { DurableState } from './durable.ts';
 
-export interface TaskInvocation {
-  /** The ids that lead from the root machine to the task, joined with slashes. Successive invocations share a path. */
-  readonly path: string;
-  /** An object that stands for this invocation alone. */
-  readonly identity: object;
-  /** Whether the invocation had already started before a restart. */
-  readonly isResumed: boolean;
-}
+/** Successive invocations of a task share a path. */
+const keyPathOf = (task: AnyActorRef): string => pathOf(task).join('/');
 
 export class IdempotencyKeys {
   readonly #id: string;
   readonly #durable: DurableState;
   readonly #random: World['random'];
   readonly #whenCommitted: () => Promise<unknown>;
-  readonly #keysByInvocation = new WeakMap<object, string>();
   /** Shared by the requests of the dispatch in progress. */
   #dispatch: { hasFailed: boolean } | undefined;
 
@@ -35,11 +31,11 @@ export class IdempotencyKeys {
   }
 
   /**
-   * Resolves with a key once it is committed. Without an invocation, the key is not stored.
+   * Resolves with a key once it is committed. Without a task, the key is not stored.
    * @throws if the dispatch that started the effect fails, because a retry of its event starts the effect with another key
    */
-  async get(invocation: TaskInvocation | undefined): Promise<string> {
-    const key = invocation === undefined ? randomId(this.#random) : this.#keyOf(invocation);
+  async get(task: AnyActorRef | undefined): Promise<string> {
+    const key = task === undefined ? randomId(this.#random) : this.#keyOf(task);
     this.#dispatch ??= { hasFailed: false };
     const dispatch = this.#dispatch;
     // Yield first, so that the commit does not begin in the middle of the dispatch.
@@ -49,22 +45,34 @@ export class IdempotencyKeys {
     return key;
   }
 
-  #keyOf({ path, identity, isResumed }: TaskInvocation): string {
-    const storedKeys = this.#durable.idempotencyKeys;
-    const knownKey = this.#keysByInvocation.get(identity) ?? (isResumed ? ownValue(storedKeys, path) : undefined);
-    const key = knownKey ?? randomId(this.#random);
-    this.#keysByInvocation.set(identity, key);
-    if (knownKey === undefined) this.#durable.idempotencyKeys = { ...storedKeys, [path]: key };
-    return key;
+  #keyOf(task: AnyActorRef): string {
+    const record = recordOf(task);
+    if (record.idempotencyKey !== undefined) return record.idempotencyKey;
+    record.idempotencyKey = randomId(this.#random);
+    this.#durable.idempotencyKeys = { ...this.#durable.idempotencyKeys, [keyPathOf(task)]: record.idempotencyKey };
+    return record.idempotencyKey;
+  }
+
+  /** Gives their stored keys to children that continue an earlier invocation, and to their descendants. */
+  adopt(children: readonly AnyActorRef[], storedKeys = this.#durable.idempotencyKeys): void {
+    for (const child of children) {
+      const key = ownValue(storedKeys, keyPathOf(child));
+      if (key !== undefined) recordOf(child).idempotencyKey = key;
+      const descendants: readonly (AnyActorRef | undefined)[] = Object.values(child.getSnapshot().children ?? {});
+      this.adopt(
+        descendants.filter((descendant) => descendant !== undefined),
+        storedKeys,
+      );
+    }
   }
 
   /**
-   * Discards the key of a task's previous invocation when a new one has to wait for a concurrency slot. After a restart,
-   * the waiting invocation would otherwise look like a retry and reuse that key.
+   * Discards the key of a task's previous invocation when a new one cannot start at once. After a restart, the waiting
+   * invocation would otherwise look like a retry and reuse that key.
    */
-  forget(path: string): void {
-    const { [path]: key, ...remainingKeys } = this.#durable.idempotencyKeys;
-    if (key !== undefined) this.#durable.idempotencyKeys = remainingKeys;
+  forgetPrevious(task: AnyActorRef): void {
+    const { [keyPathOf(task)]: key, ...remainingKeys } = this.#durable.idempotencyKeys;
+    if (key !== undefined && key !== recordOf(task).idempotencyKey) this.#durable.idempotencyKeys = remainingKeys;
   }
 
   onDispatchEnded(hasFailed: boolean): void {

@@ -1,17 +1,12 @@
 /**
  * Captures the state of a running machine, including its timers and descendants, and converts it to the stored form. It
- * also holds what XState's snapshots lack, such as retry counts and failed tasks.
+ * also holds what XState lacks for timers, such as their retry counts.
  */
 import type { AnyActor, AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
 import { isMachine } from '../definition/machineNames.ts';
-import type {
-  PersistedChild,
-  PersistedState,
-  RetryState,
-  TaskFailure,
-  TaskResumption,
-} from '../machine/persistedState.ts';
+import type { PersistedState, RetryState, TaskFailure } from '../machine/persistedState.ts';
+import { findRecord, recordOf } from '../machine/taskRecord.ts';
 import { type DelayedSend, delayedSendsOf, logicOf, parentActorOf, runningActorsOf } from '../machine/xstatePrivate.ts';
 import { sourceOfChild } from './actorSources.ts';
 import {
@@ -31,10 +26,7 @@ export class MachineState {
    * These tables are created lazily, because most actors need none, and weak maps slow down the garbage collector.
    */
   #restoredTimers: WeakMap<AnyEventObject, RestoredTimer> | undefined;
-  #records: WeakMap<AnyActorRef, PersistedChild> | undefined;
-  #failures: WeakMap<AnyActorRef, TaskFailure> | undefined;
-  #retries: WeakMap<AnyActorRef | AnyEventObject, RetryState> | undefined;
-  #resumptions: WeakMap<AnyActorRef, TaskResumption> | undefined;
+  #timerRetries: WeakMap<AnyEventObject, RetryState> | undefined;
   readonly #root: AnyActor;
   readonly #clock: Clock;
   /**
@@ -56,37 +48,15 @@ export class MachineState {
     return this.#restoredTimers;
   }
 
-  /** What to store for the children whose live snapshot is unusable, such as placeholders and failed tasks. */
-  get records(): WeakMap<AnyActorRef, PersistedChild> {
-    this.#records ??= new WeakMap();
-    return this.#records;
+  /** The retry state of each timer that has failed, by its event. */
+  get timerRetries(): WeakMap<AnyEventObject, RetryState> {
+    this.#timerRetries ??= new WeakMap();
+    return this.#timerRetries;
   }
 
-  /** The abandoned tasks that have a dead letter. */
-  get failures(): WeakMap<AnyActorRef, TaskFailure> {
-    this.#failures ??= new WeakMap();
-    return this.#failures;
-  }
-
-  /** The retry state of each task (keyed by its actor) and of each timer (keyed by its event). */
-  get retries(): WeakMap<AnyActorRef | AnyEventObject, RetryState> {
-    this.#retries ??= new WeakMap();
-    return this.#retries;
-  }
-
-  /** Returns how a task would continue in another process, unless moving there would interrupt it. */
-  resumptionOf(task: AnyActorRef): TaskResumption | undefined {
-    return this.#resumptions?.get(task);
-  }
-
-  setResumption(task: AnyActorRef, resumption: TaskResumption | undefined): void {
-    if (resumption === undefined) this.#resumptions?.delete(task);
-    else this.#resumptions = (this.#resumptions ?? new WeakMap()).set(task, resumption);
-  }
-
-  /** Whether any task or timer may have failed. Unlike `retries`, this allocates nothing. */
-  get hasRetries(): boolean {
-    return this.#retries !== undefined;
+  /** Whether any timer may have failed. Unlike `timerRetries`, this allocates nothing. */
+  get hasTimerRetries(): boolean {
+    return this.#timerRetries !== undefined;
   }
 
   /**
@@ -122,7 +92,7 @@ export class MachineState {
       );
       return [...byId.values()].flatMap((actor) => {
         const path = [...(parent?.path ?? []), actor.id];
-        const child = { actor, snapshot: actor.getSnapshot(), parent, path, resumption: this.resumptionOf(actor) };
+        const child = { actor, snapshot: actor.getSnapshot(), parent, path, resumption: findRecord(actor)?.resumption };
         const hasChildren = child.snapshot.status === 'active' && isMachine(logicOf(actor));
         return hasChildren ? [child, ...captureDescendants(actor, child.snapshot, child)] : [child];
       });
@@ -168,15 +138,16 @@ export class MachineState {
     failure: Pick<TaskFailure, 'letter' | 'retry'>,
   ): void {
     const { input } = snapshot as { readonly input?: unknown };
-    const hasInput = !this.records.has(actor);
+    const record = recordOf(actor);
+    const hasInput = record.storedForm === undefined;
     const isIncomplete = actor.getSnapshot().status === 'error';
-    if (!this.failures.has(actor)) this.failures.set(actor, { ...failure, isIncomplete, hasInput, input });
+    record.failure ??= { ...failure, isIncomplete, hasInput, input };
     const { machine } = (parent ?? captured).snapshot as AnyMachineSnapshot;
     const identity = { id: actor.id, source: sourceOfChild(machine, actor) };
-    this.records.set(actor, {
+    record.storedForm = {
       ...identity,
       ...(recovery === 'report' ? { hasFailed: true } : { snapshot: { status: 'error' } }),
-    });
+    };
   }
 
   /**
@@ -193,10 +164,7 @@ export class MachineState {
       canStore: options.canStore,
       except: options.except,
       hasRefs,
-      failures: this.#failures,
-      records: this.#records,
-      retries: this.#retries,
-      resumptions: this.#resumptions,
+      timerRetries: this.#timerRetries,
     }).write(this.#clock);
   }
 }

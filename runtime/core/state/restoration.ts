@@ -25,6 +25,7 @@ import { type InitialContext, initialContextOf } from '../evolution/initialConte
 import { isCompleteStateValue } from '../evolution/stateNames.ts';
 import type { PersistedChild, PersistedState } from '../machine/persistedState.ts';
 import { isTaskLogic } from '../machine/taskLogic.ts';
+import { findRecord, recordOf } from '../machine/taskRecord.ts';
 import { createActor, getInitialSnapshot } from '../machine/xstate.ts';
 import {
   createErrorEvent,
@@ -69,11 +70,12 @@ export interface StateToRestore {
 
 /** What a restoration needs from the running actor. */
 export interface RestorationHost {
-  readonly state: MachineState;
   /** Runs one step as a dispatch of its own. If the step crashes the actor, `cause` is to blame. */
   step(cause: DispatchCause, run: () => void): void;
   /** Runs a step after a delay, during which the actor handles events. */
   stepAfter(delayMs: number, cause: DispatchCause, run: () => void): void;
+  /** Called for a new child that continues the invocation of a placeholder. */
+  onReinvoked(child: AnyActorRef): void;
   /** Called when an interrupted task takes an `onError` transition. */
   onInterrupted(): void;
   /** Called for an interrupted task that cannot be restarted, and whose machine has no handler for the error. */
@@ -174,11 +176,13 @@ export class Restoration {
   /** Call this after the root has started. It starts the child machines and the timers, and runs no user code. */
   resumeState(state: MachineState, nowMs: number): void {
     for (const { actor, stored, path, isPlaceholder } of this.#children) {
-      if (stored.failure !== undefined) state.failures.set(actor, this.#resolveRefs(stored.failure, path));
-      if (stored.retry !== undefined) state.retries.set(actor, stored.retry);
-      state.setResumption(actor, stored.resumption);
+      const record = recordOf(actor);
+      record.failure = stored.failure && this.#resolveRefs(stored.failure, path);
+      record.retry = stored.retry;
+      if (stored.resumption === 'start') record.phase = 'held';
+      else record.savedJob = stored.resumption;
       if (hasFinished(stored)) stopChildSilently(actor, {});
-      else if (isPlaceholder) state.records.set(actor, stored);
+      else if (isPlaceholder) record.storedForm = stored;
       else if (!isRunningTask(stored)) {
         actor.start();
         if (stored.syncSnapshot === true) resumeSnapshotSync(actor);
@@ -200,14 +204,21 @@ export class Restoration {
       const target = this.#actorsByPath.get(pathKey(to));
       // Skip the timer if its sender or target was not restored from a snapshot, because that child starts from
       // scratch.
-      if (source === undefined || target === undefined || state.records.has(source)) continue;
+      if (source === undefined || target === undefined || findRecord(source)?.storedForm) continue;
       // Copy the event before using it as a map key, because XState reuses one event object for every visit of a state.
       const copy = hideCaller({ ...this.#resolveRefs(event, from) });
       state.restoredTimers.set(copy, { delayMs, rewoundFromMs: findRewoundDeadline(timer, nowMs) });
-      if (retry !== undefined) state.retries.set(copy, retry);
+      if (retry !== undefined) state.timerRetries.set(copy, retry);
       sendLater(source, target, copy, waitMs, id);
       if (delayMs > 0) this.#warnIfPolicyIsMissing(event);
     }
+  }
+
+  /** The tasks and other work that will continue from their own snapshots. */
+  get restoredWork(): readonly AnyActorRef[] {
+    return this.#children.flatMap(({ actor, stored, isPlaceholder }) =>
+      isRunningTask(stored) && !isPlaceholder ? actor : [],
+    );
   }
 
   #warnIfPolicyIsMissing(timerEvent: AnyEventObject): void {
@@ -295,7 +306,8 @@ export class Restoration {
           'is running again. If that is safe, set `restore.idempotent`. Otherwise, give the task an `onError` transition.',
         );
       // From now on, the task may have side effects, so another restart would interrupt it.
-      host.state.setResumption(restartedActor, stored.resumption === 'start' ? undefined : stored.resumption);
+      Object.assign(recordOf(restartedActor), { phase: 'running', savedJob: recordOf(actor).savedJob });
+      if (isPlaceholder) host.onReinvoked(restartedActor);
       restartedActor.start();
       return;
     }

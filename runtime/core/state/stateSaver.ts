@@ -96,12 +96,17 @@ export class StateSaver {
   /** Returns the events of the timers that had failed, and that the current dispatch cancelled before their retry. */
   findCancelledRetries(engine: Engine, remainingTimers: readonly CapturedDelay[]): readonly Envelope[] {
     const timers = this.#lastGoodState?.delayed;
-    if (timers === undefined || timers.length === 0 || !engine.state.hasRetries) return noEvents;
+    if (timers === undefined || timers.length === 0 || !engine.state.hasTimerRetries) return noEvents;
     const remainingEvents = new Set(remainingTimers.map(({ send }) => send.event));
     return timers
       .map(({ send }) => internalEnvelope(send.event, pathOf(send.target)))
-      .filter(({ event }) => engine.state.retries.has(event) && !remainingEvents.has(event))
+      .filter(({ event }) => engine.state.timerRetries.has(event) && !remainingEvents.has(event))
       .filter(({ event }) => event !== engine.cause?.event);
+  }
+
+  /** The timers of the last good state. */
+  get timers(): readonly CapturedDelay[] {
+    return this.#lastGoodState?.delayed ?? [];
   }
 
   /** Records the error with which the caller failed to store the final state. */

@@ -14,9 +14,9 @@ import type {
   PersistedChild,
   PersistedState,
   RetryState,
-  TaskFailure,
   TaskResumption,
 } from '../machine/persistedState.ts';
+import { findRecord } from '../machine/taskRecord.ts';
 import {
   activeStatesOf,
   entryOrderOf,
@@ -50,11 +50,7 @@ export interface PersistOptions {
 }
 
 interface WriterOptions extends PersistOptions {
-  /** What to store for the children whose live snapshot is unusable, such as failed tasks. */
-  readonly records: WeakMap<AnyActorRef, PersistedChild> | undefined;
-  readonly failures: WeakMap<AnyActorRef, TaskFailure> | undefined;
-  readonly retries: WeakMap<AnyActorRef | AnyEventObject, RetryState> | undefined;
-  readonly resumptions: WeakMap<AnyActorRef, TaskResumption> | undefined;
+  readonly timerRetries: WeakMap<AnyEventObject, RetryState> | undefined;
   /** Whether values must be searched for actor refs. */
   readonly hasRefs: boolean;
 }
@@ -117,7 +113,8 @@ export class StateWriter {
     const { send, delayMs, rewoundFromMs, overdueForm } = delay;
     const { id, event, target } = send;
     const dueMs = nowMs + remainingMs;
-    const isReusable = remainingMs <= 0 && !this.#options.hasRefs && this.#options.retries?.has(event) !== true;
+    const retry = this.#options.timerRetries?.get(event);
+    const isReusable = remainingMs <= 0 && !this.#options.hasRefs && retry === undefined;
     if (isReusable && overdueForm !== undefined && Math.abs(overdueForm.dueMs - dueMs) < clockDriftMaxMs)
       return overdueForm;
     const origin = findTimerOrigin((this.#childrenByActor.get(target) ?? this.#captured).snapshot, event.type);
@@ -129,7 +126,7 @@ export class StateWriter {
       leftMs: Math.max(remainingMs, 0),
       ...(rewoundFromMs !== undefined && { rewoundFromMs }),
       ...(origin !== undefined && { origin }),
-      ...this.#retryField(event),
+      ...retryField(retry),
       ...(this.#captured.children.length > 0 && { order }),
     };
     if (isReusable) delay.overdueForm = timer;
@@ -141,7 +138,7 @@ export class StateWriter {
     const children = this.#captured.children.filter((child) => child.parent === parent);
     const activeChildren = children.filter(isActive).map((child) => ({
       ...this.#addChildMetadata(child, this.#serializeRunningChild(child)),
-      ...this.#retryField(child.actor),
+      ...retryField(findRecord(child.actor)?.retry),
     }));
     // Select the finished children only now, because serialising the running children has revealed which siblings they
     // refer to.
@@ -172,7 +169,7 @@ export class StateWriter {
   #addChildMetadata(child: CapturedChild, stored: PersistedChild): PersistedChild {
     const { origin: _origin, failure: _failure, idempotencyKey: _key, ...rest } = stored;
     const work = { ...rest, ...findChildOrigin(this.#parentSnapshotOf(child), stored) };
-    const failure = this.#withStoredRefs(this.#options.failures?.get(child.actor));
+    const failure = this.#withStoredRefs(findRecord(child.actor)?.failure);
     if (failure === undefined) return work;
     const isStorable = this.#options.canStore?.(failure, child.path) !== false;
     return { ...work, failure: isStorable ? failure : { ...failure, hasInput: false, input: undefined } };
@@ -180,7 +177,7 @@ export class StateWriter {
 
   #storableResumptionOf({ actor, path }: CapturedChild): TaskResumption | undefined {
     // The captured value is outdated if the task has started in a dispatch that then crashed.
-    const resumption = this.#options.resumptions?.get(actor);
+    const resumption = findRecord(actor)?.resumption;
     const hasInput = typeof resumption === 'object' && resumption.submission !== undefined;
     return hasInput && this.#options.canStore?.(resumption, path) === false ? undefined : resumption;
   }
@@ -189,8 +186,8 @@ export class StateWriter {
   #serializeRunningChild(child: CapturedChild): PersistedChild {
     const { actor, path } = child;
     const resumption = this.#storableResumptionOf(child);
-    const record = this.#options.records?.get(actor);
-    if (record !== undefined) return record;
+    const storedForm = findRecord(actor)?.storedForm;
+    if (storedForm !== undefined) return storedForm;
     const { id, systemId } = actor as AnyActor;
     const owner = this.#parentSnapshotOf(child);
     const source = sourceOfChild(owner.machine, actor);
@@ -257,11 +254,6 @@ export class StateWriter {
     );
   }
 
-  #retryField(taskOrTimer: AnyActorRef | AnyEventObject): { readonly retry?: RetryState } {
-    const retry = this.#options.retries?.get(taskOrTimer);
-    return retry === undefined ? {} : { retry };
-  }
-
   #parentSnapshotOf({ parent }: CapturedChild): AnyMachineSnapshot {
     return (parent ?? this.#captured).snapshot as AnyMachineSnapshot;
   }
@@ -309,6 +301,8 @@ export const rootStateOf = (
   if (spent !== undefined) state.spent = spent;
   return hasEventlessTransitions(snapshot.machine) ? { ...state, ...entryOrderField(snapshot) } : state;
 };
+
+const retryField = (retry: RetryState | undefined): { readonly retry?: RetryState } => (retry ? { retry } : {});
 
 const entryOrderField = (snapshot: AnyMachineSnapshot): Pick<PersistedState, 'entryOrder'> => {
   const entryOrder = hasEventlessTransitions(snapshot.machine) ? entryOrderOf(snapshot) : undefined;

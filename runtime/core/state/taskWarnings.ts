@@ -4,22 +4,21 @@ import { warnAboutDefault } from '../../options/riskyDefaults.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import { InterruptedError } from '../errors.ts';
 import { isTaskLogic } from '../machine/taskLogic.ts';
+import { findRecord } from '../machine/taskRecord.ts';
 import { hasActiveTransition, logicOf, parentActorOf } from '../machine/xstatePrivate.ts';
 import { defaultTaskAttempts } from './crashRecovery.ts';
-import type { MachineState } from './machineState.ts';
 import { isIdempotentTask } from './taskSlots.ts';
 
 /** Called before a child's error event reaches its parent. */
 export const warnAboutFailedTask = (
   { name, restore = {} }: AnyDefinition,
-  state: MachineState,
   task: AnyActorRef,
   event: AnyEventObject,
 ): void => {
   const { idempotent, attempts = defaultTaskAttempts, retriesErrors, backoff } = restore;
   if (event.error instanceof InterruptedError) return;
   if (attempts === 1 || !isTaskLogic(logicOf(task)) || !isIdempotentTask(task, idempotent)) return;
-  const isLastAttempt = (state.retries.get(task)?.failures ?? 0) + 1 >= attempts;
+  const isLastAttempt = (findRecord(task)?.retry?.failures ?? 0) + 1 >= attempts;
   if (isLastAttempt && backoff === undefined) warnAboutDefault('defineActor.restore.backoff', name);
   if (
     !isLastAttempt &&

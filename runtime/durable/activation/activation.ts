@@ -43,12 +43,11 @@ import { hasBroker } from '../openStorage.ts';
 import { type RecordSnapshot, RecordTooLargeError } from '../record.ts';
 import type { ActorRecord, PendingRecord, RecordOptions } from './actorRecord.ts';
 import { type Awaitable, andThen, forEachSequentially } from './awaitable.ts';
-import { type Batch, envelopeOf, eventIdOf, originalRequestOf, resendsStoredLetter, toOwnLetter } from './batch.ts';
+import { envelopeOf, eventIdOf, type ReceivedBatch, toOwnLetter } from './batch.ts';
 import { type DeadLetterStore, internalTypePattern } from './deadLetters.ts';
 import { DelayedCommit, isRefusedWrite } from './delayedCommit.ts';
 import { type Failure, failureOf, isStoredReason } from './failedEvents.ts';
 import { commitWaiterOf, type Operation, runOperation, settleOperation } from './operation.ts';
-import { isRequestSender } from './outcomes.ts';
 import { PoisonGuard } from './poisonGuard.ts';
 import type { PoisonMessageIsolator } from './quarantine.ts';
 import type { SenderSweep } from './senderSweep.ts';
@@ -67,7 +66,7 @@ export interface Runner {
   /** When the machine must run again without an event from outside, in Unix milliseconds. */
   readonly dueMs: number | undefined;
   /** Starts the machine if necessary, so that a failure of the start is not blamed on the first event. */
-  prepare(batch: Batch): Awaitable<void>;
+  prepare(batch: ReceivedBatch): Awaitable<void>;
   /**
    * Dispatches one event to the machine. `deliveryId` differs from the envelope's id only for a resent dead letter.
    * @throws if the machine did not start handling the event, in which case the sender must retry it
@@ -236,7 +235,7 @@ export class Activation<R extends Runner> {
   }
 
   /** Dispatches the events that have not been handled before, and resolves once their effect is committed. */
-  handle<T>(batch: Batch, { reply, waiter }: HandleOptions<R, T>): Promise<T> {
+  handle<T>(batch: ReceivedBatch, { reply, waiter }: HandleOptions<R, T>): Promise<T> {
     return new Promise<T>((resolve, reject) => {
       const failures: Failure[] = [];
       const run = (runner: R) =>
@@ -259,7 +258,7 @@ export class Activation<R extends Runner> {
    * @param dispatchFailures the dead letters of the events that have failed by themselves
    */
   async #failOversizedBatch(
-    batch: Batch,
+    batch: ReceivedBatch,
     dispatchFailures: readonly Failure[],
     error: RecordTooLargeError,
   ): Promise<readonly EventOutcome[]> {
@@ -277,7 +276,7 @@ export class Activation<R extends Runner> {
       host.world.log.warn('actor_not_stored', { unit: id, reason: error.message });
       for (const letter of letters) host.reportUndelivered({ ...letter, isStored: true }, this.#key);
     }
-    if (resendsStoredLetter(batch)) return outcomes;
+    if (batch.role.isStoredLetter) return outcomes;
     const key = this.#key;
     await this.#executeIfSpace(({ record }) => {
       for (const letter of letters) record.heldFailures.commit(letter);
@@ -433,10 +432,10 @@ export class Activation<R extends Runner> {
    * Returns the stored outcomes if the batch is a retry, and otherwise dispatches its events.
    * @param failures receives the events' dead letters
    */
-  #handleBatch(runner: R, batch: Batch, failures: Failure[]): Awaitable<readonly EventOutcome[]> {
+  #handleBatch(runner: R, batch: ReceivedBatch, failures: Failure[]): Awaitable<readonly EventOutcome[]> {
     const { record } = runner;
     const { sender, sequence } = batch;
-    const pendingLoad = isRequestSender(sender) ? record.requests.load() : undefined;
+    const pendingLoad = batch.role.isRequest ? record.requests.load() : undefined;
     if (pendingLoad !== undefined)
       return pendingLoad.then(() => this.#whenActive()).then(() => this.#handleBatch(runner, batch, failures));
     if (sequence !== undefined && !record.batches.isInOrder(sequence))
@@ -448,7 +447,7 @@ export class Activation<R extends Runner> {
       if (sequence !== undefined) record.batches.addRequest(sequence, outcome, record.findResults(batch)[0]?.reply);
       return storedOutcomes;
     }
-    if (resendsStoredLetter(batch)) record.letters.retrySoon();
+    if (batch.role.isStoredLetter) record.letters.retrySoon();
     const { tracing } = this.#options.host.world;
     const { traces } = batch;
     // Anything that the machine invokes at its start belongs to the trace of this batch.
@@ -458,7 +457,13 @@ export class Activation<R extends Runner> {
   }
 
   /** Dispatches one event of a batch, inside a trace span if the batch is traced. */
-  #dispatchTraced(runner: R, envelope: Envelope, id: string, batch: Batch, index: number): Awaitable<RunnerResult> {
+  #dispatchTraced(
+    runner: R,
+    envelope: Envelope,
+    id: string,
+    batch: ReceivedBatch,
+    index: number,
+  ): Awaitable<RunnerResult> {
     const { name, world } = this.#options.host;
     const { tracing } = world;
     const { traces } = batch;
@@ -473,7 +478,7 @@ export class Activation<R extends Runner> {
   }
 
   /** Dispatches the batch's events, except duplicates from an outbox, and records their outcomes and dead letters. */
-  #dispatchAll(runner: R, batch: Batch, failures: Failure[]): Awaitable<readonly EventOutcome[]> {
+  #dispatchAll(runner: R, batch: ReceivedBatch, failures: Failure[]): Awaitable<readonly EventOutcome[]> {
     const { record } = runner;
     // Only a batch from an outbox has `origins`, which identify its events. `fences` holds the senders' fencing tokens.
     const { events, origins = [], fences = {} } = batch;
@@ -525,7 +530,7 @@ export class Activation<R extends Runner> {
    */
   #recordFailure(
     record: ActorRecord,
-    batch: Batch,
+    batch: ReceivedBatch,
     index: number,
     result: DispatchResult,
     failures: Failure[],
@@ -538,14 +543,14 @@ export class Activation<R extends Runner> {
     }
     const outcome = failure === undefined ? result.outcome : failed(failure.reason);
     const event = batch.events[index] as AnyEventObject;
-    const isStored = failure !== undefined || resendsStoredLetter(batch);
+    const isStored = failure !== undefined || batch.role.isStoredLetter;
     if (outcome.type === 'failed' && failure?.isExpected !== true)
       host.reportUndelivered({ event, reason: outcome.reason, stack: failure?.stack, isStored }, record.key);
     if (failure === undefined) return outcome;
     failures.push(failure);
     record.heldFailures.release(failure.id);
     record.keepEvidenceOf(batch);
-    if (!resendsStoredLetter(batch))
+    if (!batch.role.isStoredLetter)
       for (const letter of host.deadLetters.encode(record.key, [failure])) record.letters.add(letter);
     return outcome;
   }
@@ -553,7 +558,7 @@ export class Activation<R extends Runner> {
   /** Adds what became of a batch to the deduplication tables, and returns its outcomes. */
   #recordOutcomes(
     record: ActorRecord,
-    batch: Batch,
+    batch: ReceivedBatch,
     outcomes: readonly EventOutcome[],
     results: readonly EventResult[] | undefined,
   ): readonly EventOutcome[] {
@@ -564,7 +569,7 @@ export class Activation<R extends Runner> {
       record.origins.recordHandled(origins, settled.concat(host.senderSweep.takeSettled(id, record.origins)), fences);
     if (sequence !== undefined) record.batches.addRequest(sequence, outcomes[0] ?? ignored, results?.[0]?.reply);
     // Do not record a resent dead letter that failed again, or the next resend would be dropped as a duplicate.
-    if (!resendsStoredLetter(batch) || isHandled(outcomes[0])) record.recordBatch(batch, outcomes, results);
+    if (!batch.role.isStoredLetter || isHandled(outcomes[0])) record.recordBatch(batch, outcomes, results);
     return outcomes;
   }
 
@@ -717,8 +722,8 @@ export class Activation<R extends Runner> {
 }
 
 /** A resent request needs its reply too, because its caller may retry it. */
-const needsResults = (batch: Batch): boolean =>
-  batch.wantsResults === true || (batch.resent !== undefined && originalRequestOf(batch) !== undefined);
+const needsResults = (batch: ReceivedBatch): boolean =>
+  batch.wantsResults === true || batch.role.originalRequest !== undefined;
 
 /** A consistent copy of the record, with which crash marks can be committed in the middle of a batch. */
 export interface Checkpoint {

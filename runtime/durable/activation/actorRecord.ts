@@ -17,14 +17,14 @@ import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import { deferredEventsSuffix } from '../../core/state/durable.ts';
 import type { KeyedRecord, RecordSnapshot } from '../record.ts';
 import { ActorStore, recordKeyOf } from './actorStore.ts';
-import { type Batch, eventIdOf, originalRequestOf } from './batch.ts';
+import { type Batch, eventIdOf, type ReceivedBatch } from './batch.ts';
 import { DeduplicationTable } from './deduplication.ts';
 import { EmittedEventLog, emittedEventsKeySuffix } from './emittedEvents.ts';
 import { isStoredReason } from './failedEvents.ts';
 import { committedFailuresSuffix, HeldFailures } from './heldFailures.ts';
 import { type ActorHistory, historySuffix } from './history.ts';
 import { Outbox, type OutboxOptions } from './outbox.ts';
-import { compactOutcome, expandOutcome, isRequestSender } from './outcomes.ts';
+import { compactOutcome, expandOutcome } from './outcomes.ts';
 import { CrashMarks, crashMarksSuffix } from './quarantine.ts';
 import { RecentBatches, type SenderStatus } from './recentBatches.ts';
 import { isIgnoredRequest } from './requests/ignoredRequests.ts';
@@ -244,11 +244,11 @@ export class ActorRecord {
   }
 
   /** If the batch is a retry, returns whether each event was handled or ignored, or why it became a dead letter. */
-  findOutcomes(batch: Batch): readonly EventOutcome[] | undefined {
-    const { sender, number, sequence } = batch;
+  findOutcomes(batch: ReceivedBatch): readonly EventOutcome[] | undefined {
+    const { sender, number, sequence, role } = batch;
     const outcomes = this.batches.findOutcomes(sender, number);
-    if (outcomes !== undefined || !isRequestSender(sender)) return outcomes;
-    const originalRequest = batch.resent && originalRequestOf(batch);
+    if (outcomes !== undefined || !role.isRequest) return outcomes;
+    const { originalRequest } = role;
     const { table } = this.requests;
     if (originalRequest !== undefined && table?.outcomeOf(originalRequest) === true) return [handled];
     const stored = table?.outcomeOf(sender);
@@ -258,7 +258,7 @@ export class ActorRecord {
   }
 
   /** Returns the reply and the resulting state for each event of a handled batch, as far as they are still known. */
-  findResults(batch: Batch): readonly EventResult[] {
+  findResults(batch: ReceivedBatch): readonly EventResult[] {
     return (
       this.batches.findCachedResults(batch.sender) ??
       this.#findStoredReplies(batch).map((result, index) =>
@@ -267,8 +267,8 @@ export class ActorRecord {
     );
   }
 
-  #findStoredReplies({ sender, sequence }: Batch): readonly EventResult[] {
-    if (!isRequestSender(sender)) return this.batches.findStoredResults(sender);
+  #findStoredReplies({ sender, sequence, role }: ReceivedBatch): readonly EventResult[] {
+    if (!role.isRequest) return this.batches.findStoredResults(sender);
     const { reply } = this.requests.table?.detailsOf(sender) ?? {};
     return [{ reply: reply?.length ? reply : ((sequence && this.batches.findRequest(sequence)?.reply) ?? reply) }];
   }
@@ -298,20 +298,20 @@ export class ActorRecord {
   }
 
   /** Remembers the outcomes of a batch, so that a retry gets them without being dispatched again. */
-  recordBatch(batch: Batch, outcomes: readonly EventOutcome[], results?: readonly EventResult[]): void {
-    const { sender, number } = batch;
+  recordBatch(batch: ReceivedBatch, outcomes: readonly EventOutcome[], results?: readonly EventResult[]): void {
+    const { sender, number, role } = batch;
     if (batch.sequence === undefined) this.batches.add(sender, number, outcomes, results);
     else this.batches.cacheRequestResults(sender, results);
     if (this.#options.isPermanent || outcomes.some(isHandled)) {
       this.exists = true;
       this.#isChanged = true;
     }
-    if (!isRequestSender(sender)) return;
+    if (!role.isRequest) return;
     this.requests.table ??= new RequestTable();
     const { table } = this.requests;
     const [outcome = ignored] = outcomes;
     // A resent request is recorded under its own id, so that a retry by its caller gets this outcome and reply.
-    const originalRequest = batch.resent && originalRequestOf(batch);
+    const { originalRequest } = role;
     const { fingerprint } = originalRequest === undefined ? batch : table.detailsOf(originalRequest);
     table.add(originalRequest ?? sender, compactOutcome(outcome), { fingerprint, reply: results?.[0]?.reply });
     const hasFailed = outcome.type === 'failed' && isStoredReason(outcome.reason);

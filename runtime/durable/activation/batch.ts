@@ -6,7 +6,7 @@ import type { ResentEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { Envelope, EventFailure } from '../../core/messaging/envelope.ts';
 import type { EventOrigin } from '../../core/messaging/recipient.ts';
 import type { Fences } from './deduplication.ts';
-import { isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
+import { isRequestSender, isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
 import { stripUnknownScopeMarker } from './requestScopes.ts';
 
 /**
@@ -112,9 +112,30 @@ export const toOwnLetter = ({ event, source, id, receiver }: Envelope, failure: 
   originalId: source === 'external' && requestEventPattern.test(id ?? '') ? id + deferredSuffix : id,
 });
 
-/** Whether a batch resends a dead letter that stays in the queue until its event is handled. */
-export const resendsStoredLetter = ({ sender }: Batch): boolean => isResentDeadLetter(sender);
+/** What a batch's sender id says about it (outcomes.ts). */
+export interface SenderRole {
+  /** Whether the sender stands for one request with an id, or for one resent dead letter, instead of a process. */
+  readonly isRequest: boolean;
+  /** Whether the batch resends a dead letter that stays in the queue until its event is handled. */
+  readonly isStoredLetter: boolean;
+  /** If the batch is the resent dead letter of a request with an id, that request's sender id. */
+  readonly originalRequest: string | undefined;
+}
 
-/** If a batch is the resent dead letter of a request with an id, returns that request's sender id. */
-export const originalRequestOf = ({ resent, sender }: Batch): string | undefined =>
-  isResentInternalEvent(sender) ? undefined : requestEventPattern.exec(resent?.originalId ?? '')?.[1];
+/** A batch in the process that runs its actor. */
+export interface ReceivedBatch extends Batch {
+  readonly role: SenderRole;
+}
+
+const processRole: SenderRole = { isRequest: false, isStoredLetter: false, originalRequest: undefined };
+
+/** Decodes a sender id. Call it once, when the batch arrives. */
+export const roleOf = ({ sender, resent }: Pick<Batch, 'sender' | 'resent'>): SenderRole => {
+  const isRequest = isRequestSender(sender);
+  if (!isRequest && resent === undefined) return processRole;
+  const originalId = isResentInternalEvent(sender) ? undefined : resent?.originalId;
+  const originalRequest = requestEventPattern.exec(originalId ?? '')?.[1];
+  return { isRequest, isStoredLetter: isResentDeadLetter(sender), originalRequest };
+};
+
+export const receiveBatch = (batch: Batch): ReceivedBatch => Object.assign({ role: roleOf(batch) }, batch);

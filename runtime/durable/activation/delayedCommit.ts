@@ -12,9 +12,9 @@ import { backoffMs } from '../../../timing/backoff.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { settlesWithin } from '../../../timing/waiting.ts';
-import { eventTimeoutMs } from '../keyed/retryBudget.ts';
 import type { Awaitable } from './awaitable.ts';
 import type { Operation } from './operation.ts';
+import { eventTimeoutMs } from './retryBudget.ts';
 import type { WaitMonitor } from './waitMonitor.ts';
 
 const retryBackoff = { minMs: 50, maxMs: 2_000 };

@@ -160,6 +160,7 @@ export class Outbox {
       idOfOwn: (name, own) => router.idOfOwn(name, own),
       ...(router.idOfDurable && { idOfDurable: router.idOfDurable.bind(router) }),
       lastingPlace: (id) => router.lastingPlace?.(id),
+      expedite: (id, depth) => router.durableRouter?.expedite(id, depth),
       checkSendable,
       send,
       ...(router.pool && { pool }),

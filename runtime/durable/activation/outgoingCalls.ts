@@ -1,6 +1,6 @@
 /**
  * The calls that one durable actor or job makes to other children. It remembers which keyed actors and jobs the caller
- * is waiting for, so that a drain can expedite them (keyed/draining.ts).
+ * is waiting for, so that a drain can expedite them (drain.ts).
  */
 import type { AnyEventObject } from 'xstate';
 import type { JobDefinition, Pool } from '../../core/definition/job.ts';
@@ -27,6 +27,8 @@ export class OutgoingCalls {
   /** The ids of the latest receivers, for whose reply events the caller may be waiting. */
   #recentReceivers: string[] | undefined;
   #expeditedAtMs: number | undefined;
+  /** The receivers of the calls that have no result yet. */
+  #pendingCalls: Map<Promise<unknown>, string> | undefined;
 
   constructor(router: ActorRouter) {
     this.#router = router;
@@ -34,6 +36,21 @@ export class OutgoingCalls {
 
   get blocked(): Iterable<BlockedCall> {
     return [...(this.#blockedCalls ?? []), this.#polledJob ?? []].flat();
+  }
+
+  /** Counts the calls that are queued for a child which is down, and for which `predicate` is true. */
+  countWaitingFor(predicate: (childId: string) => boolean): number {
+    const childIds = [...(this.#pendingCalls?.values() ?? [])].map((id) =>
+      this.#router.durableRouter?.findUnavailableHost(id),
+    );
+    return childIds.filter((id) => id !== undefined && predicate(id)).length;
+  }
+
+  #notePending<T>(id: string, call: Promise<T>): Promise<T> {
+    const remove = () => this.#pendingCalls?.delete(call);
+    this.#pendingCalls = (this.#pendingCalls ?? new Map()).set(call, id);
+    call.then(remove, remove);
+    return call;
   }
 
   noteReceiver(id: string): void {
@@ -62,29 +79,29 @@ export class OutgoingCalls {
   send(id: string, event: AnyEventObject): SendResult {
     const result = this.#target.send(id, event);
     this.noteReceiver(id);
-    return result;
+    return typeof result === 'boolean' ? result : this.#notePending(id, result);
   }
 
   request(id: string, event: AnyEventObject, options?: RequestOptions): Promise<RequestOutcome> {
     const request = () => (this.#target.request ?? throwRequestUnavailable)(id, event, options);
-    return options?.until === undefined ? request() : this.#track(id, request);
+    return options?.until === undefined ? this.#notePending(id, request()) : this.#track(id, request);
   }
 
   pool<Input, Output>(job: JobDefinition<Input, Output>, name?: string): Pool<Input, Output> {
     const pool = (this.#target.pool as PoolFinder)(job, name);
     const actorIdOf = (id: string): string => `${pool.id}/${idPartOf(job.name, id)}`;
     const track = async (id: string | undefined, wait: () => Promise<Output>): Promise<Output> =>
-      id === undefined ? wait() : this.#track(actorIdOf(id), wait);
+      id === undefined ? this.#notePending(pool.id, wait()) : this.#track(actorIdOf(id), wait);
     return {
       ...pool,
       run: (input, options) => track(options?.id, () => pool.run(input, options)),
       submit: async (input, options) => {
-        const result = await pool.submit(input, options);
+        const result = await this.#notePending(pool.id, pool.submit(input, options));
         this.noteReceiver(actorIdOf(options.id));
         return result;
       },
       statusOf: async (id) => {
-        const status = await pool.statusOf(id);
+        const status = await this.#notePending(pool.id, pool.statusOf(id));
         this.#polledJob = status.state === 'waiting' ? this.#createBlockedCall(actorIdOf(id)) : undefined;
         return status;
       },
@@ -97,7 +114,7 @@ export class OutgoingCalls {
     this.#blockedCalls ??= new Set();
     this.#blockedCalls.add(call);
     try {
-      return await wait();
+      return await this.#notePending(id, wait());
     } finally {
       this.#blockedCalls.delete(call);
     }

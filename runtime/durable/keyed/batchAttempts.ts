@@ -3,10 +3,10 @@ import { AskTimeoutError, PayloadTooLargeError } from '../../../bus/errors.ts';
 import { isBrokerFailure } from '../../../storage/broker.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
+import { RetryBudget } from '../activation/retryBudget.ts';
 import { RetryWindow } from '../activation/retryWindow.ts';
 import { RecordTooLargeError, UnreadableRecordError } from '../record.ts';
 import type { Attempts } from './forwarder.ts';
-import { RetryBudget } from './retryBudget.ts';
 
 /**
  * Why a batch has no outcome: it timed out, no process can read the actor's state, or it does not fit into a message.

@@ -5,18 +5,23 @@
 import type { AnyEventObject } from 'xstate';
 import { withCaller } from '../../core/messaging/caller.ts';
 import { decodeValue } from '../../core/state/values.ts';
-import { type Batch, resendsStoredLetter } from '../activation/batch.ts';
-import { isRequestSender } from '../activation/outcomes.ts';
+import { type Batch, type ReceivedBatch, roleOf } from '../activation/batch.ts';
 import { callerOfScope, localScope, scopedSender } from '../activation/requestScopes.ts';
 
-export const decodeBatch = (batch: Batch, name: string, token: string): Pick<Batch, 'sender' | 'events'> => {
+export const decodeBatch = (
+  batch: Batch,
+  name: string,
+  token: string,
+): Pick<ReceivedBatch, 'sender' | 'events' | 'role'> => {
   const { sender, wantsResults } = batch;
-  const scope = resendsStoredLetter(batch) ? localScope : batch.scope;
+  const role = roleOf(batch);
+  const scope = role.isStoredLetter ? localScope : batch.scope;
   const events = batch.events.map((event) => decodeValue(event) as AnyEventObject);
   // Remote callers always ask for results, in every release. Any other batch has no caller to attach to its events.
-  if (wantsResults !== true && scope === undefined) return { sender, events };
+  if (wantsResults !== true && scope === undefined) return { sender, events, role };
   return {
-    sender: isRequestSender(sender) ? scopedSender(sender, scope, `${name}/${token}`) : sender,
+    role,
+    sender: role.isRequest ? scopedSender(sender, scope, `${name}/${token}`) : sender,
     // Overwriting the caller also removes a forged one, which a gateway of release 0.5 would have let through.
     events: scope === localScope ? events : events.map((event) => withCaller(event, callerOfScope(scope))),
   };

@@ -13,6 +13,7 @@ import { isStoreError } from '../../../storage/errors.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import { canHavePages, pageToken } from '../../../storage/tokens.ts';
 import { Timeout } from '../../../timing/timeout.ts';
+import type { DrainableTasks } from '../../core/child/draining.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import { type DispatchResult, toReport } from '../../core/instance/dispatch.ts';
 import { type EventOutcome, handled, ignored, isHandled } from '../../core/messaging/envelope.ts';
@@ -21,12 +22,14 @@ import { warnOnce } from '../../options/warnings.ts';
 import { Activation, type CommitDetails } from '../activation/activation.ts';
 import { ActorRecord, type PendingRecord } from '../activation/actorRecord.ts';
 import { andThen } from '../activation/awaitable.ts';
-import type { Batch } from '../activation/batch.ts';
+import type { Batch, ReceivedBatch } from '../activation/batch.ts';
+import type { DrainableActor } from '../activation/drain.ts';
 import type { ActorHistory } from '../activation/history.ts';
-import { isRequestSender } from '../activation/outcomes.ts';
+import type { OutgoingCalls } from '../activation/outgoingCalls.ts';
 import type { SenderStatus } from '../activation/recentBatches.ts';
 import type { LostDataKind } from '../activation/requests/requestTable.ts';
 import { type PageStorage, pageLossReasons } from '../activation/requests/storedRequests.ts';
+import { wallClockOffsetOf } from '../activation/storedMachine.ts';
 import {
   commitLimitOf,
   encodeRecord,
@@ -38,7 +41,6 @@ import {
   type WriterClock,
 } from '../record.ts';
 import { decodeBatch } from './decodeBatch.ts';
-import type { DrainableActor } from './draining.ts';
 import { KeyedMachine, type MachineHost } from './keyedMachine.ts';
 import { encodeError } from './pendingReply.ts';
 import { initialViewOf } from './queries/initialView.ts';
@@ -46,7 +48,6 @@ import { describeNewerVersion, storedView } from './queries/storedActor.ts';
 import type { RecordLoader } from './recordLoader.ts';
 import { encodeView } from './remoteViews.ts';
 import type { BatchResult } from './rpc.ts';
-import { wallClockOffsetOf } from './storedMachine.ts';
 
 export interface KeyedHost extends MachineHost {
   /** The id of the supervised child, `<process>/<name>`. */
@@ -137,26 +138,12 @@ export class KeyedActor implements DrainableActor {
     return this.activation.hasEnded ? undefined : this.activation.runner;
   }
 
-  get runningTasks(): readonly object[] {
-    return this.#liveMachine?.runningTasks ?? [];
+  get tasks(): DrainableTasks | undefined {
+    return this.#liveMachine?.tasks;
   }
 
-  get blockedCalls(): DrainableActor['blockedCalls'] {
-    return this.#liveMachine?.record.outbox.calls.blocked ?? [];
-  }
-
-  expediteReceivers(depth: number): void {
-    this.#liveMachine?.record.outbox.calls.expediteReceivers(depth, this.partition.clock.elapsed());
-  }
-
-  holdTasks(): void {
-    this.#liveMachine?.holdTasks();
-  }
-
-  /** Starts the work that a drain has held, loading the actor if necessary. */
-  startHeldTasks(): Promise<void> {
-    this.#liveMachine?.startHeldTasks();
-    return this.wake();
+  get calls(): OutgoingCalls | undefined {
+    return this.#liveMachine?.record.outbox.calls;
   }
 
   /** Remembers a stored due time until the record is loaded, so that the actor is woken again if the load fails. */
@@ -175,10 +162,10 @@ export class KeyedActor implements DrainableActor {
   handle(wireBatch: Batch, waiter?: (result: BatchResult) => CommitWaiter): Promise<BatchResult> {
     this.#markUsed();
     const { fingerprint, wantsResults, traces = noTraces } = wireBatch;
-    const { sender, events } = decodeBatch(wireBatch, this.#host.name, this.token);
+    const { sender, events, role } = decodeBatch(wireBatch, this.#host.name, this.token);
     // `Object.assign` is faster than a spread here. On Node.js 20, adding fields after a spread creates a hidden class
     // per object.
-    const batch = Object.assign({}, wireBatch, { sender, traces, events });
+    const batch = Object.assign({}, wireBatch, { sender, traces, events, role });
     const toBatchResult = (
       outcomes: readonly EventOutcome[],
       machine: KeyedMachine | undefined,
@@ -206,7 +193,7 @@ export class KeyedActor implements DrainableActor {
    * Returns the results of a handled batch. A failover or a deletion loses the state snapshots (views) in those results.
    * If no batch has run since, the current state is used as the last event's view.
    */
-  #resultsOf(machine: KeyedMachine, batch: Batch, outcomes: readonly EventOutcome[]): readonly EventResult[] {
+  #resultsOf(machine: KeyedMachine, batch: ReceivedBatch, outcomes: readonly EventOutcome[]): readonly EventResult[] {
     const { record } = machine;
     const { definition, world } = this.#host;
     const results = record.findResults(batch);
@@ -218,7 +205,7 @@ export class KeyedActor implements DrainableActor {
       const view = initialView && encodeView(initialView, definition, record.version);
       return results.map((result, index) => (isHandled(outcomes[index]) ? { ...result, view } : result));
     }
-    const isCurrent = !isRequestSender(batch.sender) && [...record.batches.senders.keys()].at(-1) === batch.sender;
+    const isCurrent = !batch.role.isRequest && [...record.batches.senders.keys()].at(-1) === batch.sender;
     return isCurrent && isHandled(outcomes.at(-1))
       ? results.with(-1, { ...lastResult, view: machine.encodedView() })
       : results;
@@ -509,7 +496,7 @@ export class KeyedActor implements DrainableActor {
 
   /** Commits everything and ends, because the partition is moving to another process. */
   async drain(): Promise<void> {
-    this.#liveMachine?.prepareHandover();
+    this.tasks?.prepareHandover?.();
     await this.activation.drain();
     this.#onEnded(undefined);
   }

@@ -14,6 +14,7 @@ import { errorText } from '../../../protocol/errors.ts';
 import type { Partition } from '../../../storage/actorStorage.ts';
 import type { ChildHooks } from '../../core/child/child.ts';
 import { type CrashSeries, isLoop, withCrash } from '../../core/child/crashSeries.ts';
+import type { DrainableTasks } from '../../core/child/draining.ts';
 import { describeExit, type ExitReason, isAbnormal } from '../../core/child/exitReason.ts';
 import { crashFields, MachineStartError, toExitReason } from '../../core/errors.ts';
 import { type DispatchResult, toCrashResult } from '../../core/instance/dispatch.ts';
@@ -44,21 +45,21 @@ import { withoutSecrets } from '../../observability/log/redact.ts';
 import type { Activation, ActivationHost, Runner, RunnerResult } from '../activation/activation.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
 import type { Awaitable } from '../activation/awaitable.ts';
-import { type Batch, resendsStoredLetter } from '../activation/batch.ts';
+import type { ReceivedBatch } from '../activation/batch.ts';
 import { restartableTag } from '../activation/deadLetters.ts';
+import type { Drain } from '../activation/drain.ts';
 import { isStoredReason } from '../activation/failedEvents.ts';
+import type { HangWatchdog } from '../activation/hangWatch.ts';
+import { planRecovery, type Recovery } from '../activation/recovery.ts';
 import { withIgnoredRequest } from '../activation/requests/ignoredRequests.ts';
 import { catchUpRestartsMax, Restarts } from '../activation/restarts.ts';
+import { StoredMachine } from '../activation/storedMachine.ts';
 import { RecordTooLargeError, recordLimitOf, UnreadableRecordError } from '../record.ts';
-import type { HangWatchdog } from './hangWatch.ts';
 import type { MachineRun, RunOwner } from './machineRun.ts';
 import type { KeyedSettings } from './options.ts';
-import type { PartitionDrain } from './partitionDrain.ts';
 import { PendingReply } from './pendingReply.ts';
-import { planRecovery, type Recovery } from './recovery.ts';
 import { encodeSavedView, encodeView } from './remoteViews.ts';
 import { retentionOf } from './retention.ts';
-import { StoredMachine } from './storedMachine.ts';
 
 /** The services and settings that all running machines of one actor definition share. */
 export interface MachineHost extends ActivationHost {
@@ -67,7 +68,7 @@ export interface MachineHost extends ActivationHost {
   readonly hangWatch: HangWatchdog;
   /** Returns when this process took over a partition, on the partition's clock. */
   readonly deployedAtMsOf: (partition: Partition) => number;
-  readonly findDrain: (partition: Partition) => PartitionDrain | undefined;
+  readonly findDrain: (partition: Partition) => Drain | undefined;
   readonly reportUnreadable: (id: string, reason: string) => void;
   readonly reportCrashLoop: (series: CrashSeries) => void;
 }
@@ -164,24 +165,8 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     return this.#instance?.hasTask === true;
   }
 
-  get runningTasks(): readonly object[] {
-    const { host, partition } = this.#options;
-    return this.#instance?.listRunningTasks(host.findDrain(partition)?.isLegacyHandover !== true) ?? [];
-  }
-
-  /** Subjects the current run to the drain of its partition, if there is one. */
-  holdTasks(): void {
-    const { host, partition, token } = this.#options;
-    const drain = host.findDrain(partition);
-    if (drain !== undefined) this.#instance?.holdTasks(() => drain.holds(token));
-  }
-
-  startHeldTasks(): void {
-    this.#instance?.startHeldTasks();
-  }
-
-  prepareHandover(): void {
-    this.#instance?.prepareHandover();
+  get tasks(): DrainableTasks | undefined {
+    return this.#instance?.tasks;
   }
 
   passivateSoon(): void {
@@ -217,9 +202,8 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
    * Starts the machine before a batch or a read, by way of the crash recovery if one is planned.
    * @throws UnreadableRecordError if this process cannot read the stored state
    */
-  prepare(batch?: Batch): Awaitable<void> {
-    const isResendToFinishedActor =
-      batch !== undefined && resendsStoredLetter(batch) && this.record.finalState !== undefined;
+  prepare(batch?: ReceivedBatch): Awaitable<void> {
+    const isResendToFinishedActor = batch?.role.isStoredLetter === true && this.record.finalState !== undefined;
     if (isResendToFinishedActor && this.view().tags.has(restartableTag)) this.delete({ erases: false });
     if (batch !== undefined && (batch.input ?? this.#input) !== undefined) this.#applyInput(batch.input);
     if (this.#recovery !== undefined)
@@ -361,7 +345,6 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     try {
       const instance = host.settings.runner?.createRun(this) ?? this.#createXStateRun();
       this.#instance = instance;
-      this.holdTasks();
       const version = record.version;
       const restoredState = record.store.encodedState;
       instance.start();
@@ -472,6 +455,11 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
   }
 
   // ── KeyedTransaction ──────────────────────────────────────────────────────
+
+  get admissionMs(): number | undefined {
+    const { host, partition, token } = this.#options;
+    return host.findDrain(partition)?.admissionMsOf(token);
+  }
 
   /** Adds the history steps and the outgoing events of a successful dispatch to the next commit. */
   acceptDispatch(): void {

@@ -7,11 +7,11 @@ import { type Broker, isBrokerFailure } from '../../../storage/broker.ts';
 import { createLocalActorStorage } from '../../../storage/embedded/actorStorage.ts';
 import { retry } from '../../../storage/retry.ts';
 import type { RuntimeWorld } from '../../core/runtimeWorld.ts';
+import { eventTimeoutMs } from '../activation/retryBudget.ts';
 import { hasBroker, type StorageMonitor, withBroker } from '../openStorage.ts';
 import { legacyServiceSignature } from './compat.ts';
 import { migrateLegacyTokens } from './legacyTokens.ts';
 import type { KeyedSettings } from './options.ts';
-import { eventTimeoutMs } from './retryBudget.ts';
 
 /** The supervised child that opens the storage. */
 interface StorageClient<T> {

@@ -18,6 +18,7 @@ import {
   type ProgramContext,
   reportFailedEvent,
 } from '../../core/child/child.ts';
+import { type DrainRequest, jobRank, type RunningWork } from '../../core/child/draining.ts';
 import type { ExitReason } from '../../core/child/exitReason.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
@@ -40,14 +41,19 @@ import { decodeValue, encodeValue } from '../../core/state/values.ts';
 import { type BurstLog, createBurstLog } from '../../observability/log/logBurst.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
+import { interruptedReason } from '../activation/drain.ts';
 import { missedEventsReason } from '../activation/emittedEvents.ts';
+import { HangWatchdog } from '../activation/hangWatch.ts';
 import { ActorHistory } from '../activation/history.ts';
 import { compactOutcome, fingerprintOf } from '../activation/outcomes.ts';
 import type { BlockedCall } from '../activation/outgoingCalls.ts';
 import { getPoisonMessageIsolator } from '../activation/quarantine.ts';
 import type { SenderStatus } from '../activation/recentBatches.ts';
 import { localScope } from '../activation/requestScopes.ts';
+import { mayReceiveRetry, retryRequest } from '../activation/retryBudget.ts';
+import { RetrySlots } from '../activation/retrySlots.ts';
 import { SenderSweep } from '../activation/senderSweep.ts';
+import { wallClockOffsetOf } from '../activation/storedMachine.ts';
 import { TimeSlices } from '../activation/timeSlices.ts';
 import { WaitMonitor } from '../activation/waitMonitor.ts';
 import { createChangePublisher, serveKeyed } from '../external/nats.ts';
@@ -55,9 +61,7 @@ import { hasBroker, StorageMonitor } from '../openStorage.ts';
 import { encodeWithSizeLimit, isRemnant, recordBytesMax, waitingStatusText } from '../record.ts';
 import { warnAboutLongWait } from './admission.ts';
 import { BatchAttempts } from './batchAttempts.ts';
-import { interruptedReason } from './draining.ts';
 import { type Attempts, Forwarder } from './forwarder.ts';
-import { HangWatchdog } from './hangWatch.ts';
 import { withDeadLettersForIgnoredEvents } from './ignoredEvents.ts';
 import { KeyedStop } from './keyedStop.ts';
 import { openKeyedStorage } from './keyedStorage.ts';
@@ -68,11 +72,8 @@ import { encodeError } from './pendingReply.ts';
 import type { JobOwners, RunningJobs } from './queries/jobIndex.ts';
 import { StoredActorReader } from './queries/storedActorReader.ts';
 import { decodeView } from './remoteViews.ts';
-import { mayReceiveRetry, retryRequest } from './retryBudget.ts';
-import { RetrySlots } from './retrySlots.ts';
 import { type DeliverBatch, KeyedRouter } from './router.ts';
 import { type BatchResult, forwardRequest, type Request } from './rpc.ts';
-import { wallClockOffsetOf } from './storedMachine.ts';
 import { Watchers } from './watchers.ts';
 
 /** The components that are created once the storage is open. */
@@ -111,7 +112,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   readonly #loggedReasons = new Set<string>();
   readonly #cleanups: (() => void)[] = [];
   /** The requests that are waiting for their actor to reach a state (`until`). A graceful stop waits for them. */
-  readonly #waitingRequests = new Set<BlockedCall>();
+  readonly #waitingRequests = new Set<BlockedCall & RunningWork>();
   /** The slots for retrying failed reads, by partition. */
   readonly #retrySlots = new Map<string | undefined, RetrySlots>();
   #openResources: OpenResources | undefined;
@@ -388,7 +389,10 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
 
   /** Makes a graceful stop wait for this promise, so that a request that is waiting for a state gets its reply. */
   finishBeforeStop(...[wait, actor]: Parameters<KeyedActors['finishBeforeStop']>): void {
-    const request = { expedite: () => actor && this.expedite(actor.token, actor.key) };
+    const request = {
+      limitMs: Number.POSITIVE_INFINITY,
+      expedite: () => actor && this.expedite(actor.token, actor.key),
+    };
     const remove = (): boolean => this.#waitingRequests.delete(request);
     this.#waitingRequests.add(request);
     wait.then(remove, remove);
@@ -470,8 +474,10 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     this.#failureLog.warn('actor_not_stored', { unit, reason });
   }
 
-  drain(deadlineMs: number): Promise<unknown> | undefined {
-    return this.#beginStop()?.drain(deadlineMs);
+  drain(request: DrainRequest): Promise<unknown> | undefined {
+    // New NATS requests go to the other processes, unless jobs are still delaying the stop.
+    if (request.group?.maxOf('rank') !== jobRank) this.#stopServing?.();
+    return this.#beginStop()?.drain(request);
   }
 
   get acceptsCalls(): boolean {
@@ -481,8 +487,6 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
 
   #beginStop(): KeyedStop | undefined {
     if (this.#openResources === undefined || this.#gracefulStop !== undefined) return this.#gracefulStop;
-    // New NATS requests go to the other processes from now on.
-    this.#stopServing?.();
     this.#gracefulStop = new KeyedStop({
       ...this.#openResources,
       clock: this.#context.world.clock,
@@ -498,6 +502,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   }
 
   async #stop(): Promise<void> {
+    this.#stopServing?.();
     const gracefulStop = this.#beginStop();
     if (gracefulStop !== undefined) await gracefulStop.finish();
     const reason = this.#close({ type: 'shutdown' });

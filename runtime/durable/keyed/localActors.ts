@@ -3,38 +3,28 @@
  *
  * A *partition* is a group of keys that has one owner at a time. An actor is *due* when a timer, a task or an expiry
  * needs it to run, and its *token* is its escaped key. The storage layer reports ownership changes through the methods
- * of `PlacementListener`, such as `acquired`, `releasing` and `lost`.
+ * of `PlacementListener`, such as `acquired`, `releasing` and `lost`. Before a partition is released,
+ * partitionDrains.ts lets its running tasks finish.
  */
 import type { Partition, PartitionOwner, Placement, PlacementListener } from '../../../storage/actorStorage.ts';
 import { isQueuePosition } from '../../../storage/dueTimes.ts';
 import type { FailureReporter } from '../../../storage/retry.ts';
-import { type Deferred, deferred } from '../../../timing/promises.ts';
-import { delay, settlesWithin } from '../../../timing/waiting.ts';
-import { Fifo } from '../../base/fifo.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import { evidenceClockOf } from '../activation/retryWindow.ts';
 import { keyOf } from '../record.ts';
+import { BackgroundPasses } from './backgroundPasses.ts';
 import { type BundledRequestHandler, decodeBundle, serveBundle } from './bundles.ts';
-import { DeploymentPass } from './deploymentPass.ts';
-import { type DrainLimits, drainPollMs } from './draining.ts';
 import { DueScanner } from './dueScanner.ts';
 import { DueTimes } from './dueTimes.ts';
 import { KeyedActor, type KeyedHost } from './keyedActor.ts';
-import { PartitionDrain } from './partitionDrain.ts';
+import { PartitionDrains } from './partitionDrains.ts';
 import { RecordLoader } from './recordLoader.ts';
-import { RetentionSweep } from './retention.ts';
 import { type ExpediteRequest, encodeRefusal, type Request, serveForwarded, type WaiterFactory } from './rpc.ts';
-import { createTaskStartPredicate } from './taskStartEvents.ts';
+import { WakeQueue } from './wakeQueue.ts';
 
-/**
- * Limits concurrent wake-ups. After a start, thousands of actors may be due at once, and their reads would time out.
- */
-const concurrentWakesMax = 128;
-/** An actor that is due while its partition is paused or being drained is checked again after this delay. */
+/** An actor that is due while its partition is paused, or a drain holds all its tasks, is checked again after this delay. */
 const pausedRetryMs = 1_000;
-
-/** One step of the wake-up queue. It never rejects. */
-type WakeStep = () => Promise<void> | void;
 
 interface OwnedActors {
   readonly active: Map<string, KeyedActor>;
@@ -51,22 +41,12 @@ const noteDueTime = ({ active, dueTimes }: OwnedActors, token: string, dueMs: nu
 };
 
 export class LocalActors implements PlacementListener {
+  readonly drains: PartitionDrains;
   readonly #host: KeyedHost;
   readonly #reporter: FailureReporter;
   readonly #partitions = new Map<Partition, OwnedActors>();
-  readonly #wakeQueue = new Fifo<WakeStep>();
-  /** Whether an event of this type may start a task. */
-  readonly #mayStartTask: (type: string) => boolean;
-  /** The drains of the partitions that are about to move to another process. They outlive the partitions' removal. */
-  readonly #drains = new WeakMap<Partition, PartitionDrain>();
-  /** Set when this process is stopping. */
-  #stopLimits: DrainLimits | undefined;
-  /** Set while a stopping process must continue to serve the partitions that no other process would take over. */
-  #releaseAllowed: Deferred<void> | undefined;
-  #placement: Placement | undefined;
-  #runningWakeCount = 0;
-  #retentionSweep: RetentionSweep | undefined;
-  #deploymentPass: DeploymentPass | undefined;
+  readonly #wakeQueue = new WakeQueue();
+  #passes: BackgroundPasses | undefined;
   /** When each partition was acquired, on the monotonic clock, because the wall clock may be corrected later. */
   readonly #acquiredElapsedMs = new WeakMap<Partition, number>();
 
@@ -74,12 +54,12 @@ export class LocalActors implements PlacementListener {
     this.#host = {
       ...host,
       onEnded: (actor, dueMs, storedDueMs) => this.#onActorEnded(actor, dueMs, storedDueMs),
-      findDrain: (partition) => this.#drains.get(partition),
+      findDrain: (partition) => this.drains.find(partition),
       deployedAtMsOf: (partition) =>
         Math.min(this.#acquiredAtMsOf(partition), partition.resumedRolloutMs ?? Number.POSITIVE_INFINITY),
     };
     this.#reporter = reporter;
-    this.#mayStartTask = createTaskStartPredicate(host.definition.machine);
+    this.drains = new PartitionDrains(this.#host, this.#partitions);
   }
 
   get active(): readonly KeyedActor[] {
@@ -94,11 +74,7 @@ export class LocalActors implements PlacementListener {
   serve(partition: Partition, request: Request, waiter?: WaiterFactory): Promise<unknown> {
     if (request.do === 'running') return Promise.resolve(this.#host.settings.runner?.listRunning() ?? []);
     if (request.do === 'expedite') return this.#expedite(partition, request);
-    if (
-      this.#drains.get(partition)?.rejectsTaskStarts === true &&
-      request.do === 'handle' &&
-      request.events.some(({ type }) => this.#mayStartTask(type))
-    )
+    if (request.do === 'handle' && this.drains.rejects(partition, request.events))
       throw new UnitStateError(this.#host.id, 'is handing this actor over to another process');
     // Confirm ownership before a read, or a deposed owner could return a stale state. Writes are fenced by their
     // commit.
@@ -150,52 +126,22 @@ export class LocalActors implements PlacementListener {
 
   /** Starts the work that needs to know about all partitions, once this process has joined the others. */
   start(placement: Placement): void {
-    this.#placement = placement;
-    this.#startRetentionSweep(placement);
-    this.#startDeploymentPass(placement);
-  }
-
-  /**
-   * Starts the background scan that applies a shortened retention period (`keepMs`) to actors that have already
-   * finished.
-   */
-  #startRetentionSweep(placement: Placement): void {
-    const { settings, world } = this.#host;
-    const { keepMs = Number.POSITIVE_INFINITY } = settings;
-    if (keepMs === Number.POSITIVE_INFINITY) return;
-    this.#retentionSweep = new RetentionSweep({
-      keepMs,
-      clock: world.clock,
-      reporter: this.#reporter,
-      getRetention: () => placement.retention,
-      scan: (visitor) => placement.records.scanOnce(visitor),
-      onDue: (token, dueMs) => {
+    this.drains.placement = placement;
+    this.#passes = new BackgroundPasses(this.#host, placement, this.#reporter, {
+      onExpired: (token, dueMs) => {
         const partition = placement.owned(token);
         const partitionActors = partition && this.#partitions.get(partition);
         if (partitionActors !== undefined) noteDueTime(partitionActors, token, dueMs);
       },
-    });
-    if (this.#partitions.size > 0) this.#retentionSweep.scheduleScan();
-  }
-
-  /** Starts the background pass that gives passivated actors their new schedules and migrated timers. */
-  #startDeploymentPass(placement: Placement): void {
-    const { id, definition, world } = this.#host;
-    this.#deploymentPass = new DeploymentPass({
-      id,
-      definition,
-      world,
-      placement,
-      reporter: this.#reporter,
       isOwnershipSettled: () =>
         this.#partitions.size > 0 && [...this.#partitions.keys()].every((partition) => this.#mayStartWork(partition)),
       update: (token) => this.#followDeployment(placement.owned(token), token),
     });
-    this.#deploymentPass.onOwnershipChanged(this.#partitions.size > 0);
+    this.#passes.onOwnershipChanged(this.#partitions.size > 0 ? 'acquired' : 'none');
   }
 
   get deploymentStatus(): string | undefined {
-    return this.#deploymentPass?.status;
+    return this.#passes?.status;
   }
 
   /** Briefly activates an actor, so that it stores the migrated state and the schedules of the new definition. */
@@ -218,14 +164,13 @@ export class LocalActors implements PlacementListener {
   /** Starts serving a partition, and schedules the wake-ups of its stored actors. */
   acquired(partition: Partition): void {
     this.#acquiredElapsedMs.set(partition, partition.clock.elapsed());
-    this.#deploymentPass?.onOwnershipChanged(true);
-    this.#retentionSweep?.scheduleScan();
+    this.#passes?.onOwnershipChanged('acquired');
     // Start the clock that ages deduplication entries now, because it counts only the time since its first use.
     evidenceClockOf(partition);
-    const dueTimes = new DueTimes(partition.clock, (token) => this.#enqueue(() => this.#wake(partition, token)));
+    const dueTimes = new DueTimes(partition.clock, (token) => this.#wakeQueue.add(() => this.#wake(partition, token)));
     const scanner = new DueScanner(partition, this.#reporter, {
       onDue: (token, dueMs) => this.#onScanned(partition, token, dueMs),
-      afterDueActors: (callback) => this.#enqueue(callback),
+      afterDueActors: (callback) => this.#wakeQueue.add(callback),
     });
     this.#partitions.set(partition, { active: new Map(), dueTimes, loader: new RecordLoader(partition), scanner });
     this.#host.settings.runner?.backlog.open(partition, {
@@ -255,84 +200,28 @@ export class LocalActors implements PlacementListener {
   }
 
   #mayStartWork(partition: Partition): boolean {
-    return partition.isHeld && !this.#drains.has(partition);
-  }
-
-  #openDrain(partition: Partition, { active }: OwnedActors): PartitionDrain {
-    const { world, settings } = this.#host;
-    const isJob = settings.runner !== undefined;
-    const drain =
-      this.#drains.get(partition) ??
-      new PartitionDrain({
-        clock: world.clock,
-        tasksMs: settings.tasksMs,
-        listActors: () => [...active.values()],
-        isLegacyHandover: !isJob && this.#placement?.hasLegacyPeer === true,
-      });
-    this.#drains.set(partition, drain);
-    // Jobs are expected to wait for their turn, so they need no open phase.
-    drain.tasks.limit({ ...this.#stopLimits, ...(isJob && { closeAtMs: world.clock.elapsed() }) });
-    return drain;
+    return partition.isHeld && this.drains.find(partition) === undefined;
   }
 
   async #expedite(partition: Partition, { token, key, depth }: ExpediteRequest): Promise<void> {
-    if (this.#drains.get(partition)?.expedite(token) === true)
-      await this.#activate(partition, token, key)?.startHeldTasks();
+    if (this.drains.find(partition)?.expedite(token, depth) === true) {
+      const actor = this.#activate(partition, token, key);
+      actor?.tasks?.review();
+      await actor?.wake();
+    }
     // Even an actor that is not being drained may depend on one that is.
-    this.#partitions
-      .get(partition)
-      ?.active.get(token)
-      ?.expediteReceivers(depth + 1);
-  }
-
-  /** Drains all partitions, because this process is stopping. Returns a promise for each one that has running tasks. */
-  drainAll(limits: DrainLimits): readonly Promise<void>[] {
-    if (this.#stopLimits === undefined) this.#releaseAllowed = deferred();
-    this.#stopLimits = limits;
-    return [...this.#partitions].flatMap(
-      ([partition, actors]) => this.#openDrain(partition, actors).tasks.whenIdle() ?? [],
-    );
-  }
-
-  /** Lets a stopping process release its partitions, even if no other process will take them over. */
-  allowRelease(): void {
-    this.#releaseAllowed?.resolve();
-    this.#releaseAllowed = undefined;
+    const actor = this.#partitions.get(partition)?.active.get(token);
+    actor?.calls?.expediteReceivers(depth + 1, partition.clock.elapsed());
   }
 
   /** Resolves when a partition's running tasks have finished or the time is up, so that it can be handed over. */
-  async finishTasks(partition: Partition): Promise<void> {
-    const partitionActors = this.#partitions.get(partition);
-    if (partitionActors === undefined) return;
-    const drain = this.#openDrain(partition, partitionActors);
-    await drain.tasks.whenIdle();
-    await Promise.all([...partitionActors.active.values()].flatMap((actor) => actor.whenDispatched() ?? []));
-    while (this.#partitions.has(partition)) {
-      const wait = drain.tasks.whenIdle() ?? this.#waitForSuccessor();
-      if (wait === undefined) break;
-      await wait;
-    }
-    drain.seal();
-  }
-
-  /** Without a successor, the running work of other children could not reach the actors of a released partition. */
-  #waitForSuccessor(): Promise<unknown> | undefined {
-    if (this.#releaseAllowed === undefined || this.#placement?.hasSuccessor === true) return undefined;
-    return settlesWithin(this.#host.world.clock, drainPollMs, this.#releaseAllowed.promise);
+  finishTasks(partition: Partition): Promise<void> {
+    return this.drains.finishTasks(partition);
   }
 
   /** Commits and passivates the actors of a partition that this process is handing over. */
   async releasing(partition: Partition): Promise<void> {
-    const { id, settings } = this.#host;
-    const drain = this.#drains.get(partition);
-    const release = async (actor: KeyedActor): Promise<void> => {
-      // A task that cannot be held may have started since `finishTasks`.
-      if (actor.runningTasks.length > 0) await drain?.tasks.whenIdle();
-      if (actor.runningTasks.length > 0 && settings.tasksMs > 0) this.#host.reportInterrupted(`${id}/${actor.token}`);
-      await actor.drain();
-    };
-    drain?.seal();
-    await Promise.all(this.#removePartition(partition).map(release));
+    await this.drains.release(partition, this.#removePartition(partition));
   }
 
   /** Aborts the actors of a partition that this process no longer owns. */
@@ -343,7 +232,7 @@ export class LocalActors implements PlacementListener {
 
   /** Pauses the actors of a partition whose ownership is in doubt, until `resumed` or `lost` is called. */
   paused(partition: Partition): void {
-    this.#deploymentPass?.onOwnershipChanged(this.#partitions.size > 0);
+    this.#passes?.onOwnershipChanged(this.#partitions.size > 0 ? 'reduced' : 'none');
     for (const actor of this.#partitions.get(partition)?.active.values() ?? []) actor.activation.pause();
   }
 
@@ -360,8 +249,7 @@ export class LocalActors implements PlacementListener {
     const partitionActors = this.#partitions.get(partition);
     if (partitionActors === undefined) return [];
     this.#partitions.delete(partition);
-    if (this.#partitions.size === 0) this.#retentionSweep?.cancel();
-    this.#deploymentPass?.onOwnershipChanged(this.#partitions.size > 0);
+    this.#passes?.onOwnershipChanged(this.#partitions.size > 0 ? 'reduced' : 'none');
     partitionActors.dueTimes.close();
     partitionActors.scanner.close();
     this.#host.settings.runner?.backlog.close(partition);
@@ -370,19 +258,8 @@ export class LocalActors implements PlacementListener {
     return actors;
   }
 
-  #enqueue(step: WakeStep): void {
-    this.#wakeQueue.put(step);
-    if (this.#runningWakeCount < concurrentWakesMax) void this.#drainWakeQueue();
-  }
-
-  async #drainWakeQueue(): Promise<void> {
-    this.#runningWakeCount++;
-    for (let step = this.#wakeQueue.take(); step !== undefined; step = this.#wakeQueue.take()) await step();
-    this.#runningWakeCount--;
-  }
-
   async #wake(partition: Partition, token: string): Promise<void> {
-    if (partition.isHeld && this.#drains.get(partition)?.tasks.isClosed !== true)
+    if (partition.isHeld && this.drains.find(partition)?.admissionMs !== 0)
       await this.#activate(partition, token, keyOf(token))?.wake();
     else this.#partitions.get(partition)?.dueTimes.set(token, partition.clock.now() + pausedRetryMs);
   }

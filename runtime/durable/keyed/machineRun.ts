@@ -1,19 +1,21 @@
 /** The interface between a keyed actor and what runs it: an XState `Instance`, or the run of a durable job. */
 import type { Partition } from '../../../storage/actorStorage.ts';
 import type { ChildHooks } from '../../core/child/child.ts';
+import type { DrainableTasks } from '../../core/child/draining.ts';
 import type { DeliveryListener, DispatchResult } from '../../core/instance/dispatch.ts';
 import type { KeyedTransaction } from '../../core/instance/transaction.ts';
 import type { MachineView } from '../../core/machine/view.ts';
 import type { FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { Envelope } from '../../core/messaging/envelope.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
+import type { StoredMachine } from '../activation/storedMachine.ts';
 import type { Backlog } from './backlog.ts';
 import type { RunningJobs } from './queries/jobIndex.ts';
-import type { StoredMachine } from './storedMachine.ts';
 
 /** One run of an actor, from its start to its exit. */
 export interface MachineRun {
   readonly hasTask: boolean;
+  readonly tasks: DrainableTasks;
   /** Whether the actor's task waits in the backlog, so that the actor can be passivated. */
   readonly isQueued?: boolean;
   /** The effect that is running synchronously: a task's path, or `''` for an action. */
@@ -26,11 +28,6 @@ export interface MachineRun {
   dispatch(envelope: Envelope, listener?: DeliveryListener): DispatchResult;
   look(): MachineView;
   canPassivate(): boolean;
-  /** These four methods serve a drain (draining.ts). `Instance` documents them. */
-  listRunningTasks(savesJobWaits: boolean): readonly object[];
-  holdTasks(isHolding: () => boolean): void;
-  startHeldTasks(): void;
-  prepareHandover(): void;
   pause?(): void;
   resume?(): void;
   stop(): void;

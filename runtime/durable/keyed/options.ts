@@ -9,8 +9,8 @@ import { withBackoffDefaults } from '../../options/backoff.ts';
 import { optionTable } from '../../options/table.ts';
 import type { Shutdown } from '../../supervisor/model.ts';
 import { type ChildOptions, workerShutdownMs } from '../../supervisor/tree.ts';
+import { taskTimeoutMsOf } from '../../supervisor/treeDrain.ts';
 import type { SanitizeHistory } from '../activation/history.ts';
-import { taskTimeoutMsOf } from './draining.ts';
 import { preloadMs } from './dueTimes.ts';
 import type { CustomRunner } from './machineRun.ts';
 

@@ -16,9 +16,9 @@ import { getProcessTimeZone } from '../../core/schedules/occurrences.ts';
 import { hasActiveSchedules } from '../../core/schedules/pending.ts';
 import { previewSchedules } from '../../core/schedules/preview.ts';
 import { deferredEventsSuffix } from '../../core/state/durable.ts';
+import { earliestDueMs } from '../activation/storedMachine.ts';
 import { tryDecodeRecord } from '../record.ts';
 import { entriesOf, matchRecord, readRecordEntry } from './queries/storedActor.ts';
-import { earliestDueMs } from './storedMachine.ts';
 
 /** Every log entry of a shard repeats the signature, so it is short. */
 const signatureLength = 8;

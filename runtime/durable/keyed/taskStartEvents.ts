@@ -1,5 +1,5 @@
 /**
- * Releases up to 0.8 report a held task (draining.ts) as interrupted. While such a process could take over a partition,
+ * Releases up to 0.8 report a held task (activation/drain.ts) as interrupted. While such a process could take over a partition,
  * a drain therefore holds no tasks, and instead turns away the events that could start one. Their senders retry them.
  */
 import type { AnyStateMachine, AnyStateNode } from 'xstate';

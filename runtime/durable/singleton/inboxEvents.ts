@@ -12,6 +12,7 @@ import type { InboxEvent } from '../../../storage/distributed/singleton/singleto
 import { decodeEntry } from '../../../storage/entries.ts';
 import { decodeValue } from '../../core/state/values.ts';
 import type { Batch } from '../activation/batch.ts';
+import { receiveBatch } from '../activation/batch.ts';
 import { eventKey, hasSignature, inboxSender, parseOrigins, parseResent } from './compat.ts';
 import type { ReportedOutcome, SingletonActor } from './singletonActor.ts';
 
@@ -55,7 +56,7 @@ const letterBatchOf = ({ origins, events, traces, resent }: Batch): Batch => ({
 });
 
 const handleMovedLetter = (actor: SingletonActor, batch: Batch): Promise<unknown> =>
-  actor.handle(actor.record.findOutcomes(letterBatchOf(batch)) === undefined ? batch : positionOf(batch));
+  actor.handle(actor.record.findOutcomes(receiveBatch(letterBatchOf(batch))) === undefined ? batch : positionOf(batch));
 
 const handleStoredLetter = async (actor: SingletonActor, batch: Batch, onResult: ResultListener): Promise<void> => {
   const wasMoved = actor.record.origins.checkWhichAreNew(batch.origins ?? []).includes(false);
@@ -63,7 +64,7 @@ const handleStoredLetter = async (actor: SingletonActor, batch: Batch, onResult:
   if (!wasMoved)
     await actor.handleAndReport(letterBatchOf(batch), (result, record) => {
       onResult(result);
-      record?.recordBatch(positionOf(batch), []);
+      record?.recordBatch(receiveBatch(positionOf(batch)), []);
       hasAdvanced = record !== undefined;
     });
   if (!hasAdvanced) await actor.handle(positionOf(batch));

@@ -17,6 +17,7 @@ import { checksumBytes, valueBytesMax } from '../../../storage/entries.ts';
 import { retry } from '../../../storage/retry.ts';
 import type { Store } from '../../../storage/store.ts';
 import { type ChildHandle, type ChildView, reportFailedEvent, returnEnvelopes } from '../../core/child/child.ts';
+import type { DrainRequest } from '../../core/child/draining.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import type { MachineView } from '../../core/machine/view.ts';
 import { type SingletonDeadLetters, toStoppedDeadLetter } from '../../core/messaging/deadLetterQueue.ts';
@@ -49,6 +50,7 @@ const processIds = new WeakMap<Store, string>();
 export class LocalSingleton implements ChildHandle {
   readonly id: string;
   readonly deadLetters: SingletonDeadLetters;
+  acceptsCalls = true;
   readonly #settings: SingletonSettings;
   readonly #actor: SingletonActor;
   readonly #store: LocalSingletonStore;
@@ -266,11 +268,12 @@ export class LocalSingleton implements ChildHandle {
     }
   }
 
-  drain(deadlineMs: number): Promise<unknown> | undefined {
-    return this.#actor.drain(deadlineMs);
+  drain(request: DrainRequest): Promise<unknown> | undefined {
+    return this.#actor.drain(request);
   }
 
   stop(): void {
+    this.acceptsCalls = false;
     const uncommitted = this.#uncommittedEvents.length === 0 ? undefined : this.#waitForUncommitted();
     void andThen(uncommitted, () => this.#actor.requestStop());
   }

@@ -26,6 +26,7 @@ import { retry } from '../../../storage/retry.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { deadline } from '../../../timing/waiting.ts';
 import { type ChildHandle, type ChildView, type ProgramContext, reportFailedEvent } from '../../core/child/child.ts';
+import type { DrainRequest } from '../../core/child/draining.ts';
 import type { ExitReason } from '../../core/child/exitReason.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
 import type { PersistedState } from '../../core/machine/persistedState.ts';
@@ -51,9 +52,9 @@ import { hungAfterMsDefault } from '../../watchdog/activityBoard.ts';
 import { mismatchedSignature } from '../activation/batch.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { EmittedEventCursor, emittedEventsKeySuffix, missedEventsReason } from '../activation/emittedEvents.ts';
+import { HangWatchdog } from '../activation/hangWatch.ts';
 import { compactOutcome, expandOutcome } from '../activation/outcomes.ts';
-import { HangWatchdog } from '../keyed/hangWatch.ts';
-import { eventTimeoutMs } from '../keyed/retryBudget.ts';
+import { eventTimeoutMs } from '../activation/retryBudget.ts';
 import { StorageMonitor, withBroker } from '../openStorage.ts';
 import { type KeyedRecord, recordLimitOf, waitingStatusText } from '../record.ts';
 import { valueToBytes } from '../valueBytes.ts';
@@ -128,7 +129,7 @@ export class SharedSingleton implements ChildHandle {
   #hangWatch: HangWatchdog | undefined;
   /** Whether this process is claiming or running the actor. */
   #isRunning = false;
-  #isDraining = false;
+  #drainRequest: DrainRequest | undefined;
   #committedView: MachineView | undefined;
   #observer: Observer | undefined;
   #exitReason: ExitReason | undefined;
@@ -304,8 +305,8 @@ export class SharedSingleton implements ChildHandle {
     this.#actor = actor;
     // `reset` reruns a finished workflow on request. It applies to this activation only, and not after later takeovers.
     if (context.completion === 'reset') this.#context = { ...context, completion: 'keep' };
-    // A stopping process can still acquire the lease, but must start no tasks.
-    if (this.#isDraining) void actor.drain(Number.POSITIVE_INFINITY);
+    // A stopping process can still acquire the lease, and must then drain at once.
+    if (this.#drainRequest !== undefined) void actor.drain(this.#drainRequest);
     actor.start();
     await store.consume(claim.record.handled, consumerAbort.signal, async (event) => {
       await handleInboxEvent(actor, event, (result) => {
@@ -327,14 +328,14 @@ export class SharedSingleton implements ChildHandle {
     this.#actor?.abort();
   }
 
-  drain(deadlineMs: number): Promise<unknown> | undefined {
-    this.#isDraining = true;
-    return this.#actor?.drain(deadlineMs);
+  drain(request: DrainRequest): Promise<unknown> | undefined {
+    this.#drainRequest = request;
+    return this.#actor?.drain(request);
   }
 
   /** The inbox stays open until the actor has finished its tasks. */
   get acceptsCalls(): boolean {
-    return this.#isRunning;
+    return this.#isRunning || this.#exitReason === undefined;
   }
 
   stop(): void {

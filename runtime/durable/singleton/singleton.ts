@@ -13,7 +13,7 @@ import { checkOptions } from '../../options/check.ts';
 import { DefinitionError } from '../../options/definitionError.ts';
 import { optionTable } from '../../options/table.ts';
 import { type ActorOptions, type ChildDefinition, childRulesOf, program } from '../../supervisor/tree.ts';
-import { taskTimeoutMsOf } from '../keyed/draining.ts';
+import { taskTimeoutMsOf } from '../../supervisor/treeDrain.ts';
 import { hasBroker } from '../openStorage.ts';
 import { LocalSingleton } from './localSingleton.ts';
 import { SharedSingleton } from './sharedSingleton.ts';

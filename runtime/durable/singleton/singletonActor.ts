@@ -15,6 +15,7 @@ import { Timeout } from '../../../timing/timeout.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { whenStalled } from '../../clock/virtualClock.ts';
 import { type ChildHandle, type ChildHooks, type ProgramContext, reportFailedEvent } from '../../core/child/child.ts';
+import { type DrainRequest, stalledClockTimeoutMs } from '../../core/child/draining.ts';
 import { type ExitReason, isAbnormal } from '../../core/child/exitReason.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { toExitReason } from '../../core/errors.ts';
@@ -27,15 +28,16 @@ import { Activation, type ActivationHost } from '../activation/activation.ts';
 import { ActorRecord, type PendingRecord, type RecordOptions } from '../activation/actorRecord.ts';
 import type { Awaitable } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
+import { receiveBatch } from '../activation/batch.ts';
 import type { DeadLetterStore } from '../activation/deadLetters.ts';
+import { Drain, graceMsOf, interruptedReason } from '../activation/drain.ts';
+import type { HangWatchdog } from '../activation/hangWatch.ts';
 import { getPoisonMessageIsolator } from '../activation/quarantine.ts';
+import { planRecovery, type Recovery } from '../activation/recovery.ts';
 import { Restarts } from '../activation/restarts.ts';
 import { SenderSweep } from '../activation/senderSweep.ts';
+import { StoredMachine } from '../activation/storedMachine.ts';
 import { WaitMonitor } from '../activation/waitMonitor.ts';
-import { graceMsOf, interruptedReason, stalledClockTimeoutMs, TaskDrainer } from '../keyed/draining.ts';
-import type { HangWatchdog } from '../keyed/hangWatch.ts';
-import { planRecovery, type Recovery } from '../keyed/recovery.ts';
-import { StoredMachine } from '../keyed/storedMachine.ts';
 import { type KeyedRecord, RecordTooLargeError, toKeyedRecord } from '../record.ts';
 import { isProcessDeath, type MachineOwner, SingletonMachine } from './singletonMachine.ts';
 
@@ -104,7 +106,7 @@ export class SingletonActor implements MachineOwner {
   #isEnding = false;
   #isStopping = false;
   /** Set during a graceful stop. */
-  #drainer: TaskDrainer | undefined;
+  #drain: Drain | undefined;
 
   constructor(options: SingletonActorOptions) {
     const { context, hooks, definition, deadLetters, write } = options;
@@ -239,7 +241,7 @@ export class SingletonActor implements MachineOwner {
 
   /** Handles one event, and resolves once its effect is committed. @throws if the event must be delivered again */
   handle(batch: Batch): Promise<EventOutcome> {
-    return this.activation.handle(batch, { reply: ([outcome = ignored]) => outcome });
+    return this.activation.handle(receiveBatch(batch), { reply: ([outcome = ignored]) => outcome });
   }
 
   /**
@@ -259,7 +261,7 @@ export class SingletonActor implements MachineOwner {
       beforeCommit?.(result, runner?.record);
       return result;
     };
-    return this.activation.handle({ ...batch, onDispatched }, { reply });
+    return this.activation.handle(receiveBatch({ ...batch, onDispatched }), { reply });
   }
 
   /** Stores an emitted event with the state, for listeners in all processes. */
@@ -277,7 +279,7 @@ export class SingletonActor implements MachineOwner {
   onDispatched(result?: DispatchResult): void {
     if (result !== undefined) this.lastOutcome = result.outcome;
     if (isHandled(result?.outcome)) this.#restarts.reset();
-    this.#drainer?.recheck();
+    this.#drain?.recheck();
   }
 
   onMachineExited(reason: ExitReason | 'ignored', cause: 'start' | 'work'): number | undefined {
@@ -296,17 +298,17 @@ export class SingletonActor implements MachineOwner {
     return this.#restarts.onCrashed({ name: definition.name, world: context.world }, this.id, exitReason, backoff);
   }
 
-  get isHoldingTasks(): boolean {
-    return this.#drainer?.isClosed === true;
+  get admissionMs(): number | undefined {
+    return this.#drain?.admissionMs;
   }
 
   /** See `ChildHandle.drain`. @param graceMs how long new tasks may still start */
-  drain(deadlineMs: number, graceMs = graceMsOf(this.#options.tasksMs)): Promise<void> | undefined {
+  drain(request: DrainRequest, graceMs = graceMsOf(this.#options.tasksMs)): Promise<void> | undefined {
     const { tasksMs, context } = this.#options;
     const { clock } = context.world;
-    this.#drainer ??= new TaskDrainer({ clock, tasksMs, listActors: () => [this.#runner] });
-    this.#drainer.limit({ deadlineMs, closeAtMs: clock.elapsed() + graceMs });
-    return this.#drainer.whenIdle();
+    this.#drain ??= new Drain({ clock, tasksMs, listActors: () => [this.#runner] });
+    this.#drain.limit({ ...request, closeAtMs: clock.elapsed() + graceMs });
+    return this.#drain.whenIdle();
   }
 
   /** Stops the machine once its running tasks have finished. Events that it has not begun go to the next activation. */
@@ -319,19 +321,20 @@ export class SingletonActor implements MachineOwner {
   async #stopAfterTasks(): Promise<void> {
     const { tasksMs, context } = this.#options;
     const { clock, log } = context.world;
-    const tasksFinished = this.drain(clock.elapsed() + tasksMs, 0);
+    const tasksFinished = this.drain({ deadlineMs: clock.elapsed() + tasksMs }, 0);
     if (tasksFinished !== undefined) {
-      const stopWatching = whenStalled(clock, stalledClockTimeoutMs, () => this.drain(clock.elapsed()));
+      const stopWatching = whenStalled(clock, stalledClockTimeoutMs, () => this.drain({ deadlineMs: clock.elapsed() }));
       await Promise.race([tasksFinished, this.ended]);
       stopWatching();
     }
-    if (this.#runner.runningTasks.length > 0 && tasksMs > 0) {
+    this.#drain?.seal();
+    if (this.#runner.tasks?.listRunning(true).some(({ limitMs }) => limitMs > 0) && tasksMs > 0) {
       log.warn('task_interrupted', { unit: context.id, reason: interruptedReason });
       // The task has had its time, so it must not get the supervisor's timeout as well by ignoring its signal.
       const killTimer = clock.after(graceMsOf(tasksMs), () => this.machine?.kill());
       void this.ended.then(() => clock.cancel(killTimer));
     }
-    this.#runner.prepareHandover();
+    this.#runner.tasks?.prepareHandover?.();
     this.#stopMachine();
   }
 

@@ -10,6 +10,7 @@ import type { AnyEventObject } from 'xstate';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
 import type { Timeout } from '../../../timing/timeout.ts';
 import { type ChildHandle, type ChildHooks, returnEnvelopes } from '../../core/child/child.ts';
+import type { Admission, DrainableTasks } from '../../core/child/draining.ts';
 import { type ExitReason, isAbnormal } from '../../core/child/exitReason.ts';
 import { StartDeclinedError, toExitReason, UnitStateError } from '../../core/errors.ts';
 import type { DispatchResult } from '../../core/instance/dispatch.ts';
@@ -21,20 +22,19 @@ import { IsolatedChild } from '../../isolation/isolatedUnit.ts';
 import type { Activation, Runner } from '../activation/activation.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
 import { type Awaitable, andThen } from '../activation/awaitable.ts';
+import type { DrainableActor } from '../activation/drain.ts';
+import type { OutgoingCalls } from '../activation/outgoingCalls.ts';
+import type { Recovery } from '../activation/recovery.ts';
 import { catchUpRestartsMax } from '../activation/restarts.ts';
-import type { DrainableActor } from '../keyed/draining.ts';
-import type { Recovery } from '../keyed/recovery.ts';
 
 /** What the machine needs from the singleton's activation. `SingletonActor` implements it. */
-export interface MachineOwner {
+export interface MachineOwner extends Admission {
   readonly id: string;
   readonly activation: Activation<SingletonMachine>;
   /** The hooks of the supervisor. */
   readonly hooks: ChildHooks;
   /** Whether events may still begin, because the singleton is not exiting and this process owns it. */
   readonly acceptsEvents: boolean;
-  /** Whether new tasks are left to the singleton's next process. */
-  readonly isHoldingTasks: boolean;
   createMachine(runner: SingletonMachine): ChildHandle;
   /** Returns the recovery of the due work, if a process has died and that work may be to blame. */
   planRecovery(runner: SingletonMachine): Recovery<SingletonMachine> | undefined;
@@ -82,20 +82,12 @@ export class SingletonMachine implements Runner, SingletonTransaction, ChildHook
     return this.#phase !== 'down' && this.#phase !== 'discarded';
   }
 
-  get runningTasks(): readonly object[] {
-    return (this.isAlive && this.#runnableMachine?.listRunningTasks()) || [];
+  get tasks(): DrainableTasks | undefined {
+    return this.isAlive ? this.#runnableMachine?.tasks : undefined;
   }
 
-  get blockedCalls(): DrainableActor['blockedCalls'] {
-    return this.record.outbox.calls.blocked;
-  }
-
-  holdTasks(): void {
-    this.#runnableMachine?.holdTasks(() => true);
-  }
-
-  prepareHandover(): void {
-    if (this.machine instanceof Instance) this.machine.prepareHandover();
+  get calls(): OutgoingCalls {
+    return this.record.outbox.calls;
   }
 
   /** Tells the outbox which effect is sending. */
@@ -171,7 +163,7 @@ export class SingletonMachine implements Runner, SingletonTransaction, ChildHook
     this.#enterPhase('starting');
     try {
       this.machine = this.#owner.createMachine(this);
-      if (this.#owner.isHoldingTasks) this.holdTasks();
+      if (this.admissionMs !== undefined) this.tasks?.review();
       this.machine.start?.();
     } catch (error) {
       if (error instanceof StartDeclinedError) this.ignored();
@@ -196,6 +188,10 @@ export class SingletonMachine implements Runner, SingletonTransaction, ChildHook
   }
 
   // ── SingletonTransaction ──────────────────────────────────────────────────
+
+  get admissionMs(): number | undefined {
+    return this.#owner.admissionMs;
+  }
 
   /** Commits a successful dispatch, together with the events that it has sent. */
   acceptDispatch(): void {

@@ -1,8 +1,8 @@
 /** Durable jobs on an in-memory broker, in virtual time. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { defineJob, jobs } from '../../../index.ts';
+import { eventTimeoutMs } from '../../../runtime/durable/activation/retryBudget.ts';
 import { Forwarder } from '../../../runtime/durable/keyed/forwarder.ts';
-import { eventTimeoutMs } from '../../../runtime/durable/keyed/retryBudget.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
 
 const echo = defineJob({ name: 'echo', run: async (number: number) => number });

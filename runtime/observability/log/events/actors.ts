@@ -106,6 +106,9 @@ export const durableActorEvents = {
     '<unit> had to stop or move before its task or job finished. Raise the shutdown option of its keyed(), singleton() or jobs()',
     { fields: ['reason'] },
   ),
+  held_task_timed_out: warn(
+    'The state of <unit> timed out before its task <work> could start, because the actor was being stopped or moved. Give that state a longer timeout',
+  ),
   event_given_up: error('<unit> will not receive the event <event> again, because its process died while handling it', {
     fields: ['reason'],
     help: poisonHelp,

@@ -5,7 +5,7 @@ import { failed, handled } from '../../../../runtime/core/messaging/envelope.ts'
 import { type ActorRouter, nullRouter } from '../../../../runtime/core/messaging/recipient.ts';
 import { Activation, type Runner } from '../../../../runtime/durable/activation/activation.ts';
 import { ActorRecord } from '../../../../runtime/durable/activation/actorRecord.ts';
-import type { Batch } from '../../../../runtime/durable/activation/batch.ts';
+import { type Batch, receiveBatch } from '../../../../runtime/durable/activation/batch.ts';
 import type { DeadLetterStore } from '../../../../runtime/durable/activation/deadLetters.ts';
 import { compactOutcome, syntheticSenderId } from '../../../../runtime/durable/activation/outcomes.ts';
 import { PoisonMessageIsolator } from '../../../../runtime/durable/activation/quarantine.ts';
@@ -89,10 +89,9 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}, timerDueMs?: n
   const send = async (type: string, batch: Partial<Batch> = {}) => {
     const answer: { outcome?: unknown; error?: unknown } = {};
     activation
-      .handle(
-        { sender: 'sender', number: 1, events: [{ type }], ...batch },
-        { reply: (outcomes) => outcomes.map(compactOutcome)[0] },
-      )
+      .handle(receiveBatch({ sender: 'sender', number: 1, events: [{ type }], ...batch }), {
+        reply: (outcomes) => outcomes.map(compactOutcome)[0],
+      })
       .then(
         (outcome) => Object.assign(answer, { outcome }),
         (error: unknown) => Object.assign(answer, { error }),

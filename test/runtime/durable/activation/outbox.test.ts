@@ -15,9 +15,9 @@ import {
 } from '../../../../index.ts';
 import { anyDefinition } from '../../../../runtime/core/definition/define.ts';
 import { handled } from '../../../../runtime/core/messaging/envelope.ts';
+import { HangWatchdog } from '../../../../runtime/durable/activation/hangWatch.ts';
 import { PoisonMessageIsolator } from '../../../../runtime/durable/activation/quarantine.ts';
 import { WaitMonitor } from '../../../../runtime/durable/activation/waitMonitor.ts';
-import { HangWatchdog } from '../../../../runtime/durable/keyed/hangWatch.ts';
 import type { KeyedHost } from '../../../../runtime/durable/keyed/keyedActor.ts';
 import { LocalActors } from '../../../../runtime/durable/keyed/localActors.ts';
 import { KeyedRouter } from '../../../../runtime/durable/keyed/router.ts';

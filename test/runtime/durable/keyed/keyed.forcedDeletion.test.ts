@@ -2,7 +2,7 @@
 import { expect, test, vi } from 'vitest';
 import { setup } from 'xstate';
 import { action, defineActor, keyed } from '../../../../index.ts';
-import { eventTimeoutMs } from '../../../../runtime/durable/keyed/retryBudget.ts';
+import { eventTimeoutMs } from '../../../../runtime/durable/activation/retryBudget.ts';
 import type { MemoryBrokerServer } from '../../../support/broker/brokerServer.ts';
 import { checkpointedMs } from '../../../support/durable/brokerScenario.ts';
 import { counter } from '../../../support/durable/counter.ts';

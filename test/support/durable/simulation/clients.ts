@@ -1,7 +1,7 @@
 /** The bank's clients. They record what was sent and acknowledged, and check each read against that record. */
 
 import { type ActorSystem, delay } from '../../../../index.ts';
-import { eventTimeoutMs } from '../../../../runtime/durable/keyed/retryBudget.ts';
+import { eventTimeoutMs } from '../../../../runtime/durable/activation/retryBudget.ts';
 import { type AccountEvent, account, accountKeys, auditor, holdMs, statement } from './bank.ts';
 import { deletions } from './deletions.ts';
 import type { BankProcess, Environment, Incarnation } from './process.ts';

@@ -29,9 +29,9 @@ import {
   withTasksMarkedFailed,
 } from '../../core/state/storedTree.ts';
 import { decodeState, decodeValue, encodeState } from '../../core/state/values.ts';
-import type { ActorRecord } from '../activation/actorRecord.ts';
+import { retentionOf } from '../keyed/retention.ts';
 import { attemptingProcessesKey } from '../record.ts';
-import { retentionOf } from './retention.ts';
+import type { ActorRecord } from './actorRecord.ts';
 
 const inputSuffix = '.input';
 /** Clocks that differ by less than this count as equal. */

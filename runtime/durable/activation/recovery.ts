@@ -13,9 +13,9 @@ import { deferred } from '../../../timing/promises.ts';
 import { pollUntil, settlesWithin } from '../../../timing/waiting.ts';
 import { internalEnvelope } from '../../core/messaging/envelope.ts';
 import { taskEventPrefix } from '../../core/state/storedTree.ts';
-import type { Activation, Runner } from '../activation/activation.ts';
-import type { Awaitable } from '../activation/awaitable.ts';
-import { type PoisonMessageIsolator, recordedCrashesMax } from '../activation/quarantine.ts';
+import type { Activation, Runner } from './activation.ts';
+import type { Awaitable } from './awaitable.ts';
+import { type PoisonMessageIsolator, recordedCrashesMax } from './quarantine.ts';
 import type { DueWork, StoredMachine } from './storedMachine.ts';
 
 /** A task that is suspected of crashing the process counts as harmless once it has run for this long. */

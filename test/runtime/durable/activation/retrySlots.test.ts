@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { delay } from '../../../../index.ts';
 import { createVirtualClock } from '../../../../runtime/clock/virtualClock.ts';
-import { eventTimeoutMs, retryRequest } from '../../../../runtime/durable/keyed/retryBudget.ts';
-import { RetrySlots } from '../../../../runtime/durable/keyed/retrySlots.ts';
+import { eventTimeoutMs, retryRequest } from '../../../../runtime/durable/activation/retryBudget.ts';
+import { RetrySlots } from '../../../../runtime/durable/activation/retrySlots.ts';
 
 const readCount = 200;
 const roundTripMs = 100;

@@ -1,0 +1,91 @@
+/** Actor logic that runs a job, and waits for its result. */
+import type { AnyActorRef, PromiseActorLogic } from 'xstate';
+import { every } from '../../../timing/waiting.ts';
+import { checkOptions } from '../../options/check.ts';
+import { optionTable } from '../../options/table.ts';
+import { timeoutExpediteDepth } from '../child/draining.ts';
+import {
+  cancelEvent,
+  type JobDefinition,
+  legacyKeepLetter,
+  submitEvent,
+  withRetryOfFailedJob,
+} from '../definition/job.ts';
+import { throwPoolUnavailable } from '../messaging/recipient.ts';
+import { engineOf } from './engine.ts';
+import { withJobLogic } from './taskLogic.ts';
+import { recordOf } from './taskRecord.ts';
+import { findTimeoutMs } from './timeLimit.ts';
+import { fromPromise } from './xstate.ts';
+
+/** The options of `fromJob`. */
+export interface FromJobOptions {
+  /** The name of the pool, if it differs from the job's. */
+  readonly pool?: string;
+  /** Whether leaving the invoking state cancels the job. The default is `true`. */
+  readonly cancels?: boolean;
+}
+
+const expediteIntervalMinMs = 100;
+
+/**
+ * A shard that is being handed over starts no queued jobs, so a task with a timeout asks for its job a few times before
+ * that timeout. Returns a function that ends this.
+ */
+const expediteBeforeTimeout = (task: AnyActorRef, jobId: string | undefined): (() => void) => {
+  const { router, scope, savedTimers } = engineOf(task.system).host;
+  const limitMs = findTimeoutMs(task, savedTimers) - scope.elapsed();
+  if (jobId === undefined || !Number.isFinite(limitMs)) return () => {};
+  const controller = new AbortController();
+  const expedite = (): void => router.expedite?.(jobId, timeoutExpediteDepth);
+  every(scope, Math.max(expediteIntervalMinMs, limitMs / 4), expedite, controller.signal);
+  return () => controller.abort();
+};
+
+/**
+ * Returns actor logic that runs a job with the invocation's input, and completes with its result. In a keyed actor or a
+ * singleton, each invocation is one durable job, and the wait survives deployments and crashes.
+ * @throws DefinitionError if an option is invalid
+ */
+export const fromJob = <Input, Output>(
+  job: JobDefinition<Input, Output>,
+  options: FromJobOptions = {},
+): PromiseActorLogic<Output, Input> => {
+  checkOptions(job.name, options, optionTable.fromJob);
+  const { pool: poolName = job.name, cancels = true } = options;
+  // XState drops the input of a task that it stops.
+  const inputs = new WeakMap<AnyActorRef, Input>();
+
+  const findPool = ({ system }: AnyActorRef) =>
+    (engineOf(system).host.router.pool ?? throwPoolUnavailable)(job, poolName);
+
+  const run = async (task: AnyActorRef, input: Input, signal: AbortSignal): Promise<Output> => {
+    const engine = engineOf(task.system);
+    const { idempotencyKeys } = engine.host;
+    const pool = findPool(task);
+    if (idempotencyKeys === undefined) return pool.run(input, cancels ? { signal } : {});
+    const record = recordOf(task);
+    record.phase = 'awaitingJob';
+    if (!cancels) inputs.set(task, input);
+    engine.tasks.watch(task);
+    // The key is committed with the state, so a restored task finds the same job.
+    const runOptions = { id: await idempotencyKeys.get(task), signal };
+    const stopExpediting = expediteBeforeTimeout(task, engine.host.router.idOfDurable?.(poolName, runOptions.id));
+    const isResent = record.retriedJobs !== undefined;
+    return pool.run(input, isResent ? withRetryOfFailedJob(runOptions) : runOptions).finally(stopExpediting);
+  };
+
+  /** The job may not be stored yet, so the decision about it is committed with the transition, in the outbox. */
+  const onAbandoned = (task: AnyActorRef): void => {
+    const { host, effectRunner } = engineOf(task.system);
+    const id = recordOf(task).idempotencyKey;
+    const jobId = id && host.router.idOfDurable?.(poolName, id);
+    if (jobId === undefined) return;
+    const input = inputs.has(task) ? inputs.get(task) : task.getSnapshot().input;
+    const event = cancels ? cancelEvent : { ...submitEvent(input, host.scope.now()), ...legacyKeepLetter };
+    effectRunner.runAsAction(() => host.router.send(jobId, event));
+  };
+
+  const logic = fromPromise<Output, Input>(({ self, input, signal }) => run(self, input, signal));
+  return withJobLogic(logic, { onAbandoned });
+};

@@ -1,0 +1,58 @@
+/**
+ * Everything that the runtime knows about one task, beyond XState's snapshot. Other children, such as activities, use
+ * the same record. It is created on first use and lives as long as the child, so an idle actor has none.
+ */
+import type { AnyActorRef } from 'xstate';
+import type { AwaitedJob, PersistedChild, RetryState, TaskFailure, TaskResumption } from './persistedState.ts';
+
+/**
+ * - `waiting`: the task needs a concurrency slot.
+ * - `held`: a drain has left the task to the next process, or that process has not started it yet.
+ * - `running`: its code is running.
+ * - `backoff`: an attempt has failed, and the next one has not begun.
+ * - `awaitingJob`: it has no code, and only waits for a durable job (fromJob.ts).
+ */
+type TaskPhase = 'waiting' | 'held' | 'running' | 'backoff' | 'awaitingJob';
+
+/** The wait of a task that has returned the promise of a pool (jobWaits.ts). */
+export interface JobWait {
+  readonly job: AwaitedJob;
+  readonly signal: AbortSignal | undefined;
+  readonly startedAtMs: number;
+  isStored: boolean;
+  submission?: AwaitedJob['submission'];
+}
+
+export class TaskRecord {
+  phase: TaskPhase = 'running';
+  /** The failed attempts so far. */
+  retry: RetryState | undefined;
+  idempotencyKey: string | undefined;
+  controller: AbortController | undefined;
+  /** Set once the task has been abandoned with a dead letter. */
+  failure: TaskFailure | undefined;
+  /** What to store if the live snapshot is unusable, as for a placeholder or a failed task. */
+  storedForm: PersistedChild | undefined;
+  jobWait: JobWait | undefined;
+  /** The job for which the next process must wait, or for which the previous one was waiting. */
+  savedJob: AwaitedJob | undefined;
+  /** The jobs that the task has started again, if its dead letter was resent. */
+  retriedJobs: Set<string> | undefined;
+  /** How long the timers of its state left the task when a drain first looked at it. */
+  limitMs: number | undefined;
+
+  /** How the task would continue in another process, unless moving there would interrupt it. */
+  get resumption(): TaskResumption | undefined {
+    return this.savedJob ?? (this.phase === 'running' || this.phase === 'backoff' ? undefined : 'start');
+  }
+}
+
+const records = new WeakMap<AnyActorRef, TaskRecord>();
+
+export const findRecord = (task: AnyActorRef): TaskRecord | undefined => records.get(task);
+
+export const recordOf = (task: AnyActorRef): TaskRecord => {
+  const record = records.get(task) ?? new TaskRecord();
+  records.set(task, record);
+  return record;
+};

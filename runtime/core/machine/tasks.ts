@@ -1,0 +1,227 @@
+/**
+ * The table of one machine's tasks, which decides when the code of each runs (taskRecord.ts). XState starts a task as
+ * soon as its state is entered, but the task may have to wait for a concurrency slot, for the backoff before its next
+ * attempt, or for the actor's next process. In the last case it is *held*: it is stored as not started, so a graceful
+ * stop cannot interrupt it.
+ */
+import type { AnyActor, AnyActorLogic, AnyActorRef } from 'xstate';
+import type { DrainableTasks, RunningWork } from '../child/draining.ts';
+import type { AnyDefinition } from '../definition/define.ts';
+import { InterruptedError } from '../errors.ts';
+import type { Scope } from '../instance/scope.ts';
+import { unnamedSource } from '../state/actorSources.ts';
+import type { CapturedDelay } from '../state/capturedState.ts';
+import { defaultTaskAttempts } from '../state/crashRecovery.ts';
+import type { IdempotencyKeys } from '../state/idempotencyKeys.ts';
+import { shortErrorText } from '../state/pendingWork.ts';
+import { nextTaskRetry } from '../state/restore.ts';
+import { isIdempotentTask, sourceOfTask, type TaskSlots } from '../state/taskSlots.ts';
+import { isStorable } from '../state/values.ts';
+import { findAwaitedJob, isWaitTransferable } from './jobWaits.ts';
+import { createFailureEvent, findJobLogic, isTaskLogic } from './taskLogic.ts';
+import { findRecord, recordOf } from './taskRecord.ts';
+import { findTimeoutMs } from './timeLimit.ts';
+import { hasStopped, logicOf, onActorStart, replaceLogic, runningActorsOf } from './xstatePrivate.ts';
+
+/** What the table needs from the instance whose tasks it holds. */
+export interface TaskHost {
+  readonly definition: AnyDefinition;
+  readonly scope: Scope;
+  /** See `Admission`. */
+  readonly admissionMs: number | undefined;
+  /** The pending timers, as of the last successful dispatch. */
+  readonly savedTimers: readonly CapturedDelay[];
+  /** Undefined unless this is a keyed actor or a singleton. */
+  readonly idempotencyKeys: IdempotencyKeys | undefined;
+  /** Returns the slots that limit a task's concurrency, if there is a limit. */
+  findTaskSlots(task: AnyActorRef): TaskSlots | undefined;
+  /** Reports that a timer has ended the state of a held task. */
+  onHeldTaskTimedOut(name: string): void;
+  guard(run: () => void): void;
+}
+
+/** Runs a step after a delay, as a dispatch of its own. */
+type StepScheduler = (delayMs: number, run: () => void) => void;
+
+interface Launch {
+  readonly task: AnyActorRef;
+  /** The task's original logic. */
+  readonly logic: AnyActorLogic;
+  readonly actorScope: Parameters<AnyActorLogic['transition']>[2];
+}
+
+export class Tasks implements DrainableTasks {
+  readonly #root: AnyActor;
+  readonly #host: TaskHost;
+  readonly #runStepAfter: StepScheduler;
+  readonly #heldLaunches = new Set<Launch>();
+  /** The tasks for which it matters if their state ends first: those that are held, resent or awaiting a job. */
+  readonly #watched = new Set<AnyActorRef>();
+
+  /** Takes control of the tasks that start from now on. */
+  constructor(root: AnyActor, host: TaskHost, runStepAfter: StepScheduler) {
+    this.#root = root;
+    this.#host = host;
+    this.#runStepAfter = runStepAfter;
+    onActorStart(root, (actor) => this.#intercept(actor));
+  }
+
+  /** The tasks that have begun and have not finished. */
+  get started(): readonly AnyActorRef[] {
+    return runningActorsOf(this.#root).filter((task) => {
+      const { phase = 'running' } = findRecord(task) ?? {};
+      return (phase === 'running' || phase === 'awaitingJob') && isTaskLogic(logicOf(task));
+    });
+  }
+
+  /**
+   * Returns whether this durable job should run again if it has failed. That is so while a task runs whose dead letter
+   * was resent, and only once for each job, so that a task which polls its job cannot restart it endlessly.
+   */
+  claimJobRetry(job: string): boolean {
+    const records = [...this.#watched].flatMap((task) => (hasStopped(task) ? [] : recordOf(task)));
+    return records.find(({ retriedJobs }) => retriedJobs?.has(job) === false)?.retriedJobs?.add(job) !== undefined;
+  }
+
+  // ── Starting ──────────────────────────────────────────────────────────────
+
+  #intercept(task: AnyActorRef): void {
+    const logic = logicOf(task);
+    if (!isTaskLogic(logic)) return;
+    const { restore } = this.#host.definition;
+    const mayRetry = restore?.retriesErrors === true && isIdempotentTask(task, restore.idempotent);
+    const start: AnyActorLogic['start'] = (snapshot, actorScope) => {
+      const launch = { task, logic, actorScope };
+      if (this.#postpone(launch)) return;
+      if (mayRetry) this.#run(launch);
+      else logic.start?.(snapshot, actorScope);
+    };
+    const transition: AnyActorLogic['transition'] = (snapshot, event, actorScope) => {
+      const next = logic.transition(snapshot, event, actorScope);
+      const hasFailed = snapshot.status === 'active' && next.status === 'error';
+      // The snapshot is copied, because only a changed state is saved, and with it the number of attempts.
+      return hasFailed && this.#retry({ task, logic, actorScope }, next.error) ? { ...snapshot } : next;
+    };
+    replaceLogic(task, () => ({ ...logic, start, ...(mayRetry && { transition }) }));
+  }
+
+  /** Returns true if the task has to wait for a slot, or is held. */
+  #postpone(launch: Launch): boolean {
+    const host = this.#host;
+    const { task } = launch;
+    const hasSlot = host.findTaskSlots(task)?.acquire(task, host.scope, () => this.#runAfter(0, launch)) ?? true;
+    if (!hasSlot) recordOf(task).phase = 'waiting';
+    else if (!this.#hold(launch, /* areTimersSet */ false)) return false;
+    host.idempotencyKeys?.forgetPrevious(task);
+    return true;
+  }
+
+  /** Schedules the next attempt of a failed task. Returns false if it has none left. */
+  #retry(launch: Launch, error: unknown): boolean {
+    const { attempts = defaultTaskAttempts, backoff } = this.#host.definition.restore ?? {};
+    const record = recordOf(launch.task);
+    const nowMs = this.#host.scope.now();
+    const retry = nextTaskRetry(record.retry, nowMs, backoff);
+    // An interrupted promise may still settle, and XState would take that for the result of the next attempt.
+    if (retry.failures >= attempts || error instanceof InterruptedError) return false;
+    record.phase = 'backoff';
+    record.retry = { ...retry, error: shortErrorText(error) };
+    record.savedJob = undefined;
+    this.#runAfter(retry.atMs - nowMs, launch);
+    return true;
+  }
+
+  #runAfter(delayMs: number, launch: Launch): void {
+    this.#runStepAfter(delayMs, () => {
+      if (launch.task.getSnapshot().status === 'active' && !this.#hold(launch, true)) this.#run(launch);
+    });
+  }
+
+  /** XState already considers the task started and cannot catch a synchronous error, so that becomes a rejection. */
+  #run({ task, logic, actorScope }: Launch): void {
+    recordOf(task).phase = 'running';
+    try {
+      logic.start?.(task.getSnapshot(), actorScope);
+    } catch (error) {
+      task.send(createFailureEvent(logic, error));
+    }
+  }
+
+  // ── Ending ────────────────────────────────────────────────────────────────
+
+  watch(task: AnyActorRef): void {
+    this.#watched.add(task);
+  }
+
+  /** Handles the watched tasks whose state has ended before them. Call it before each save. */
+  settleEnded(isTimeout: boolean): void {
+    for (const task of this.#watched) {
+      if (!hasStopped(task) && this.#root.getSnapshot().status === 'active') continue;
+      this.#watched.delete(task);
+      const { status } = task.getSnapshot();
+      if (status === 'done' || status === 'error') continue;
+      const jobLogic = findJobLogic(logicOf(task));
+      if (jobLogic !== undefined) jobLogic.onAbandoned(task);
+      else if (isTimeout && recordOf(task).phase === 'held') this.#host.onHeldTaskTimedOut(sourceOfTask(task));
+    }
+  }
+
+  // ── Draining ──────────────────────────────────────────────────────────────
+
+  /** A task that the next process could not start is never held, and neither is one that only waits for its job. */
+  #hold(launch: Launch, areTimersSet: boolean): boolean {
+    const { admissionMs = Number.POSITIVE_INFINITY } = this.#host;
+    const { task, logic } = launch;
+    if (admissionMs === Number.POSITIVE_INFINITY || (areTimersSet && this.#isAdmitted(task))) return false;
+    if (findJobLogic(logic) !== undefined || findRecord(task)?.savedJob !== undefined) return false;
+    if (sourceOfTask(task) === unnamedSource || !isStorable(task.getSnapshot().input)) return false;
+    recordOf(task).phase = 'held';
+    // The timers of its state are known only after this dispatch.
+    if (admissionMs > 0 && !areTimersSet) this.#runAfter(0, launch);
+    else this.#heldLaunches.add(launch);
+    this.watch(task);
+    return true;
+  }
+
+  #isAdmitted(task: AnyActorRef): boolean {
+    const { admissionMs = Number.POSITIVE_INFINITY } = this.#host;
+    return admissionMs === Number.POSITIVE_INFINITY || this.#workOf(task).limitMs < admissionMs;
+  }
+
+  #workOf(task: AnyActorRef): RunningWork {
+    const record = recordOf(task);
+    // Another event may start a timer while a task is held.
+    if (record.phase === 'held' && record.limitMs === Number.POSITIVE_INFINITY) record.limitMs = undefined;
+    record.limitMs ??= Math.max(1, findTimeoutMs(task, this.#host.savedTimers) - this.#host.scope.elapsed());
+    return record as RunningWork;
+  }
+
+  #awaitsJob(task: AnyActorRef, savesJobWaits: boolean): boolean {
+    return findRecord(task)?.phase === 'awaitingJob' || (savesJobWaits && isWaitTransferable(task, this.#host.scope));
+  }
+
+  listRunning(savesJobWaits: boolean): readonly RunningWork[] {
+    return this.started.filter((task) => !this.#awaitsJob(task, savesJobWaits)).map((task) => this.#workOf(task));
+  }
+
+  hasJobWaitWithin(limitMs: number): boolean {
+    return this.started.some((task) => this.#awaitsJob(task, true) && this.#workOf(task).limitMs < limitMs);
+  }
+
+  review(): void {
+    for (const launch of this.#heldLaunches) {
+      if (!hasStopped(launch.task) && !this.#isAdmitted(launch.task)) continue;
+      this.#heldLaunches.delete(launch);
+      this.#runAfter(0, launch);
+    }
+  }
+
+  /** Saves the job of each task that has returned the promise of a pool, so that the next process continues the wait. */
+  prepareHandover(): void {
+    const tasks = this.started.filter((task) => findAwaitedJob(task) !== undefined);
+    if (tasks.length === 0) return;
+    this.#host.guard(() => {
+      for (const task of tasks) recordOf(task).savedJob = findAwaitedJob(task);
+    });
+  }
+}

@@ -1,0 +1,103 @@
+/** Drains the partitions that are about to leave this process, one by one, or all together when it stops. */
+import type { AnyEventObject } from 'xstate';
+import type { Partition, Placement } from '../../../storage/actorStorage.ts';
+import { type Deferred, deferred } from '../../../timing/promises.ts';
+import { settlesWithin } from '../../../timing/waiting.ts';
+import { drainPollMs } from '../../core/child/draining.ts';
+import { Drain, type DrainLimits } from '../activation/drain.ts';
+import type { KeyedActor, KeyedHost } from './keyedActor.ts';
+import { createTaskStartPredicate, rejectionMaxMs } from './taskStartEvents.ts';
+
+type OwnedPartitions = ReadonlyMap<Partition, { readonly active: ReadonlyMap<string, KeyedActor> }>;
+
+export class PartitionDrains {
+  /** Set once this process has joined the others. */
+  placement: Placement | undefined;
+  readonly #host: KeyedHost;
+  readonly #partitions: OwnedPartitions;
+  readonly #mayStartTask: (type: string) => boolean;
+  /** A drain outlives the removal of its partition. */
+  readonly #drains = new WeakMap<Partition, Drain>();
+  /** Set when this process is stopping. */
+  #stopLimits: DrainLimits | undefined;
+  /** Set while a stopping process must continue to serve the partitions that no other process would take over. */
+  #releaseAllowed: Deferred<void> | undefined;
+
+  constructor(host: KeyedHost, partitions: OwnedPartitions) {
+    this.#host = host;
+    this.#partitions = partitions;
+    this.#mayStartTask = createTaskStartPredicate(host.definition.machine);
+  }
+
+  find(partition: Partition): Drain | undefined {
+    return this.#drains.get(partition);
+  }
+
+  /** Whether these events are turned away, because they could start a task (taskStartEvents.ts). */
+  rejects(partition: Partition, events: readonly AnyEventObject[]): boolean {
+    const isRejecting = this.find(partition)?.isLegacyAndClosed(rejectionMaxMs) === true;
+    return isRejecting && events.some(({ type }) => this.#mayStartTask(type));
+  }
+
+  #open(partition: Partition, active: ReadonlyMap<string, KeyedActor>): Drain {
+    const { world, settings } = this.#host;
+    const isForJobs = settings.runner !== undefined;
+    const isLegacyHandover = !isForJobs && this.placement?.hasLegacyPeer === true;
+    const listActors = () => [...active.values()];
+    const drain =
+      this.find(partition) ??
+      new Drain({ clock: world.clock, tasksMs: settings.tasksMs, listActors, isForJobs, isLegacyHandover });
+    this.#drains.set(partition, drain);
+    if (this.#stopLimits !== undefined) drain.limit(this.#stopLimits);
+    return drain;
+  }
+
+  /** Drains all partitions, because this process is stopping. Returns a promise for each one that has running tasks. */
+  drainAll(limits: DrainLimits): readonly Promise<void>[] {
+    if (this.#stopLimits === undefined) this.#releaseAllowed = deferred();
+    this.#stopLimits = limits;
+    return [...this.#partitions].flatMap(([partition, { active }]) => this.#open(partition, active).whenIdle() ?? []);
+  }
+
+  /** Lets a stopping process release its partitions, even if no other process will take them over. */
+  allowRelease(): void {
+    this.#releaseAllowed?.resolve();
+    this.#releaseAllowed = undefined;
+  }
+
+  async finishTasks(partition: Partition): Promise<void> {
+    const active = this.#partitions.get(partition)?.active;
+    if (active === undefined) return;
+    const drain = this.#open(partition, active);
+    await drain.whenIdle();
+    await Promise.all([...active.values()].flatMap((actor) => actor.whenDispatched() ?? []));
+    while (this.#partitions.has(partition)) {
+      const wait = drain.whenIdle() ?? this.#waitForSuccessor();
+      if (wait === undefined) break;
+      await wait;
+    }
+    drain.seal();
+  }
+
+  /** Without a successor, the running work of other children could not reach the actors of a released partition. */
+  #waitForSuccessor(): Promise<unknown> | undefined {
+    if (this.#releaseAllowed === undefined || this.placement?.hasSuccessor === true) return undefined;
+    return settlesWithin(this.#host.world.clock, drainPollMs, this.#releaseAllowed.promise);
+  }
+
+  /** Commits and passivates the actors of a partition that is no longer being served. */
+  async release(partition: Partition, actors: readonly KeyedActor[]): Promise<void> {
+    const { id, settings, reportInterrupted } = this.#host;
+    const drain = this.find(partition);
+    const isBusy = (actor: KeyedActor): boolean =>
+      (drain?.listRunning(actor) ?? actor.tasks?.listRunning(true) ?? []).length > 0;
+    const release = async (actor: KeyedActor): Promise<void> => {
+      // A task that cannot be held may have started since `finishTasks`.
+      if (isBusy(actor)) await drain?.whenIdle();
+      if (isBusy(actor) && settings.tasksMs > 0) reportInterrupted(`${id}/${actor.token}`);
+      await actor.drain();
+    };
+    drain?.seal();
+    await Promise.all(actors.map(release));
+  }
+}
