@@ -43,4 +43,4 @@ test.each([...seeds, ...poisonSeeds])(bugsTitle, { tags: 'slow' }, async (seed) 
 const deploymentsTitle = 'deployments change nothing but timing, with seed %i';
 const expectSameOutcome = async (seed: number) => expect(await simulateDeployments(seed)).toEqual([]);
 test.each([2])(deploymentsTitle, expectSameOutcome);
-test.each(seeds.slice(2))(deploymentsTitle, { tags: 'slow' }, expectSameOutcome);
+test.each(seeds.filter((seed) => seed !== 2))(deploymentsTitle, { tags: 'slow' }, expectSameOutcome);

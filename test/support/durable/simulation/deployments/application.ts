@@ -1,21 +1,26 @@
 /**
  * Generates an application of keyed actors, a singleton and job pools that call each other in both directions. Its
- * outcome does not depend on timing, and each task and job fits into the shutdown timeout.
+ * outcome does not depend on timing, unless a short task has to wait for slow work (bystanders.ts). Each task and job
+ * fits into the shutdown timeout.
  */
 import { assign, setup } from 'xstate';
 import {
   type ActorWorld,
   action,
+  actor,
   defineActor,
   defineJob,
   defineSupervisor,
   delay,
+  fromJob,
+  type JobDefinition,
   jobs,
   keyed,
   singleton,
   supervisor,
   task,
 } from '../../../../../index.ts';
+import { connection, definePayment, definePoller, timeoutMs } from './bystanders.ts';
 
 /** Returns a whole number below `limit`. */
 export type Choose = (limit: number) => number;
@@ -36,6 +41,9 @@ const stepKinds = [
   'failOnce',
   'pollJob',
   'delegateJob',
+  'invokeJob',
+  'slowTask',
+  'slowJob',
 ] as const;
 const jobCalls = ['none', 'send', 'askHelper', 'tellAuditor', 'submitJob', 'runJob'] as const;
 
@@ -45,7 +53,7 @@ interface JobInput {
   readonly failures: number;
   /** The stored size of a bigint cannot be estimated, so it takes another path. */
   readonly amount?: bigint;
-  readonly call: (typeof jobCalls)[number];
+  readonly call: (typeof jobCalls)[number] | 'slowJob';
 }
 
 interface Step {
@@ -58,7 +66,7 @@ interface Step {
 }
 
 /** These steps fit into the shutdown timeout even while no process has workers. */
-const workerlessKinds = ['work', 'awaitJob', 'awaitJob', 'failOnce', 'askHelper'] as const;
+const workerlessKinds = ['work', 'awaitJob', 'invokeJob', 'failOnce', 'askHelper'] as const;
 
 export const generateSteps = (choose: Choose, key: string, mayLackWorkers: boolean): readonly Step[] =>
   Array.from({ length: 1 + choose(4) }, (_, index) => {
@@ -68,54 +76,73 @@ export const generateSteps = (choose: Choose, key: string, mayLackWorkers: boole
     const isAwaitedByCode = kind === 'runJob' || kind === 'pollJob' || kind === 'delegateJob';
     const job = {
       id,
-      workMs: choose(isAwaitedByCode ? 1_000 : 3_000),
-      failures: isAwaitedByCode ? 0 : choose(retries + 3),
+      workMs: choose(isAwaitedByCode || kind === 'slowJob' ? 1_000 : 3_000),
+      failures: isAwaitedByCode || kind === 'slowJob' ? 0 : choose(retries + 3),
       ...(index % 2 === 0 && { amount: 2n }),
-      call: jobCalls[choose(jobCalls.length)] ?? 'none',
+      call: kind === 'slowJob' ? kind : (jobCalls[choose(jobCalls.length)] ?? 'none'),
     };
     return { kind, id, job, workMs: choose(kind === 'work' ? 7_500 : 1_000), delayMs: choose(2) * choose(4_000) };
   });
 
+const isInvoked = (step: Step | undefined): boolean => step?.kind === 'invokeJob' || step?.kind === 'slowJob';
+
 /** Runs a list of steps, and remembers how each has ended. It also counts `note` events. */
-const machine = setup({
-  types: {
-    context: {} as { steps: readonly Step[]; outcomes: readonly string[]; notes: number },
-    events: {} as { type: 'begin'; steps: readonly Step[] } | { type: 'note' },
-  },
-  actors: { step: task<unknown, Step>() },
-  actions: { report: action() },
-  delays: { pause: ({ context }) => context.steps[0]?.delayMs ?? 0 },
-}).createMachine({
-  context: { steps: [], outcomes: [], notes: 0 },
-  on: { note: { actions: assign({ notes: ({ context }) => context.notes + 1 }) } },
-  initial: 'new',
-  states: {
-    new: { on: { begin: { target: 'pausing', actions: assign({ steps: ({ event }) => event.steps }) } } },
-    pausing: {
-      always: [
-        { guard: ({ context }) => context.steps.length === 0, target: 'finished' },
-        { guard: ({ context }) => context.steps[0]?.delayMs === 0, target: 'working' },
-      ],
-      after: { pause: 'working' },
+const createMachine = (ship: JobDefinition<JobInput, unknown>) =>
+  setup({
+    types: {
+      context: {} as { steps: readonly Step[]; outcomes: readonly string[]; notes: number },
+      events: {} as { type: 'begin'; steps: readonly Step[] } | { type: 'note' },
     },
-    working: {
-      exit: assign({ steps: ({ context }) => context.steps.slice(1) }),
-      invoke: {
-        src: 'step',
-        input: ({ context }) => context.steps[0] as Step,
-        onDone: {
-          target: 'pausing',
-          actions: assign({ outcomes: ({ context, event }) => [...context.outcomes, String(event.output)] }),
-        },
-        onError: {
-          target: 'pausing',
-          actions: assign({ outcomes: ({ context, event }) => [...context.outcomes, String(event.error)] }),
+    actors: { step: task<unknown, Step>(), ship: fromJob(ship) },
+    actions: { report: action() },
+    delays: { pause: ({ context }) => context.steps[0]?.delayMs ?? 0 },
+  }).createMachine({
+    context: { steps: [], outcomes: [], notes: 0 },
+    on: { note: { actions: assign({ notes: ({ context }) => context.notes + 1 }) } },
+    initial: 'new',
+    states: {
+      new: { on: { begin: { target: 'pausing', actions: assign({ steps: ({ event }) => event.steps }) } } },
+      pausing: {
+        always: [
+          { guard: ({ context }) => context.steps.length === 0, target: 'finished' },
+          { guard: ({ context }) => context.steps[0]?.delayMs === 0, target: 'choosing' },
+        ],
+        after: { pause: 'choosing' },
+      },
+      choosing: { always: [{ guard: ({ context }) => isInvoked(context.steps[0]), target: 'shipping' }, 'working'] },
+      shipping: {
+        exit: assign({ steps: ({ context }) => context.steps.slice(1) }),
+        invoke: {
+          src: 'ship',
+          input: ({ context }) => (context.steps[0] as Step).job,
+          onDone: {
+            target: 'pausing',
+            actions: assign({ outcomes: ({ context, event }) => [...context.outcomes, String(event.output)] }),
+          },
+          onError: {
+            target: 'pausing',
+            actions: assign({ outcomes: ({ context }) => [...context.outcomes, 'failed'] }),
+          },
         },
       },
+      working: {
+        exit: assign({ steps: ({ context }) => context.steps.slice(1) }),
+        invoke: {
+          src: 'step',
+          input: ({ context }) => context.steps[0] as Step,
+          onDone: {
+            target: 'pausing',
+            actions: assign({ outcomes: ({ context, event }) => [...context.outcomes, String(event.output)] }),
+          },
+          onError: {
+            target: 'pausing',
+            actions: assign({ outcomes: ({ context, event }) => [...context.outcomes, String(event.error)] }),
+          },
+        },
+      },
+      finished: { entry: 'report' },
     },
-    finished: { entry: 'report' },
-  },
-});
+  });
 
 export class Application {
   /** How often each side effect has run. */
@@ -125,6 +152,9 @@ export class Application {
   readonly auditor;
   readonly ship = this.#defineJob('ship');
   readonly mail = this.#defineJob('mail');
+  readonly payment = definePayment((key) => this.#record(`payment ${key}`));
+  readonly poller = definePoller(() => this.#pollCount++);
+  #pollCount = 0;
   readonly #choose: Choose;
   readonly #trace: (line: string) => void;
 
@@ -136,22 +166,32 @@ export class Application {
     this.auditor = this.#defineActor('auditor');
   }
 
-  /** Returns the children in a random order, some of them below a supervisor of their own. */
+  /** Returns the children in a random order, some below a supervisor of their own, and some in a restart group. */
   createChildren(choose: Choose, runsHere: boolean) {
     const poolOptions = { isolation: 'inline', keepMs: 3_600_000, workers: 8, shutdown, backoff, shards: 2 } as const;
     const children = [
       keyed(this.order, { shutdown, shards: 2 }),
       keyed(this.helper, { shutdown, shards: 2 }),
       singleton(this.auditor, { shutdown }),
+      keyed(this.payment, { shutdown, shards: 2 }),
+      singleton(this.poller, { shutdown }),
       jobs(this.ship, { ...poolOptions, runsHere }),
       jobs(this.mail, { ...poolOptions, runsHere }),
     ];
-    return [5, 4, 3, 2, 1].flatMap((count) => {
+    const shuffled = [7, 6, 5, 4, 3, 2, 1].flatMap((count) => {
       const chosen = children.splice(choose(count), 1);
       return choose(4) > 0
         ? chosen
         : supervisor(defineSupervisor({ name: `group-${count}`, strategy: 'one_for_one', children: chosen }));
     });
+    const group = defineSupervisor({
+      name: 'connected',
+      strategy: choose(2) === 0 ? 'rest_for_one' : 'one_for_all',
+      // Without any restarts left, the supervisor gives up.
+      intensity: choose(2) * 100,
+      children: [actor(connection), ...shuffled.splice(choose(3))],
+    });
+    return [...shuffled, supervisor(group)];
   }
 
   #record(name: string): number {
@@ -165,7 +205,7 @@ export class Application {
       this.#choose(2) === 0 ? { idempotent: [] } : ({ idempotent: true, retriesErrors: true, backoff } as const);
     return defineActor({
       name,
-      machine,
+      machine: createMachine(this.ship),
       durable,
       restore: { ...taskOptions, delays: { '*': 'deadline' } },
       effects: (world, key) => ({
@@ -209,6 +249,19 @@ export class Application {
     return result;
   }
 
+  /** Starts payments while it works, and reports whether the singleton was running too. */
+  async #workSlowly(world: ActorWorld, id: string, signal: AbortSignal): Promise<string> {
+    const { clock } = world;
+    const pollCount = this.#pollCount;
+    const sends = [];
+    for (const part of ['a', 'b', 'c']) {
+      sends.push(world.actor(this.payment, `${id}-${part}`).send({ type: 'pay' }));
+      await delay(clock, 1_000, signal);
+    }
+    await delay(clock, timeoutMs - 1_000, signal);
+    return `${await Promise.all(sends)} with ${this.#pollCount > pollCount ? 'polls' : 'a silent singleton'}`;
+  }
+
   async #call(
     world: ActorWorld,
     kind: Step['kind'] | JobInput['call'],
@@ -228,6 +281,9 @@ export class Application {
           await world.actor(this.helper, `${id}-delegate`).request({ type: 'begin', steps }, { until: 'finished' })
         ).outcome;
       }
+      case 'slowTask':
+      case 'slowJob':
+        return this.#workSlowly(world, id, signal);
       case 'submitJob':
         return void (await world.pool(this[pool]).submit(job, { id, delayMs }));
       case 'send':

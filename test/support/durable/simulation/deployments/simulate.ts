@@ -5,11 +5,20 @@
 import { inspect, isDeepStrictEqual } from 'node:util';
 import type { ActorSystem } from '../../../../../index.ts';
 import { createSeededRandom } from '../../../../../runtime/world/random.ts';
+import { openApplicationStore } from '../../../../../storage/sqlite/store.ts';
+import type { Store } from '../../../../../storage/store.ts';
 import { createDeployment, storageKinds } from '../../deployment.ts';
 import { Application, type Choose, generateSteps } from './application.ts';
+import { connection } from './bystanders.ts';
 
 const orderKeys = Array.from({ length: 5 }, (_, index) => `order-${index}`);
-const localChanges = ['restart', 'restart a pool', 'restart the orders'] as const;
+const localChanges = [
+  'restart',
+  'restart a pool',
+  'restart the orders',
+  'restart the group',
+  'restart the group',
+] as const;
 const sharedChanges = [...localChanges, 'roll', 'roll', 'scale up', 'scale down'] as const;
 const splitChanges = ['restart without workers', 'restart without workers', 'roll'] as const;
 const finishWithinMs = 300_000;
@@ -29,6 +38,8 @@ class Run {
   readonly #deployment: Deployment;
   readonly #application: Application;
   readonly #trace: (line: string) => void;
+  /** The processes of a run on SQLite follow each other, so they can share one database in memory. */
+  readonly #store: Store | undefined;
   readonly #processes: Process[] = [];
   #startCount = 0;
 
@@ -38,6 +49,7 @@ class Run {
     const brokerChanges = seed % 5 === 0 ? splitChanges : sharedChanges;
     this.#changes = kind === 'a broker' ? brokerChanges : localChanges;
     this.#deployment = createDeployment(kind);
+    this.#store = kind === 'a broker' ? undefined : openApplicationStore(':memory:');
     this.#trace = (line) => onTrace?.(`${Math.round(this.#deployment.clock.elapsed())} ${line}`);
     this.#application = new Application(this.#choose, this.#trace);
   }
@@ -73,20 +85,33 @@ class Run {
     const states = (await readStates()).map(({ value, context }, index) => [`actor ${index}`, { value, ...context }]);
     const outcome = { isFinished, ...Object.fromEntries(states), ...(await this.#readJobs()), ...effects };
     for (const process of this.#processes) process.kill();
+    this.#store?.close();
     return outcome;
   }
 
   async #readJobs(): Promise<Readonly<Record<string, unknown>>> {
-    const { ship, mail } = this.#application;
-    const pages = await this.#deployment.settle(Promise.all([ship, mail].map((job) => this.#system.keys(job))));
-    return Object.fromEntries(pages.flatMap(({ actors }) => actors.map(({ key, value }) => [`job ${key}`, value])));
+    const { ship, mail, payment } = this.#application;
+    const pages = await this.#deployment.settle(
+      Promise.all([ship, mail, payment].map((job) => this.#system.keys(job))),
+    );
+    const actors = pages.flatMap((page) => page.actors);
+    // `fromJob` gives its jobs random ids, so they are compared by their order.
+    const invoked = actors.filter(({ key }) => !key.includes('-')).map(({ value }) => value);
+    return Object.fromEntries([
+      ...actors.filter(({ key }) => key.includes('-')).map(({ key, value }) => [`job ${key}`, value]),
+      ...invoked.toSorted().map((value, index) => [`invoked job ${index}`, value]),
+    ]);
   }
 
   async #start(hasWorkers = true): Promise<void> {
     const name = `process-${++this.#startCount}`;
     const onLog = (line: object): void => this.#trace(`${name} ${JSON.stringify(line)}`);
     this.#processes.push(
-      await this.#deployment.start(this.#application.createChildren(this.#choose, hasWorkers), { name, onLog }),
+      await this.#deployment.start(this.#application.createChildren(this.#choose, hasWorkers), {
+        name,
+        onLog,
+        store: this.#store,
+      }),
     );
   }
 
@@ -94,6 +119,15 @@ class Run {
   async #stop(count: number): Promise<void> {
     const stop = ({ system, kill }: Process) => system.stop().then(kill);
     await this.#deployment.settle(Promise.all(this.#processes.splice(0, count).map(stop)));
+  }
+
+  async #restartGroup(): Promise<void> {
+    const system = this.#system;
+    const isUp = ({ status, children }: ReturnType<ActorSystem['tree']>): boolean =>
+      status === 'running' && children.every(isUp);
+    await system.actor(connection).send({ type: 'lose' });
+    for (let waitedMs = 0; waitedMs === 0 || (!isUp(system.tree()) && waitedMs < finishWithinMs); waitedMs += 100)
+      await this.#deployment.clock.advance(100);
   }
 
   async #change(): Promise<void> {
@@ -110,7 +144,8 @@ class Run {
       await clock.advance(this.#choose(5_000));
       await this.#stop(1);
       await this.#start();
-    } else if (change === 'restart a pool' || change === 'restart the orders') {
+    } else if (change === 'restart the group') await this.#restartGroup();
+    else if (change === 'restart a pool' || change === 'restart the orders') {
       const child = change === 'restart a pool' ? 'ship' : 'order';
       await settle(this.#system.terminateChild(child));
       await clock.advance(this.#choose(2_000));

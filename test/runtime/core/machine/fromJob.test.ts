@@ -1,0 +1,136 @@
+/** `fromJob`. The deployment property in test/runtime/durable/simulation.test.ts covers graceful restarts. */
+import { describe, expect, expectTypeOf, test } from 'vitest';
+import { assign, setup } from 'xstate';
+import {
+  actor,
+  defineActor,
+  defineJob,
+  delay,
+  type FromJobOptions,
+  fromJob,
+  jobs,
+  keyed,
+  singleton,
+} from '../../../../index.ts';
+import { createDeployment, type StorageKind, storageKinds, takeoverMs } from '../../../support/durable/deployment.ts';
+
+const jobMs = 60_000;
+
+const createShop = (kind: StorageKind, options: FromJobOptions = {}, timeoutMs = 10 * jobMs) => {
+  const deployment = createDeployment(kind);
+  const parcels: string[] = [];
+  const ship = defineJob({
+    name: 'ship',
+    run: async ({ item }: { item: string }, signal, world) => {
+      await delay(world.clock, jobMs, signal);
+      return parcels.push(item);
+    },
+  });
+  const machine = setup({
+    types: { context: {} as { parcel: number } },
+    actors: { ship: fromJob(ship, options) },
+  }).createMachine({
+    context: { parcel: 0 },
+    initial: 'new',
+    states: {
+      new: { on: { place: 'shipping' } },
+      shipping: {
+        invoke: {
+          src: 'ship',
+          input: { item: 'lamp' },
+          onDone: {
+            target: 'new',
+            actions: assign(({ event }) => {
+              expectTypeOf(event.output).toEqualTypeOf<number>();
+              return { parcel: event.output };
+            }),
+          },
+          onError: 'refunded',
+        },
+        after: { [timeoutMs]: 'withdrawn' },
+        on: { withdraw: 'withdrawn', close: 'closed' },
+      },
+      refunded: {},
+      withdrawn: {},
+      closed: { type: 'final' },
+    },
+  });
+  const order = defineActor({
+    name: 'order',
+    machine,
+    durable: { version: 1 },
+    restore: { delays: { '*': 'deadline' } },
+  });
+  const pool = jobs(ship, { isolation: 'inline', keepMs: 100 * jobMs });
+  let count = 0;
+  const start = (children = [keyed(order), pool]) => deployment.start(children, { name: `process-${++count}` });
+  return { ...deployment, parcels, order, pool, start };
+};
+
+describe.each(storageKinds)('on %s', (kind) => {
+  test.each(['keyed', 'singleton'])(
+    'each invocation of a %s actor is one job, across crashes and restarts',
+    async (type) => {
+      const { order, pool, parcels, clock, settle, start } = createShop(kind);
+      const children = [type === 'keyed' ? keyed(order) : singleton(order), pool];
+      let process = await start(children);
+      const ref = () => process.system.actor(order, type === 'keyed' ? 'A' : undefined);
+      for (const parcel of [1, 2]) {
+        await settle(ref().send({ type: 'place' }));
+        await clock.advance(1_000);
+        process.kill();
+        process = await start(children);
+        await clock.advance(takeoverMs);
+        await process.stop();
+        process = await start(children);
+        await clock.advance(jobMs + takeoverMs);
+        expect(await settle(ref().snapshot())).toMatchObject({ value: 'new', context: { parcel } });
+      }
+      expect(parcels).toEqual(['lamp', 'lamp']);
+    },
+  );
+
+  describe.each([
+    [true, []],
+    [false, ['lamp']],
+  ])('with cancels: %s', (cancels, expectedParcels) => {
+    test.each([
+      ['withdraw', 0],
+      ['withdraw', 1_000],
+      ['close', 1_000],
+    ])('the event %s after %i ms decides about the job, even if the process dies then', async (type, afterMs) => {
+      const { order, parcels, clock, settle, start } = createShop(kind, { cancels });
+      const { system, kill } = await start();
+      const placed = system.actor(order, 'A').send({ type: 'place' });
+      if (afterMs > 0) await clock.advance(afterMs);
+      await settle(Promise.all([placed, system.actor(order, 'A').send({ type })]));
+      kill();
+      const next = await start();
+      await clock.advance(2 * jobMs);
+      expect(parcels).toEqual(expectedParcels);
+      expect(next.system.deadLetters().letters).toEqual([]);
+    });
+
+    test('a timeout that passes while no process runs decides about the job too', async () => {
+      const { order, parcels, clock, settle, start } = createShop(kind, { cancels }, 20_000);
+      const first = await start();
+      await settle(first.system.actor(order, 'A').send({ type: 'place' }));
+      await first.stop();
+      await clock.advance(30_000);
+      const { system } = await start();
+      await clock.advance(2 * jobMs);
+      expect([(await settle(system.peek(order, 'A')))?.value, parcels]).toEqual(['withdrawn', expectedParcels]);
+    });
+  });
+});
+
+test('an actor that is not keyed runs the job in memory, and cancels it with its state', async () => {
+  const { order, pool, parcels, clock, start } = createShop('a local store');
+  const { system } = await start([pool, actor(order)]);
+  for (const type of ['place', 'place', 'withdraw']) {
+    await system.actor(order).send({ type });
+    await clock.advance(parcels.length === 0 ? jobMs + 1_000 : 1_000);
+  }
+  await clock.advance(jobMs);
+  expect([(await system.actor(order).snapshot()).context, parcels]).toEqual([{ parcel: 1 }, ['lamp']]);
+});
