@@ -19,6 +19,7 @@ import {
 } from '../../../storage/broker.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import type { LinkState, MemoryBrokerServer, Reply } from './brokerServer.ts';
+import { Link } from './network.ts';
 import { captureVerdict, MemoryStream, maxPayload, noData, type Operation, type Verdict } from './stream.ts';
 
 /** The clock of the connection's process. Input waits for `whenAwake` while the process is paused. */
@@ -42,6 +43,10 @@ export class MemoryBroker implements Broker {
   appendsHeldUntilMs = 0;
   /** Whether the connection misses the core messages of others, as it does behind a broken route between two servers. */
   missesMessages = false;
+  /** The server to which the process is connected, and the two directions of that connection. */
+  serverNumber = 0;
+  readonly uplink: Link;
+  readonly downlink: Link;
   readonly #unsubscribers = new Set<() => void>();
   readonly #reconnectListeners = new Set<() => void>();
   /** The newest packet in each direction that has not arrived yet. */
@@ -52,6 +57,8 @@ export class MemoryBroker implements Broker {
   constructor(server: MemoryBrokerServer, clock: ProcessClock) {
     this.server = server;
     this.clock = clock;
+    this.uplink = new Link(server.clock);
+    this.downlink = new Link(server.clock);
   }
 
   get fencesSubjects(): boolean {
@@ -84,7 +91,9 @@ export class MemoryBroker implements Broker {
   }
 
   get reachesStreams(): boolean {
-    return this.#link === 'majority' && !this.#isClosed;
+    const { routes } = this.server;
+    const isCut = this.uplink.isCut || this.downlink.isCut || !routes.connects(this.serverNumber, routes.leader);
+    return this.#link === 'majority' && !this.#isClosed && !isCut;
   }
 
   /** Ends the connection, as the death of its process does. Messages that have already been sent still arrive. */
@@ -117,11 +126,16 @@ export class MemoryBroker implements Broker {
 
   /** @param isReplayed whether the message survives an outage, as subscriptions do */
   #sendToServer(arrive: () => void, isReplayed = false): void {
-    if (!this.#isClosed) this.#transmit('up', () => (isReplayed || this.#link !== 'down') && arrive());
+    if (this.#isClosed) return;
+    this.#transmit('up', () => {
+      if (isReplayed && (this.#link === 'down' || this.uplink.isCut)) arrive();
+      else if (this.#link !== 'down') this.uplink.carry(arrive);
+    });
   }
 
   #sendToClient(arrive: () => void): void {
-    this.#transmit('down', () => this.#link !== 'down' && !this.#isClosed && this.clock.whenAwake(arrive));
+    const receive = () => this.#link !== 'down' && !this.#isClosed && this.clock.whenAwake(arrive);
+    this.#transmit('down', () => this.downlink.carry(receive));
   }
 
   /** Starts an exchange with the server, and rejects if neither a result nor an error arrives in time. */
@@ -151,22 +165,31 @@ export class MemoryBroker implements Broker {
       if (!server.happens(server.faults.lateRate)) run();
       else server.clock.after(server.faults.lateMs * server.random.fraction(), run);
     };
-    this.#sendToServer(() => {
-      // Core subscribers see an append whether or not the stream accepts it.
-      if (published) server.route(this.#link, published.subject, published.data, published.headers);
+    const reachLeader = (): void => {
       if (this.#link !== 'majority' || server.happens(server.faults.lostRequestRate)) return;
       const run = (): void =>
         operation((verdict) => server.happens(server.faults.lostAckRate) || perhapsLate(() => settle(verdict)));
       const heldMs = published ? Math.max(this.appendsHeldUntilMs, server.stalledUntilMs) - server.elapsed() : 0;
       if (heldMs > 0) server.clock.after(heldMs, run);
       else perhapsLate(run);
+    };
+    this.#sendToServer(() => {
+      // Core subscribers see an append whether or not the stream accepts it.
+      if (published) server.route(this, published.subject, published.data, published.headers);
+      server.routes.link(this.serverNumber, server.routes.leader).carry(reachLeader);
     });
   }
 
   call<T>(timeoutMs: number, operation: Operation<T>, published?: NewMessage): Promise<T> {
-    return this.#exchange(timeoutMs, (settle) =>
-      this.submit(operation, (verdict) => this.#link === 'majority' && settle(verdict), published),
-    );
+    return this.#exchange(timeoutMs, (settle) => {
+      const reply = (verdict: Verdict<T>) => this.#link === 'majority' && this.#replyFrom(() => settle(verdict));
+      this.submit(operation, reply, published);
+    });
+  }
+
+  /** Carries a reply to this connection's server. */
+  #replyFrom(arrive: () => void, serverNumber = this.server.routes.leader): void {
+    this.server.routes.link(serverNumber, this.serverNumber).carry(arrive);
   }
 
   #manage<T>(operation: () => T, timeoutMs = requestTimeoutMs): Promise<T> {
@@ -207,14 +230,14 @@ export class MemoryBroker implements Broker {
   }
 
   publish(subject: string, data: Uint8Array): void {
-    this.#sendToServer(() => this.server.route(this.#link, subject, data));
+    this.#sendToServer(() => this.server.route(this, subject, data));
   }
 
   subscribe(filter: string, receive: (message: IncomingMessage) => void): Subscription {
     let isOpen = true;
     let remove = (): void => {};
     const deliver = (message: Omit<IncomingMessage, 'respond'>, reply: Reply | undefined): void => {
-      const respond = (data: Uint8Array = noData): void => this.#sendToServer(() => reply?.(data, this.#link));
+      const respond = (data: Uint8Array = noData): void => this.#sendToServer(() => reply?.(data, this));
       this.#sendToClient(() => isOpen && !this.missesMessages && receive({ ...message, respond }));
     };
     this.#sendToServer(() => {
@@ -239,8 +262,9 @@ export class MemoryBroker implements Broker {
   request(subject: string, data: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
     return this.#exchange(timeoutMs, (settle) =>
       this.#sendToServer(() => {
-        const reply: Reply = (value, side) => side === this.#link && settle({ value });
-        if (!this.server.route(this.#link, subject, data, {}, reply))
+        const reply: Reply = (value, { link, serverNumber }) =>
+          link === this.#link && this.#replyFrom(() => settle({ value }), serverNumber);
+        if (!this.server.route(this, subject, data, {}, reply))
           settle({ error: new BrokerError('unavailable', `no responders: ${subject}`) });
       }),
     );

@@ -5,6 +5,7 @@
 import type { BusRandom } from '../../../bus/bus.ts';
 import { BrokerError, type IncomingMessage, type StreamConfig } from '../../../storage/broker.ts';
 import type { Clock } from '../../../timing/clock.ts';
+import { Routes } from './network.ts';
 import { matchesFilter, overlaps, type StreamHost, StreamLog } from './streamLog.ts';
 
 /** Each field may be changed at any time. Rates are probabilities from 0 to 1 for each stream operation. */
@@ -61,9 +62,15 @@ export const noFaults: Readonly<BrokerFaults> = {
  */
 export type LinkState = 'majority' | 'minority' | 'down';
 
+/** Where a message starts or ends. Without a `serverNumber`, that is on the streams' leader. */
+export interface Endpoint {
+  readonly link: LinkState;
+  readonly serverNumber?: number;
+}
+
 export interface Subscriber {
   readonly filter: string;
-  readonly connection: { readonly link: LinkState };
+  readonly connection: Endpoint;
   readonly deliver: (message: Omit<IncomingMessage, 'respond'>, reply: Reply | undefined) => void;
 }
 
@@ -73,8 +80,8 @@ interface Consumer {
   readonly connection: object;
 }
 
-/** Carries a response from the side of the network on which it was sent back to the requester. */
-export type Reply = (data: Uint8Array, side: LinkState) => void;
+/** Carries a response back to the requester. */
+export type Reply = (data: Uint8Array, responder: Endpoint) => void;
 
 /** Both leaders of a stream reply to a read, and the client takes the first reply. */
 const deposedReplyRate = 0.5;
@@ -83,6 +90,7 @@ export class MemoryBrokerServer implements StreamHost {
   readonly faults: BrokerFaults = { ...noFaults };
   readonly clock: Clock;
   readonly random: Pick<BusRandom, 'fraction'>;
+  readonly routes: Routes;
   readonly streams = new Map<string, StreamLog>();
   /** The streams that are electing a leader. Their operations time out. */
   readonly leaderless = new Set<string>();
@@ -97,6 +105,8 @@ export class MemoryBrokerServer implements StreamHost {
   stalledUntilMs = 0;
   /** Set this to false to emulate a cluster, or a nats-server before 2.15. */
   acceptsBatches = true;
+  /** The data of failed atomic batches, which the server keeps on its disk, by stream. */
+  readonly stagedBatches = new Map<string, Uint8Array[]>();
   /** The consumers of `follow`. */
   readonly consumers = new Set<Consumer>();
   /** Set this to false to emulate a nats-server before 2.12. */
@@ -111,6 +121,7 @@ export class MemoryBrokerServer implements StreamHost {
   constructor(clock: MemoryBrokerServer['clock'], random: MemoryBrokerServer['random']) {
     this.clock = clock;
     this.random = random;
+    this.routes = new Routes(clock);
   }
 
   now(): number {
@@ -193,9 +204,9 @@ export class MemoryBrokerServer implements StreamHost {
     return () => set.delete(subscriber);
   }
 
-  /** Delivers a core message within one side of the network, and returns whether that side knows of a subscriber. */
+  /** Delivers a core message to the subscribers that it can reach, and returns whether the sender's server knows any. */
   route(
-    side: LinkState,
+    { link: side, serverNumber: from = this.routes.leader }: Endpoint,
     subject: string,
     data: Uint8Array,
     headers: Record<string, string> = {},
@@ -204,8 +215,9 @@ export class MemoryBrokerServer implements StreamHost {
     const message = { subject, data, header: (name: string) => headers[name] };
     let isWanted = false;
     const offer = ({ connection, deliver }: Subscriber): void => {
-      isWanted ||= connection.link === side || connection.link === 'down';
-      if (connection.link === side) deliver(message, reply);
+      const { link, serverNumber: to = this.routes.leader } = connection;
+      isWanted ||= (link === side || link === 'down') && !this.routes.isClosed(from, to);
+      if (link === side) this.routes.link(from, to).carry(() => deliver(message, reply));
     };
     for (const subscriber of this.#exactSubscribers.get(subject) ?? []) offer(subscriber);
     for (const subscriber of this.#wildcardSubscribers)

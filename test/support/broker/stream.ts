@@ -16,6 +16,7 @@ import {
 import type { Clock } from '../../../timing/clock.ts';
 import { delay } from '../../../timing/waiting.ts';
 import type { MemoryBrokerServer } from './brokerServer.ts';
+import { serverNumbers } from './network.ts';
 import { LoggedMessage, matchesFilter, type StreamLog } from './streamLog.ts';
 
 export type Verdict<T> = { readonly value: T } | { readonly error: BrokerError };
@@ -115,7 +116,7 @@ export class MemoryStream implements Stream {
   appendAndNotify(message: NewMessage, condition: AppendCondition, ackSubject: string): void {
     const notify = (verdict: Verdict<number>): void => {
       const ack = 'error' in verdict ? { kind: verdict.error.kind, message: verdict.error.message } : verdict;
-      this.#broker.server.route('majority', ackSubject, utf8(JSON.stringify(ack)));
+      this.#broker.server.route({ link: 'majority' }, ackSubject, utf8(JSON.stringify(ack)));
     };
     this.#broker.submit(this.#appendOperation(message, condition), notify, message);
   }
@@ -153,14 +154,16 @@ export class MemoryStream implements Stream {
   }
 
   state(filter?: string): Promise<StreamState> {
-    const { faults, cutOffLeaders } = this.#broker.server;
+    const { faults, cutOffLeaders, routes } = this.#broker.server;
+    const hasAbsentReplica = (): boolean =>
+      cutOffLeaders.has(this.#name) || serverNumbers.some((number) => !routes.connects(number, routes.leader));
     return this.#read((log) => ({
       ...log.state(filter),
       maxBytes: log.config.maxBytes ?? faults.streamBytesMax,
-      hasAbsentReplica: cutOffLeaders.has(log.config.name),
-      isFullyReplicated: !cutOffLeaders.has(log.config.name),
+      hasAbsentReplica: hasAbsentReplica(),
+      isFullyReplicated: !hasAbsentReplica(),
       ...(this.#broker.provesReads && {
-        followerSilenceMs: cutOffLeaders.has(log.config.name) ? electionTimeoutMs : 0,
+        followerSilenceMs: hasAbsentReplica() ? electionTimeoutMs : 0,
         serverTimeMs: this.#broker.server.now(),
       }),
       consumerCount: this.#listConsumers().length,

@@ -25,7 +25,7 @@ const join = async () => {
   heartbeats.join();
   await clock.advance(0);
   const receive = async (data: Uint8Array): Promise<void> => {
-    server.route('majority', heartbeatSubject(address), data);
+    server.route({ link: 'majority' }, heartbeatSubject(address), data);
     await clock.advance(0);
   };
   /** Reads a value one millisecond before the given time, and at that time. */
