@@ -11,8 +11,8 @@ export const isStorageNearlyFull = (
   { config, state }: StreamInfo,
   serverBytesMax = Number.POSITIVE_INFINITY,
 ): boolean => {
-  // A stream with a size limit has reserved its space, so the other limits do not affect it.
-  if (config.max_bytes > 0) return isNear(state.bytes, config.max_bytes);
+  // A stream's size limit reserves no space against other streams, which can still fill the account or the server.
+  if (isNear(state.bytes, config.max_bytes)) return true;
   const replicas = config.num_replicas;
   // An account's usage counts every replica.
   return isNear(account.storage, Math.min(parseAccountLimits(account, replicas).bytes, serverBytesMax * replicas));
