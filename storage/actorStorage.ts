@@ -20,6 +20,8 @@ export interface StorageObserver extends FailureReporter {
   logFillChanged?(shard: number, fill: number): void;
   /** Reports that the clocks of two servers differ. */
   clocksDiffer?(differenceMs: number): void;
+  /** Reports that a shard's owner reaches the store, but not this process. */
+  ownerUnreachable?(): void;
   /** The option `shards` has no effect, because the definition was created with another count. */
   shardCountDiffers?(stored: number, configured: number): void;
 }
@@ -135,7 +137,7 @@ export interface Partition extends Ownership {
   /** When an earlier owner began to apply `JoinOptions.deployment`, if it did not finish (rollout.ts). */
   readonly resumedRolloutMs?: number | undefined;
   /**
-   * Confirms the ownership before state is served from memory. Returns undefined if a recent write has confirmed it,
+   * Confirms the ownership before state is served from memory. Returns undefined if a read lease covers the read,
    * and otherwise a promise that rejects if another process owns the records.
    */
   confirmed?(): Promise<void> | undefined;

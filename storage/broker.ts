@@ -75,6 +75,11 @@ export interface ReplicaView {
   readonly lastSeq: number;
 }
 
+export interface ConsumerCounts {
+  /** Returns the number of consumers with exactly this filter. */
+  withFilter(filter: string): number;
+}
+
 export interface ScanOptions {
   readonly from: number;
   readonly filter?: string | undefined;
@@ -96,6 +101,8 @@ export interface Stream {
    * is also stored elsewhere.
    */
   replaceAll(replacements: readonly Replacement[]): Promise<number | undefined>;
+  /** Deletes the copies of failed batches, which the server keeps on its disk. Batches in progress may be refused. */
+  discardFailedBatches(): Promise<void>;
   /**
    * Appends without waiting. The server publishes its acknowledgement or error on `ackSubject`, and `Broker.readAck`
    * decodes it.
@@ -122,8 +129,11 @@ export interface Stream {
   scan(options: ScanOptions, visit: (message: StoredMessage) => void): Promise<void>;
   /** Yields stored messages, and then new ones, until the signal aborts. */
   follow(options: ScanOptions, signal: AbortSignal): AsyncIterable<StoredMessage>;
-  /** Counts the `follow` calls of all processes with exactly this filter. A dead process may count for some minutes. */
-  countConsumers(filter: string): Promise<number>;
+  /**
+   * Counts the `follow` calls of all processes. A dead process may count for some minutes. It rejects rather than leave
+   * out a consumer.
+   */
+  countConsumers(): Promise<ConsumerCounts>;
   /** Returns false if the message was already gone. With `overwrite`, the server also overwrites its bytes on disk. */
   remove(seq: number, overwrite?: boolean): Promise<boolean>;
   /**
@@ -227,6 +237,8 @@ export interface Broker {
    * @throws BrokerError as `append` does
    */
   readAck(data: Uint8Array): number;
+  /** Reports that a peer reaches the store but not this process. The broker may then try another server. */
+  peerUnreachable(): void;
   /** Calls the listener after each reconnect, and returns a function that removes it. */
   onReconnect(listener: () => void): () => void;
 }

@@ -89,6 +89,10 @@ export class StorageMonitor implements StorageObserver {
     this.#world.log.warn('server_clocks_differ', { unit: this.#childId, differenceMs });
   }
 
+  ownerUnreachable(): void {
+    this.#world.log.warn('owner_unreachable', { unit: this.#childId });
+  }
+
   shardCountDiffers(stored: number, configured: number): void {
     this.#world.log.warn('shard_count_differs', { unit: this.#childId, stored, configured });
   }

@@ -9,10 +9,12 @@
  *
  * Trade-off: each erasure writes 18 MB, plus half of the namespace's records.
  */
+import { LeaseLostError } from '../../bus/errors.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { BrokerError, isBrokerFailure, type StoredMessage, type Stream } from '../broker.ts';
 import type { ActorAddress } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
+import { challengeMs } from '../distributed/ownership/challenges.ts';
 import {
   type ErasedStream,
   Eraser,
@@ -153,6 +155,7 @@ export class StreamPairEraser implements ShardErasure {
     this.#wasRunAmortised = false;
     // The logs come first, because their checkpoints remove the deleted records from the record stream.
     if (isErasure) await this.#compactLogStream();
+    if (isErasure) await this.#retryStep(() => this.#records.discardFailedBatches());
     await this.compaction.run(() => this.#compactRecordStream(isErasure), isErasure);
     this.#wasRunAmortised = !isErasure;
     for (const [shard, id] of markersAtStart) {
@@ -244,6 +247,10 @@ export class StreamPairEraser implements ShardErasure {
       ? newestEntry.shardCount
       : await new LayoutRegistry(broker, address, clock).storedShardCount();
     const context = { ...this.#context, address: { ...address, storedShardCount } };
-    await checkpointUnowned(context, { number, timeoutMs: checkpointTimeoutMs });
+    const options = { number, timeoutMs: checkpointTimeoutMs + challengeMs, challengesOwner: true };
+    await checkpointUnowned(context, options).catch((error: unknown) => {
+      // The owner is alive, and the caller checks whether it has checkpointed the log.
+      if (!(error instanceof LeaseLostError)) throw error;
+    });
   }
 }

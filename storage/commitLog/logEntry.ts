@@ -25,6 +25,8 @@ const entrySchema = z.object({
   index: z.number(),
   /** The id of the owning process. It is empty after a graceful release. */
   owner: z.string(),
+  /** Set while the owner holds no read lease, so that a successor need not wait for one. Releases up to 0.9 drop it. */
+  noLease: z.literal(true).optional(),
   /** The index and the sequence number of the last log entry that has been checkpointed. */
   savedIndex: z.number(),
   savedSeq: z.number(),
@@ -120,6 +122,7 @@ export const decodeOrSalvageEntry = (message: StoredMessage, previous: StoredEnt
   return {
     ...previous,
     index,
+    noLease: undefined,
     checkpoint: undefined,
     dueIndex: undefined,
     keepMs: undefined,

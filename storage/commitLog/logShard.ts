@@ -19,7 +19,7 @@ import { claimSubject, shardCountOf, slotsPerShard } from '../distributed/layout
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { outdatedError } from '../distributed/provenRead.ts';
 import { ClockSkewCorrector } from '../distributed/recordTime.ts';
-import type { ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
+import type { ShardStore, ShardStoreOptions, StoredClaim } from '../distributed/shardStore.ts';
 import { getBallast } from '../distributed/space/ballast.ts';
 import { erasureMarkerBytes, ignoreStoreFullError } from '../distributed/space/secureErasure.ts';
 import type { SpaceReserve } from '../distributed/space/spaceReserve.ts';
@@ -134,7 +134,8 @@ export class LogShard implements ShardStore {
   readonly writer: FencedWriter;
   readonly reserve: SpaceReserve;
   readonly fenceName: string;
-  readonly previousOwner: string;
+  readonly relaySubject: string;
+  readonly previousClaim: StoredClaim;
   readonly #context: LayoutContext;
   readonly #options: LogShardOptions;
   readonly #names: ShardNames;
@@ -164,7 +165,8 @@ export class LogShard implements ShardStore {
     );
     this.reserve = pair.reserve;
     this.fenceName = `${address.name}.log-${number}`;
-    this.previousOwner = newestEntry.owner;
+    this.relaySubject = names.relay;
+    this.previousClaim = { owner: newestEntry.owner, seq: newestEntry.seq, mayHoldReadLease: !newestEntry.noLease };
     this.#context = context;
     this.#options = options;
     this.#names = names;
@@ -265,8 +267,8 @@ export class LogShard implements ShardStore {
   }
 
   /** Appends an entry with the owner's id, and returns its sequence number. The first call fences earlier owners. */
-  setOwner(owner: string): Promise<number> {
-    return this.#log.update({ owner }).catch(async (error: unknown) => {
+  setOwner(owner: string, mayHoldReadLease: boolean): Promise<number> {
+    return this.#log.update({ owner, noLease: mayHoldReadLease ? undefined : true }).catch(async (error: unknown) => {
       // Purge obsolete entries, such as ownership probes, to free space for the next attempt.
       if (isBrokerFailure(error, 'full')) await this.#purge();
       throw error;

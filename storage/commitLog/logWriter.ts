@@ -36,7 +36,16 @@ export interface LogWriterOptions {
 type LogUpdate = Partial<
   Pick<
     LogEntry,
-    'owner' | 'savedIndex' | 'savedSeq' | 'shardCount' | 'dueIndex' | 'keepMs' | 'deployment' | 'rollout' | 'tombstones'
+    | 'owner'
+    | 'noLease'
+    | 'savedIndex'
+    | 'savedSeq'
+    | 'shardCount'
+    | 'dueIndex'
+    | 'keepMs'
+    | 'deployment'
+    | 'rollout'
+    | 'tombstones'
   >
 >;
 
@@ -215,6 +224,7 @@ export class LogWriter {
     const rows = changes.flatMap(expandPageChanges);
     const {
       owner,
+      noLease,
       savedIndex,
       savedSeq,
       shardCount,
@@ -238,6 +248,7 @@ export class LogWriter {
       savedSeq: isFullyCheckpointed ? newestEntry.seq : checkpointPosition.savedSeq,
       checkpoint: this.#options.lastCheckpoint(),
       shardCount,
+      ...(noLease && { noLease }),
       ...(dueIndex && { dueIndex }),
       ...(keepMs !== undefined && { keepMs }),
       ...(deployment !== undefined && { deployment }),

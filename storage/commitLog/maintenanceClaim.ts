@@ -4,11 +4,14 @@
  */
 
 import { randomId } from '../../protocol/bytes.ts';
+import { delay } from '../../timing/waiting.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
+import { challengeMs, sendChallenge } from '../distributed/ownership/challenges.ts';
 import { ServerClock } from '../distributed/ownership/serverClock.ts';
+import { relaySignal } from '../distributed/relay.ts';
 import { Watermarks } from '../distributed/watermarks.ts';
 import { LogShard } from './logShard.ts';
-import { streamPairNumber } from './names.ts';
+import { checkpointSubject, streamPairNumber } from './names.ts';
 import { createStreamPair } from './streamPair.ts';
 
 interface MaintenanceOptions {
@@ -17,6 +20,11 @@ interface MaintenanceOptions {
   readonly timeoutMs: number;
   /** Whether to seal the log after the checkpoint, so that no process can claim it with the current shard count. */
   readonly seals?: boolean;
+  /**
+   * Whether the owner may be alive behind a failed route. It is then asked for the checkpoint by way of the stream's
+   * leader, and its reply makes the claim fail.
+   */
+  readonly challengesOwner?: boolean;
 }
 
 /**
@@ -25,7 +33,7 @@ interface MaintenanceOptions {
  */
 export const checkpointUnowned = async (
   settings: Omit<LayoutContext, 'watermarks'>,
-  { number, timeoutMs, seals }: MaintenanceOptions,
+  { number, timeoutMs, seals, challengesOwner }: MaintenanceOptions,
 ): Promise<void> => {
   const clock = new ServerClock(settings.clock);
   const context = { ...settings, watermarks: new Watermarks(settings) };
@@ -42,7 +50,13 @@ export const checkpointUnowned = async (
       // No handler is needed, because losing the shard also rejects one of the calls below.
       onLost: () => {},
     });
-    await clock.measure(shard.stream, shard.setOwner.bind(shard, shard.previousOwner));
+    const { owner, mayHoldReadLease } = shard.previousClaim;
+    if (challengesOwner && owner !== '' && settings.broker.mayBeClustered) {
+      relaySignal(shard, checkpointSubject(settings.address, number));
+      sendChallenge(settings.address, number, shard);
+      await delay(clock, challengeMs);
+    }
+    await clock.measure(shard.stream, shard.setOwner.bind(shard, owner, mayHoldReadLease));
     await shard.load();
     await shard.checkpoint();
     if (seals) await shard.seal();

@@ -103,6 +103,8 @@ export const shardNames = (address: ActorAddress, shard: number) => {
     duePagePrefix: `${prefix}due.`,
     /** A compaction writes padding to this subject to make the server start a new file, and then an empty message. */
     filler: `${records.root}.filler`,
+    /** The subject of appends that only make the log's leader send a signal (`distributed/relay.ts`). */
+    relay: `${logs.root}.relay`,
     /** A watchdog reports a hung handler on this subject. */
     hung: `${prefix}hung`,
     /** A message on this subject means that a secure erasure is pending. */

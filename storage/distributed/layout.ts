@@ -59,6 +59,12 @@ export const combinedHeartbeatSubject = ({ cluster, name }: ActorAddress): strin
   heartbeatSubject({ cluster, name: `${namespaceOf(name)}=` });
 /** The owner of a shard receives forwarded requests on this subject. */
 export const requestSubject = (address: ActorAddress, shard: number): string => `${baseSubject(address)}.ask.${shard}`;
+/** A stream's leader tells the owner of a shard on this subject that a peer doubts it (`ownership/challenges.ts`). */
+export const challengeSubject = (address: ActorAddress, shard: number, seq: number | '*'): string =>
+  `${baseSubject(address)}.challenge.${shard}.${seq}`;
+/** A stream's leader relays the heartbeats of a blocked process's watchdog thread on this subject. */
+export const blockedSubject = (address: ActorAddress, processId: string): string =>
+  `${heartbeatSubject(address)}.blocked.${processId}`;
 export const shardSubject = (address: ActorAddress, shard: number): string => `${baseSubject(address)}.${shard}`;
 /** The message on this subject holds the id of the shard's owner. It is empty after a graceful release. */
 export const claimSubject = (address: ActorAddress, shard: number): string => `${shardSubject(address, shard)}.claim`;

@@ -9,6 +9,7 @@ import type { RecordChange, RecordSource, StoredRecord } from '../actorStorage.t
 import type { Stream } from '../broker.ts';
 import type { DueRange } from '../dueTimes.ts';
 import type { CommitPause } from './commitPause.ts';
+import type { Relay } from './relay.ts';
 import type { SpaceReserve } from './space/spaceReserve.ts';
 import type { FencedWriter, FencedWriterOptions } from './writer.ts';
 
@@ -41,24 +42,34 @@ export interface ShardStoreOptions extends Pick<FencedWriterOptions, 'mayWrite' 
   readonly onLost: () => void;
 }
 
+/** What the store says about a shard's owner. */
+export interface StoredClaim {
+  /** The owner's process id. It is empty after a graceful release. */
+  readonly owner: string;
+  /** The shard's position: the sequence number on which the next write's compare-and-set depends. */
+  readonly seq: number;
+  /** Whether the owner may be serving reads without further writes. Releases up to 0.9 always may. */
+  readonly mayHoldReadLease: boolean;
+}
+
 /** The stored data of one shard, for the duration of one claim (one period of ownership). */
-export interface ShardStore {
+export interface ShardStore extends Relay {
   /** The stream that `setOwner` writes to. */
   readonly stream: Stream;
-  readonly writer: Pick<FencedWriter, 'hasEnded' | 'checkNotFenced' | 'findUnfencedTime'>;
+  readonly writer: Pick<FencedWriter, 'hasEnded' | 'lastSeq' | 'checkNotFenced' | 'findUnfencedTime'>;
   /** Refuses ordinary writes while `stream` still has space for deletions and claims. */
   readonly reserve: SpaceReserve;
   /** The name in this shard's fencing tokens. Only tokens with the same name can be compared. */
   readonly fenceName: string;
-  /** The id of the previous owner. It is empty after a graceful release. */
-  readonly previousOwner: string;
+  /** The claim that was stored when the shard was opened. */
+  readonly previousClaim: StoredClaim;
   /** Returns the last message on the shard's subject in `Layout.hungSubjects`. */
   readHangReport(): Promise<Uint8Array | undefined>;
   /**
    * Stores the owner's id by compare-and-set, and returns the sequence number. The first call fences all earlier
    * owners.
    */
-  setOwner(processId: string): Promise<number>;
+  setOwner(processId: string, mayHoldReadLease: boolean): Promise<number>;
   /** Prepares for reads and commits, after the first `setOwner`. */
   load(): Promise<void>;
   /**

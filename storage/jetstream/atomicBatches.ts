@@ -24,6 +24,17 @@ const batchSettings = { allow_atomic: true };
 /** After a refusal, a stream gets single writes for this long. */
 const refusalBackoffMs = 60_000;
 
+/**
+ * A server that runs out of space partway through a commit keeps its staged copy of the batch until it restarts, or until
+ * batches are disabled for the stream (`processJetStreamAtomicBatchMsg` and `deleteAtomicBatches` in nats-server).
+ */
+export const discardStagedBatches = async ({ streams }: JetStreamManager, stream: string): Promise<void> => {
+  const { config } = await streams.info(stream);
+  if (!config.allow_atomic) return;
+  for (const settings of [{ allow_atomic: false }, batchSettings])
+    await streams.update(stream, { ...config, ...settings });
+};
+
 interface AtomicBatchesOptions {
   readonly connection: NatsConnection;
   readonly clock: Clock;

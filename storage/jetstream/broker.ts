@@ -287,6 +287,10 @@ export class JetStreamBroker implements Broker, StreamHost {
     return seq;
   }
 
+  peerUnreachable(): void {
+    this.quorum.peerUnreachable();
+  }
+
   onReconnect(listener: () => void): () => void {
     const listeners = this.#reconnectListeners ?? new Set();
     if (this.#reconnectListeners === undefined) void this.#watchStatus(listeners);

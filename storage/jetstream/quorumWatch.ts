@@ -11,6 +11,7 @@
 import type { JetStreamManager } from '@nats-io/jetstream';
 import type { NatsConnection } from 'nats';
 import { addServers, switchServer } from '../../bus/nats/natsPrivate.ts';
+import { backoffMs } from '../../timing/backoff.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import { isStreamMissing } from './jetStream.ts';
@@ -54,6 +55,11 @@ const probeSampleSize = 12;
 /** A server stops advertising the peers that it cannot reach, so their addresses are remembered for this long. */
 const addressRetentionTicks = 120;
 
+/** The delays between searches for a server that reaches a peer. They grow, because there may be no such server. */
+const peerSearchBackoff = { minMs: 3_000, maxMs: 300_000, factor: 2 };
+/** After this time without a report of an unreachable peer, the next search starts with the shortest delay. */
+const peerSearchResetMs = 30_000;
+
 export class QuorumWatch {
   readonly #options: QuorumWatchOptions;
   readonly #tickMs: number;
@@ -65,6 +71,7 @@ export class QuorumWatch {
   #lastQuorumTick = 0;
   #earliestSwitchTick = 0;
   #hasSwitchedServer = false;
+  #peerSearch = { count: 0, nextMs: 0, resetAtMs: 0 };
   readonly #timeout: Timeout;
 
   constructor(options: QuorumWatchOptions) {
@@ -96,6 +103,18 @@ export class QuorumWatch {
   reconnected(): void {
     this.#earliestSwitchTick = this.#tick + newServerGraceTicks;
     this.#probe(probeSampleSize);
+  }
+
+  /** Tries another server, because this one has a quorum but no route to the server of a peer. */
+  peerUnreachable(): void {
+    const { clock, connection } = this.#options;
+    const nowMs = clock.elapsed();
+    if (nowMs >= this.#peerSearch.resetAtMs) this.#peerSearch = { count: 0, nextMs: nowMs, resetAtMs: nowMs };
+    const search = this.#peerSearch;
+    search.resetAtMs = nowMs + peerSearchResetMs;
+    if (nowMs < search.nextMs || !connection.info?.cluster) return;
+    search.nextMs = nowMs + backoffMs(search.count++, peerSearchBackoff);
+    this.#reconnectElsewhere();
   }
 
   #schedule(): void {
@@ -154,6 +173,11 @@ export class QuorumWatch {
     if (server === '') return;
     if (!this.#hasSwitchedServer) onChange?.(false, server);
     this.#hasSwitchedServer = true;
+    this.#reconnectElsewhere();
+  }
+
+  #reconnectElsewhere(): void {
+    const { connection } = this.#options;
     for (const [address, tick] of this.#lastSeenTickByAddress)
       if (tick < this.#tick - addressRetentionTicks) this.#lastSeenTickByAddress.delete(address);
     addServers(connection, [...this.#lastSeenTickByAddress.keys()]);

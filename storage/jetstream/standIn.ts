@@ -2,11 +2,14 @@
  * Acts for a process whose event loop is blocked by a slow handler. The watchdog thread loads this module and opens its
  * own connection, so that peers do not take the process for dead and run the same event a second time.
  */
+import { PubHeaders } from '@nats-io/jetstream';
 import { utf8 } from '../../protocol/bytes.ts';
 import type { BrokerWatchdogSettings, HungDispatch } from '../actorStorage.ts';
-import { heartbeatSubject, shardOf } from '../distributed/layout.ts';
+import { blockedSubject, heartbeatSubject, shardOf } from '../distributed/layout.ts';
 import { deathNotice, watchdogHeartbeat } from '../distributed/ownership/heartbeats.ts';
+import { impossibleSeq } from '../distributed/relay.ts';
 import { connectJetStream, type JetStreamOptions } from './connection.ts';
+import { toNatsHeaders } from './messages.ts';
 
 export interface WatchdogConnection {
   sendHeartbeat(standIn: BrokerWatchdogSettings): void;
@@ -22,8 +25,13 @@ const reportTimeoutMs = 2_000;
 export const connectStandIn = async (credentials: object): Promise<WatchdogConnection> => {
   const connection = await connectJetStream(credentials as JetStreamOptions);
   return {
-    sendHeartbeat: (standIn) =>
-      connection.publish(heartbeatSubject(standIn), watchdogHeartbeat(standIn.processId, standIn.version)),
+    sendHeartbeat: (standIn) => {
+      const { processId, version, hungSubjects } = standIn;
+      connection.publish(heartbeatSubject(standIn), watchdogHeartbeat(processId, version));
+      // Peers behind a failed route receive only the leader's refusal of this append (`distributed/relay.ts`).
+      const headers = toNatsHeaders({ [PubHeaders.ExpectedLastSubjectSequenceHdr]: String(impossibleSeq) });
+      connection.publish(hungSubjects[0] ?? '', undefined, { headers, reply: blockedSubject(standIn, processId) });
+    },
     reportHang: async (standIn, { token, eventId }) => {
       const { processId, version, hungSubjects } = standIn;
       const hangReport = utf8(`${processId} ${token} ${eventId}`);

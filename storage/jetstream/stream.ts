@@ -18,6 +18,7 @@ import {
   type AppendCondition,
   type Broker,
   BrokerError,
+  type ConsumerCounts,
   isBrokerFailure,
   type NewMessage,
   type Replacement,
@@ -29,8 +30,9 @@ import {
 } from '../broker.ts';
 import { retry } from '../retry.ts';
 import type { AccountSpace } from './accountSpace.ts';
-import type { AtomicBatches } from './atomicBatches.ts';
+import { type AtomicBatches, discardStagedBatches } from './atomicBatches.ts';
 import { encodeRejectionAck, throwAppendError, throwBrokerError } from './brokerErrors.ts';
+import { ConsumerCensus, consumerNamePrefix } from './consumerCensus.ts';
 import { readDirect } from './directReads.ts';
 import { type HedgedReads, hedgedScan } from './hedging.ts';
 import { ignoreMissing } from './jetStream.ts';
@@ -87,6 +89,7 @@ export class JetStreamStream implements Stream {
   readonly #name: string;
   readonly #clients: Clients;
   readonly #timeoutMs: number;
+  #census: ConsumerCensus | undefined;
 
   constructor(broker: StreamHost, name: string, timeoutMs: number) {
     this.#broker = broker;
@@ -120,6 +123,10 @@ export class JetStreamStream implements Stream {
 
   async replaceAll(replacements: readonly Replacement[]): Promise<number | undefined> {
     return this.#broker.batches?.publish(this.#name, replacements);
+  }
+
+  async discardFailedBatches(): Promise<void> {
+    await discardStagedBatches(await this.#clients.manager, this.#name).catch(throwBrokerError);
   }
 
   /** Appends without waiting. The acknowledgement or the error is published on the subject `reply`. */
@@ -249,16 +256,9 @@ export class JetStreamStream implements Stream {
     };
   }
 
-  async countConsumers(filter: string): Promise<number> {
-    const { consumers } = await this.#clients.manager;
-    let count = 0;
-    try {
-      for await (const { config } of consumers.list(this.#name))
-        if (config.filter_subject === filter || config.filter_subjects?.includes(filter)) count++;
-    } catch (error) {
-      throwBrokerError(error);
-    }
-    return count;
+  async countConsumers(): Promise<ConsumerCounts> {
+    this.#census ??= new ConsumerCensus(this.#broker.connection, this.#name);
+    return this.#census.count(await this.#clients.manager).catch(throwBrokerError);
   }
 
   /** Visits the messages that are stored now. It may end early or repeat a message. */
@@ -313,7 +313,11 @@ export class JetStreamStream implements Stream {
   async *#consume({ from, filter }: ScanOptions, signal: AbortSignal): AsyncGenerator<StoredMessage> {
     const options = { opt_start_seq: from, ...(filter !== undefined && { filter_subjects: filter }) };
     const consumer = await this.#clients.js.consumers
-      .get(this.#name, { ...options, inactive_threshold: consumerIdleTimeoutMs })
+      .get(this.#name, {
+        ...options,
+        name_prefix: consumerNamePrefix(filter),
+        inactive_threshold: consumerIdleTimeoutMs,
+      })
       .catch((error: unknown) => (isConsumerLimit(error) ? undefined : throwBrokerError(error)));
     if (consumer === undefined) return yield* this.#poll({ from, filter }, signal);
     const messages = await consumer

@@ -8,7 +8,7 @@
  */
 import { utf8 } from '../../protocol/bytes.ts';
 import type { CommitWaiter, RecordChange, StoredRecord } from '../actorStorage.ts';
-import type { NewMessage, StoredMessage, Stream } from '../broker.ts';
+import type { NewMessage, ReplicaView, StoredMessage, Stream } from '../broker.ts';
 import { CommitPause } from '../distributed/commitPause.ts';
 import { StaleStreamGuard } from '../distributed/deposedLeader.ts';
 import {
@@ -26,7 +26,7 @@ import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { outdatedError, readConsistent, readUntilCurrent } from '../distributed/provenRead.ts';
 import { readAll } from '../distributed/readAll.ts';
 import { ClockSkewCorrector } from '../distributed/recordTime.ts';
-import type { Layout, ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
+import type { Layout, ShardStore, ShardStoreOptions, StoredClaim } from '../distributed/shardStore.ts';
 import {
   Eraser,
   type Filler,
@@ -47,12 +47,23 @@ import { FencedWriter } from '../distributed/writer.ts';
 import { correctDueMs } from '../dueTimes.ts';
 import { RecordReader } from './recordReader.ts';
 
+/** This header marks the claim of an owner that holds no read lease. */
+const noLeaseHeader = 'Isochron-No-Lease';
 const erasureIntervalMs = 600_000;
 /**
  * The fraction of a stream's size limit reserved for deletions and claims. It is small, because each replaces a
  * message.
  */
 const reservedFraction = 0.01;
+
+/** The compare-and-set covers only `lastSeq`, so an older claim from a deposed leader could hide a live owner. */
+const readClaim = async ({ broker, address, clock }: LayoutContext, number: number, lastSeq: number) => {
+  const stream = broker.stream(shardStream(address, number));
+  const subject = claimSubject(address, number);
+  const isCurrent = (view: ReplicaView): boolean => view.messages.size === 0 || view.lastSeq >= lastSeq;
+  const proven = lastSeq > 0 ? await readConsistent(stream, clock, { subjects: [subject], isCurrent }) : undefined;
+  return proven?.get(subject) ?? stream.last(subject);
+};
 
 export const streamPerShard = (context: LayoutContext): Layout => {
   const { broker, address, clock, reporter, watermarks } = context;
@@ -73,8 +84,12 @@ export const streamPerShard = (context: LayoutContext): Layout => {
       const config = shardConfig(address, options.number);
       const lastSeq = await watermarks.verify(config.name);
       if (lastSeq === undefined) await broker.createStream(config);
-      const claim = await broker.stream(config.name).last(claimSubject(address, options.number));
-      return new StreamShard(context, options, lastSeq ?? 0, Buffer.from(claim?.data ?? []).toString());
+      const claim = await readClaim(context, options.number, lastSeq ?? 0);
+      return new StreamShard(context, options, {
+        owner: Buffer.from(claim?.data ?? []).toString(),
+        seq: lastSeq ?? 0,
+        mayHoldReadLease: claim?.header(noLeaseHeader) === undefined,
+      });
     },
     close: async () => {
       records.close();
@@ -93,7 +108,8 @@ class StreamShard implements ShardStore {
   readonly writer: FencedWriter;
   readonly reserve: SpaceReserve;
   readonly fenceName: string;
-  readonly previousOwner: string;
+  readonly relaySubject: string;
+  readonly previousClaim: StoredClaim;
   readonly #context: LayoutContext;
   readonly #number: number;
   readonly #subject: string;
@@ -104,18 +120,22 @@ class StreamShard implements ShardStore {
   readonly #tombstones: TombstoneCounter;
   #erasureCount = 0;
   readonly #staleReadGuard: StaleStreamGuard;
-  #owner = '';
+  #claim: Omit<StoredClaim, 'seq'> = { owner: '', mayHoldReadLease: false };
   /** The last sequence number of each subject that was written since the running compaction began. */
   #writtenDuringCompaction: Map<string, number> | undefined;
 
-  constructor(context: LayoutContext, options: ShardStoreOptions, lastSeq: number, previousOwner: string) {
+  constructor(context: LayoutContext, options: ShardStoreOptions, previousClaim: StoredClaim) {
     const { broker, address, reporter } = context;
     const { number, claimId, clock } = options;
     const stream = broker.stream(shardStream(address, number));
     this.stream = stream;
-    this.writer = new FencedWriter({ ...options, stream, reporter, id: claimId, name: address.name }, lastSeq);
+    this.writer = new FencedWriter(
+      { ...options, stream, reporter, id: claimId, name: address.name },
+      previousClaim.seq,
+    );
     this.fenceName = `${address.name}.${number}`;
-    this.previousOwner = previousOwner;
+    this.relaySubject = `${shardSubject(address, number)}.relay`;
+    this.previousClaim = previousClaim;
     this.#context = context;
     this.#number = number;
     this.#subject = shardSubject(address, number);
@@ -133,9 +153,10 @@ class StreamShard implements ShardStore {
   }
 
   /** Writes the claim, a message with the owner's id. The first call fences all earlier owners. */
-  setOwner(processId: string): Promise<number> {
-    this.#owner = processId;
-    return this.#write({ subject: claimSubject(this.#context.address, this.#number), data: utf8(processId) });
+  setOwner(owner: string, mayHoldReadLease: boolean): Promise<number> {
+    this.#claim = { owner, mayHoldReadLease };
+    const headers = mayHoldReadLease ? undefined : { [noLeaseHeader]: '1' };
+    return this.#write({ subject: claimSubject(this.#context.address, this.#number), data: utf8(owner), headers });
   }
 
   async #write(message: NewMessage, waiter?: CommitWaiter): Promise<number> {
@@ -180,7 +201,7 @@ class StreamShard implements ShardStore {
    * reported.
    */
   #checkForRollback(): Promise<unknown> {
-    return this.setOwner(this.#owner);
+    return this.setOwner(this.#claim.owner, this.#claim.mayHoldReadLease);
   }
 
   async commit({ token, data, dueMs, erases = false, waiter }: RecordChange): Promise<void> {

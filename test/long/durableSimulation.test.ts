@@ -9,6 +9,7 @@ import { simulateDeployments } from '../support/durable/simulation/deployments/s
 import { simulate } from '../support/durable/simulation/simulate.ts';
 import { simulateDeliveryLog } from '../support/storage/deliveryLogSimulation.ts';
 import { simulateLease } from '../support/storage/leaseSimulation.ts';
+import { simulateLinks } from '../support/storage/linkSimulation.ts';
 import { simulateYear } from '../support/storage/yearSimulation.ts';
 import { scaled } from './scale.ts';
 
@@ -46,6 +47,10 @@ test.each(starts)('deployments change nothing but timing, from seed %i', (start)
 
 test.each(starts)('a lease has one holder, which stops writing when idle, from seed %i', (start) =>
   expectNoViolations(simulateLease, start),
+);
+
+test.each(starts)('ownership settles and snapshots are fresh whichever link fails, from seed %i', (start) =>
+  expectNoViolations(simulateLinks, start),
 );
 
 test.each(starts)('overlapping operations keep the delivery log intact, from seed %i', (start) =>

@@ -1,30 +1,14 @@
 /** Replaces the processes of an application with those of 0.7 and of this version, in both directions and under load. */
-import { fork } from 'node:child_process';
-import { once } from 'node:events';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { startService } from '../support/durable/journalServices.ts';
 import { buildRelease } from '../support/release.ts';
 import { startJetStream } from '../support/servers/jetStreamServer.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { until } from '../support/until.ts';
 
-const service = new URL('../support/durable/journalService.mjs', import.meta.url);
 const callerCount = 4;
 const requestsPerStep = 60;
-
-const startService = async (root: string, name: string, url: string) => {
-  const child = fork(service, [root, name, url], { execArgv: [], stdio: 'ignore' });
-  onTestFinished(() => void child.kill('SIGKILL'));
-  const exited = once(child, 'exit');
-  expect(await Promise.race([once(child, 'message'), exited])).toContain('ready');
-  const resolvers: ((result: unknown) => void)[] = [];
-  child.on('message', ({ call, result }: { call: number; result: unknown }) => resolvers[call]?.(result));
-  const send = (method: string, args: unknown[]) =>
-    new Promise((resolve) =>
-      child.send({ call: resolvers.push(resolve) - 1, method, args }, (error) => error && resolve(error)),
-    );
-  return { child, exited, call: (method: string, ...args: unknown[]) => Promise.race([send(method, args), exited]) };
-};
 
 test('a deployment of two versions loses and repeats no request, timer or outbox event', async () => {
   const released = join(buildRelease('042908c80'), '../../..');

@@ -1,7 +1,7 @@
 /**
  * A heartbeat failure detector for the processes that run one definition (a named kind of actor). From the live
- * processes, it derives which shards this process should own. Two processes may briefly both assume that they own a
- * shard, but fencing lets only one of them write.
+ * processes, it derives which shards this process should own. That is only a hint, because processes that cannot
+ * reach each other derive different results. The store decides between them (`challenges.ts`).
  *
  * During a rolling upgrade, an older version of a definition may be unable to read a newer version's records. Each
  * heartbeat therefore carries the sender's version and the version that each shard requires.
@@ -12,10 +12,11 @@
  * have finished. Peers also wait for a process that is blocked by a slow handler, because it cannot update that list.
  *
  * A heartbeat is the following text:
- * `<kind> <process id> <monotonic ms> <version> <shard>:<version>,… <held shard>,… <protocol revision>`
+ * `<kind> <process id> <monotonic ms> <version> <shard>:<version>,… <held shard>,… <protocol revision> <wanted>`
  * The kinds are `joins` (starting), `lives` (running), `retires` (draining, and assigned no shards), `leaves` (stopped)
  * and `dies` (killed by its watchdog). Releases up to 0.4 ignore held shards, and treat `retires` as `lives`.
- * Releases up to 0.8 send no revision.
+ * Releases up to 0.8 send no revision. `wanted` is a hexadecimal bit mask of the shards that the sender assigns to
+ * itself, and releases up to 0.9 omit it.
  */
 
 import { utf8 } from '../../../protocol/bytes.ts';
@@ -25,8 +26,9 @@ import type { Broker, Subscription } from '../../broker.ts';
 import { isBrokerFailure } from '../../broker.ts';
 import type { ActorAddress } from '../layout.ts';
 import { hashSlotCount, heartbeatSubject, shardNumbersOf } from '../layout.ts';
+import { challengeMs } from './challenges.ts';
 import { heartbeatMs, joinCombinedHeartbeats } from './combinedHeartbeats.ts';
-import { assignByHash, assignEvenly } from './shardAssignment.ts';
+import { type AssignmentInputs, assignByHash, assignEvenly } from './shardAssignment.ts';
 
 /** A process may serve its shards for this long after it sent the last heartbeat that the server echoed. */
 const heartbeatValidMs = 2_000;
@@ -34,6 +36,8 @@ const heartbeatValidMs = 2_000;
  * Peers take over after this much silence. It exceeds `heartbeatValidMs`, so the owner has paused its shards by then.
  */
 const takeoverMs = 2_500;
+/** A peer is suspected after this much silence, which leaves time for a challenge before the takeover. */
+const suspicionMs = takeoverMs - challengeMs;
 /**
  * How long a process keeps its shards paused while the server is unreachable, before it drops them. A peer that takes
  * over waits equally long before it restarts tasks that may still be running in that process.
@@ -48,6 +52,11 @@ const handoverGraceMs = 3 * heartbeatMs;
 
 /** A process of revision 1 can start the tasks that the previous owner of a shard has stored without starting them. */
 const protocolRevision = 1;
+
+const noShards: ReadonlySet<number> = new Set();
+const allShardsMask = -1;
+const toMask = (shards: ReadonlySet<number>): number => [...shards].reduce((mask, shard) => mask + 2 ** shard, 0);
+const isInMask = (mask: number, shard: number): boolean => ((mask >>> shard) & 1) === 1;
 
 type HeartbeatKind = 'joins' | 'lives' | 'leaves';
 
@@ -69,6 +78,8 @@ interface Peer {
   readonly isLegacy: boolean;
   /** The shards that the peer is still draining and that must not be claimed yet, as comma-separated numbers. */
   readonly heldShardList: string;
+  /** The shards that the peer assigns to itself. Undefined for releases up to 0.9. */
+  readonly wantedMask: number | undefined;
   /** For how long the peer's event loop has been seen running since the assignment last changed. */
   responsiveMs: number;
   /** When the peer's event loop, as opposed to its watchdog thread, last sent a heartbeat. */
@@ -92,6 +103,9 @@ export class Heartbeats {
   readonly #peers = new Map<string, Peer>();
   /** The processes that stopped gracefully. */
   readonly #departedPeers = new Set<string>();
+  /** The processes that their watchdogs have killed. */
+  readonly #killedPeers = new Set<string>();
+  readonly #unwantedSinceMs = new Map<number, number>();
   /** The version that the records of a shard require, if it is above 1. */
   readonly #requiredVersions = new Map<number, number>();
   /** The last shard assignment, whose computation would otherwise be repeated with every heartbeat. */
@@ -189,23 +203,77 @@ export class Heartbeats {
     return processId !== this.#options.processId && !this.#peers.has(processId) && !this.#departedPeers.has(processId);
   }
 
+  /** Whether a process has announced its own end, so that it needs no challenge. */
+  hasStopped(processId: string): boolean {
+    return this.#departedPeers.has(processId) || this.#killedPeers.has(processId);
+  }
+
   /** Forgets the peers that have fallen silent, and returns the shards that this process should own. */
   assignedShards(): ReadonlySet<number> {
-    const { address, clock, processId, version } = this.#options;
-    const liveVersions = new Map<string, number | undefined>(this.#isRetiring ? [] : [[processId, version]]);
-    for (const [id, peer] of this.#peers)
-      if (clock.elapsed() > peer.seenMs + takeoverMs) this.#peers.delete(id);
-      else if (!peer.isRetiring) liveVersions.set(id, peer.version);
-    if (liveVersions.size === 0 && this.#adoptsOrphans) liveVersions.set(processId, version);
-    const inputs = `${[...liveVersions]} ${[...this.#requiredVersions]}`;
+    const { clock, processId } = this.#options;
+    for (const [id, peer] of this.#peers) if (clock.elapsed() > peer.seenMs + takeoverMs) this.#peers.delete(id);
+    const shards = this.#wantedShards();
+    const orphans = this.#findOrphans(shards);
+    if (orphans.length === 0) return shards;
+    const owners = assignByHash({ ...this.#assignmentInputs(), shards: orphans });
+    return new Set([...shards, ...orphans.filter((shard) => owners.get(shard) === processId)]);
+  }
+
+  /** Returns the shards that this process would be assigned without the suspected peers, or none if there are none. */
+  shardsWithoutSuspects(): ReadonlySet<number> {
+    const peers = [...this.#peers].filter(([, peer]) => !this.#isSuspect(peer));
+    return peers.length === this.#peers.size ? noShards : this.#assign(this.#assignmentInputs(peers));
+  }
+
+  #isSuspect({ seenMs }: Peer): boolean {
+    return this.#options.clock.elapsed() > seenMs + suspicionMs;
+  }
+
+  #assignmentInputs(peers: Iterable<readonly [string, Peer]> = this.#peers): AssignmentInputs {
+    const { address, processId, version } = this.#options;
+    const versions = new Map<string, number | undefined>(this.#isRetiring ? [] : [[processId, version]]);
+    for (const [id, peer] of peers) if (!peer.isRetiring) versions.set(id, peer.version);
+    if (versions.size === 0 && this.#adoptsOrphans) versions.set(processId, version);
+    return { shards: shardNumbersOf(address), versions, requiredVersions: this.#requiredVersions };
+  }
+
+  #assign(inputs: AssignmentInputs): ReadonlySet<number> {
+    const { address, processId } = this.#options;
+    const owners = (address.storedShardCount === undefined ? assignByHash : assignEvenly)(inputs);
+    return new Set(inputs.shards.filter((shard) => owners.get(shard) === processId));
+  }
+
+  /** Returns this process's part of the assignment to the processes that it knows. */
+  #wantedShards(): ReadonlySet<number> {
+    const assignmentInputs = this.#assignmentInputs();
+    const inputs = `${[...assignmentInputs.versions]} ${[...this.#requiredVersions]}`;
     if (this.#assignment?.inputs !== inputs) {
-      const shards = shardNumbersOf(address);
-      const assign = address.storedShardCount === undefined ? assignByHash : assignEvenly;
-      const owners = assign({ shards, versions: liveVersions, requiredVersions: this.#requiredVersions });
-      this.#assignment = { inputs, shards: new Set(shards.filter((shard) => owners.get(shard) === processId)) };
+      this.#assignment = { inputs, shards: this.#assign(assignmentInputs) };
       for (const peer of this.#peers.values()) peer.responsiveMs = 0;
     }
     return this.#assignment.shards;
+  }
+
+  /**
+   * Returns the shards that no known process has wanted for `takeoverMs`. While a route is down, processes know different
+   * peers, so each may leave a shard to another. The process with the highest hash for that shard then takes it.
+   */
+  #findOrphans(ownShards: ReadonlySet<number>): readonly number[] {
+    const { address, clock } = this.#options;
+    let wantedMask = toMask(ownShards);
+    for (const peer of this.#peers.values()) wantedMask |= peer.wantedMask ?? allShardsMask;
+    return shardNumbersOf(address).filter((shard) => {
+      if (isInMask(wantedMask, shard)) this.#unwantedSinceMs.delete(shard);
+      else if (!this.#unwantedSinceMs.has(shard)) this.#unwantedSinceMs.set(shard, clock.elapsed());
+      return clock.elapsed() > (this.#unwantedSinceMs.get(shard) ?? Number.POSITIVE_INFINITY) + takeoverMs;
+    });
+  }
+
+  /** Whether an owner has stopped, or is running and may be about to release a shard. */
+  mayRelease(ownerId: string, shard: number): boolean {
+    const peer = this.#peers.get(ownerId);
+    if (peer === undefined) return this.hasStopped(ownerId);
+    return !this.#isSuspect(peer) && !isInMask(peer.wantedMask ?? 0, shard);
   }
 
   isHeldByPeer(shard: number): boolean {
@@ -305,11 +373,12 @@ export class Heartbeats {
     const requiredVersionList = Array.from(this.#requiredVersions, (entry) => entry.join(':')).join();
     const sentKind = this.#isRetiring && kind !== 'leaves' ? 'retires' : kind;
     const heldShardList = [...this.#heldShards].join();
-    return `${sentKind} ${processId} ${clock.elapsed()} ${version} ${requiredVersionList} ${heldShardList} ${protocolRevision}`;
+    const wanted = toMask(this.#wantedShards()).toString(16);
+    return `${sentKind} ${processId} ${clock.elapsed()} ${version} ${requiredVersionList} ${heldShardList} ${protocolRevision} ${wanted}`;
   }
 
   #receive(heartbeat: string): void {
-    const [kind, id = '', sentMs, version, requiredVersionList = '', heldShardList = '', revision] =
+    const [kind, id = '', sentMs, version, requiredVersionList = '', heldShardList = '', revision, wanted] =
       heartbeat.split(' ');
     if (id === this.#options.processId) {
       if (kind === 'joins' || sentMs !== '0') this.#onEcho(Number(sentMs));
@@ -323,10 +392,9 @@ export class Heartbeats {
       this.#peers.set(id, { ...knownPeer, seenMs: nowMs });
       return;
     }
-    if (kind === 'dies') this.#peers.delete(id);
-    else if (kind === 'leaves') {
+    if (kind === 'dies' || kind === 'leaves') {
       this.#peers.delete(id);
-      this.#departedPeers.add(id);
+      (kind === 'dies' ? this.#killedPeers : this.#departedPeers).add(id);
     } else
       this.#peers.set(id, {
         seenMs: nowMs,
@@ -334,6 +402,7 @@ export class Heartbeats {
         isRetiring: kind === 'retires',
         isLegacy: revision === undefined,
         heldShardList,
+        wantedMask: wanted === undefined ? undefined : Number.parseInt(wanted, 16),
         responsiveMs:
           knownPeer === undefined ? 0 : knownPeer.responsiveMs + Math.min(nowMs - knownPeer.respondedMs, heartbeatMs),
         respondedMs: nowMs,

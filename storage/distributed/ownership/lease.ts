@@ -25,6 +25,7 @@ import { type Broker, type BucketOptions, isBrokerFailure } from '../../broker.t
 import type { FailureReporter } from '../../retry.ts';
 import { Bucket, type BucketEntry } from '../bucket.ts';
 import type { Ballast } from '../space/ballast.ts';
+import { getBucketMonitor } from './bucketMonitor.ts';
 import { type HeartbeatSettings, LeaseHeartbeats } from './leaseHeartbeats.ts';
 
 export interface LeaseOptions {
@@ -123,6 +124,7 @@ export class Lease {
         broker,
         clock,
         bucket: this.#leases,
+        monitor: getBucketMonitor(broker, bucket, clock),
         key,
         leaseId: this.id,
         timeoutMs: renewalMs,
@@ -202,8 +204,8 @@ export class Lease {
     try {
       if (!this.#hasBuckets) await Lease.createBuckets(broker, bucket, { timeoutMs: this.#renewalMs });
       this.#hasBuckets = true;
-      if (this.#term === undefined) waitMs = await this.#tryAcquire();
-      else if (!(await this.#renewQuietly())) await this.#renew();
+      waitMs = await (this.#term === undefined ? this.#tryAcquire() : this.#renewQuietly());
+      if (waitMs === undefined) await this.#renew();
       reporter?.succeeded('lease');
     } catch (error) {
       if (!isBrokerFailure(error, 'conflict')) reporter?.failed('lease', error);
@@ -213,14 +215,15 @@ export class Lease {
     return waitMs ?? Math.max(0, nextMs - clock.elapsed());
   }
 
-  /** Returns false if the lease must be renewed with a write. */
-  async #renewQuietly(): Promise<boolean> {
+  /** Returns how long to wait before the next tick, or undefined if the lease must be renewed with a write. */
+  async #renewQuietly(): Promise<number | undefined> {
     const { claim, revision = 0 } = this.#lastObservation ?? {};
-    if (claim?.standbys === undefined || claim.id !== this.id || !this.isInTerm(claim.fence)) return false;
-    const renewal = this.#newClaim(claim.fence);
-    if (!(await this.#heartbeats?.confirm(revision, claim.standbys))) return false;
-    this.#extend(renewal);
-    return true;
+    if (claim?.standbys === undefined || claim.id !== this.id || !this.isInTerm(claim.fence)) return undefined;
+    const sentMs = await this.#heartbeats?.confirm(revision, claim.standbys);
+    if (sentMs === undefined) return undefined;
+    this.#extend({ ...claim, sentMs });
+    // Counting from a shared read brings the leases into step, so that none of them is shortened again.
+    return Math.max(0, sentMs + this.#renewalMs - this.#options.clock.elapsed());
   }
 
   /** Rewrites the key. If that fails, the stored claim decides whether the term continues. */

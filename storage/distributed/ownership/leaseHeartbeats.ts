@@ -10,8 +10,9 @@ import { fromUtf8, utf8 } from '../../../protocol/bytes.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
 import { settlesWithin } from '../../../timing/waiting.ts';
-import type { Broker, StreamState, Subscription } from '../../broker.ts';
+import type { Broker, IncomingMessage, StreamState, Subscription } from '../../broker.ts';
 import type { Bucket } from '../bucket.ts';
+import type { BucketMonitor } from './bucketMonitor.ts';
 import { hasLeaderLease } from './leaderLease.ts';
 
 export interface HeartbeatSettings {
@@ -21,6 +22,8 @@ export interface HeartbeatSettings {
    * releases up to 0.8 acknowledge none.
    */
   readonly countCandidates: (bucketState: StreamState) => number | Promise<number>;
+  /** A filter for relayed signals that a process is blocked. Their subjects end with its lease id. */
+  readonly blockedFilter?: string;
   readonly onSent?: () => void;
 }
 
@@ -28,11 +31,18 @@ interface LeaseHeartbeatsOptions extends HeartbeatSettings {
   readonly broker: Broker;
   readonly clock: Clock;
   readonly bucket: Bucket;
+  readonly monitor: BucketMonitor;
   readonly key: string;
   readonly leaseId: string;
   readonly timeoutMs: number;
   /** Called with the sender's lease id, before its heartbeat is acknowledged. */
   readonly onHeartbeat: (leaseId: string) => void;
+}
+
+interface PollResult {
+  readonly standbyIds: readonly string[];
+  /** When the poll's first read was sent, on the monotonic clock. */
+  readonly startMs: number;
 }
 
 interface Round {
@@ -44,29 +54,35 @@ interface Round {
 
 export class LeaseHeartbeats {
   readonly #options: LeaseHeartbeatsOptions;
-  readonly #subscriptions: readonly Subscription[];
+  readonly #subscriptions: Subscription[];
   #round: Round | undefined;
   /** Identifies the bucket's content when the claim was last read, which saves that read while nothing is written. */
   #verifiedContent: string | undefined;
   #isClosed = false;
 
   constructor(options: LeaseHeartbeatsOptions) {
-    const { broker, subject, leaseId } = options;
+    const { broker, subject, leaseId, blockedFilter, onHeartbeat } = options;
     this.#options = options;
     this.#subscriptions = [
       broker.subscribe(subject, ({ data }) => this.#onHeartbeat(fromUtf8(data))),
       broker.subscribe(`${subject}.${leaseId}`, ({ data }) => this.#onAcknowledgement(fromUtf8(data))),
     ];
+    const onBlocked = (signal: IncomingMessage): void => onHeartbeat(signal.subject.split('.').at(-1) ?? '');
+    if (blockedFilter !== undefined) this.#subscriptions.push(broker.subscribe(blockedFilter, onBlocked));
   }
 
   /** Returns the ids of all standbys, or undefined if the lease cannot be renewed by heartbeats at present. */
-  findStandbys(): Promise<readonly string[] | undefined> {
-    return this.#pollInTime();
+  async findStandbys(): Promise<readonly string[] | undefined> {
+    return (await this.#pollInTime())?.standbyIds;
   }
 
-  /** Returns whether the key still has this revision, and exactly these standbys have acknowledged a heartbeat. */
-  async confirm(revision: number, standbyIds: readonly string[]): Promise<boolean> {
-    return (await this.#pollInTime(revision))?.join() === standbyIds.join();
+  /**
+   * Checks that the key still has this revision, and that exactly these standbys acknowledge a heartbeat. Returns the
+   * monotonic time from which the renewal counts, or undefined if the check fails.
+   */
+  async confirm(revision: number, standbyIds: readonly string[]): Promise<number | undefined> {
+    const result = await this.#pollInTime(revision);
+    return result?.standbyIds.join() === standbyIds.join() ? result.startMs : undefined;
   }
 
   close(): void {
@@ -76,7 +92,7 @@ export class LeaseHeartbeats {
     for (const subscription of this.#subscriptions) subscription.unsubscribe();
   }
 
-  async #pollInTime(revision?: number): Promise<readonly string[] | undefined> {
+  async #pollInTime(revision?: number): Promise<PollResult | undefined> {
     const { clock, timeoutMs } = this.#options;
     // After a failure, the holder renews with a write, which reports the error if it persists.
     const poll = this.#poll(revision, clock.elapsed() + timeoutMs).catch(() => undefined);
@@ -84,9 +100,11 @@ export class LeaseHeartbeats {
   }
 
   /** The reads come first, so that a holder that has lost the store does not delay the takeover with heartbeats. */
-  async #poll(revision: number | undefined, endMs: number): Promise<readonly string[] | undefined> {
-    const { broker, bucket, clock, countCandidates, leaseId, onSent, subject } = this.#options;
-    const state = await bucket.stream.state();
+  async #poll(revision: number | undefined, endMs: number): Promise<PollResult | undefined> {
+    const { broker, clock, countCandidates, leaseId, monitor, onSent, subject } = this.#options;
+    const nowMs = clock.elapsed();
+    const read = monitor.read();
+    const state = await read.state;
     if (!hasLeaderLease(state)) return undefined;
     if (revision !== undefined && !(await this.#hasRevision(revision, state))) return undefined;
     const expectedCount = (await countCandidates(state)) - 1;
@@ -97,7 +115,8 @@ export class LeaseHeartbeats {
     broker.publish(subject, utf8(`lives ${leaseId} ${number}`));
     onSent?.();
     if (expectedCount > 0) await round.completed.promise;
-    return round.standbyIds.size === expectedCount ? [...round.standbyIds].sort() : undefined;
+    if (round.standbyIds.size !== expectedCount) return undefined;
+    return { standbyIds: [...round.standbyIds].sort(), startMs: nowMs - read.ageMs };
   }
 
   async #hasRevision(revision: number, { lastSeq, messages }: StreamState): Promise<boolean> {

@@ -4,6 +4,7 @@
  * delegated to the layout's `ShardStore`. A record is one actor's state, addressed by its token (its encoded key).
  */
 import { LeaseLostError } from '../../../bus/errors.ts';
+import { delay } from '../../../timing/waiting.ts';
 import {
   crashWindowMs,
   type HungDispatch,
@@ -12,7 +13,7 @@ import {
   type RecordChange,
   type StoredRecord,
 } from '../../actorStorage.ts';
-import { type Broker, isBrokerFailure } from '../../broker.ts';
+import { type Broker, isBrokerFailure, type Subscription } from '../../broker.ts';
 import { allDueTimes } from '../../dueTimes.ts';
 import { type FailureReporter, retry } from '../../retry.ts';
 import { expandPageChanges } from '../../tokens.ts';
@@ -21,16 +22,14 @@ import { type ActorAddress, requestSubject, slotsPerShard } from '../layout.ts';
 import type { Layout, ShardStore } from '../shardStore.ts';
 import { getBallast } from '../space/ballast.ts';
 import { StorageLostError } from '../watermarks.ts';
+import { type Challenges, subscribeToChallenges } from './challenges.ts';
+import { heartbeatMs } from './combinedHeartbeats.ts';
 import { silenceMaxMs } from './heartbeats.ts';
+import { ReadLease } from './readLease.ts';
 import type { ServerClock } from './serverClock.ts';
 
 /** The time that the server gets to report that a subject has no subscriber. */
 const noRespondersTimeoutMs = 500;
-/**
- * The read lease: after sending a write that succeeds, the owner may serve reads from memory for this long. Peers wait
- * longer before they take over.
- */
-const readLeaseMs = 1_500;
 /** The server's clock is measured again at this interval, because it may jump when the server synchronises its time. */
 const clockMeasureIntervalMs = 300_000;
 
@@ -42,11 +41,14 @@ export interface ClaimOptions extends Liveness {
   readonly claimId: string;
   readonly clock: ServerClock;
   readonly acks: AckReceiver;
+  readonly challenges: Challenges;
   readonly layout: Layout;
   readonly reporter: FailureReporter;
   /** Returns false while a peer may have taken the shard unnoticed. */
   readonly isConfirmed: () => boolean;
-  /** Whether the shard may be taken from an owner that has not released it. */
+  /** Whether a process has announced its own end. */
+  readonly hasStopped: (processId: string) => boolean;
+  /** Whether the heartbeats allow taking the shard from an owner that has not released it. */
   readonly mayTakeFrom: (ownerId: string, isConnected: boolean) => boolean;
   /** Whether writes may still be sent or retried. */
   readonly mayWrite: () => boolean;
@@ -70,14 +72,13 @@ export class Shard implements Partition {
   readonly fence: { readonly of: string; number: number; readonly renew: (above: number) => Promise<void> };
   /** The event that hung the previous owner, if its watchdog has reported one. */
   hungDispatch: HungDispatch | undefined;
-  /** The monotonic time at which the last acknowledged write was sent. Until then, the shard was certainly ours. */
-  #confirmedMs = Number.NEGATIVE_INFINITY;
-  /** The same time according to the last read. It relies on the servers' timers, so it grants no read lease. */
+  /** The monotonic time at which a read last showed that the shard was ours. It extends no read lease. */
   #unfencedMs = Number.NEGATIVE_INFINITY;
   /** The monotonic time at which the server's clock should be measured again. */
   measureClockAtMs: number;
   readonly #options: ClaimOptions;
   readonly #store: ShardStore;
+  readonly #readLease: ReadLease;
   /** When this process took over from an owner that had not released the shard. */
   #crashSeenMs = Number.NEGATIVE_INFINITY;
   /**
@@ -86,7 +87,8 @@ export class Shard implements Partition {
    */
   #owner: string;
   #isPreviousOwnerConnected = false;
-  #pendingOwnershipCheck: Promise<void> | undefined;
+  #challengeSubscription: Subscription | undefined;
+  #isReplyingToChallenge = false;
 
   private constructor(claim: ClaimOptions, store: ShardStore) {
     const { number, clock, processId } = claim;
@@ -102,24 +104,52 @@ export class Shard implements Partition {
     this.#owner = processId;
     this.#options = claim;
     this.#store = store;
+    this.#readLease = new ReadLease(clock, () => this.#confirmRoutinely());
   }
 
   /**
    * Fences every earlier owner, including its writes that are still in flight.
-   * @throws LeaseLostError if another process writes at the same moment, or the owner may still release it
+   * @throws LeaseLostError if another process writes at the same moment, or the owner may still be alive
    * @throws StorageLostError if the stream was deleted or rolled back
    */
   static async claim(claim: ClaimOptions): Promise<Shard> {
-    const { layout, number, claimId, clock, acks, processId, mayWrite, onLost } = claim;
+    const { broker, address, layout, number, claimId, clock, acks, processId, mayWrite, onLost } = claim;
     const store = await layout.openShard({ number, claimId, clock, mayWrite, onLost, sharedAcks: { acks, processId } });
-    const { previousOwner } = store;
     const shard = new Shard(claim, store);
-    if (previousOwner !== '' && claim.hasDied(previousOwner)) await shard.#inspectCrash(previousOwner);
-    if (!claim.mayTakeFrom(previousOwner, shard.#isPreviousOwnerConnected))
-      throw new LeaseLostError(claim.address.name);
-    shard.fence.number = await shard.#claimAndMeasureClock();
-    await store.load();
+    await shard.#awaitPreviousOwner();
+    claim.challenges.end(number);
+    // Reply from the start, or two processes that load slowly would keep taking the shard from each other.
+    shard.#challengeSubscription = subscribeToChallenges(broker, address, number, (seq) => shard.#onChallenge(seq));
+    try {
+      shard.fence.number = await shard.#claimAndMeasureClock();
+      await store.load();
+    } catch (error) {
+      shard.abandon();
+      throw error;
+    }
     return shard;
+  }
+
+  /**
+   * Gives an owner that has not released the shard time to prove that it is alive (`challenges.ts`).
+   * @throws LeaseLostError if the shard may not be claimed yet
+   */
+  async #awaitPreviousOwner(): Promise<void> {
+    const { address, challenges, number, hasStopped, mayTakeFrom, mayWrite, reporter } = this.#options;
+    const { owner } = this.#store.previousClaim;
+    const mayBeAlive = owner !== '' && owner !== this.processId && !hasStopped(owner);
+    const isSilent = owner !== '' && this.hasDied(owner);
+    // A live owner is a valid outcome of the attempt, which ends any failure that an earlier one has reported.
+    if (mayBeAlive && challenges.send(number, this.#store, isSilent)) reporter.succeeded('claim');
+    if (isSilent) await this.#inspectCrash(owner);
+    const isConnected = !isSilent || this.#isPreviousOwnerConnected;
+    const remainingMs = (): number => (mayBeAlive ? challenges.remainingMs(number, isConnected) : 0);
+    // Waiting for a short remainder is faster than the attempt that follows the next heartbeat.
+    if (remainingMs() > 0 && remainingMs() <= heartbeatMs) await delay(this.clock, Math.ceil(remainingMs()) + 1);
+    if (remainingMs() > 0 || !mayTakeFrom(owner, this.#isPreviousOwnerConnected) || !mayWrite())
+      throw new LeaseLostError(address.name);
+    // The owner's heartbeats may have timed out during the wait.
+    if (!isSilent && owner !== '' && this.hasDied(owner)) await this.#inspectCrash(owner);
   }
 
   /** Finds out whether the silent previous owner is still connected, and which event hung it, if any. */
@@ -135,6 +165,19 @@ export class Shard implements Partition {
     if (processId === previousOwner) this.hungDispatch = { token, eventId };
     this.#isPreviousOwnerConnected = await isConnected;
     this.#crashSeenMs = this.clock.elapsed();
+  }
+
+  /** Proves with a write that this process is alive, unless it has written since the position that the peer has read. */
+  #onChallenge(seq: number): void {
+    const { writer, previousClaim } = this.#store;
+    const isClaimed = writer.lastSeq !== previousClaim.seq;
+    if (!isClaimed || seq < writer.lastSeq || this.#isReplyingToChallenge || this.#owner === '') return;
+    this.#isReplyingToChallenge = true;
+    this.#reportIfFails(
+      this.confirm().finally(() => {
+        this.#isReplyingToChallenge = false;
+      }),
+    );
   }
 
   hasDied(processId: string): boolean {
@@ -168,12 +211,12 @@ export class Shard implements Partition {
    * @throws LeaseLostError if it does not
    */
   confirm(): Promise<number> {
-    return this.#trackWrite(getBallast(this.#options).writeUsingReserve(() => this.#store.setOwner(this.#owner)));
+    return this.#trackWrite(getBallast(this.#options).writeUsingReserve(() => this.#writeClaim()));
   }
 
   /** The monotonic time at which a write or a read last showed that this process owned the shard. */
   get checkedMs(): number {
-    return Math.max(this.#confirmedMs, this.#unfencedMs);
+    return Math.max(this.#readLease.confirmedMs, this.#unfencedMs);
   }
 
   /** Checks the ownership of an idle shard, with a read if possible. @throws LeaseLostError */
@@ -187,15 +230,26 @@ export class Shard implements Partition {
     }
   }
 
-  /** Like `confirm`, for routine checks, which must not use up the space that is kept for deletions. */
-  #confirmRoutinely(): Promise<unknown> {
-    const store = this.#store;
-    const write = store.reserve.admit(0, () => store.setOwner(this.#owner));
-    return this.#trackWrite<unknown>(
-      write.catch((error: unknown) =>
-        isBrokerFailure(error, 'full') ? store.writer.checkNotFenced() : Promise.reject(error),
-      ),
-    );
+  /**
+   * Like `confirm`, for routine checks, which must not use up the space that is kept for deletions. Resolves with false
+   * if a full store allowed only a read. A successor cannot see that read, so it extends no read lease.
+   */
+  async #confirmRoutinely(): Promise<boolean> {
+    const { reserve, writer } = this.#store;
+    try {
+      await this.#trackWrite(reserve.admit(0, () => this.#writeClaim()));
+      return true;
+    } catch (error) {
+      if (!isBrokerFailure(error, 'full')) throw error;
+    }
+    const sentMs = this.clock.elapsed();
+    await writer.checkNotFenced().catch((error: unknown) => this.#rethrow(error));
+    this.#unfencedMs = sentMs;
+    return false;
+  }
+
+  #writeClaim(): Promise<number> {
+    return this.#store.setOwner(this.#owner, this.#readLease.isWanted);
   }
 
   /**
@@ -215,13 +269,12 @@ export class Shard implements Partition {
 
   /** Confirms the ownership before a read from memory. Returns undefined if the read lease makes that unnecessary. */
   confirmed(): Promise<void> | undefined {
-    if (this.clock.elapsed() < this.#confirmedMs + readLeaseMs) return undefined;
-    this.#pendingOwnershipCheck ??= this.#confirmRoutinely()
-      .then(() => undefined)
-      .finally(() => {
-        this.#pendingOwnershipCheck = undefined;
-      });
-    return this.#pendingOwnershipCheck;
+    return this.#readLease.admitRead();
+  }
+
+  /** Withdraws a read lease that is no longer used, because it would delay a restart after a crash. */
+  endUnusedReadLease(): void {
+    if (this.#readLease.endIfUnused()) this.#reportIfFails(this.#confirmRoutinely());
   }
 
   /** Checks the claim and measures the server's clock again, with reads if possible. */
@@ -250,6 +303,7 @@ export class Shard implements Partition {
 
   /** Stops writing, because another process may own the shard. */
   abandon(): void {
+    this.#challengeSubscription?.unsubscribe();
     this.#store.end();
   }
 
@@ -329,7 +383,7 @@ export class Shard implements Partition {
     this.#reportIfFails(this.#store.markDeploymentApplied?.());
   }
 
-  #reportIfFails(write: Promise<void> | undefined): void {
+  #reportIfFails(write: Promise<unknown> | undefined): void {
     write?.catch((error: unknown) => {
       if (!(error instanceof LeaseLostError)) this.#options.reporter.failed('write', error);
     });
@@ -343,11 +397,15 @@ export class Shard implements Partition {
     const sentMs = this.clock.elapsed();
     try {
       const result = await write;
-      this.#confirmedMs = Math.max(this.#confirmedMs, sentMs);
+      this.#readLease.confirmedMs = Math.max(this.#readLease.confirmedMs, sentMs);
       return result;
     } catch (error) {
-      if (this.#store.writer.hasEnded) this.#options.onLost();
-      throw error;
+      return this.#rethrow(error);
     }
+  }
+
+  #rethrow(error: unknown): never {
+    if (this.#store.writer.hasEnded) this.#options.onLost();
+    throw error;
   }
 }

@@ -1,7 +1,8 @@
 /**
  * Spreads the actors of one definition (a named kind of actor) over the processes that run it. Each actor's token (its
  * encoded key) hashes to a shard, and heartbeats decide which process should own each shard. This class claims and
- * releases this process's shards, and forwards requests to the owners of the others.
+ * releases this process's shards, and forwards requests to the owners of the others. An owner that is alive keeps its
+ * shards until it releases them, whatever the heartbeats say (`challenges.ts`).
  *
  * Ownership is in doubt when the server stops echoing heartbeats, or when a replicated write does not complete, as
  * happens on the minority side of a network partition. The shards are then paused: running tasks continue, but nothing
@@ -32,9 +33,11 @@ import { type ActorAddress, baseSubject, requestSubject, shardCountOf, shardOf }
 import type { LayoutContext } from '../layoutContext.ts';
 import type { Layout } from '../shardStore.ts';
 import { StorageLostError, Watermarks } from '../watermarks.ts';
+import { Challenges } from './challenges.ts';
 import { Heartbeats, silenceMaxMs } from './heartbeats.ts';
 import { ServerClock } from './serverClock.ts';
 import { Shard } from './shard.ts';
+import { UnreachableOwners } from './unreachableOwners.ts';
 
 export interface ShardsOptions extends JoinOptions {
   readonly broker: Broker;
@@ -58,6 +61,9 @@ const clockDifferenceMaxMs = 5_000;
 /** During a rolling deployment, processes may outnumber shards for this long without a warning. */
 const tooFewShardsGraceMs = 10_000;
 
+/** While an owner stays unreachable, the warning is repeated at this interval. */
+const unreachableOwnerWarningIntervalMs = 60_000;
+
 interface OwnedShard {
   readonly shard: Shard;
   readonly requests: Subscription;
@@ -77,6 +83,8 @@ export class Shards implements Placement {
   readonly #options: ShardsOptions;
   readonly #acks: AckReceiver;
   readonly #heartbeats: Heartbeats;
+  readonly #challenges: Challenges;
+  readonly #unreachableOwners: UnreachableOwners;
   readonly #watermarks: Watermarks;
   readonly #unsubscribeReconnect: (() => void) | undefined;
   /** The subscriptions that refuse the requests for shards with lost data. */
@@ -86,6 +94,7 @@ export class Shards implements Placement {
   /** When each of the claims in progress began. */
   readonly #claimStartTimes = new Map<number, number>();
   #hasReportedClocks = false;
+  #unreachableOwnerWarningAtMs = 0;
   #probeAtMs = 0;
   /** When to warn that processes outnumber shards. It is undefined while they do not. */
   #warnAtMs: number | undefined;
@@ -103,7 +112,15 @@ export class Shards implements Placement {
     this.#watermarks = watermarks;
     this.#options = options;
     this.#acks = new AckReceiver(broker, baseSubject(address), processId, clock);
-
+    this.#challenges = new Challenges(options);
+    this.#unreachableOwners = new UnreachableOwners({
+      address,
+      clock,
+      openShard: (number) =>
+        layout.openShard({ number, claimId: processId, clock, mayWrite: () => false, onLost() {} }),
+      isSilent: (ownerId) => !this.#isClosed && this.hasDied(ownerId),
+      onUnreachable: () => this.#onOwnerUnreachable(),
+    });
     this.#heartbeats = new Heartbeats({
       broker,
       address,
@@ -184,12 +201,18 @@ export class Shards implements Placement {
 
   /** Sends a request to the owner of an actor's shard. An empty response, which asks for a retry, is an error. */
   async forward(token: string, request: Uint8Array): Promise<Uint8Array> {
-    const { broker, address } = this.#options;
-    const subject = requestSubject(address, shardOf(token, address));
+    const { broker, address, ownsPartitions } = this.#options;
+    const number = shardOf(token, address);
+    const subject = requestSubject(address, number);
     if (request.length > broker.maxPayload) throw new PayloadTooLargeError(subject, request.length, broker.maxPayload);
     const response = await broker.request(subject, request, requestTimeoutMs).catch((error: unknown) => {
-      throw isBrokerFailure(error, 'timeout') ? this.#timeoutError : error;
+      const isTimeout = isBrokerFailure(error, 'timeout');
+      // A process without heartbeats cannot tell a slow owner from an unreachable one.
+      if (broker.mayBeClustered && !this.#isClosed && (ownsPartitions || !isTimeout))
+        this.#unreachableOwners.noteFailure(number);
+      throw isTimeout ? this.#timeoutError : error;
     });
+    this.#unreachableOwners.noteResponse(number);
     if (response.length === 0) throw new LeaseLostError(address.name);
     return response;
   }
@@ -228,6 +251,7 @@ export class Shards implements Placement {
     await Promise.all([...this.#ownedShards.values()].map((ownedShard) => this.#release(ownedShard)));
     this.#heartbeats.leave(/* isGraceful */ true);
     this.#claimSubscription?.unsubscribe();
+    this.#challenges.close();
     this.#acks.close();
     await this.#watermarks.close();
   }
@@ -237,6 +261,7 @@ export class Shards implements Placement {
     this.#isClosed = true;
     this.#heartbeats.leave(/* isGraceful */ false);
     this.#claimSubscription?.unsubscribe();
+    this.#challenges.close();
     void this.#layout.close();
     this.#acks.close();
     this.#watermarks.stop();
@@ -256,15 +281,32 @@ export class Shards implements Placement {
     for (const [number, ownedShard] of this.#ownedShards) {
       if (ownedShard.phase === 'paused') void this.#revalidateAndResume(ownedShard);
       else if (ownedShard.phase === 'active' && !assignedShards.has(number)) void this.#drain(ownedShard);
+      if (ownedShard.phase === 'active') ownedShard.shard.endUnusedReadLease();
     }
     if (this.#isClosed) return;
     void this.#probe();
     this.#warnIfTooFewShards();
     // A standby makes no claim that would reveal a new shard count.
     if (this.#mayHaveMissedResharding && assignedShards.size === 0) void this.#checkForResharding();
-    if (this.#heartbeats.mayClaim)
-      for (const number of assignedShards)
-        if (!this.#ownedShards.has(number) && !this.#heartbeats.isHeldByPeer(number)) void this.#claim(number);
+    if (this.#heartbeats.mayClaim) this.#claimShards(assignedShards);
+  }
+
+  /** The attempt to claim a suspect's shard begins early, so that its challenge ends when its heartbeats time out. */
+  #claimShards(assignedShards: ReadonlySet<number>): void {
+    const heartbeats = this.#heartbeats;
+    const numbers = new Set([...assignedShards, ...heartbeats.shardsWithoutSuspects()]);
+    this.#challenges.retain(numbers);
+    for (const number of numbers)
+      if (!this.#ownedShards.has(number) && !heartbeats.isHeldByPeer(number))
+        void this.#claim(number, { isEarly: !assignedShards.has(number) });
+  }
+
+  #onOwnerUnreachable(): void {
+    const { broker, clock, observer } = this.#options;
+    broker.peerUnreachable();
+    if (clock.elapsed() < this.#unreachableOwnerWarningAtMs) return;
+    this.#unreachableOwnerWarningAtMs = clock.elapsed() + unreachableOwnerWarningIntervalMs;
+    observer.ownerUnreachable?.();
   }
 
   /**
@@ -389,12 +431,13 @@ export class Shards implements Placement {
   }
 
   /** Claims a shard and starts serving its requests. After a failure, the next heartbeat triggers another attempt. */
-  async #claim(number: number): Promise<void> {
+  async #claim(number: number, { isEarly }: { readonly isEarly: boolean }): Promise<void> {
     if (this.#claimStartTimes.has(number)) return;
     const { broker, address, clock, random, observer, listener, version } = this.#options;
     this.#claimStartTimes.set(number, clock.elapsed());
     let ownedShard: OwnedShard | undefined;
     try {
+      if (this.#challenges.repeatIfPending(number, (ownerId) => this.#heartbeats.mayRelease(ownerId, number))) return;
       const shard = await Shard.claim({
         broker,
         address,
@@ -404,9 +447,11 @@ export class Shards implements Placement {
         // Each shard has its own clock, because different servers may lead their streams.
         clock: new ServerClock(clock),
         acks: this.#acks,
+        challenges: this.#challenges,
         layout: this.#layout,
         reporter: observer,
         hasDied: (processId) => this.hasDied(processId),
+        hasStopped: (processId) => this.#heartbeats.hasStopped(processId),
         mayTakeFrom: (ownerId, isConnected) => this.#heartbeats.mayTakeOverFrom(ownerId, isConnected),
         isConfirmed: () =>
           this.#heartbeats.isValid && (ownedShard?.phase === 'active' || ownedShard?.phase === 'releasing'),
@@ -438,6 +483,8 @@ export class Shards implements Placement {
       listener.acquired(shard);
       if (this.#heartbeats.isRetiring) void this.#drain(ownedShard);
     } catch (error) {
+      // An early attempt only prepares the real one, which reports any error that persists.
+      if (isEarly) return;
       if (error instanceof StorageLostError) this.#rejectRequests(number, error);
       // Waiting for the previous owner, or losing the race against its last write, is a normal part of a handover.
       else if (!(error instanceof LeaseLostError) && !this.#isClosed) observer.failed('claim', error);

@@ -46,3 +46,18 @@ test('a record that release 0.5 deleted does not return in a server crash after 
     expect(await (await joinStorage(network)).read('a')).toBeUndefined();
   }),
 );
+
+test('an erasure deletes the copy of a batch that failed in a full account', () =>
+  onMemoryBroker(1, async (network) => {
+    const { server, clock } = network;
+    server.fileBytes = 16_000;
+    const { commit } = await joinStorage(network);
+    await Promise.all(numberedTokens(10).map((token) => commit(token, 'secret'.repeat(500))));
+    server.faults.accountBytesMax = server.usedBytes + 10_000;
+    await delay(clock, checkpointedMs);
+    server.faults.accountBytesMax = Number.POSITIVE_INFINITY;
+    expect(server.stagedBatches.size).toBe(1);
+    await commit('k0', undefined, { erases: true });
+    await delay(clock, checkpointedMs);
+    expect(server.stagedBatches.size).toBe(0);
+  }));

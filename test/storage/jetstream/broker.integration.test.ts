@@ -1,12 +1,14 @@
 /** Runs the broker contract and the actor storage contract on a real server. */
 // @module-tag nats
 import type { NatsConnection } from 'nats';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { createClock } from '../../../index.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { createSharedActorStorage } from '../../../storage/distributed/actorStorage.ts';
+import { blockedSubject } from '../../../storage/distributed/layout.ts';
 import { JetStreamBroker, openBroker } from '../../../storage/jetstream/broker.ts';
 import { connectJetStream, SharedJetStream } from '../../../storage/jetstream/connection.ts';
+import { connectStandIn } from '../../../storage/jetstream/standIn.ts';
 import { actorStorageContract } from '../../support/contracts/actorStorageContract.ts';
 import { brokerContract } from '../../support/contracts/brokerContract.ts';
 import { layouts, selectLayout } from '../../support/durable/layouts.ts';
@@ -43,6 +45,41 @@ test("the shared broker's timers do not depend on the actor that opened it", asy
   const actorClock = createClock();
   const broker = (await openBroker(access, actorClock)) as JetStreamBroker;
   expect(broker.clock).toBe(clock);
+});
+
+test('a consumer of an earlier release is counted by its filter, which is fetched only once', async () => {
+  const broker = await connect();
+  await broker.createStream({ name: 'census', subject: 'census.>' });
+  const { consumers } = await broker.clients(2_000).manager;
+  await consumers.add('census', { durable_name: 'old', ack_policy: 'none', filter_subject: 'census.a' });
+  const info = vi.spyOn(consumers, 'info');
+  const stream = broker.stream('census');
+  for (const _ of [1, 2])
+    expect(['census.a', 'census.b'].map((await stream.countConsumers()).withFilter)).toEqual([1, 0]);
+  expect(info).toHaveBeenCalledTimes(1);
+  info.mockRejectedValueOnce(new Error('no reply'));
+  await expect(broker.stream('census').countConsumers()).rejects.toThrow('no reply');
+});
+
+test("a watchdog's heartbeat is also relayed by the stream's leader", async () => {
+  const broker = await connect();
+  await broker.createStream({ name: 'hung', subject: 'hung' });
+  const address = { cluster: 'local', name: 'order' };
+  const signal = new Promise((resolve) => broker.subscribe(blockedSubject(address, 'one'), resolve));
+  await broker.connection.flush();
+  const credentials = { servers: server.url, node: 'watchdog' };
+  const watchdog = await connectStandIn(credentials);
+  onTestFinished(() => watchdog.close());
+  watchdog.sendHeartbeat({
+    kind: 'shared',
+    credentials,
+    ...address,
+    processId: 'one',
+    version: 1,
+    hungSubjects: ['hung'],
+  });
+  await signal;
+  expect((await broker.stream('hung').state()).lastSeq).toBe(0);
 });
 
 const options = {

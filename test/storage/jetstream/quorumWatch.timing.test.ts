@@ -56,3 +56,15 @@ test('an acknowledged write proves a quorum, and an older report does not undo t
   await clock.advance(3_499);
   expect(watch.mayReadsBeStale).toBe(false);
 });
+
+test('an unreachable peer makes the connection try other servers at growing intervals, also a second time', async () => {
+  const { clock, watch, reconnect } = watchStream(0);
+  for (const expectedCount of [3, 6]) {
+    for (let second = 0; second < 20; second++) {
+      watch.peerUnreachable();
+      await clock.advance(1_000);
+    }
+    expect(reconnect).toHaveBeenCalledTimes(expectedCount);
+    await clock.advance(30_000);
+  }
+});

@@ -43,8 +43,11 @@ export class MemoryBroker implements Broker {
   appendsHeldUntilMs = 0;
   /** Whether the connection misses the core messages of others, as it does behind a broken route between two servers. */
   missesMessages = false;
-  /** The server to which the process is connected, and the two directions of that connection. */
+  /** The server to which the process is connected. */
   serverNumber = 0;
+  /** Lets a test move the connection to another server. */
+  onPeerUnreachable: (() => void) | undefined;
+  /** The two directions of the connection. */
   readonly uplink: Link;
   readonly downlink: Link;
   readonly #unsubscribers = new Set<() => void>();
@@ -274,6 +277,10 @@ export class MemoryBroker implements Broker {
     const ack = JSON.parse(fromUtf8(data)) as { value: number } | { kind: BrokerFailure; message: string };
     if ('kind' in ack) throw new BrokerError(ack.kind, ack.message);
     return ack.value;
+  }
+
+  peerUnreachable(): void {
+    this.onPeerUnreachable?.();
   }
 
   onReconnect(listener: () => void): () => void {

@@ -20,9 +20,11 @@ export class Link {
   /** Delivers at once if the link is healthy and empty. */
   carry(arrive: () => void): void {
     if (this.isCut) return;
-    if (this.delayMs === 0 && this.#queue.length === 0) return arrive();
-    this.#queue.push(arrive);
-    this.#clock.after(this.delayMs, () => this.#queue.shift()?.());
+    if (this.delayMs === 0 && this.#queue.length === 0) arrive();
+    else {
+      this.#queue.push(arrive);
+      this.#clock.after(this.delayMs, () => this.#queue.shift()?.());
+    }
   }
 
   heal(): void {

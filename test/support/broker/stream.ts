@@ -5,6 +5,7 @@ import {
   type AppendCondition,
   type Broker,
   BrokerError,
+  type ConsumerCounts,
   type NewMessage,
   type Replacement,
   type ReplicaView,
@@ -96,7 +97,11 @@ export class MemoryStream implements Stream {
       const log = server.streams.get(this.#name);
       if (log === undefined) throw new BrokerError('unavailable', 'no stream accepted the message');
       const bytes = replacements.reduce((sum, { data }) => sum + data.length, 0);
-      if (!server.hasSpace(log, bytes)) return undefined;
+      if (!server.hasSpace(log, bytes)) {
+        const stagedData = [...(server.stagedBatches.get(this.#name) ?? []), ...replacements.map(({ data }) => data)];
+        server.stagedBatches.set(this.#name, stagedData);
+        return undefined;
+      }
       for (const { subject, lastSubjectSeq } of replacements) log.check(subject, { lastSubjectSeq });
       if (!server.happens(server.faults.tornBatchRate)) return this.#store(log, replacements);
       for (const { lastSubjectSeq } of replacements) log.remove(lastSubjectSeq);
@@ -107,6 +112,10 @@ export class MemoryStream implements Stream {
       if (!server.leaderless.has(this.#name)) settle(captureVerdict(commit));
     };
     return this.#broker.call(this.#timeoutMs, operation, replacements.at(-1));
+  }
+
+  discardFailedBatches(): Promise<void> {
+    return this.#query(() => void this.#broker.server.stagedBatches.delete(this.#name));
   }
 
   async append(message: NewMessage, condition: AppendCondition = {}): Promise<number> {
@@ -174,8 +183,9 @@ export class MemoryStream implements Stream {
     return [...this.#broker.server.consumers].filter(({ stream }) => stream === this.#name);
   }
 
-  countConsumers(filter: string): Promise<number> {
-    return this.#query(() => this.#listConsumers().filter((consumer) => consumer.filter === filter).length);
+  async countConsumers(): Promise<ConsumerCounts> {
+    const consumers = await this.#query(() => this.#listConsumers());
+    return { withFilter: (filter) => consumers.filter((consumer) => consumer.filter === filter).length };
   }
 
   async readIndex(): Promise<number> {

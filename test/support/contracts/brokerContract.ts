@@ -4,6 +4,7 @@
 import { describe, expect, test } from 'vitest';
 import { fromUtf8, utf8 } from '../../../protocol/bytes.ts';
 import { type Broker, messageIdHeader, type StoredMessage, type StreamConfig } from '../../../storage/broker.ts';
+import { relaySignal } from '../../../storage/distributed/relay.ts';
 
 export interface BrokerSetting {
   /** Opens another connection to the same server. */
@@ -61,6 +62,15 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
       ]).toContainEqual(outcome);
     });
 
+    it('relays a signal without storing a message', async ({ broker, name, stream, appendAll }) => {
+      await appendAll('a');
+      const signal = new Promise<string>((resolve) =>
+        broker.subscribe(`signal.${name}`, ({ subject }) => resolve(subject)),
+      );
+      relaySignal({ stream, relaySubject: `${name}.relay` }, `signal.${name}`);
+      expect([await signal, (await stream.state()).lastSeq]).toEqual([`signal.${name}`, 1]);
+    });
+
     it('counts the consumers of one subject', async ({ name, stream, appendAll }) => {
       const controller = new AbortController();
       await appendAll('a', 'b');
@@ -68,7 +78,9 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
         stream.follow({ from: 1, filter: `${name}.${key}` }, controller.signal)[Symbol.asyncIterator]();
       const consumers = ['a', 'a', 'b'].map(follow);
       await Promise.all(consumers.map((consumer) => consumer.next()));
-      expect([await stream.countConsumers(`${name}.a`), (await stream.state()).consumerCount]).toEqual([2, 3]);
+      const { withFilter } = await stream.countConsumers();
+      expect(['a', 'b', 'c'].map((key) => withFilter(`${name}.${key}`))).toEqual([2, 1, 0]);
+      expect((await stream.state()).consumerCount).toBe(3);
       controller.abort();
       await Promise.all(consumers.map((consumer) => consumer.return?.()));
     });

@@ -134,17 +134,21 @@ export const relayedRoutes = async (ports: readonly number[]) => {
   // Servers also dial the addresses that their peers advertise. This one refuses them, so that only the relays connect.
   const deadEnd = await relayTo(portOf(0));
   deadEnd.cut();
+  /** Breaks the routes that end at all of these servers. */
+  const breakRoutes = (ends: readonly number[], how: 'cut' | 'hold'): EndFault => {
+    const broken = links.filter(({ from, to }) => ends.every((end) => end === from || end === to));
+    const lifts = broken.map(({ relay }) => relay[how]());
+    return () => {
+      for (const lift of lifts) lift();
+    };
+  };
   return {
     advertise: `127.0.0.1:${deadEnd.port}`,
     routesFrom: (index: number) =>
       links.filter(({ from }) => from === index).map(({ relay }) => `127.0.0.1:${relay.port}`),
     /** `cut` resets the server's routes, and `hold` drops their packets silently. */
-    isolate: (index: number, how: 'cut' | 'hold'): EndFault => {
-      const lifts = links.filter(({ from, to }) => from === index || to === index).map(({ relay }) => relay[how]());
-      return () => {
-        for (const lift of lifts) lift();
-      };
-    },
+    isolate: (index: number, how: 'cut' | 'hold'): EndFault => breakRoutes([index], how),
+    breakRoutes,
     close: () => Promise.all([deadEnd, ...links.map(({ relay }) => relay)].map((relay) => relay.close())),
   };
 };
@@ -170,6 +174,7 @@ export const partitionedCluster = async (directory: string, config = '', jetStre
   return {
     servers,
     isolate: (server: ClusterServer, how: 'cut' | 'hold'): EndFault => relays.isolate(servers.indexOf(server), how),
+    breakRoutes: relays.breakRoutes,
     close: async (): Promise<void> => {
       await Promise.all(servers.map((server) => server.stop()));
       await relays.close();

@@ -40,10 +40,11 @@ interface Process {
 type Marks = Readonly<Record<string, number>>;
 
 const shardCount = 4;
-const phaseCount = 3;
-/** This covers an election, a change of server, the 17 seconds after which an owner drops its shards, and a takeover. */
-const settleMs = 26_000;
-const observationMs = 8_000;
+const phaseCount = 2;
+/** The last claim must come within this time after the faults have changed. */
+const settleMs = 15_000;
+/** An idle owner needs this long to probe all of its shards, and so to notice any loss. */
+const quietMs = 9_000;
 const electionMs = 4_000;
 /** After this time, a process leaves a server without a quorum, and TCP ends a connection that works in one direction. */
 const giveUpMs = 4_000;
@@ -58,7 +59,9 @@ const tally = defineActor({
   }).createMachine({
     context: { marks: {} },
     on: {
-      mark: { actions: assign({ marks: ({ context, event }) => ({ ...context.marks, [event.sender]: event.number }) }) },
+      mark: {
+        actions: assign({ marks: ({ context, event }) => ({ ...context.marks, [event.sender]: event.number }) }),
+      },
     },
   }),
 });
@@ -73,7 +76,7 @@ class LinkSimulation {
   readonly #processes = new Set<Process>();
   readonly #acknowledged = new Map<string, Marks>();
   #startCount = 0;
-  #claimCount = 0;
+  #lastClaimMs = 0;
   #snapshotCount = 0;
   #hasClients = true;
 
@@ -123,7 +126,7 @@ class LinkSimulation {
       if (!this.#processes.has(process)) return;
       this.#trace(`${name} ${event} ${JSON.stringify(fields)}`);
       if (event !== 'ownership_changed' || !String(fields.unit).endsWith(tally.name)) return;
-      if (fields.change === 'acquired') this.#claimCount++;
+      if (fields.change === 'acquired') this.#lastClaimMs = timeline.elapsed();
       if (fields.change === 'acquired' || fields.change === 'resumed') process.shards.add(String(fields.partition));
       else process.shards.delete(String(fields.partition));
     };
@@ -133,6 +136,12 @@ class LinkSimulation {
     const broker = Object.assign(connect(clock), { serverNumber });
     const process: Process = { name, clock, broker, shards: new Set(), runsSingleton: false };
     this.#processes.add(process);
+    // Most processes stay on their server, because ownership must settle without the help of a working route.
+    if (this.#network.server.happens(1 / 4))
+      broker.onPeerUnreachable = () => {
+        broker.onPeerUnreachable = undefined;
+        this.#move(process);
+      };
     this.#trace(`${name} starts on the server ${serverNumber}`);
     const children = [keyed(tally), singleton(this.#definePoller(process))];
     const options = { children, namespace: '', world: { ...world, broker }, attributeErrors: false, metered: false };
@@ -141,17 +150,15 @@ class LinkSimulation {
         process.system = system;
         for (const key of keys) void Promise.all([this.#write(process, system, key), this.#read(process, system, key)]);
       },
-      () => {
-        if (this.#kill(process)) this.#start(this.#network.server.routes.leader);
-      },
+      (error: unknown) => this.#expect(!this.#processes.has(process), `${name} failed to start: ${error}`),
     );
   }
 
-  #kill(process: Process): boolean {
+  #kill(process: Process): void {
     this.#trace(`${process.name} dies`);
     process.broker.close();
     process.clock.halt();
-    return this.#processes.delete(process);
+    this.#processes.delete(process);
   }
 
   async #write({ name, clock }: Process, system: ActorSystem, key: string): Promise<void> {
@@ -214,15 +221,22 @@ class LinkSimulation {
   #switchServers(): void {
     const { server } = this.#network;
     const { routes } = server;
-    for (const { name, broker } of this.#processes) {
+    for (const process of this.#processes) {
+      const { broker } = process;
       if (broker.link === 'down' || routes.connects(broker.serverNumber, routes.leader)) continue;
       const others = serverNumbers.filter((number) => number !== broker.serverNumber);
       if (others.every((other) => routes.isClosed(broker.serverNumber, other)) && server.happens(1 / 2)) continue;
-      broker.link = 'down';
-      broker.serverNumber = this.#pick(serverNumbers.filter((number) => routes.connects(number, routes.leader)));
-      broker.link = 'majority';
-      this.#trace(`${name} moves to the server ${broker.serverNumber}`);
+      this.#move(process);
     }
+  }
+
+  #move({ name, broker }: Process): void {
+    const { routes } = this.#network.server;
+    if (broker.link === 'down') return;
+    broker.link = 'down';
+    broker.serverNumber = this.#pick(serverNumbers.filter((number) => routes.connects(number, routes.leader)));
+    broker.link = 'majority';
+    this.#trace(`${name} moves to the server ${broker.serverNumber}`);
   }
 
   /** Delays the heartbeats and requests between the two followers by seconds. */
@@ -244,17 +258,20 @@ class LinkSimulation {
     }
   }
 
+  /** Waits until no shard has been claimed for `quietMs`, and each has one owner among the connected processes. */
   async #expectSettled(): Promise<void> {
     const { clock, server } = this.#network;
+    const startMs = clock.elapsed();
+    const isQuiet = (): boolean => clock.elapsed() >= Math.max(startMs, this.#lastClaimMs) + quietMs;
+    const connected = () => [...this.#processes].filter(({ broker }) => broker.reachesStreams);
+    const ownedShards = () => connected().flatMap(({ shards }) => [...shards]);
+    const hasOneOwnerEach = (): boolean =>
+      connected().length === 0 || (ownedShards().length === shardCount && new Set(ownedShards()).size === shardCount);
     this.#hasClients = server.happens(1 / 3);
-    await clock.advance(settleMs);
-    const claimCount = this.#claimCount;
-    await clock.advance(observationMs);
-    this.#expect(this.#claimCount === claimCount, 'shards keep changing their owners');
-    const connected = [...this.#processes].filter(({ broker }) => broker.reachesStreams);
-    const shards = connected.flatMap((process) => [...process.shards]).sort();
-    const hasOneOwnerEach = shards.length === shardCount && new Set(shards).size === shardCount;
-    this.#expect(connected.length === 0 || hasOneOwnerEach, `the owned shards are [${shards}]`);
+    while (!(isQuiet() && hasOneOwnerEach()) && clock.elapsed() < startMs + settleMs + quietMs)
+      await clock.advance(500);
+    this.#expect(isQuiet(), 'shards keep changing their owners');
+    this.#expect(hasOneOwnerEach(), `the owned shards are [${ownedShards().sort()}]`);
     this.#hasClients = true;
   }
 
@@ -267,6 +284,11 @@ class LinkSimulation {
     await clock.advance(electionMs);
     this.#electLeader();
     this.#switchServers();
+    // A process manager restarts a process whose start has not got through.
+    for (const process of [...this.#processes].filter(({ system }) => system === undefined)) {
+      this.#kill(process);
+      this.#start(server.routes.leader);
+    }
     if (server.happens(1 / 4)) this.#congestFollowers();
     await this.#expectSettled();
     this.#heal();

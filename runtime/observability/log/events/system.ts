@@ -25,6 +25,10 @@ export const storageEvents = {
     'JetStream stores some data on only <replicas> of its servers: <reason>. Replicas are added as soon as the servers allow it. To accept the count, use createSystem({ nats: { replicas: <replicas> } })',
   ),
   server_outdated: warn('on nats-server <version>, <risk>; upgrade the server to version <needs> or later'),
+  owner_unreachable: warn(
+    '<unit>: a process that runs some of these actors reaches JetStream, but not this process, so events for them wait while this process tries other servers. Check the routes between the NATS servers',
+    { help: 'See [a failed route](failures.md#a-failed-route).' },
+  ),
   server_clocks_differ: warn(
     "<unit>: the clocks of the NATS servers differ by <differenceMs> ms, so timers move when a stream changes its leader. Synchronise the servers' clocks",
     { help: 'See [production servers](nats.md#production-servers).' },

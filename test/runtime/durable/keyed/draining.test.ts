@@ -147,7 +147,7 @@ test.each([
     if (!isHeld)
       vi.spyOn(broker, 'publish').mockImplementation((subject, data, ...rest) => {
         const text = Buffer.from(data).toString();
-        publish(subject, /\blives /.test(text) ? Buffer.from(text.replace(/ +1$/gm, ' ')) : data, ...rest);
+        publish(subject, /\blives /.test(text) ? Buffer.from(text.replace(/ +1 \w+$/gm, ' ')) : data, ...rest);
       });
     await clock.advance(takeoverMs);
     const payAll = (prefix: string) =>

@@ -19,12 +19,13 @@ test('a stalled owner stops owning its shard before any of its timers fire', asy
   expect([shard.isHeld, owner.placement.owned('a') !== undefined]).toEqual([false, false]);
 });
 
-test('a read needs a new confirmation 1.5 s after the last write was sent', async () => {
+test('a read needs a new confirmation 1.4 s after the last write was sent', async () => {
   const { clock, owner, shard, settled } = await setUp();
+  await settled(Promise.all([shard.confirmed?.(), shard.confirmed?.()]));
   const sentMs = clock.elapsed();
   owner.broker.appendsHeldUntilMs = sentMs + 100;
   await settled(owner.commit('a', 'state'));
-  await clock.advance(sentMs + 1_499 - clock.elapsed());
+  await clock.advance(sentMs + 1_399 - clock.elapsed());
   expect(shard.confirmed?.()).toBeUndefined();
   await clock.advance(1);
   const confirmation = shard.confirmed?.();

@@ -123,7 +123,7 @@ test('after a short outage, a process resumes the shards that no peer has claime
   logOf('a').append({ subject: claimSubject(address, shardOf('a')), data: utf8('another') });
   broker.link = 'majority';
   await clock.runUntil(() => counts().join() === '32,31,1', 5_000);
-  await clock.runUntil(() => shards.owned('a') !== undefined, 2_000);
+  await clock.runUntil(() => shards.owned('a') !== undefined, 2_500);
   // A probe from before the outage may time out only now, which pauses the shards once more.
   await clock.advance(2_000);
   listener.paused.mockClear();
@@ -190,6 +190,7 @@ test('a scan that fails removes no live record from the index', async () => {
 test('state is served from memory only while a recent write proves ownership', async () => {
   const { clock, shardFor, settled, commit, logOf } = await start();
   const shard = shardFor('a');
+  await settled(Promise.all([shard.confirmed(), shard.confirmed()]));
   await commit('a', Uint8Array.of(1));
   expect(shard.confirmed()).toBeUndefined();
   logOf('a').append({ subject: claimSubject(address, shardOf('a')), data: utf8('another') });

@@ -1,0 +1,21 @@
+/** Starts processes of `journalService.mjs`. */
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import { expect, onTestFinished } from 'vitest';
+
+const service = new URL('./journalService.mjs', import.meta.url);
+
+/** @param root the folder of the version of Isochron to run */
+export const startService = async (root: string, name: string, url: string) => {
+  const child = fork(service, [root, name, url], { execArgv: [], stdio: 'ignore' });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  const exited = once(child, 'exit');
+  expect(await Promise.race([once(child, 'message'), exited])).toContain('ready');
+  const resolvers: ((result: unknown) => void)[] = [];
+  child.on('message', ({ call, result }: { call: number; result: unknown }) => resolvers[call]?.(result));
+  const send = (method: string, args: unknown[]) =>
+    new Promise((resolve) =>
+      child.send({ call: resolvers.push(resolve) - 1, method, args }, (error) => error && resolve(error)),
+    );
+  return { child, exited, call: (method: string, ...args: unknown[]) => Promise.race([send(method, args), exited]) };
+};
