@@ -26,7 +26,7 @@ const refusalBackoffMs = 60_000;
 
 /**
  * A server that runs out of space partway through a commit keeps its staged copy of the batch until it restarts, or until
- * batches are disabled for the stream (`processJetStreamAtomicBatchMsg` and `deleteAtomicBatches` in nats-server).
+ * batches are disabled for the stream (see the file stream.go of nats-server).
  */
 export const discardStagedBatches = async ({ streams }: JetStreamManager, stream: string): Promise<void> => {
   const { config } = await streams.info(stream);
