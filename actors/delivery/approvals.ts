@@ -48,22 +48,20 @@ export class ApprovalVerifier {
     publicKey: Uint8Array,
     previousKey: Uint8Array,
   ): KeyApproval {
-    const { identity, random } = this.#world;
+    const { identity } = this.#world;
     const { generation = 0, peerId } = this.#requireValidAdminProof(admin_proof);
     const challenge = this.#challenge;
     const signedBytes = approvalSigningInput(identity.cluster, clientId, publicKey, previousKey, challenge);
-    if (
-      this.#usedSignatures.has(signature) ||
-      !ed25519Verify(decodeNkeyPublic(peerId), signedBytes, fromBase64(signature))
-    ) {
+    const isReused = this.#usedSignatures.has(signature);
+    // A registration can fail after its signature was used. Signing the same challenge again gives the same signature,
+    // so only a new challenge lets the administrator repeat the command.
+    if (isReused) this.#renewChallenge();
+    if (isReused || !ed25519Verify(decodeNkeyPublic(peerId), signedBytes, fromBase64(signature))) {
       const reason = `the request to register this key for '${clientId}' lacks a valid administrator signature`;
       throw new DeliveryError('APPROVAL_NEEDED', reason);
     }
     this.#usedSignatures.add(signature);
-    if (this.#usedSignatures.size === usedSignaturesMax) {
-      this.#usedSignatures.clear();
-      this.#challenge = random.bytes(challengeBytes);
-    }
+    if (this.#usedSignatures.size === usedSignaturesMax) this.#renewChallenge();
     // Version 0.3 clients omit the administrator's authorisation if the membership already contains it.
     const proof = admin_proof ?? findAdminProof(this.#world, peerId);
     const adminProof = proof === undefined ? null : JSON.stringify(proof);
@@ -77,6 +75,11 @@ export class ApprovalVerifier {
       admin: peerId,
       generation,
     };
+  }
+
+  #renewChallenge(): void {
+    this.#usedSignatures.clear();
+    this.#challenge = this.#world.random.bytes(challengeBytes);
   }
 
   /** Returns the administrator's authorisation: the one in the membership, or a later one signed by the system key. */

@@ -91,3 +91,16 @@ test('a share can be resealed only for the registered key, and only until it is 
   await holder('alice').confirm(received);
   expect(await reseal(publicKeyOf('alice'))).toBe('WRONG_STATE');
 });
+
+test('an approval works only once, but the administrator can sign the same request again', async () => {
+  const { approvalOf, ask, register } = await startValidator();
+  const request = { client_id: 'alice', public_key: toBase64(publicKeyOf('alice')) };
+  const approval = approvalOf('alice', publicKeyOf('alice'));
+  const confirm = () => verdictOf(() => ask('delivery.register', { ...request, approval }));
+  expect([await confirm(), await confirm(), await confirm()]).toEqual([
+    'accepted',
+    'APPROVAL_NEEDED',
+    'APPROVAL_NEEDED',
+  ]);
+  expect(await verdictOf(() => register('alice'))).toBe('accepted');
+});
