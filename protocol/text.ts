@@ -54,6 +54,9 @@ export const decodeTextFile = (bytes: Uint8Array): string => {
   return text.replace(/^\ufeff/, '');
 };
 
+/** Splits a text into lines. A line may end with LF, CRLF or CR, which spreadsheets on macOS still write. */
+export const splitLines = (text: string): readonly string[] => text.split(/\r\n?|\n/);
+
 // ── JSON ────────────────────────────────────────────────────────────────────
 
 const jsonString = /"[^"\\]*(?:\\.[^"\\]*)*"/.source;
@@ -92,7 +95,7 @@ const parseWithAsciiSpaces = (text: string, cause: unknown): unknown => {
 
 /** Describes the first duplicate key in valid JSON text, if there is one. */
 const findDuplicateKey = (json: string): string | undefined => {
-  const lineAt = (index: number): number => json.slice(0, index).split('\n').length;
+  const lineAt = (index: number): number => splitLines(json.slice(0, index)).length;
   const openObjects: Map<string, number>[] = [];
   for (const { 0: token, 1: name, index } of json.matchAll(keyOrBracePattern)) {
     if (token === '{') openObjects.push(new Map());

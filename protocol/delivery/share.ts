@@ -10,7 +10,7 @@ import { concatBytes, fromBase64, fromHex, toBase64, toHex, utf8 } from '../byte
 import { aesGcmOpen, aesGcmSeal, equalBytes, sha256 } from '../crypto.ts';
 import type { RandomBytes } from '../identity/identity.ts';
 import { emitWarningOnce } from '../optionNames.ts';
-import { padBase64, unwrapPastedText } from '../text.ts';
+import { padBase64, splitLines, unwrapPastedText } from '../text.ts';
 import { type Share, ShareError, secretBytesMax, sharesMax, sharesMin } from './limits.ts';
 import { decodeMailParts } from './mail.ts';
 import { combineResharedShares, isResharedVersion, readResharedShare } from './reshare.ts';
@@ -268,7 +268,7 @@ const findBackupIds = (text: string): readonly string[] =>
  */
 const shareFromLines = (text: string, mentionedBackupIds: readonly string[]): Share => {
   if (text.length > inputCharsMax) throw new ShareError('share', tooLongMessage);
-  const lines = text.split(/\r\n?|\n/).map(unwrapPastedText);
+  const lines = splitLines(text).map(unwrapPastedText);
   const hasSummary = findBackupIds(text).length > 0;
   const lastLineIndex = lines.findIndex((line) => !/^[\w+/]*$/.test(line));
   // Keep only the base64 at the start of each line, because the last line may end with a quotation mark or a full stop.

@@ -8,7 +8,7 @@
 import { join } from 'node:path';
 import { FileError, systemCodeOf } from '../../cluster/errors.ts';
 import { readText } from '../../cluster/files/read.ts';
-import { stripInvisibleCharacters } from '../../protocol/text.ts';
+import { splitLines, stripInvisibleCharacters } from '../../protocol/text.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { ignoreFile, parentOf, privateDirName, serverFolder } from '../messages/paths.ts';
 import { matchesPattern, type Pattern, parsePattern, toByteString } from './glob.ts';
@@ -128,7 +128,7 @@ export const parseIgnore = (files: IgnoreFileTexts): IgnoreRules => {
   };
   let isIgnored: IgnoreMatcher | undefined;
   for (const [path, text] of Object.entries(files)) {
-    if (typeof text === 'string') for (const [i, line] of text.split(/\r\n?|\n/).entries()) addLine(path, line, i + 1);
+    if (typeof text === 'string') for (const [i, line] of splitLines(text).entries()) addLine(path, line, i + 1);
     else {
       isIgnored = ignoreEverything;
       problems.push({ path, reason: `${text.details.expected}; this folder is not synced until that is fixed` });

@@ -21,6 +21,7 @@ import { decodeJoinRequest, isJoinRequest } from '../../../protocol/membership/j
 import { withMember } from '../../../protocol/membership/successor.ts';
 import { type Member, membersMax, type Snapshot, validatorNamesOf } from '../../../protocol/membership/types.ts';
 import { isName, reservedNames } from '../../../protocol/roles.ts';
+import { splitLines } from '../../../protocol/text.ts';
 import { defaultThreshold } from '../../../protocol/tokens/groupKey.ts';
 import type { Arguments } from '../../arguments.ts';
 import { confirm } from '../../confirm.ts';
@@ -53,22 +54,20 @@ const titlePattern = /^(name|id|device|node|member|host|hostname|sensor)s?$/i;
 
 /** @throws FileError, or the error of the first malformed entry with its line number */
 const readEntryFile = (file: string): readonly string[] =>
-  readText(file)
-    .split('\n')
-    .flatMap((line, index) => {
-      const entry = line.trim();
-      if (entry === '' || entry.startsWith('#')) return [];
-      try {
-        if (index === 0 && titlePattern.test(entry))
-          throw new UsageError(`'${entry}' looks like a title row; remove it, or pass that name as an argument`);
-        if (isJoinRequest(entry)) decodeJoinRequest(entry);
-        else assertNameAvailable(entry, { members: [] });
-      } catch (error) {
-        if (error instanceof IsochronError) error.message = `${file}:${index + 1}: ${error.message}`;
-        throw error;
-      }
-      return entry;
-    });
+  splitLines(readText(file)).flatMap((line, index) => {
+    const entry = line.trim();
+    if (entry === '' || entry.startsWith('#')) return [];
+    try {
+      if (index === 0 && titlePattern.test(entry))
+        throw new UsageError(`'${entry}' looks like a title row; remove it, or pass that name as an argument`);
+      if (isJoinRequest(entry)) decodeJoinRequest(entry);
+      else assertNameAvailable(entry, { members: [] });
+    } catch (error) {
+      if (error instanceof IsochronError) error.message = `${file}:${index + 1}: ${error.message}`;
+      throw error;
+    }
+    return entry;
+  });
 
 /** Returns the names and join requests on the command line and in the files. @throws UsageError, FileError */
 const readEntries = ({ cwd }: Context, { file: files, mac, more, operand, role }: AddArguments): readonly string[] => {

@@ -30,7 +30,7 @@ const add = async (values: Values) => {
 
 test('devices from the arguments and a file are added in one change, and each can start', async () => {
   const file = join(temporaryDirectory(), 'devices.txt');
-  writeFileSync(file, '# Pumps\r\nc\r\n\r\n d\n');
+  writeFileSync(file, '# Pumps\rc\r\n\r\n d\n');
   expect(await add({ more: ['b'], file: [file] })).toBe(0);
   expect(readClusterMembership(readClusterFiles(dir)).snapshot.seq).toBe(2);
   for (const name of ['a', 'b', 'c', 'd'])
