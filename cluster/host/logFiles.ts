@@ -1,7 +1,13 @@
-/** Rotating NDJSON log files for the processes that `up` runs, one per process. */
+/**
+ * Rotating NDJSON log files for the processes that `up` runs, one per process. A file that another program has deleted
+ * or renamed is created again for the next line.
+ */
 
+import { existsSync, mkdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { createStream, type RotatingFileStream } from 'rotating-file-stream';
 import type { LogEvents } from '../../runtime/observability/log/events/index.ts';
+import { fileIdentity } from '../../runtime/observability/log/fileIdentity.ts';
 import type { LogFields } from '../../runtime/world/world.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { makeDirectory } from '../files/write.ts';
@@ -26,6 +32,10 @@ export class LogFile {
   readonly #name: string;
   readonly #clock: Clock;
   #stream: RotatingFileStream | undefined;
+  /** The file that the stream is writing to. Undefined while the stream is opening or rotating it. */
+  #openedFile: { readonly identity: string | undefined } | undefined;
+  /** Resolves when the streams that have been ended have written their lines. */
+  #streamsEnded: Promise<unknown> = Promise.resolve();
   #retryAtMs = 0;
   #isClosed = false;
   /** Lines are buffered and written together, because a busy node logs thousands per second. */
@@ -47,7 +57,19 @@ export class LogFile {
   #flush(): void {
     const lines = this.#buffer;
     this.#buffer = '';
-    if (lines !== '') this.#open()?.write(lines);
+    if (lines === '') return;
+    if (this.#hasLostFile()) this.#endStream();
+    this.#open()?.write(lines);
+  }
+
+  #currentIdentity(): string | undefined {
+    return fileIdentity(join(this.#directory, rotatedFileName(this.#name)(null)));
+  }
+
+  #hasLostFile(): boolean {
+    if (this.#openedFile === undefined) return false;
+    const { identity } = this.#openedFile;
+    return identity === undefined || identity !== this.#currentIdentity();
   }
 
   /** Appends an entry that `host` logs about the node. */
@@ -56,32 +78,62 @@ export class LogFile {
   }
 
   /** Resolves when all lines have been written. */
-  close(): Promise<void> {
+  async close(): Promise<void> {
     this.#flush();
     this.#isClosed = true;
+    this.#endStream();
+    await this.#streamsEnded;
+  }
+
+  #endStream(): void {
     const stream = this.#stream;
     this.#stream = undefined;
-    if (stream === undefined) return Promise.resolve();
-    return new Promise((resolve) => {
-      stream.once('close', resolve);
-      stream.end();
-    });
+    this.#openedFile = undefined;
+    if (stream === undefined) return;
+    this.#streamsEnded = Promise.all([this.#streamsEnded, new Promise((resolve) => stream.once('close', resolve))]);
+    stream.end();
   }
 
   #open(): RotatingFileStream | undefined {
     if (this.#stream !== undefined || this.#clock.elapsed() < this.#retryAtMs) return this.#stream;
+    if (!this.#ensureDirectory()) {
+      this.#retryLater();
+      return undefined;
+    }
     const stream = createStream(rotatedFileName(this.#name), {
       path: this.#directory,
       size: sizeMax,
       rotate: filesMax,
       mode: ownerOnlyFileMode,
     });
+    stream.on('open', () => {
+      if (this.#stream === stream) this.#openedFile = { identity: this.#currentIdentity() };
+    });
+    stream.on('rotation', () => {
+      if (this.#stream === stream) this.#openedFile = undefined;
+    });
     stream.on('error', () => {
-      this.#stream = undefined;
-      this.#retryAtMs = this.#clock.elapsed() + retryMs;
+      if (this.#stream === stream) this.#retryLater();
     });
     this.#stream = stream;
     return stream;
+  }
+
+  /** The stream would create a deleted directory with the default mode, and even bring back a deleted cluster directory. */
+  #ensureDirectory(): boolean {
+    try {
+      if (!existsSync(this.#directory)) mkdirSync(this.#directory, { mode: ownerOnlyDirMode });
+      return true;
+    } catch {
+      // A log that cannot be written must not stop the cluster, and there is no other log to report it in.
+      return false;
+    }
+  }
+
+  #retryLater(): void {
+    this.#stream = undefined;
+    this.#openedFile = undefined;
+    this.#retryAtMs = this.#clock.elapsed() + retryMs;
   }
 }
 

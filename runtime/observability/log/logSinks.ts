@@ -4,12 +4,13 @@
  * Files are written here rather than by pino's destination (sonic-boom 4), which retries a failed write forever and
  * would keep the process from exiting on a full disk. Lines for files and Node streams are buffered until the current
  * work is done, and are also flushed before the process exits or crashes. A failing destination loses lines but never
- * stops the process.
+ * stops the process. A file that another program has deleted or rotated is created again for the next line.
  */
-import { closeSync, existsSync, mkdirSync, openSync, writeSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { closeSync, existsSync, fstatSync, mkdirSync, openSync, writeSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
 import { isError } from '../../../protocol/valueTypes.ts';
 import type { Clock } from '../../../timing/clock.ts';
+import { fileIdentity } from './fileIdentity.ts';
 
 /** The buffer is flushed immediately when it exceeds this size. */
 const bufferedCharsMax = 65_536;
@@ -83,8 +84,17 @@ class StreamSink implements LogSink {
   }
 }
 
+const openForAppending = (file: string): number => {
+  // Check for the folder first, because on Windows, creating the root of a drive fails even with `recursive`.
+  if (!existsSync(dirname(file))) mkdirSync(dirname(file), { recursive: true });
+  return openSync(file, 'a');
+};
+
 class FileSink implements LogSink {
-  readonly #fd: number;
+  readonly #file: string;
+  #fd: number;
+  /** Undefined for a pipe or a device, which is never reopened. Opening a pipe again could block. */
+  #identity: string | undefined;
   readonly #clock: Pick<Clock, 'soon'>;
   readonly #onError: LogErrorHandler;
   readonly #atExit = (): void => this.flush();
@@ -94,9 +104,9 @@ class FileSink implements LogSink {
   #isOpen = true;
 
   constructor(file: string, clock: Pick<Clock, 'soon'>, onError: LogErrorHandler) {
-    // Check for the folder first, because on Windows, creating the root of a drive fails even with `recursive`.
-    if (!existsSync(dirname(file))) mkdirSync(dirname(file), { recursive: true });
-    this.#fd = openSync(file, 'a');
+    this.#file = resolve(file);
+    this.#fd = openForAppending(file);
+    this.#identity = fstatSync(this.#fd).isFile() ? fileIdentity(this.#fd) : undefined;
     this.#clock = clock;
     this.#onError = onError;
     process.on('exit', this.#atExit);
@@ -111,6 +121,7 @@ class FileSink implements LogSink {
 
   flush(): void {
     if (this.#buffer === '') return;
+    this.#reopenIfReplaced();
     const bytes = Buffer.from(this.#hasPartialLine ? `\n${this.#buffer}` : this.#buffer);
     this.#buffer = '';
     let bytesWritten = 0;
@@ -121,6 +132,21 @@ class FileSink implements LogSink {
       const newline = 0x0a;
       if (bytesWritten > 0) this.#hasPartialLine = bytes[bytesWritten - 1] !== newline;
       this.#onError(toError(error));
+    }
+  }
+
+  /** If the path cannot be opened, as after the process has dropped its privileges, the old file stays in use. */
+  #reopenIfReplaced(): void {
+    if (this.#identity === undefined || this.#identity === fileIdentity(this.#file)) return;
+    const oldFd = this.#fd;
+    try {
+      this.#fd = openForAppending(this.#file);
+      this.#identity = fileIdentity(this.#fd);
+      this.#hasPartialLine = false;
+      closeSync(oldFd);
+    } catch (error) {
+      // Lines are lost only if the old file no longer has a name.
+      if (fstatSync(this.#fd).nlink === 0) this.#onError(toError(error));
     }
   }
 
