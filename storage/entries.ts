@@ -164,3 +164,5 @@ const findCorruption = (key: string, entry: Uint8Array): string | undefined => {
   const storedChecksum = new DataView(entry.buffer, entry.byteOffset).getUint32(0);
   return storedChecksum === checksum(key, entry.subarray(checksumBytes)) ? undefined : 'the checksum does not match';
 };
+
+export const isEntryIntact = (key: string, entry: Uint8Array): boolean => findCorruption(key, entry) === undefined;

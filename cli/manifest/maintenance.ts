@@ -101,7 +101,7 @@ export const maintenanceCommands = [
     name: 'restore',
     summary: 'restore a cluster directory or keyed actors from a backup',
     description:
-      'A cluster is restored atomically into a new or empty directory. The command then fetches the latest membership from the running nodes, so that revoked members stay revoked. It warns if no node responds.\n\nKeyed actors are restored to a database or NATS server. Stop any application that runs them first. If the command is interrupted, the application refuses to start until you run the command again.',
+      'The command verifies the whole file before it changes anything.\n\nA cluster is restored atomically into a new or empty directory. The command then fetches the latest membership from the running nodes, so that revoked members stay revoked. It warns if no node responds.\n\nKeyed actors are restored to a database or NATS server. Stop any application that runs them first. If the command is interrupted, the application refuses to start until you run the command again.',
     json: '{cluster, dir, madeAt, seq, reached} for a cluster; {place, actors, needNamespace?, needSingleton?} for keyed actors',
     args: [
       { name: 'file', summary: 'a file written by isochron backup', required: true, value: text('file', 'file') },
@@ -115,6 +115,7 @@ export const maintenanceCommands = [
     options: [
       { name: 'replace', summary: 'return existing actors, their dead letters and their history to the backup' },
       { name: 'delete-extra', summary: 'with --replace, delete the actors that the backup lacks' },
+      { name: 'accept-loss', summary: 'restore a damaged backup of actors, including its damaged parts' },
       {
         name: 'namespace',
         summary: "the application's namespace on NATS, for actors that have none in the backup",

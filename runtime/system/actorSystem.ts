@@ -223,7 +223,10 @@ export class ActorSystem {
     return createActorRef(this.#system, this.#system.idOfActor(target, name), target.name);
   }
 
-  /** Reads a keyed actor's stored state without activating the actor. Resolves with undefined if there is no state. */
+  /**
+   * Reads a keyed actor's stored state without activating the actor. Resolves with undefined if there is no state, and
+   * rejects with `STATE_UNREADABLE` if the state is damaged.
+   */
   async peek<M extends AnyStateMachine>(definition: ActorDefinition<M>, key: string): Promise<View<M> | undefined> {
     const { actors, token } = this.#resolveKeyed(definition, key);
     const view = await actors.reading.peek(token);

@@ -29,6 +29,7 @@ import type { Snapshot } from '../../../protocol/membership/types.ts';
 import { isBackup, readBackup } from '../../../runtime/durable/admin/backup.ts';
 import { restoreItems } from '../../../runtime/durable/admin/restoreRecords.ts';
 import { isServerUrl } from '../../../runtime/durable/admin/stores.ts';
+import { verifyBackup } from '../../../runtime/durable/admin/verifyBackup.ts';
 import type { StoredItem } from '../../../storage/actorStorage.ts';
 import { isBrokerFailure } from '../../../storage/broker.ts';
 import { namespaceOf, qualifiedName } from '../../../storage/distributed/layout.ts';
@@ -85,6 +86,9 @@ const throwWithAdvice = (error: unknown): never => {
   return throwWithLoginAdvice(error);
 };
 
+/** Reads the backup from its beginning. */
+type ReadItems = () => AsyncIterable<StoredItem>;
+
 const restoreActors = async (context: Context, file: string, args: Arguments<'restore'>): Promise<undefined> => {
   const { clock, output, random } = context;
   const { to } = args;
@@ -92,8 +96,10 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
     throw new UsageError(
       'specify where to restore the actors: a database file (isochron restore FILE shop.db), a NATS server URL, or a cluster or node directory',
     );
+  for (const warning of await verifyBackup(file, args.acceptLoss)) output.warn(plain(warning));
+  const items: ReadItems = () => readBackup(file, args.acceptLoss ? { onChecksum: () => undefined } : {});
   const location = await resolveStoreLocation(context, to);
-  const { place: storeLocation, login } = await chooseStore(location, file);
+  const { place: storeLocation, login } = await chooseStore(location, items);
   const isNewNodeStore = location.dir !== undefined && login === undefined && !existsSync(storeLocation);
   const server = login && { ...login, maxBytes: args.maxBytes };
   const replacesExisting = args.replace;
@@ -102,7 +108,7 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
   const { namespace } = args;
   if (namespace !== undefined && !/^[\w-]{1,32}$/.test(namespace))
     throw new UsageError('--namespace must be at most 32 letters, digits or - _');
-  const actors = await restoreItems(() => readInNamespace(file, namespace), {
+  const actors = await restoreItems(() => readInNamespace(items, namespace), {
     location: storeLocation,
     login: server,
     replaces: replacesExisting,
@@ -116,12 +122,12 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
     output.warn(
       `no node has run from ${to} yet; if the node runs on another machine, it will not see these actors, so restore them there`,
     );
-  const otherNamespaces = namespace === undefined ? [] : await findOtherNamespaces(file, namespace);
+  const otherNamespaces = namespace === undefined ? [] : await findOtherNamespaces(items, namespace);
   if (otherNamespaces.length > 0 && isServerUrl(storeLocation))
     output.warn(
       `--namespace applies only to actors without a namespace; the others were restored to their own: ${otherNamespaces.join(', ')}`,
     );
-  const { keyedNames = [], unkeyedNames = [] } = isServerUrl(storeLocation) ? await listDatabaseActors(file) : {};
+  const { keyedNames = [], unkeyedNames = [] } = isServerUrl(storeLocation) ? await listDatabaseActors(items) : {};
   const needNamespace = namespace === undefined && isServerUrl(to) ? keyedNames : [];
   const hints = [
     needNamespace.length > 0 &&
@@ -141,25 +147,25 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
   );
 };
 
-async function* readInNamespace(file: string, namespace = ''): AsyncGenerator<StoredItem> {
-  for await (const item of readBackup(file))
+async function* readInNamespace(items: ReadItems, namespace = ''): AsyncGenerator<StoredItem> {
+  for await (const item of items())
     yield item.actor === '' || namespaceOf(item.actor) !== ''
       ? item
       : { ...item, actor: qualifiedName(namespace, item.actor) };
 }
 
-const findOtherNamespaces = async (file: string, namespace: string): Promise<readonly string[]> => {
+const findOtherNamespaces = async (items: ReadItems, namespace: string): Promise<readonly string[]> => {
   const namespaces = new Set<string>();
-  for await (const { actor } of readBackup(file)) namespaces.add(namespaceOf(actor));
+  for await (const { actor } of items()) namespaces.add(namespaceOf(actor));
   return [...namespaces].filter((other) => other !== '' && other !== namespace);
 };
 
 /** Lists the definitions in the backup of a database, which stores singletons and plain durable actors alike. */
-const listDatabaseActors = async (file: string): Promise<{ keyedNames: string[]; unkeyedNames: string[] }> => {
+const listDatabaseActors = async (items: ReadItems): Promise<{ keyedNames: string[]; unkeyedNames: string[] }> => {
   const keyedNames = new Set<string>();
   const unkeyedNames = new Set<string>();
   let isFromDatabase = false;
-  for await (const { kind, actor, name: processName } of readBackup(file)) {
+  for await (const { kind, actor, name: processName } of items()) {
     isFromDatabase ||= kind === 'store';
     if (kind === 'record') keyedNames.add(actor);
     if (kind === 'singleton' && processName !== unknownProcessName) unkeyedNames.add(actor);
@@ -172,10 +178,10 @@ const listDatabaseActors = async (file: string): Promise<{ keyedNames: string[];
  * names that node, and is of no use in the store that the validators share.
  * @throws UsageError if such a backup belongs to a node with another directory
  */
-const chooseStore = async (location: StoreLocation, file: string): Promise<StoreLocation> => {
+const chooseStore = async (location: StoreLocation, items: ReadItems): Promise<StoreLocation> => {
   const { dir, login } = location;
   if (dir === undefined || login === undefined) return location;
-  for await (const { kind, name } of readBackup(file)) {
+  for await (const { kind, name } of items()) {
     if (kind !== 'singleton' || name === '') continue;
     if (isNodeDir(dir) && readNodeConfig(dir).name === name) return { place: nodePaths(dir).store };
     if (readMemberNames(dir).includes(name))

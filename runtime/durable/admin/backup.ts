@@ -7,15 +7,21 @@
  *
  * Shard counts and the entries of `world.store` follow in an appendix. The trailer then has `continues: true`, and the
  * appendix ends with a trailer of its own. Releases up to 0.6 stop at the first trailer, and can restore the rest.
+ *
+ * The header has `checksum: 'sha512'`, and the last trailer has `sha512`: the hash of all lines before it, each ended by
+ * LF. Either field marks the backup as one that has a checksum, so damage to one of them cannot disable the check.
+ * Releases up to 0.9 neither write nor read these fields.
  */
 import { createReadStream } from 'node:fs';
 import { open, rename, rm } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { z } from 'zod';
-import { fromBase64, toBase64 } from '../../../protocol/bytes.ts';
+import { fromBase64, toBase64, toHex, utf8 } from '../../../protocol/bytes.ts';
+import { createSha512 } from '../../../protocol/crypto.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { StoredItem } from '../../../storage/actorStorage.ts';
 import { isRemnant } from '../record.ts';
+import { findDamage } from './itemDamage.ts';
 
 const format = 'isochron-actors';
 /** Version 2 adds the kind `singleton`. */
@@ -25,24 +31,31 @@ const writeBufferChars = 1_000_000;
 
 const appendixKinds = ['shards', 'store', 'entry'] as const;
 
-const headerSchema = z.object({ format: z.literal(format), version: z.int(), madeAtMs: z.number() });
+const headerSchema = z.object({
+  format: z.literal(format),
+  version: z.int(),
+  madeAtMs: z.number(),
+  checksum: z.string().optional(),
+});
 const itemSchema = z.object({
   kind: z.enum(['record', 'past', 'letter', 'singleton', ...appendixKinds]),
   actor: z.string(),
   name: z.string(),
   data: z.string(),
+  damage: z.string().optional(),
   // Releases up to 0.5 could store a due time that is not finite, which JSON turns into null.
   dueMs: z
     .number()
     .nullish()
     .transform((dueMs) => dueMs ?? undefined),
 });
-const trailerSchema = z.object({ end: z.int(), continues: z.boolean().optional() });
+const trailerSchema = z.object({ end: z.int(), continues: z.boolean().optional(), sha512: z.string().optional() });
 
 /** The file is not a backup of actors, or it is damaged or truncated. */
-class BackupInvalidError extends IsochronError {
-  constructor(file: string, line: number, reason: string) {
-    super('BACKUP_INVALID', 422, `${file}:${line}: ${reason}`, { details: { file, line } });
+export class BackupInvalidError extends IsochronError {
+  constructor(file: string, line: number | undefined, reason: string) {
+    const location = line === undefined ? file : `${file}:${line}`;
+    super('BACKUP_INVALID', 422, `${location}: ${reason}`, { details: { file, ...(line !== undefined && { line }) } });
   }
 }
 
@@ -59,13 +72,16 @@ export const writeActorBackup = async (
 ): Promise<number> => {
   const temporaryFile = `${file}.new`;
   const handle = await open(temporaryFile, 'w', 0o600);
-  let text = `${JSON.stringify({ format, version, madeAtMs })}\n`;
+  let text = `${JSON.stringify({ format, version, madeAtMs, checksum: 'sha512' })}\n`;
+  const hash = createSha512();
   let itemCount = 0;
   let actorCount = 0;
   let isInAppendix = false;
   try {
-    for await (const item of items) {
-      if (item.damage !== undefined) onDamage?.(item);
+    for await (const sourceItem of items) {
+      const damage = sourceItem.damage ?? findDamage(sourceItem);
+      const item = damage === undefined ? sourceItem : { ...sourceItem, damage };
+      if (damage !== undefined) onDamage?.(item);
       if (!isInAppendix && appendixKinds.some((kind) => kind === item.kind)) {
         text += `${JSON.stringify({ end: itemCount, continues: true })}\n`;
         isInAppendix = true;
@@ -74,10 +90,13 @@ export const writeActorBackup = async (
       if (isActorState(item)) actorCount++;
       text += `${JSON.stringify({ ...item, data: toBase64(item.data) })}\n`;
       if (text.length < writeBufferChars) continue;
+      hash.update(utf8(text));
       await handle.writeFile(text);
       text = '';
     }
-    await handle.writeFile(`${text}${JSON.stringify({ end: itemCount })}\n`);
+    hash.update(utf8(text));
+    const trailer = { end: itemCount, sha512: toHex(hash.digest()) };
+    await handle.writeFile(`${text}${JSON.stringify(trailer)}\n`);
     await handle.sync();
     await handle.close();
     await rename(temporaryFile, file);
@@ -103,33 +122,79 @@ export const isBackup = async (file: string): Promise<boolean> => {
   }
 };
 
-/** @throws BackupInvalidError at the first damaged line, or at the end if the file is truncated */
-export async function* readBackup(file: string): AsyncGenerator<StoredItem> {
+export interface ReadBackupOptions {
+  /** Called at the end with the result of the checksum. If it is given, a mismatch is not an error. */
+  readonly onChecksum?: (result: 'matches' | 'differs' | 'absent') => void;
+  /** Called for an item that was already damaged in the store, before the item is yielded. */
+  readonly onKnownDamage?: (item: StoredItem, damage: string) => void;
+}
+
+export const checksumMismatchText = 'the backup is damaged, because its checksum does not match';
+
+/**
+ * Yields the items before the checksum is known, so a caller must read to the end before it acts on them.
+ * @throws BackupInvalidError at the first damaged line, or at the end if the file is truncated or has changed
+ */
+export async function* readBackup(file: string, options: ReadBackupOptions = {}): AsyncGenerator<StoredItem> {
+  const hash = createSha512();
+  let header: z.infer<typeof headerSchema> | undefined;
+  let lastTrailer: z.infer<typeof trailerSchema> | undefined;
   let lineNumber = 0;
   let itemCount = 0;
   for await (const line of createInterface({ input: createReadStream(file), crlfDelay: Number.POSITIVE_INFINITY })) {
     const value = tryParseJson(line);
     lineNumber++;
-    if (lineNumber === 1) {
-      const { data } = headerSchema.safeParse(value);
-      if (data === undefined) throw new BackupInvalidError(file, lineNumber, 'this is not a backup of actors');
-      if (data.version > version)
-        throw new BackupInvalidError(file, lineNumber, 'this backup was written by a later version of Isochron');
+    const trailer = trailerSchema.safeParse(value).data;
+    if (lastTrailer !== undefined) {
+      // A damaged `continues` would otherwise hide the appendix of a backup that has no checksum.
+      if (itemSchema.safeParse(value).success)
+        throw new BackupInvalidError(file, lineNumber, 'the backup continues after its last line');
       continue;
     }
-    const trailer = trailerSchema.safeParse(value).data;
-    if (trailer !== undefined) {
+    if (header === undefined) header = parseHeader(file, value);
+    else if (trailer !== undefined) {
       if (trailer.end !== itemCount) break;
-      if (trailer.continues) continue;
-      return;
+      if (!trailer.continues) lastTrailer = trailer;
+    } else {
+      const { item, damage } = parseItem(file, lineNumber, value);
+      itemCount++;
+      if (damage !== undefined) options.onKnownDamage?.(item, damage);
+      yield item;
     }
-    const { data } = itemSchema.safeParse(value);
-    if (data === undefined) throw new BackupInvalidError(file, lineNumber, 'this line is damaged');
-    itemCount++;
-    yield { ...data, data: fromBase64(data.data) };
+    if (lastTrailer === undefined) hash.update(utf8(`${line}\n`));
   }
-  throw new BackupInvalidError(file, lineNumber, 'the rest of the file is missing');
+  if (lastTrailer === undefined) throw new BackupInvalidError(file, lineNumber, 'the rest of the file is missing');
+  const hasChecksum = (header?.checksum ?? lastTrailer.sha512) !== undefined;
+  const result = lastTrailer.sha512 === toHex(hash.digest()) ? 'matches' : 'differs';
+  if (options.onChecksum !== undefined) options.onChecksum(hasChecksum ? result : 'absent');
+  else if (hasChecksum && result === 'differs') throw new BackupInvalidError(file, undefined, checksumMismatchText);
 }
+
+const parseHeader = (file: string, value: unknown): z.infer<typeof headerSchema> => {
+  const { data } = headerSchema.safeParse(value);
+  if (data === undefined) throw new BackupInvalidError(file, 1, 'this is not a backup of actors');
+  if (data.version > version)
+    throw new BackupInvalidError(file, 1, 'this backup was written by a later version of Isochron');
+  return data;
+};
+
+const parseItem = (file: string, lineNumber: number, value: unknown) => {
+  const { data: fields } = itemSchema.safeParse(value);
+  const data = fields && tryDecodeBase64(fields.data);
+  if (fields === undefined || data === undefined)
+    throw new BackupInvalidError(file, lineNumber, 'this line is damaged');
+  const { damage, ...item } = fields;
+  return { item: { ...item, data }, damage };
+};
+
+const tryDecodeBase64 = (text: string): Uint8Array | undefined => {
+  try {
+    return fromBase64(text);
+  } catch {
+    // The caller reports the invalid line with its number.
+    return undefined;
+  }
+};
 
 const tryParseJson = (line: string): unknown => {
   try {

@@ -24,6 +24,7 @@ import { createClock } from '../../../index.ts';
 import { withRevokedMember } from '../../../protocol/membership/successor.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
+import { withEachByteChanged } from '../../support/faults/changedBytes.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const template = sharedCluster();
@@ -176,3 +177,20 @@ test.each([true, false])('the reminder keeps the kind of backup, even with a rec
 test('there is no backup reminder if no backup was ever made', () => {
   expect(findOutdatedBackup(dir, { seq: 99 })).toBeUndefined();
 });
+
+test.each([{}, { isForDeputies: true }, { passphrase: 'seven green lamps' }])(
+  'a change to any byte of a backup with %j is refused, unless the content is unaffected',
+  { tags: 'slow' },
+  async (options) => {
+    save(options);
+    const open = () => openBackup(file, async () => 'seven green lamps');
+    const original = await open();
+    for (const offset of withEachByteChanged(file)) {
+      // The gzip header has a time and a system ID, which are not part of the content.
+      await open().then(
+        (backup) => expect(backup, `byte ${offset}`).toEqual(original),
+        (error: unknown) => expect(String(error)).toContain(file),
+      );
+    }
+  },
+);

@@ -155,8 +155,9 @@ export const createListReader = (
     const entries = record.field('entries');
     if (entries === undefined) throw new Error('this is not the record of an actor');
     const entry = done ?? entries.field(prefix, token)?.within(checksumBytes);
-    const state = done ?? entry?.field('state');
-    if (entry === undefined || state === undefined) return undefined;
+    if (entry === undefined) return undefined;
+    const state = done ?? entry.field('state');
+    if (state === undefined) throw new Error('the stored state is damaged');
     // Only an escaped or hashed token contains `=`. Any other token is the key itself.
     const key = token.includes('=') ? String(record.field('key')?.decode()) : token;
     const atMs = lastEventTimeMs(record);

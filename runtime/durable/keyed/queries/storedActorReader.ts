@@ -22,7 +22,7 @@ import type {
 } from '../../../core/messaging/keyedActors.ts';
 import { pendingWorkOf } from '../../../core/state/pendingWork.ts';
 import { decodeSteps, historySuffix } from '../../activation/history.ts';
-import { decodeRecord, tokenOf } from '../../record.ts';
+import { type KeyedRecord, tokenOf, tryDecodeRecord, UnreadableRecordError } from '../../record.ts';
 import { InternalLetters, type LetterSource } from './internalLetters.ts';
 import { isDetailedJobState, JobIndex, type JobOwners } from './jobIndex.ts';
 import { KeyIndex } from './keyIndex.ts';
@@ -52,19 +52,42 @@ export class StoredActorReader implements StoredActors {
     this.#index = new KeyIndex(definition, this.#jobs);
   }
 
-  /** Returns the actor's stored state, or undefined if it has none. */
+  /**
+   * Returns the actor's stored state, or undefined if it has none.
+   * @throws UnreadableRecordError if the state is damaged
+   */
   async peek(token: string): Promise<MachineView | undefined> {
     const data = await this.#records.get(token);
-    return data && storedView(this.#definition, token, decodeRecord(data));
+    return data && this.#viewOf(token, this.#decode(token, data));
+  }
+
+  #decode(token: string, data: Uint8Array): KeyedRecord {
+    const record = tryDecodeRecord(data);
+    if (record === undefined)
+      throw this.#unreadableError(token, 'its record is damaged, or was written by a later version of Isochron');
+    return record;
+  }
+
+  /** A record may hold no actor, but one whose state cannot be decoded must not pass for that. */
+  #viewOf(token: string, record: KeyedRecord): MachineView | undefined {
+    const view = storedView(this.#definition, token, record);
+    if (view !== undefined) return view;
+    const finding = findBlockingFinding(matchRecord(this.#definition, token, record).findings);
+    if (finding !== undefined) throw this.#unreadableError(token, finding.why);
+    return undefined;
+  }
+
+  #unreadableError(token: string, reason: string): UnreadableRecordError {
+    return new UnreadableRecordError(`${this.#definition.name}/${token}`, reason, { isTemporary: false });
   }
 
   /** Like `peek`, but also returns the actor's pending work, and why it cannot continue if that is so. */
   async inspect(token: string): Promise<InspectedActor | undefined> {
     const data = await this.#records.get(token);
-    const view = data && storedView(this.#definition, token, decodeRecord(data));
+    const view = data && this.#viewOf(token, this.#decode(token, data));
     if (data === undefined || view === undefined) return undefined;
     const definition = this.#definition;
-    const record = decodeRecord(data);
+    const record = this.#decode(token, data);
     const { running: state, findings } = matchRecord(definition, token, record);
     const job = await this.#jobs?.inspect(token, record.key, data);
     const entries = { id: `${definition.name}/${token}`, store: entriesOf(record) };
@@ -83,7 +106,7 @@ export class StoredActorReader implements StoredActors {
     { before = Number.POSITIVE_INFINITY, limit = defaultLimit }: HistoryQuery,
   ): Promise<readonly HistoryStep[] | undefined> {
     const data = await this.#records.get(token);
-    const stored = data && readRecordEntry(this.#definition, token, decodeRecord(data), historySuffix);
+    const stored = data && readRecordEntry(this.#definition, token, this.#decode(token, data), historySuffix);
     if (stored === undefined) return undefined;
     const steps = decodeSteps(stored, await this.#history.read(token)).filter(({ number }) => number < before);
     return steps.slice(Math.max(0, steps.length - limit));
@@ -114,7 +137,11 @@ export class StoredActorReader implements StoredActors {
     if (jobs !== undefined)
       return { items: actors.map((job) => [jobs.describe(job)]), jobStates: jobs.countByState(this.states) };
     const readItems = async ({ key, status }: KeyedActorSummary) => {
-      const actor = status === 'active' ? await this.inspect(tokenOf(this.#definition.name, key)) : undefined;
+      if (status !== 'active') return [];
+      const actor = await this.inspect(tokenOf(this.#definition.name, key)).catch((error: unknown) => {
+        // One damaged actor must not hide the work of the others.
+        if (!(error instanceof UnreadableRecordError)) throw error;
+      });
       return actor?.pending?.work?.slice(0, listedItemsMax) ?? [];
     };
     return { items: await Promise.all(actors.slice(0, actorsWithWorkMax).map(readItems)) };

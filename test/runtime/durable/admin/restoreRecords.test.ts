@@ -201,7 +201,7 @@ test('the appendix of a backup follows the trailer at which earlier releases sto
   const items = [record('a'), item('store', '', ''), entry('cursor', '7')];
   await writeActorBackup(file, readerOf(items)(), 0);
   const lines = readFileSync(file, 'utf8').trim().split('\n');
-  expect([lines[2], lines.at(-1)]).toEqual(['{"end":1,"continues":true}', '{"end":3}']);
+  expect([lines[2], lines.at(-1)]).toEqual(['{"end":1,"continues":true}', expect.stringMatching(/^{"end":3,/)]);
   expect((await collect(readBackup(file))).map(({ kind }) => kind)).toEqual(['record', 'store', 'entry']);
   writeFileSync(file, lines.slice(0, 3).join('\n'));
   await expect(collect(readBackup(file))).rejects.toThrow('the rest of the file is missing');

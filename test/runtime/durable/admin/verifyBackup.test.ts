@@ -1,0 +1,106 @@
+/** A damaged backup of actors never replaces a store, and a damaged actor is never reported as a missing one. */
+// @module-tag slow
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeEach, expect, test } from 'vitest';
+import { assign, createMachine } from 'xstate';
+import type { Arguments } from '../../../../cli/arguments.ts';
+import { backup } from '../../../../cli/commands/cluster/backup.ts';
+import { restore } from '../../../../cli/commands/cluster/restore.ts';
+import { createSystem, defineActor, keyed } from '../../../../index.ts';
+import { readBackup } from '../../../../runtime/durable/admin/backup.ts';
+import { verifyBackup } from '../../../../runtime/durable/admin/verifyBackup.ts';
+import { decodeRecord } from '../../../../runtime/durable/record.ts';
+import { argumentsOf, commandContext } from '../../../support/commandContext.ts';
+import { withEachByteChanged } from '../../../support/faults/changedBytes.ts';
+import { temporaryDirectory } from '../../../support/temporary.ts';
+
+const machine = createMachine({
+  context: { balance: '' },
+  on: { pay: { actions: assign({ balance: '1000000.00' }) } },
+});
+const account = defineActor({ name: 'account', durable: { version: 1 }, machine });
+
+let cwd: string;
+let file: string;
+const open = () => createSystem({ children: [keyed(account)], store: join(cwd, 'bank.db') });
+const saveBackup = async (): Promise<string> => {
+  const { context, messages } = commandContext({ cwd });
+  await backup(context, argumentsOf('backup', { file, from: 'bank.db' }));
+  return messages.join('');
+};
+const replaceStore = async (more: Partial<Arguments<'restore'>> = {}): Promise<string> => {
+  const { context, messages } = commandContext({ cwd });
+  await restore(context, argumentsOf('restore', { file, to: 'bank.db', replace: true, ...more }));
+  return messages.join('');
+};
+const edit = (change: (text: string) => string): void => writeFileSync(file, change(readFileSync(file, 'utf8')));
+/** Returns the backup as release 0.9 wrote it. */
+const withoutChecksum = (text: string): string => text.replace(/,"(checksum|sha512)":"\w+"/g, '');
+const withDamagedBalance = (text: string): string =>
+  text.replace(/(?<="kind":"record".*"data":")[^"]+/, (data) =>
+    Buffer.from(Buffer.from(data, 'base64').toString('latin1').replace('1000000', '9000000'), 'latin1').toString(
+      'base64',
+    ),
+  );
+
+beforeEach(async () => {
+  cwd = temporaryDirectory();
+  file = join(cwd, 'bank.backup');
+  const system = await open();
+  await system.actor(account, 'A-17').send({ type: 'pay' });
+  await system.stop();
+  expect(await saveBackup()).toBe('');
+});
+
+test('a change to any byte is refused, and leaves the store untouched', async () => {
+  const before = readFileSync(join(cwd, 'bank.db'));
+  for (const offset of withEachByteChanged(file))
+    await expect(replaceStore(), `byte ${offset}`).rejects.toThrow(/bank\.backup/);
+  expect(readFileSync(join(cwd, 'bank.db')).equals(before)).toBe(true);
+  expect(await replaceStore()).toBe('');
+});
+
+test('a backup without a checksum restores, but no change to a state in it is accepted', async () => {
+  edit(withoutChecksum);
+  expect(await replaceStore()).toBe('');
+  const readStates = async () => {
+    const states = [];
+    for await (const { kind, actor, name, data } of readBackup(file))
+      if (kind === 'record') states.push({ actor, name, entries: decodeRecord(data).entries });
+    return states;
+  };
+  const states = await readStates();
+  for (const offset of withEachByteChanged(file)) {
+    await verifyBackup(file, false).then(
+      async () => expect(await readStates(), `byte ${offset}`).toEqual(states),
+      (error: unknown) => expect(error).toMatchObject({ code: 'BACKUP_INVALID' }),
+    );
+  }
+  edit((text) => `${text.replace('continues', 'continuez')}{"kind":"store","actor":"","name":"","data":""}\n`);
+  await expect(replaceStore()).rejects.toThrow('continues after its last line');
+});
+
+test('a backup whose line ends were converted still restores', async () => {
+  edit((text) => text.replaceAll('\n', '\r\n'));
+  expect(await replaceStore()).toBe('');
+});
+
+test.each([
+  ['with', (text: string) => text],
+  ['without', withoutChecksum],
+])(
+  'only --accept-loss restores a damaged actor from a backup %s a checksum, and it is then unreadable',
+  async (_, convert) => {
+    edit((text) => withDamagedBalance(convert(text)));
+    await expect(replaceStore()).rejects.toThrow("account 'A-17' (its state is damaged). Nothing was changed");
+    expect(await replaceStore({ acceptLoss: true })).toContain("account 'A-17'");
+    const system = await open();
+    await expect(system.peek(account, 'A-17')).rejects.toMatchObject({ code: 'STATE_UNREADABLE' });
+    expect(await system.peek(account, 'A-18')).toBeUndefined();
+    await system.stop();
+    // The store's other actors must remain restorable, so damage that the store already had is only a warning.
+    expect(await saveBackup()).toContain("account 'A-17' is incomplete");
+    expect(await replaceStore()).toContain('already damaged');
+  },
+);
