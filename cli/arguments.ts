@@ -81,3 +81,22 @@ export const withDefaults = (
   }
   return values;
 };
+
+/** Whether an option has a value other than its default. */
+export const isGiven = (option: OptionSpec, args: UntypedArguments): boolean => {
+  const value = args[toCamelCase(option.name)];
+  return Array.isArray(value) ? value.length > 0 : value !== undefined && value !== defaultValue(option);
+};
+
+/**
+ * Converts parsed options back to command-line arguments, for the process that carries on a command. The caller omits
+ * the options that it has dealt with, so an option that is added to the command later is passed on too.
+ */
+export const optionArguments = (options: readonly OptionSpec[], args: UntypedArguments): readonly string[] =>
+  options
+    .filter((option) => isGiven(option, args))
+    .flatMap(({ name, value }) => {
+      if (value === undefined) return [`--${name}`];
+      const unit = value.kind === 'duration' ? 'ms' : '';
+      return [args[toCamelCase(name)]].flat().flatMap((item) => [`--${name}`, `${item}${unit}`]);
+    });

@@ -25,6 +25,7 @@ import {
 } from './manifest/spec.ts';
 import type { ArgumentValue } from './manifest/values.ts';
 import { type ManifestEntry, manifest } from './manifest.ts';
+import { checkDeclaredModes } from './modes.ts';
 import { Output, type OutputSink } from './output.ts';
 import { commandsMeaning } from './synonyms.ts';
 import { unknownOptionText } from './unknownOption.ts';
@@ -319,6 +320,7 @@ const executeCommand = async (
       scopes[name].targets === 'none'
         ? undefined
         : await (await import('./commandTarget.ts')).resolveCommandTarget(context, { name, args, argv });
+    checkDeclaredModes({ ...context, target }, name, args);
     return (await runHandler(name, { ...context, target }, args)) ?? exitCodes.ok;
   };
   try {

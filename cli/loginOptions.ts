@@ -1,4 +1,5 @@
 /** The global options for connecting to NATS servers that do not belong to an Isochron cluster. */
+import { resolve } from 'node:path';
 import type { GlobalOptions } from '../cluster/findCluster.ts';
 
 const fileValueSpec = { kind: 'text', placeholder: 'file', completes: 'file' } as const;
@@ -23,9 +24,10 @@ export const loginOptions = [
 export const selectCaFile = ({ login }: GlobalOptions, args: { readonly ca: string | undefined }): string | undefined =>
   args.ca ?? login?.tlsca;
 
-/** Converts the connection options back to command-line arguments, for a command that is installed as a service. */
-export const loginArguments = ({ login = {} }: GlobalOptions): readonly string[] =>
+/** Converts the connection options back to command-line arguments, with absolute paths, for a service. */
+export const loginArguments = ({ login = {} }: GlobalOptions, cwd: string): readonly string[] =>
   loginOptions.flatMap((option) => {
     const value = login[option.field];
-    return value ? [`--${option.name}`, ...(value === true ? [] : [value])] : [];
+    if (typeof value !== 'string') return value ? [`--${option.name}`] : [];
+    return [`--${option.name}`, 'value' in option && option.value === fileValueSpec ? resolve(cwd, value) : value];
   });

@@ -40,3 +40,9 @@ export const manifest: readonly ManifestEntry[] = (Object.keys(commandGroups) as
   ),
 );
 if (manifest.length !== allCommands.length) throw new Error('a command has no group in cli/manifest/groups.ts');
+
+export const specOf = (name: CommandName): ManifestEntry => {
+  const spec = manifest.find((command) => command.name === name);
+  if (spec === undefined) throw new Error(`the manifest has no command ${name}`);
+  return spec;
+};

@@ -42,7 +42,7 @@ const encryptOption = {
 } as const satisfies OptionSpec;
 const systemdOption = {
   name: 'systemd',
-  summary: 'install and start a systemd user service, then exit',
+  summary: 'install or update a systemd user service with the other options, start it, and exit',
 } as const satisfies OptionSpec;
 const folderOption = {
   name: 'folder',
@@ -111,7 +111,8 @@ const replicateSubcommands = [
   {
     name: 'status',
     summary: 'show sync progress and problems',
-    description: 'Shows every replica, the changes in transit, and anything that needs your attention.',
+    description:
+      'Shows every replica, the paths selected with --only, the changes in transit, and anything that needs your attention.',
     args: [syncedFolderArgument],
     examples: { 'isochron replicate status ~/work': 'check whether all replicas are up to date' },
   },
@@ -138,7 +139,11 @@ const replicateSubcommands = [
       { name: 'folder', summary: 'the folder to sync', required: true },
       { name: 'line', summary: 'the invitation' },
     ],
-    options: syncOptions,
+    options: [
+      ...syncOptions,
+      { ...syncGroupOption, summary: 'refuse the invitation unless it is for this sync group' },
+      { ...encryptOption, summary: 'refuse the invitation if the sync group is not encrypted' },
+    ],
     examples: { 'isochron replicate join ~/work --region us': 'prompt for the invitation and sync ~/work' },
   },
   {

@@ -41,6 +41,8 @@ export const printInvitation = async (context: Context, args: Arguments<'replica
   if (replicaName !== undefined) checkNameOption('region', replicaName);
   if (isHostDirectory(folder)) return inviteFromServer(context, args, folder);
   const replicaConfig = readReplicaConfig(folder);
+  if (args.share !== undefined && args.share !== replicaConfig.share)
+    throw new UsageError(`--share: this folder belongs to '${replicaConfig.share}', not to '${args.share}'`);
   const coordinator = createShareCoordinator(context, replicaConfig);
   context.onExit(() => coordinator.close());
   const usesBuiltInServer = replicaConfig.authority !== undefined;
@@ -132,8 +134,8 @@ export const readInvitation = async (
   const invitation = parseInvitation(text);
   checkOptions(args, invitation);
   // A user who has only the invitation should not need to create the folder first.
-  if (!existsSync(folder)) mkdirSync(folder);
-  checkFolder(folder);
+  if (!existsSync(folder) && !args.dryRun) mkdirSync(folder);
+  if (existsSync(folder)) checkFolder(folder);
   const preparedJoin = await prepareJoin({
     folder,
     invitation,

@@ -23,13 +23,14 @@ import { invitationCredentials } from '../../replication/messages/hosting.ts';
 import { serverFolder } from '../../replication/messages/paths.ts';
 import { encodeInvitation, joinCommand, secretBytes } from '../../replication/process/invitation.ts';
 import { checkNameOption, findReplicatedFolder, syncGroupNameDefault } from '../../replication/process/regionFile.ts';
-import { runAsService } from '../../replication/process/service.ts';
 import type { Clock } from '../../timing/clock.ts';
 import type { Arguments } from '../arguments.ts';
 import type { Context } from '../context.ts';
 import type { ExitCode } from '../exitCodes.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { bytesText } from '../render/text.ts';
+import { isService } from '../systemd/serviceCommand.ts';
+import { UserService } from '../systemd/userService.ts';
 import { waitForAbort } from '../terminal.ts';
 import { dateMinuteText } from '../times.ts';
 
@@ -57,6 +58,15 @@ const checkServerDirectory = (dir: string): void => {
     );
 };
 
+/** @throws UsageError if the sync group is already in use without encryption */
+const checkCanEncrypt = ({ shares }: HostFile, syncGroup: string): void => {
+  const { isEncrypted = false, people = {} } = ownValue(shares, syncGroup) ?? {};
+  if (!isEncrypted && Object.keys(people).length > 0)
+    throw new UsageError(
+      `--encrypt: '${syncGroup}' was created without encryption; omit the option, or choose another --share for a new sync group`,
+    );
+};
+
 /** Searches for a free port, because Debian's nats-server package runs its own server on the default one. */
 const findFreePort = async (): Promise<number> => {
   for (let port = portDefault; port < portDefault + portAttemptsMax; port++)
@@ -65,11 +75,15 @@ const findFreePort = async (): Promise<number> => {
 };
 
 export const serve = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode> => {
-  const { clock, cwd, env, output, random, signal } = context;
+  const { clock, cwd, output, random, signal } = context;
   const dir = resolve(cwd, args.paths[0] ?? serverDirectory());
   const syncGroup = args.share ?? syncGroupNameDefault;
   checkNameOption('share', syncGroup);
   if (!isHostDirectory(dir)) checkServerDirectory(dir);
+  else if (args.encrypt) checkCanEncrypt(readHostFile(dir), syncGroup);
+  const service = args.systemd ? new UserService(context, { kind: 'server', directory: dir }) : undefined;
+  // The running server would overwrite the changes to its file.
+  await service?.stop();
   const hostFile = isHostDirectory(dir)
     ? readHostFile(dir)
     : createHostDirectory(dir, { port: await findFreePort() }, random);
@@ -81,13 +95,10 @@ export const serve = async (context: Context, args: Arguments<'replicate'>): Pro
   const initialInvitation = ensureFirstInvitation(unstartedServer, syncGroup, args.encrypt, context);
   const { addresses, file } = unstartedServer;
   const notify = (text: string, isWarning: boolean): void => (isWarning ? output.warn(text) : output.message(text));
-  if (args.systemd) {
-    const serviceName = await runAsService('server', {
-      cwd,
-      env,
-      words: ['replicate', 'serve', dir, '--share', syncGroup],
-    });
-    output.message(`systemd is now running the server; check it with: systemctl --user status ${serviceName}`);
+  if (service !== undefined) {
+    // The other options have been saved in the directory.
+    await service.install(['replicate', 'serve', dir, '--share', syncGroup]);
+    output.message(`systemd is now running the server; check it with: systemctl --user status ${service.name}`);
     printServerInfo(context, unstartedServer, syncGroup, initialInvitation);
     return exitCodes.ok;
   }
@@ -192,17 +203,21 @@ const ensureFirstInvitation = (
   host: UnstartedSyncServer,
   syncGroup: string,
   isEncrypted: boolean,
-  { clock, random }: Context,
+  context: Context,
 ) => {
+  const { clock, random } = context;
   const invitationFields = { share: syncGroup, nats: host.addresses().join(','), authority: readCaPublicKey(host.dir) };
   const existingGroup = ownValue(host.file.shares, syncGroup);
   if (existingGroup !== undefined) {
     const secret = fromHex(existingGroup.secret ?? '');
     const { untilMs: expiresAtMs = 0 } =
       existingGroup.invitations.find(({ key }) => key === invitationCredentials(secret).publicKey) ?? {};
-    if (expiresAtMs > clock.now())
+    // An invitation to an unencrypted group is replaced if the operator now asks for encryption.
+    if (expiresAtMs > clock.now() && (!isEncrypted || existingGroup.isEncrypted === true))
       return { line: encodeInvitation({ ...invitationFields, secret }), untilMs: expiresAtMs };
     if (Object.keys(existingGroup.people).length > 0) return undefined;
+    // The secret of an encrypted group is not stored. A new one would revoke the invitation that --systemd has printed.
+    if (isService(context) && existingGroup.invitations.some(({ untilMs }) => untilMs > clock.now())) return undefined;
     host.reconfigure({ ...host.file, shares: { ...host.file.shares, [syncGroup]: { people: {}, invitations: [] } } });
   }
   const secret = random.bytes(secretBytes);

@@ -1,5 +1,7 @@
 /** Formats the status of a replica, for `replicate status` and for the messages of a running replica. */
 
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { cliProgramName, commandText } from '../../cluster/commandText.ts';
 import type { ReplicaState } from '../../replication/messages/regionState.ts';
 import type { TransferProgress } from '../../replication/replica/context.ts';
@@ -98,7 +100,14 @@ interface StatusLayout extends TableOptions {
   readonly folder: string;
 }
 
-export const statusLines = (status: RegionStatus, { folder, nowMs, ...options }: StatusLayout): readonly string[] => {
+/** A selected subfolder is missing if it was mistyped, or renamed on another replica. */
+const selectionText = (folder: string, subfolders: readonly string[]): string =>
+  `only these paths are synced: ${subfolders.map((path) => (existsSync(join(folder, path)) ? path : `${path} (missing)`)).join(', ')}`;
+
+/** `only` lists the subfolders that `--only` has selected. */
+type FolderStatus = RegionStatus & { readonly only?: readonly string[] | undefined };
+
+export const statusLines = (status: FolderStatus, { folder, nowMs, ...options }: StatusLayout): readonly string[] => {
   const {
     conflicts,
     failures,
@@ -132,6 +141,7 @@ export const statusLines = (status: RegionStatus, { folder, nowMs, ...options }:
   const versionsText = `${formatCount(versions.count, 'old version')} kept for ${formatDuration(versions.keptMs).replace(/(?<=d)00h$/, '')}: ${bytesText(versions.bytes)}${limitText}`;
   return [
     ...wrappedTableLines(replicaColumns(status, nowMs), [status, ...otherReplicas], options),
+    ...(status.only === undefined ? [] : [plain(selectionText(folder, status.only))]),
     ...transfers.map(progressText),
     ...openFiles.map((openFile) => plain(formatOpenFile(openFile))),
     ...(versions.count > 0 ? [versionsText] : []),

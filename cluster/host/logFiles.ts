@@ -90,7 +90,10 @@ export class LogFile {
     this.#stream = undefined;
     this.#openedFile = undefined;
     if (stream === undefined) return;
-    this.#streamsEnded = Promise.all([this.#streamsEnded, new Promise((resolve) => stream.once('close', resolve))]);
+    this.#streamsEnded = Promise.all([
+      this.#streamsEnded,
+      new Promise<void>((resolve) => stream.once('close', resolve)),
+    ]);
     stream.end();
   }
 

@@ -12,6 +12,7 @@ import { splitLines, stripInvisibleCharacters } from '../../protocol/text.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { ignoreFile, parentOf, privateDirName, serverFolder } from '../messages/paths.ts';
 import { matchesPattern, type Pattern, parsePattern, toByteString } from './glob.ts';
+import { parseSelectionRules } from './selectionRules.ts';
 
 export const localIgnoreFile = `${privateDirName}/ignore`;
 
@@ -199,6 +200,17 @@ export class EffectiveRules {
     return (
       this.#rules.isIgnored(path, isFolder) || this.#supersededRules.some((rules) => rules.isIgnored(path, isFolder))
     );
+  }
+
+  /** The selected subfolders, or undefined if everything is synced. */
+  get selection(): readonly string[] | undefined {
+    return parseSelectionRules(String(this.#texts[localIgnoreFile])).selection;
+  }
+
+  /** Returns a matcher for all rules except those of the selection. */
+  withoutSelection(): IgnoreMatcher {
+    const { userRules } = parseSelectionRules(String(this.#texts[localIgnoreFile]));
+    return parseIgnore({ ...this.#texts, [localIgnoreFile]: userRules }).isIgnored;
   }
 
   /** Reloads the ignore files. Returns whether the effective rules have changed. */

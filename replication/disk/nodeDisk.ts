@@ -35,8 +35,16 @@ import type { Clock } from '../../timing/clock.ts';
 import { pieceBytes } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { isWithin, joinPath, parentOf, pathProblem, privateDirName } from '../messages/paths.ts';
-import { collisionError, type Disk, type DiskEntry, type Mask, type TargetFile } from '../replica/disk.ts';
+import {
+  collisionError,
+  type Disk,
+  type DiskEntry,
+  type Mask,
+  type MissingFile,
+  type TargetFile,
+} from '../replica/disk.ts';
 import type { VersionHistory } from '../replica/history/history.ts';
+import type { Yielder } from '../replica/yielder.ts';
 import { VersionArchive } from './archive.ts';
 import {
   isNotFoundError,
@@ -51,6 +59,7 @@ import { withInheritedGroup, withoutGroupPrivileges } from './groups.ts';
 import { EffectiveRules } from './ignore.ts';
 import { DiskLockFiles } from './lockFiles.ts';
 import { MaskTracker, readMountPoints } from './masks.ts';
+import { fileStampOf, MovedFileSearch } from './movedFiles.ts';
 import { DiskSpelling } from './spelling.ts';
 import { StagingArea } from './staging.ts';
 import { UnicodeTwins } from './unicodeTwins.ts';
@@ -79,7 +88,7 @@ export interface DiskOptions {
 }
 
 export class NodeDisk implements Disk {
-  readonly #root: string;
+  readonly root: string;
   readonly #staging: StagingArea;
   readonly archive: VersionArchive;
   readonly locks: DiskLockFiles;
@@ -110,7 +119,7 @@ export class NodeDisk implements Disk {
     root: string,
     { clock, history, isReadOnly = false, listMountPoints, onGroupRefused, sync = promisify(fsync) }: DiskOptions = {},
   ) {
-    this.#root = root;
+    this.root = root;
     this.#spelling = new DiskSpelling(root);
     this.twins = new UnicodeTwins(this.#spelling);
     this.locks = new DiskLockFiles((path) => this.#absolutePath(path));
@@ -134,8 +143,8 @@ export class NodeDisk implements Disk {
   }
 
   refresh(): void {
-    if (!existsSync(this.isReadOnly ? this.#root : this.#staging.absolutePath('')))
-      throw new ReplicationError('FOLDER_AWAY', `${this.#root} does not exist, or its disk is not mounted`);
+    if (!existsSync(this.isReadOnly ? this.root : this.#staging.absolutePath('')))
+      throw new ReplicationError('FOLDER_AWAY', `${this.root} does not exist, or its disk is not mounted`);
     this.#spelling.refresh();
     const haveRulesChanged = this.#ignoreRules.reload();
     const haveTwinsChanged = this.twins.refresh();
@@ -148,6 +157,17 @@ export class NodeDisk implements Disk {
 
   get hasUnreadableRules(): boolean {
     return this.#ignoreRules.isUnreadable;
+  }
+
+  get selection(): readonly string[] | undefined {
+    return this.#ignoreRules.selection;
+  }
+
+  findMovedOut(files: readonly MissingFile[], yielder: Yielder): Promise<ReadonlyMap<string, string>> {
+    const isExcluded = (path: string, isFolder: boolean): boolean => this.#isExcluded(path, isFolder);
+    return new MovedFileSearch(files, { isExcluded, isIgnored: this.#ignoreRules.withoutSelection() }, yielder).run(
+      this.root,
+    );
   }
 
   get knownDisks(): ReadonlyMap<string, string> {
@@ -266,10 +286,7 @@ export class NodeDisk implements Disk {
       isExecutable: isFile && (Number(stats.mode) & ownerExecuteBit) !== 0,
       isPrivate,
       target,
-      stamp:
-        kind === 'folder'
-          ? directoryFingerprint(isPrivate)
-          : `${stats.ino}:${stats.size}:${stats.mtimeNs}:${stats.ctimeNs}`,
+      stamp: kind === 'folder' ? directoryFingerprint(isPrivate) : fileStampOf(stats),
     };
   }
 

@@ -25,7 +25,7 @@ export interface PlannedAction {
   readonly region: string;
 }
 
-interface DryRunOptions extends Pick<ReplicaContext, 'coordinator' | 'share' | 'strategy'> {
+interface DryRunOptions extends Pick<ReplicaContext, 'allowsManyDeletions' | 'coordinator' | 'share' | 'strategy'> {
   readonly folder: string;
   readonly region: string;
   readonly clock: Clock;
@@ -41,14 +41,14 @@ const toPlannedAction = (action: PlannedAction['would'], { file, region, type }:
 
 /** @throws BusUnavailableError */
 export const planDryRun = async (options: DryRunOptions): Promise<readonly PlannedAction[]> => {
-  const { clock, coordinator, region, share, signal, strategy } = options;
+  const { allowsManyDeletions = false, clock, coordinator, region, share, signal, strategy } = options;
   const folder = resolve(options.folder);
   const tempDir = copyDatabaseToTemp(folder);
   const tables = new NodeTables(databasePathIn(tempDir), clock);
   try {
     const replica = openReplica(region, tables.open, clock);
     const context = {
-      ...createReplicaContext({ replica, coordinator, strategy, share }),
+      ...createReplicaContext({ replica, coordinator, strategy, share, allowsManyDeletions }),
       disk: new NodeDisk(folder, { isReadOnly: true }),
     };
     const world = createLocalWorld(clock);

@@ -3,6 +3,7 @@
  * replicate serve` issues credentials to the new replica. On any other server, the invitation only supplies the
  * addresses and unlocks the key of an encrypted share. A `region` is the name of a replica.
  */
+import { rmSync } from 'node:fs';
 import { UsageError } from '../../cluster/errors.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -18,6 +19,7 @@ import { openReplica } from '../replica/replica.ts';
 import { checkJoinable } from '../replica/transfer/receiving.ts';
 import type { Coordinator } from '../server/coordinator.ts';
 import { withEncryption } from './credentials.ts';
+import { copyDatabaseToTemp } from './databaseCopy.ts';
 import { defaultReplicaName, joinHost, waitUntilAdmitted } from './hosted.ts';
 import {
   checkNameAvailable,
@@ -31,7 +33,6 @@ import {
 import {
   databasePathIn,
   isReplicated,
-  openExclusive,
   type ReplicaConfig,
   readOrBuildReplicaConfig,
   readReplicaConfig,
@@ -181,14 +182,16 @@ const prepareHostedJoin = (
 
 /**
  * Whether the folder has ever synced. Returns false for a folder that was rejected because it lacked the sync group
- * key.
+ * key. It reads a copy of the database, because a dry run must not change it, and a service may be using it.
  */
 const hasSynced = ({ clock, folder }: JoinOptions, { region }: ReplicaConfig): boolean => {
-  const tables = new NodeTables(databasePathIn(folder), clock);
+  const tempDir = copyDatabaseToTemp(folder);
+  const tables = new NodeTables(databasePathIn(tempDir), clock);
   try {
-    return openExclusive(folder, () => openReplica(region, tables.open, clock)).position !== undefined;
+    return openReplica(region, tables.open, clock).position !== undefined;
   } finally {
     tables.close();
+    rmSync(tempDir, { recursive: true, force: true });
   }
 };
 

@@ -25,15 +25,13 @@ import { NodeTables } from '../../storage/sqlite/tables.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { deadline } from '../../timing/waiting.ts';
 import { NodeDisk } from '../disk/nodeDisk.ts';
-import { restrictToSubfolders } from '../disk/selectiveSync.ts';
 import { withLoopbackIfLocal } from '../host/addresses.ts';
 import { isHostDirectory } from '../host/hostFile.ts';
 import type { HostState } from '../messages/hosting.ts';
 import { defineReplicaSupervisor } from '../replica/actors.ts';
 import { type ConflictStrategy, createReplicaContext, type ReplicaContext, strategyName } from '../replica/context.ts';
-import { retentionKey } from '../replica/history/retention.ts';
 import { mirrorLocks } from '../replica/openDocuments.ts';
-import { openReplica, type Replica } from '../replica/replica.ts';
+import { openReplica } from '../replica/replica.ts';
 import { publishStopped } from '../replica/stateExchange.ts';
 import { replicationLagSeconds } from '../replica/status.ts';
 import type { Coordinator } from '../server/coordinator.ts';
@@ -63,10 +61,6 @@ interface ReplicaOptions
     > {
   readonly folder: string;
   readonly strategy: ConflictStrategy;
-  /** Retention period of old versions in ms. It is stored in the folder. */
-  readonly keepMs?: number | undefined;
-  /** The subfolders to sync, if not all. They are stored in the folder. */
-  readonly only?: readonly string[];
   /** The port for the health and metrics endpoints. */
   readonly healthPort?: number | undefined;
   readonly clock: Clock;
@@ -105,7 +99,6 @@ export const startReplica = async (options: ReplicaOptions): Promise<RunningRepl
   const { key, region, share } = replicaConfig;
   const tables = new NodeTables(databasePathIn(folder), clock, options.log);
   const replica = openExclusive(folder, () => openReplica(region, tables.open, clock));
-  await saveFolderSettings(folder, replica, options);
   const onGroupRefused = (path: string): void => options.log?.warn('group_not_kept', { path });
   const disk = new NodeDisk(folder, { clock, history: replica.history, onGroupRefused });
   const coordinator = await options.coordinator(replicaConfig);
@@ -170,16 +163,6 @@ export const startReplica = async (options: ReplicaOptions): Promise<RunningRepl
     healthUrl: health?.url,
     stop,
   };
-};
-
-/** Stores the retention period and the selected subfolders, so that later runs need not repeat these options. */
-const saveFolderSettings = async (
-  folder: string,
-  { records, tables }: Replica,
-  { keepMs: retentionMs, only: subfolders }: ReplicaOptions,
-): Promise<void> => {
-  if (retentionMs !== undefined) await tables.write(() => records.setMetadata(retentionKey, retentionMs));
-  if (subfolders?.length) restrictToSubfolders(folder, subfolders);
 };
 
 /** Timeout for publishing the stopped state, so that an unresponsive server does not delay the exit. */

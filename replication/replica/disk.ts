@@ -87,7 +87,17 @@ export interface Mask {
   readonly cause: 'unmounted' | 'otherDisk' | 'link';
 }
 
+/** A file that has disappeared, as it was last seen. */
+export interface MissingFile {
+  readonly path: string;
+  readonly size: number;
+  readonly hash: string;
+  readonly stamp: string;
+}
+
 export interface Disk {
+  /** The folder's absolute path, for messages. */
+  readonly root: string;
   /** Whether writes are forbidden, as in a dry run. */
   readonly isReadOnly: boolean;
   readonly archive: Archive;
@@ -116,6 +126,10 @@ export interface Disk {
   isDeleted(path: string): boolean;
   /** Whether a path is ignored. Some patterns match only directories, so `isFolder` defaults to the type on disk. */
   isIgnored(path: string, isFolder?: boolean): boolean;
+  /** The subfolders that this replica is limited to, or undefined if it syncs everything. */
+  readonly selection: readonly string[] | undefined;
+  /** Searches for files outside the selection, and returns their new paths by old path. */
+  findMovedOut(files: readonly MissingFile[], yielder: Yielder): Promise<ReadonlyMap<string, string>>;
   /** Whether nothing is synced, because an ignore file cannot be read. */
   readonly hasUnreadableRules: boolean;
   /** A counter that increases whenever the set of ignored paths changes. */

@@ -31,6 +31,7 @@ import {
 } from './history/dating.ts';
 import { maintainArchive, recoverRecentLateWrites } from './history/retention.ts';
 import { paginate } from './pagination.ts';
+import { recordSelectionExits } from './selectionExits.ts';
 import { peerTransferBytesMin } from './transfer/peerTransfer.ts';
 import { rememberDeltaBase } from './transfer/sending.ts';
 import { offerStreaming } from './transfer/streamingUpload.ts';
@@ -198,6 +199,7 @@ class Scan {
       if (entry.kind !== 'folder' && replica.records.file(path)?.disk?.kind === 'folder') {
         const deletedChildren = new Set<string>();
         await this.collectMissing(path, deletedChildren);
+        await recordSelectionExits(this.#world, this.#context, deletedChildren, () => date, this.#yielder);
         for (const deletion of toDeletions(deletedChildren))
           await this.#recordFile({ ...deletion, date, isParentReplaced: true });
       }
@@ -317,6 +319,7 @@ class Scan {
     // path before its old path is emptied.
     if (!areRepositoriesRecorded) for (const path of this.#missingPaths) this.#context.dirtyPaths.add(path);
     else if (!(await this.#areDeletionsHeld(isFullScan))) {
+      await recordSelectionExits(this.#world, this.#context, this.#missingPaths, this.#dateChange, this.#yielder);
       for (const deletion of toDeletions(this.#missingPaths))
         await this.#addToBatch({ ...deletion, date: this.#dateChange(deletion.file.path) });
       await this.#flush();

@@ -15,6 +15,7 @@ import { archiveBytesMax, retentionMsOf } from './history/retention.ts';
 import { listOpenDocuments, type OpenDocument } from './openDocuments.ts';
 import type { StoredRejection } from './rejections.ts';
 import type { Replica } from './replica.ts';
+import { listSelectionExits, restoreCommand } from './selectionExits.ts';
 import { listLocalPendingUploads, type PendingUpload } from './transfer/pendingUploads.ts';
 import { describeRepeatedFailure } from './transfer/progress.ts';
 
@@ -170,6 +171,26 @@ const isTransferActive = (
 /** Metadata key for the reason why the sync group rejects this replica. It is shown while the replica is stopped. */
 export const lockoutKey = 'lockout';
 
+/** Describes the files and directories that were moved out of the selection, newest first. */
+const listExitProblems = ({ disk, replica }: StatusContext): readonly FileProblem[] => {
+  if (disk === undefined) return [];
+  return listSelectionExits(disk, replica)
+    .toReversed()
+    .map((exit) => {
+      const text = `moved to ${exit.to}, which --only does not select, so it is no longer synced and is deleted on the other replicas`;
+      const remedy = `move it back, add the new path to --only, or run: ${restoreCommand(disk, exit)}`;
+      return {
+        at: exit.atMs,
+        region: replica.region,
+        path: exit.from,
+        code: 'LEFT_SELECTION',
+        reason: text,
+        text,
+        remedy,
+      };
+    });
+};
+
 const transfersShownMax = 10;
 const problemsMax = 100;
 const pendingUploadsShownMax = 10;
@@ -204,10 +225,13 @@ export const buildReplicaStatus = (context: StatusContext, nowMs: number): Regio
     moving: transfers,
     failures: [...failures].map(simplifyErrorText),
     doubted: context.deletionGuard?.heldCount ?? 0,
-    troubles: replica.records.rejections.list(problemsMax).map((rejection) => {
-      const remedy = remedyFor(rejection);
-      return { ...rejection, text: explainSyncFailure(rejection), ...(remedy === undefined ? {} : { remedy }) };
-    }),
+    troubles: [
+      ...listExitProblems(context),
+      ...replica.records.rejections.list(problemsMax).map((rejection) => {
+        const remedy = remedyFor(rejection);
+        return { ...rejection, text: explainSyncFailure(rejection), ...(remedy === undefined ? {} : { remedy }) };
+      }),
+    ],
   };
 };
 

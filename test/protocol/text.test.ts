@@ -7,12 +7,12 @@ import { csvCell } from '../../cli/capture/csv.ts';
 import { parseCommandLine } from '../../cli/commandLine.ts';
 import { Output } from '../../cli/output.ts';
 import { tableLines } from '../../cli/render/table.ts';
+import { parseUnitFile, renderUnitFile } from '../../cli/systemd/unitFile.ts';
 import { inlineScreen } from '../../cli/terminal.ts';
 import { shellQuote } from '../../cluster/commandText.ts';
 import { natsUrlSchema } from '../../cluster/files/configSchema.ts';
 import { parseMultiaddr } from '../../protocol/membership/multiaddr.ts';
 import { checkForOctalAddress } from '../../protocol/text.ts';
-import { renderUnitFile } from '../../replication/process/service.ts';
 
 const special = [...'\u001b\u0007\r\n\t\u007f\u009b\u202e\u2028\ufffe \'"`\\$%;,=+-@!*#~1aé😀'];
 const pieces = [
@@ -124,24 +124,18 @@ describe('a systemd unit', () => {
     });
 
   it('passes arguments and passwords unchanged, and gains no directive', () => {
-    const lines = renderUnitFile({ cwd: '/', env: { NATS_URL: 'a' }, words: [] }).split('\n').length;
+    const render = (text: string, words: readonly string[]): string =>
+      renderUnitFile({ description: text, node: 'node', env: { NATS_URL: `nats://u:${text}@host` }, words });
+    const lines = render('a', []).split('\n').length;
     fc.assert(
-      fc.property(hostile, fc.array(hostile), (password, words) => {
-        const unit = renderUnitFile({ cwd: '/', env: { NATS_URL: `nats://u:${password}@host` }, words });
-        expect(unit.split(/[\r\n]/)).toHaveLength(lines);
-        expect(wordsOf(settingOf(unit, 'Environment'))).toEqual([`NATS_URL=nats://u:${password}@host`]);
-        const [, , ...received] = wordsOf(settingOf(unit, 'ExecStart'));
+      fc.property(hostile, fc.array(hostile), (text, words) => {
+        const unit = render(text, words);
+        expect(unit.split(/(?<!\\)[\r\n]/)).toHaveLength(lines);
+        expect(expanded(settingOf(unit, 'Description'), '%')).not.toContain('<expanded>');
+        expect(wordsOf(settingOf(unit, 'Environment'))).toEqual([`NATS_URL=nats://u:${text}@host`]);
+        const [, , , ...received] = wordsOf(settingOf(unit, 'ExecStart'));
         expect(received.map((word) => expanded(word, '$'))).toEqual(words);
-      }),
-    );
-  });
-
-  it('names the working directory exactly, or refuses it', () => {
-    fc.assert(
-      fc.property(hostile, (name) => {
-        const written = () => settingOf(renderUnitFile({ cwd: `/a${name}`, env: {}, words: [] }), 'WorkingDirectory');
-        if (/[\p{Cc}\ufffe]/u.test(name)) expect(written).toThrow(/control character/);
-        else expect(expanded(written(), '%')).toBe(/[ \\]$/.test(name) ? `/a${name}/` : `/a${name}`);
+        expect(parseUnitFile(unit)?.words).toEqual(words);
       }),
     );
   });

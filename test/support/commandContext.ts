@@ -7,7 +7,7 @@ import { type Arguments, type UntypedArguments, withDefaults } from '../../cli/a
 import { runAndCaptureOutput } from '../../cli/commandLine.ts';
 import { run as init } from '../../cli/commands/cluster/init.ts';
 import type { Context } from '../../cli/context.ts';
-import { type CommandName, manifest } from '../../cli/manifest.ts';
+import { type CommandName, specOf } from '../../cli/manifest.ts';
 import { Output } from '../../cli/output.ts';
 import type { GlobalOptions } from '../../cluster/findCluster.ts';
 import { createClock } from '../../index.ts';
@@ -93,14 +93,8 @@ export const commandContext = ({
 };
 
 /** Returns the arguments that a command receives if the user specifies only `values`. */
-export const argumentsOf = <Name extends CommandName>(
-  name: Name,
-  values: Partial<Arguments<Name>>,
-): Arguments<Name> => {
-  const spec = manifest.find((command) => command.name === name);
-  if (spec === undefined) throw new Error(`the manifest has no command ${name}`);
-  return withDefaults(spec, values as UntypedArguments) as Arguments<Name>;
-};
+export const argumentsOf = <Name extends CommandName>(name: Name, values: Partial<Arguments<Name>>): Arguments<Name> =>
+  withDefaults(specOf(name), values as UntypedArguments) as Arguments<Name>;
 
 /** Creates a cluster directory as `isochron init` does, but without the cost of starting a process. */
 export const initCluster = async (

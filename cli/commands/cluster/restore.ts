@@ -36,6 +36,7 @@ import { namespaceOf, qualifiedName } from '../../../storage/distributed/layout.
 import { unknownProcessName } from '../../../storage/embedded/singletonStore.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
+import { checkMode } from '../../modes.ts';
 import { askPassphrase } from '../../passphrase.ts';
 import { formatCount, plain } from '../../render/text.ts';
 import { resolveStoreLocation, type StoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
@@ -48,6 +49,10 @@ export const restore = async (context: Context, args: Arguments<'restore'>): Pro
   const file = resolve(cwd, args.file);
   if (existsSync(file) && (await isBackup(file))) return restoreActors(context, file, args);
   if (args.shards !== undefined) throw shardsMisusedError();
+  checkMode(context, 'restore', args, {
+    text: 'on the backup of a cluster directory',
+    ignores: ['replace', 'deleteExtra', 'acceptLoss', 'namespace', 'maxBytes'],
+  });
   const archive = await openBackup(file, () => askPassphrase(context, basename(file)));
   const dir = resolve(cwd, args.to ?? basename(archive.dir));
   const files = restoreBackup(file, archive, dir);
@@ -108,6 +113,8 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
   const { namespace } = args;
   if (namespace !== undefined && !/^[\w-]{1,32}$/.test(namespace))
     throw new UsageError('--namespace must be at most 32 letters, digits or - _');
+  if (!isServerUrl(storeLocation))
+    checkMode(context, 'restore', args, { text: 'on a database file', ignores: ['namespace', 'maxBytes'] });
   const actors = await restoreItems(() => readInNamespace(items, namespace), {
     location: storeLocation,
     login: server,

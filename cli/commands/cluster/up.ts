@@ -29,14 +29,7 @@ export const run = async (context: Context, args: Arguments<'up'>): Promise<Exit
   if (args.detach) {
     // Obtain nats-server first, so that downloading it does not count towards the startup timeout.
     await obtainServerBinary(context, { isRequired: true });
-    return startDetached(context, {
-      dir,
-      temporary: temporaryOptions,
-      wait: args.wait,
-      timeoutMs,
-      runDurationMs,
-      healthPort,
-    });
+    return startDetached(context, { ...args, dir });
   }
   if (timeoutMs !== undefined && !args.wait)
     throw new UsageError('--timeout needs -d: without it, up stays in the foreground and waits indefinitely');

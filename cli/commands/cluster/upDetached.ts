@@ -2,12 +2,14 @@
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { cliMainFile, commandText } from '../../../cluster/commandText.ts';
-import type { TemporaryCluster } from '../../../cluster/files/makeCluster.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import { deferred } from '../../../timing/promises.ts';
+import { type Arguments, optionArguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes, WaitTimeoutError } from '../../exitCodes.ts';
 import { detachTimeoutMsDefault } from '../../manifest/defaults.ts';
+import { collectOptions } from '../../manifest/spec.ts';
+import { specOf } from '../../manifest.ts';
 import { nodesText, type ReadyLine, webUiLine } from './upReady.ts';
 
 type StartedInfo = Pick<ReadyLine, 'dir' | 'nats'>;
@@ -29,26 +31,16 @@ export const notifyParent = (env: Env, message: StartupMessage): void => {
   if (isDetached(env) && process.connected) process.send?.(message, undefined, undefined, () => undefined);
 };
 
-interface DetachOptions {
-  /** The directory as the user typed it. */
-  readonly dir: string | undefined;
-  readonly temporary: Partial<TemporaryCluster>;
-  readonly wait: boolean;
-  readonly timeoutMs: number | undefined;
-  readonly runDurationMs: number | undefined;
-  readonly healthPort: number | undefined;
-}
-
 type StartupOutcome =
   | { readonly message: StartupMessage }
   | { readonly exitCode: ExitCode }
   | 'timeout'
   | 'interrupted';
 
-export const startDetached = async (context: Context, options: DetachOptions): Promise<ExitCode> => {
-  const child = spawnBackground(context, options);
-  const { timeoutMs = detachTimeoutMsDefault } = options;
-  const outcome = await waitForStartupOutcome(context, child, options.wait ? 'ready' : 'started', timeoutMs);
+export const startDetached = async (context: Context, args: Arguments<'up'>): Promise<ExitCode> => {
+  const { detach: _detach, wait, timeout: timeoutMs = detachTimeoutMsDefault, ...clusterArgs } = args;
+  const child = spawnBackground(context, clusterArgs);
+  const outcome = await waitForStartupOutcome(context, child, wait ? 'ready' : 'started', timeoutMs);
   if (typeof outcome === 'object' && 'message' in outcome) {
     reportDetachedStart(context, child, outcome.message);
     child.disconnect();
@@ -64,14 +56,12 @@ export const startDetached = async (context: Context, options: DetachOptions): P
 
 const spawnBackground = (
   { cwd, env, output }: Context,
-  { dir, temporary, runDurationMs, healthPort }: DetachOptions,
+  { dir, ...options }: Omit<Arguments<'up'>, 'detach' | 'wait' | 'timeout'>,
 ): ChildProcess => {
   const args = [
     'up',
     ...(dir === undefined ? [] : [dir]),
-    ...Object.entries(temporary).flatMap(([option, value]) => [`--${option}`, String(value)]),
-    ...(runDurationMs === undefined ? [] : ['--for', `${runDurationMs}ms`]),
-    ...(healthPort === undefined ? [] : ['--health-port', String(healthPort)]),
+    ...optionArguments(collectOptions(specOf('up')), options),
     ...(output.json ? ['--json'] : []),
     ...(output.quiet ? ['--quiet'] : []),
   ];

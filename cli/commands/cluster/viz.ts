@@ -23,6 +23,7 @@ import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { parseJsonOption } from '../../manifest/values.ts';
+import { checkMode } from '../../modes.ts';
 import { waitForAbort } from '../../terminal.ts';
 import { currentWebUiUrl } from './webUiUrl.ts';
 
@@ -30,8 +31,10 @@ export const run = async (context: Context, args: Arguments<'viz'>): Promise<Exi
   const [file, ...otherPaths] = args.file;
   const { port, input } = args;
   const role = args.operator ? 'operator' : 'viewer';
-  if (file !== undefined && statSync(resolve(context.cwd, file), { throwIfNoEntry: false })?.isDirectory())
+  if (file !== undefined && statSync(resolve(context.cwd, file), { throwIfNoEntry: false })?.isDirectory()) {
+    checkMode(context, 'viz', args, { text: 'on synced folders', ignores: ['name', 'input'] });
     return printAndWait(context, await serveFolders(context, { paths: [file, ...otherPaths], role, port }));
+  }
   if (otherPaths.length > 0) throw new UsageError('viz accepts either one machine file or several synced folders');
   for (const option of ['name', 'input'] as const)
     if (file === undefined && args[option] !== undefined)

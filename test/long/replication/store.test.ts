@@ -4,7 +4,9 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { createClock } from '../../../index.ts';
 import { hashOf, pieceBytes } from '../../../replication/messages/content.ts';
+import { saveRetention } from '../../../replication/process/folderSettings.ts';
 import { type RunningReplica, startReplica } from '../../../replication/process/region.ts';
+import { ensureReplicaConfig } from '../../../replication/process/regionFile.ts';
 import { natsCoordinator } from '../../../replication/server/natsCoordinator.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { connectJetStream, type JetStreamAccess } from '../../../storage/jetstream/connection.ts';
@@ -25,19 +27,22 @@ const { server, folderOf } = await replicatedFolders(storeMb);
 const access: JetStreamAccess = { replicas: 1, open: () => connectJetStream({ servers: server.url, node: 'test' }) };
 
 /** Starts an in-process replica that collects garbage as often as possible. */
-const startHere = (region: string, share: string, awayMs: number): Promise<RunningReplica> =>
-  startReplica({
-    folder: folderOf(`${share}/${region}`),
+const startHere = async (region: string, share: string, awayMs: number): Promise<RunningReplica> => {
+  const folder = folderOf(`${share}/${region}`);
+  ensureReplicaConfig(folder, { region, share }, createRandom());
+  await saveRetention(folder, createClock(), 1);
+  return startReplica({
+    folder,
     region,
     share,
     strategy: 'lww',
     collectIntervalMs: 100,
-    keepMs: 1,
     inactiveAfterMs: awayMs,
     clock: createClock(),
     random: createRandom(),
     coordinator: () => natsCoordinator(access, share, realWorld),
   });
+};
 
 test('unused data is collected once every replica has acknowledged the plan or timed out, and a new replica gets the current state', async () => {
   const share = 'cleared';

@@ -192,13 +192,23 @@ describe('selective sync with --only', () => {
     const root = folder();
     restrictToSubfolders(root, ['photos', join(root, 'letters/2026/')]);
     expect(taken(root, paths)).toEqual(['photos/', 'photos/a', 'letters/', 'letters/2026/b', '.isochronignore']);
-    expect(selectedSubfolders(root)).toBe('photos, letters/2026');
+    expect(selectedSubfolders(root)).toEqual(['photos', 'letters/2026']);
     appendFileSync(join(root, '.isochron/ignore'), 'a\n');
     restrictToSubfolders(root, ['letters', 'letters/2026', 'photos']);
     expect(taken(root, paths)).toEqual(paths.filter((path) => path !== 'photos/a' && path !== 'e'));
     restrictToSubfolders(root, ['.']);
     expect(taken(root, paths)).toEqual(paths.filter((path) => path !== 'photos/a'));
     expect(selectedSubfolders(root)).toBeUndefined();
+  });
+
+  it.each(['\r\n', '\r'])('replaces the selection in a file that was edited and saved with %j', (lineEnd) => {
+    const root = folder();
+    const file = join(root, '.isochron/ignore');
+    restrictToSubfolders(root, ['photos']);
+    writeFileSync(file, `secret\n${readFileSync(file, 'utf8')}`.replaceAll('\n', lineEnd));
+    expect(selectedSubfolders(root)).toEqual(['photos']);
+    restrictToSubfolders(root, ['letters']);
+    expect(taken(root, ['photos/a', 'letters/b', 'letters/secret'])).toEqual(['letters/b']);
   });
 
   it('treats folder names literally, including special characters', () => {

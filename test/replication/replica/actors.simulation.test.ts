@@ -3,6 +3,7 @@
 
 import { expect, it } from 'vitest';
 import { simulate } from '../../support/replication/simulatedRegions.ts';
+import { simulateSelections } from '../../support/replication/simulatedSelections.ts';
 import { simulateUsers } from '../../support/replication/simulatedUsers.ts';
 import { simulateWeeks } from '../../support/replication/simulatedWeeks.ts';
 
@@ -59,6 +60,16 @@ it('files cross slow links, and old versions last although the computers are nev
   // Every fourth seed has a small server. In 64 and 100, an abandoned upload must be deleted, once over a breaking link.
   for (const seed of [1, 2, 3, 4, 5, 12, 48, 64, 100]) {
     const result = await simulateWeeks(seed);
+    expect(result.violations, `seed ${seed}`).toEqual([]);
+    for (const name of Object.keys(totals) as (keyof typeof totals)[]) totals[name] += result[name];
+  }
+  expect(Object.values(totals)).not.toContain(0);
+});
+
+it('nothing outside a selection is published, and nothing leaves it silently', { timeout }, async () => {
+  const totals = { movedOut: 0, movedIn: 0, restored: 0, deleted: 0, reselected: 0 };
+  for (let seed = 1; seed <= 8; seed++) {
+    const result = await simulateSelections(seed);
     expect(result.violations, `seed ${seed}`).toEqual([]);
     for (const name of Object.keys(totals) as (keyof typeof totals)[]) totals[name] += result[name];
   }

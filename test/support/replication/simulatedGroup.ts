@@ -1,6 +1,6 @@
 /**
  * A sync group in virtual time, on real folders and with the production actors. All faults come from one seed. The
- * scenarios are in simulatedRegions.ts and simulatedUsers.ts.
+ * scenarios are in simulatedRegions.ts, simulatedSelections.ts and simulatedUsers.ts.
  */
 
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -34,6 +34,7 @@ import { createSeededRandom, type SeededRandom } from '../../../runtime/world/ra
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 import { openTables } from '../../../storage/sqlite/tables.ts';
 import type { Tables } from '../../../storage/store.ts';
+import { type Line, recordingLog } from '../runtime/runtime.ts';
 import { treeOf } from '../trees.ts';
 import { withFaults } from './faultyDisk.ts';
 import { MemoryServer } from './memoryServer.ts';
@@ -51,6 +52,8 @@ export interface GroupOptions {
   /** The retention period of every replica. */
   readonly keepMs?: number | undefined;
   readonly inactiveAfterMs?: number;
+  /** Whether each replica collects its log in `logLines`. */
+  readonly recordsLog?: boolean;
   /** Wraps the connection of a replica that is starting. */
   readonly connect?: (link: Coordinator, isUp: () => boolean) => Coordinator;
 }
@@ -135,6 +138,7 @@ export class SimulatedReplica {
   readonly world: ProgramWorld;
   readonly changeTimes = new Map<string, number>();
   readonly unflushed: (() => void)[] = [];
+  readonly logLines: Line[] = [];
   config: ReplicaConfig;
   /** Undefined while the replica is stopped. */
   context: FolderContext | undefined;
@@ -158,7 +162,8 @@ export class SimulatedReplica {
     const kexSecret = generateKexKey((length) => random.bytes(length)).secret;
     const identity = createIdentity({ name, cluster: 'files', memberSeed: nkeyOf(seed).seed, kexSecret });
     this.config = { share: 'files', region: name, key: toHex(seed), shareKey: options.shareKey };
-    this.world = createWorld({ name, clock, random, bus, identity, store: createMemoryStore() });
+    const log = options.recordsLog ? { log: recordingLog(this.logLines) } : {};
+    this.world = createWorld({ name, clock, random, bus, identity, store: createMemoryStore(), ...log });
     this.tables = openTables(':memory:', { clock, schema: replicaMigrations });
   }
 

@@ -84,6 +84,7 @@ const probes: Readonly<Record<string, Probe>> = {
   promtool: needsCommand(promtool, ['--version'], 'promtool is not installed (Debian package prometheus)'),
   nginx: needsCommand(nginx, ['-v'], 'nginx is not installed; install it, or set NGINX to its path'),
   spass: () => (spawnSync('SPASS').error ? 'the prover SPASS is not installed (Debian package spass)' : undefined),
+  systemd: needsCommand('systemd-analyze', ['--version'], 'systemd-analyze is not installed (Debian package systemd)'),
   procfs: needsFile('/proc/self/fd', 'this system has no /proc'),
   'case-sensitive-disk': whyNoCaseSensitiveDisk,
   'dev-full': needsFile('/dev/full', 'this system has no /dev/full'),

@@ -167,7 +167,7 @@ const allowDeletions = async (): Promise<void> => {
           <section aria-labelledby="troubles-{folderIndex}">
             <h3 id="troubles-{folderIndex}">Sync errors</h3>
             <ul class="troubles">
-              {#each status.troubles as syncError (`${syncError.path} ${syncError.code}`)}
+              {#each status.troubles as syncError (`${syncError.path} ${syncError.code} ${syncError.reason}`)}
                 <li>
                   <strong>{escapeControlChars(syncError.path)}</strong>
                   <span class="warn"

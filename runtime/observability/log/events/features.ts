@@ -84,6 +84,9 @@ export const folderSyncEvents = {
   strategy_failed: warn('the conflict strategy failed for <path>, so the newest version wins: <error>'),
   late_change: warn('<path> was written to after it had been replaced, so that version was saved as <copy>'),
   file_refused: warn('<path> is not synced: <reason>', { repeats: true }),
+  left_selection: warn(
+    '<path> was moved to <to>, which --only does not select, so it is deleted on the other replicas; to restore it, run: <command>',
+  ),
   file_not_written: warn('<path> could not be written: <reason>', { fields: ['code'], repeats: true }),
   upload_failed: warn('<path> could not be uploaded: <error>', { repeats: true }),
   transfer_failing: warn('the transfer of <path> has failed <failures> times in a row: <error>', { repeats: true }),

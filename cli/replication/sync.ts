@@ -1,0 +1,270 @@
+/**
+ * `isochron replicate <folder>` and `replicate join` sync a folder: in the foreground, once, as a dry run or as a
+ * service. The two commands differ only in where the folder's configuration comes from. Their settings are checked and
+ * saved in `sync`, before the modes diverge, so that no mode can lose one.
+ */
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { commandText } from '../../cluster/commandText.ts';
+import { restrictToSubfolders, selectedSubfolders } from '../../replication/disk/selectiveSync.ts';
+import { loadConflictStrategy } from '../../replication/process/conflictStrategy.ts';
+import { type PlannedAction, planDryRun } from '../../replication/process/dryRun.ts';
+import { assertStopped, saveRetention } from '../../replication/process/folderSettings.ts';
+import { checkFolder, startReplica } from '../../replication/process/region.ts';
+import {
+  ensureReplicaConfig,
+  isReplicated,
+  needsKeyRotation,
+  type ReplicaConfig,
+  type ReplicaSettings,
+  readOrBuildReplicaConfig,
+  readReplicaConfig,
+  saveShareKeys,
+} from '../../replication/process/regionFile.ts';
+import type { ConflictStrategy } from '../../replication/replica/context.ts';
+import { replicationMetrics } from '../../replication/replica/status.ts';
+import type { Coordinator } from '../../replication/server/coordinator.ts';
+import { createDefaultLog } from '../../runtime/observability/log/defaultLog.ts';
+import { createMetrics } from '../../runtime/observability/metrics/metrics.ts';
+import { runtimeMetrics } from '../../runtime/observability/metrics/metricsTable.ts';
+import { type Arguments, optionArguments } from '../arguments.ts';
+import type { Context } from '../context.ts';
+import { type ExitCode, exitCodes } from '../exitCodes.ts';
+import { specOf } from '../manifest.ts';
+import { checkMode } from '../modes.ts';
+import { formatCount, plain } from '../render/text.ts';
+import { globalArguments } from '../systemd/serviceCommand.ts';
+import { UserService } from '../systemd/userService.ts';
+import { createReplicaInspector } from './inspector.ts';
+import { SyncReporter } from './reporter.ts';
+import { keyRotationWarning } from './statusText.ts';
+
+/** A folder whose configuration is known, but has not been saved yet. */
+interface PreparedFolder {
+  readonly folder: string;
+  readonly replicaConfig: ReplicaConfig;
+  /** Makes the folder a member of its sync group. */
+  readonly save: () => unknown;
+}
+
+/** Returns undefined if the user has interrupted the command. */
+type PrepareFolder = (strategy: ConflictStrategy) => Promise<PreparedFolder | undefined>;
+
+export const syncFolder = (
+  context: Context,
+  args: Arguments<'replicate'>,
+  folder: string,
+): Promise<ExitCode | undefined> =>
+  sync(context, args, async () => {
+    // --systemd creates a missing folder, and a dry run reports it with an error code of its own.
+    if (existsSync(folder) || !(args.systemd || args.dryRun)) checkFolder(folder);
+    const settings = replicaSettings(context, args);
+    return {
+      folder,
+      replicaConfig: readOrBuildReplicaConfig(folder, settings, context.random),
+      save: () => ensureReplicaConfig(folder, settings, context.random),
+    };
+  });
+
+export const joinGroup = (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> =>
+  sync(context, args, async (strategy) => {
+    const { readInvitation } = await import('./joining.ts');
+    const preparedJoin = await readInvitation(context, args, strategy);
+    if (preparedJoin === undefined) return undefined;
+    const { folder, replicaConfig } = preparedJoin;
+    context.output.message(`the sync group '${replicaConfig.share}' is hosted at ${replicaConfig.nats}`);
+    const isImaginary = args.dryRun && !existsSync(folder);
+    return { folder: isImaginary ? createEmptyFolder(context) : folder, replicaConfig, save: preparedJoin.join };
+  });
+
+/** Stands in for a folder that a dry run must not create. */
+const createEmptyFolder = ({ onExit }: Context): string => {
+  const folder = mkdtempSync(join(tmpdir(), 'isochron-empty-'));
+  onExit(() => rmSync(folder, { recursive: true, force: true }));
+  return folder;
+};
+
+const sync = async (
+  context: Context,
+  args: Arguments<'replicate'>,
+  prepare: PrepareFolder,
+): Promise<ExitCode | undefined> => {
+  const { clock, cwd } = context;
+  if (args.dryRun)
+    checkMode(context, 'replicate', args, {
+      text: 'with --dry-run',
+      ignores: ['systemd', 'keep', 'maxBytes', 'healthPort'],
+      refuses: { only: 'it changes the saved folder settings' },
+    });
+  const strategy = await loadConflictStrategy(args.strategy, cwd);
+  const prepared = await prepare(strategy);
+  if (prepared === undefined) return exitCodes.interrupted;
+  if (args.dryRun) return printDryRun(context, args, prepared, strategy);
+  const { folder, replicaConfig } = prepared;
+  const service = args.systemd ? new UserService(context, { kind: 'folder', directory: folder }) : undefined;
+  // A service could report invalid credentials only in its journal.
+  if (service !== undefined) await (await createCoordinator(context, args, replicaConfig)).close();
+  else if (isReplicated(folder)) await assertStopped(folder, clock);
+  // The selection comes first, so that an interrupted command cannot leave a member that would publish everything.
+  if (args.only.length > 0) restrictToSubfolders(folder, args.only);
+  await prepared.save();
+  if (args.keep !== undefined) {
+    await service?.stop();
+    await saveRetention(folder, clock, args.keep);
+  }
+  if (service === undefined) return syncInForeground(context, args, folder, strategy);
+  await service.install(serviceArguments(context, args, folder, strategy));
+  context.output.message(
+    `systemd is now syncing ${plain(folder + selectionNote(folder))}; check it with: systemctl --user status ${service.name}`,
+  );
+  return exitCodes.ok;
+};
+
+const replicaSettings = ({ globals }: Context, args: Arguments<'replicate'>): ReplicaSettings => ({
+  region: args.region,
+  share: args.share,
+  isEncrypted: args.encrypt,
+  nats: globals.nats,
+});
+
+const selectionNote = (folder: string): string => {
+  const subfolders = selectedSubfolders(folder);
+  return subfolders === undefined ? '' : `, limited to ${subfolders.join(', ')}`;
+};
+
+/** The options that are saved in the folder. In a unit, they would undo a later change at each start of the service. */
+const savedOptionNames = ['region', 'share', 'encrypt', 'only', 'keep'];
+
+const serviceArguments = (
+  context: Context,
+  args: Arguments<'replicate'>,
+  folder: string,
+  strategy: ConflictStrategy,
+): readonly string[] => {
+  const { cwd, globals } = context;
+  const { options = [] } = specOf('replicate');
+  const unsavedOptions = options.filter(({ name }) => name !== 'systemd' && !savedOptionNames.includes(name));
+  const strategyArgument = typeof strategy === 'string' ? strategy : resolve(cwd, args.strategy);
+  // A folder that stores its servers also learns their new addresses.
+  const hasSavedServers = globals.dir === undefined && readReplicaConfig(folder).nats !== undefined;
+  return [
+    'replicate',
+    folder,
+    ...optionArguments(unsavedOptions, { ...args, strategy: strategyArgument }),
+    ...globalArguments(hasSavedServers ? { ...context, globals: { ...globals, nats: undefined } } : context),
+  ];
+};
+
+/**
+ * Creates the client for the sync group's server-side storage. The NATS client is loaded lazily, so that local queries
+ * start quickly.
+ */
+const createCoordinator = async (
+  context: Context,
+  { maxBytes }: Partial<Arguments<'replicate'>>,
+  replicaConfig: ReplicaConfig,
+  onKeysChanged?: (keys: readonly string[], rotation: string) => void,
+): Promise<Coordinator> => {
+  const credentials = await import('../../replication/process/credentials.ts');
+  const { createWarningHandlers } = await import('../../storage/jetstream/connection.ts');
+  const warnings = createWarningHandlers({
+    warn: (...[event, fields]) =>
+      context.output.warn(
+        event === 'under_replicated'
+          ? `the sync group is stored on only ${fields.replicas} of the NATS servers: ${fields.reason}`
+          : `on nats-server ${fields.version}, ${fields.risk}; upgrade the server to version ${fields.needs} or later`,
+      ),
+  });
+  const onQuorumChange = (hasQuorum: boolean, server: string): void =>
+    hasQuorum
+      ? context.output.message(`syncing resumes through the NATS server ${plain(server)}`)
+      : context.output.warn(
+          `the NATS server ${plain(server)} cannot reach a majority of its cluster; trying the other servers`,
+        );
+  const syncOptions = { ...warnings, onQuorumChange, clock: context.clock, maxBytes };
+  return credentials.createShareCoordinator(context, replicaConfig, onKeysChanged, syncOptions);
+};
+
+const syncInForeground = async (
+  context: Context,
+  args: Arguments<'replicate'>,
+  folder: string,
+  strategy: ConflictStrategy,
+): Promise<ExitCode | undefined> => {
+  const { clock, env, output, random, signal } = context;
+  const reporter = new SyncReporter(context, args.once);
+  const metrics = createMetrics({ ...runtimeMetrics, ...replicationMetrics });
+  const replica = await startReplica({
+    folder,
+    ...replicaSettings(context, args),
+    strategy,
+    clock,
+    random,
+    metrics,
+    log: createDefaultLog(
+      clock,
+      (line) => output.warn(line),
+      `list the affected files with: ${commandText(['replicate', 'status', folder])}`,
+    ),
+    isOnce: args.once,
+    allowsManyDeletions: args.allowDeletions,
+    onProgress: (progress) => reporter.reportProgress(progress),
+    onFailure: (error) => reporter.reportFailure(error),
+    onDataLost: () =>
+      output.warn(
+        'the server has lost data from this sync group, or was restored from a backup; uploading the files again. A backup also restores the credentials of removed members, so check: isochron replicate people',
+      ),
+    onRound: () => reporter.reportRound(),
+    healthPort: args.healthPort,
+    inspect: createReplicaInspector(env.ISOCHRON_VIZ, clock),
+    coordinator: (replicaConfig) =>
+      createCoordinator(context, args, replicaConfig, (keys, rotation) => saveShareKeys(folder, keys, rotation)),
+  });
+  try {
+    const { healthUrl, isEncrypted, region: replicaName, share: syncGroup } = replica;
+    const groupText = `'${syncGroup}'${isEncrypted ? ' (encrypted)' : ''}${selectionNote(folder)}`;
+    output.message(`syncing ${plain(folder)} as replica '${replicaName}' in the sync group ${plain(groupText)}`);
+    if (needsKeyRotation(readReplicaConfig(folder))) output.warn(plain(keyRotationWarning(folder)));
+    if (healthUrl !== undefined)
+      output.result(
+        { region: replicaName, share: syncGroup, health: healthUrl },
+        () => `health and metrics: ${healthUrl}`,
+      );
+    return await reporter.waitUntilDone(replica, signal);
+  } finally {
+    reporter.close();
+    await replica.stop();
+  }
+};
+
+const actionLabels = { send: 'would send', write: 'would write', conflict: 'conflict' } as const;
+
+const printDryRun = async (
+  context: Context,
+  args: Arguments<'replicate'>,
+  { folder, replicaConfig }: PreparedFolder,
+  strategy: ConflictStrategy,
+): Promise<undefined> => {
+  const { clock, output, signal } = context;
+  const { region: replicaName, share: syncGroup } = replicaConfig;
+  const coordinator = await createCoordinator(context, {}, replicaConfig);
+  context.onExit(() => coordinator.close());
+  const plannedActions = await planDryRun({
+    folder,
+    region: replicaName,
+    share: syncGroup,
+    strategy,
+    allowsManyDeletions: args.allowDeletions,
+    clock,
+    coordinator,
+    signal,
+  });
+  // An interrupted scan gives an incomplete plan.
+  signal.throwIfAborted();
+  for (const action of plannedActions) output.result(action, () => formatPlannedAction(action));
+  output.message(plannedActions.length === 0 ? 'nothing to do' : formatCount(plannedActions.length, 'change'));
+};
+
+const formatPlannedAction = ({ path, region: replicaName, type, would: action }: PlannedAction): string =>
+  `${actionLabels[action]}  ${type.padEnd('METADATA'.length)}  ${plain(path)}  (${replicaName})`;

@@ -1,0 +1,50 @@
+/** The block of ignore rules that stores a replica's selection (`--only`) in its own ignore file. */
+import { splitLines } from '../../protocol/text.ts';
+import { ignoreFile, isWithin, parentOf } from '../messages/paths.ts';
+
+const header = '# --only ';
+const footer = '# end of --only';
+/** The shared ignore file is always synced. */
+const ignoreFileRule = `!/${ignoreFile}`;
+
+/** Escapes a path for use as a pattern. Line breaks become `?`, because a pattern must fit on one line. */
+const escapePattern = (path: string): string => path.replace(/[\\*?[]| $/g, '\\$&').replace(/[\r\n]/g, '?');
+
+const ancestorsOf = (path: string): readonly string[] => {
+  const parent = parentOf(path);
+  return parent === '' ? [] : [...ancestorsOf(parent), parent];
+};
+
+export const formatSelectionRules = (paths: readonly string[]): string => {
+  const topLevelPaths = [...new Set(paths)].filter(
+    (path, _, uniquePaths) => !uniquePaths.some((ancestor) => ancestor !== path && isWithin(path, ancestor)),
+  );
+  const ancestors = [...new Set(topLevelPaths.flatMap(ancestorsOf))].sort().map(escapePattern);
+  const lines = [
+    `${header}${topLevelPaths.map(escapePattern).join(', ')}`,
+    '/*',
+    ignoreFileRule,
+    ...ancestors.flatMap((folder) => [`!/${folder}/`, `/${folder}/*`]),
+    ...topLevelPaths.map((path) => `!/${escapePattern(path)}`),
+    footer,
+  ];
+  return `${lines.join('\n')}\n`;
+};
+
+/**
+ * Separates the selected paths from the rules that the user has written, who may also have moved the block or saved the
+ * file with other line ends. `selection` is undefined if everything is synced.
+ */
+export const parseSelectionRules = (
+  text: string,
+): { readonly selection: readonly string[] | undefined; readonly userRules: string } => {
+  const lines = splitLines(text);
+  const start = lines.findIndex((line) => line.startsWith(header));
+  const end = lines.indexOf(footer, start);
+  if (start < 0 || end < 0) return { selection: undefined, userRules: text };
+  const selection = lines
+    .slice(start, end)
+    .filter((line) => line.startsWith('!/') && !line.endsWith('/') && line !== ignoreFileRule)
+    .map((line) => line.slice('!/'.length).replace(/\\(.)/gs, '$1'));
+  return { selection, userRules: lines.toSpliced(start, end - start + 1).join('\n') };
+};

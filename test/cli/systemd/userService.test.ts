@@ -1,0 +1,94 @@
+/** A unit belongs to one directory, and depends on neither the shell nor the version of Node.js that installed it. */
+// @module-tag slow
+import { mkdirSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { delimiter, dirname, join } from 'node:path';
+import { beforeEach, expect, test } from 'vitest';
+import { serviceCommandOf } from '../../../cli/systemd/serviceCommand.ts';
+import { type Cli, createCli } from '../../support/cli.ts';
+import { standInSystemd } from '../../support/systemd.ts';
+
+let cli: Cli;
+let systemd: ReturnType<typeof standInSystemd>;
+beforeEach(() => {
+  const plainCli = createCli();
+  systemd = standInSystemd(plainCli.root);
+  cli = plainCli.with({ env: systemd.env });
+});
+
+const install = (folder: string, ...more: readonly string[]) =>
+  cli.call('replicate', folder, '--region', 'laptop', '--systemd', ...more);
+
+test('folders with the same names get a unit each, and installing one again updates its unit', async () => {
+  for (const folder of ['office/files', 'family/files']) expect((await install(folder)).code).toBe(0);
+  const names = systemd.units().map(({ name }) => name);
+  expect(names).toEqual(Array(2).fill(expect.stringMatching(/^isochron-folder-files-\w{8}\.service$/)));
+  symlinkSync('office', join(cli.root, 'link'));
+  await install('link/files', '--strategy', 'fork');
+  expect(systemd.units().map(({ name }) => name)).toEqual(names);
+  expect(systemd.units().filter(({ words }) => words.includes('fork'))).toHaveLength(1);
+});
+
+test.each([
+  ['isochron-files-laptop', '"--nats" "nats://127.0.0.1:1" "replicate" "--region" "laptop" "my 100%% $$work"', []],
+  ['isochron-server', '"replicate" "serve" "my 100%% $$work" "--share" "files"', ['serve']],
+])('the unit %s of release 0.9 is updated for its own directory only', async (name, words, subcommand) => {
+  const file = join(systemd.unitDir, `${name}.service`);
+  const text = `[Service]\nWorkingDirectory=${cli.root}\nExecStart="/opt/node/20/node" "/opt/isochron/dist/cli/main.js" ${words}\n`;
+  mkdirSync(systemd.unitDir, { recursive: true });
+  writeFileSync(file, text);
+  const options = subcommand.length === 0 ? ['--region', 'laptop', '--systemd'] : ['--systemd'];
+  expect((await cli.call('replicate', ...subcommand, 'other', ...options)).code).toBe(0);
+  expect(readFileSync(file, 'utf8')).toBe(text);
+  expect((await cli.call('replicate', ...subcommand, 'my 100% $work', ...options)).code).toBe(0);
+  expect(systemd.units()).toHaveLength(2);
+  expect(readFileSync(file, 'utf8')).not.toMatch(/WorkingDirectory|\/opt\/node/);
+  expect(systemd.calls()).toContain(`--user restart ${name}`);
+  expect(systemd.calls().includes(`--user stop ${name}`)).toBe(subcommand.length > 0);
+});
+
+test("somebody else's unit is never overwritten, and the folder's settings stay as they are", async () => {
+  await install('work');
+  const file = join(systemd.unitDir, systemd.units()[0]?.name ?? '');
+  const text = '[Service]\nExecStart=/bin/true\n';
+  writeFileSync(file, text);
+  expect(await install('work', '--only', 'docs')).toMatchObject({ code: 2, stderr: expect.stringContaining(file) });
+  expect(readFileSync(file, 'utf8')).toBe(text);
+  expect((await cli.call('replicate', 'status', 'work')).stdout).not.toContain('docs');
+  rmSync(file);
+  await install('work', '--only', 'docs');
+  expect((await cli.call('replicate', 'status', 'work')).stdout).toContain(
+    'only these paths are synced: docs (missing)',
+  );
+});
+
+test('no unit is written for a command that could not start', async () => {
+  for (const options of [
+    ['--creds', 'missing'],
+    ['--strategy', 'missing.mjs'],
+    ['--only', '../outside'],
+  ])
+    expect((await install('work', ...options)).code, options.join(' ')).toBe(2);
+  expect(systemd.units()).toEqual([]);
+});
+
+test('relative paths in options and variables become absolute', async () => {
+  writeFileSync(join(cli.root, 'ca.pem'), '-----BEGIN CERTIFICATE-----');
+  writeFileSync(join(cli.root, 'newest.mjs'), 'export const choose = () => undefined;');
+  cli = cli.with({ env: { NODE_EXTRA_CA_CERTS: 'ca.pem' } });
+  await install('work', '--tlsca', 'ca.pem', '--strategy', 'newest.mjs');
+  const [work, ca, strategy] = ['work', 'ca.pem', 'newest.mjs'].map((name) => join(cli.root, name));
+  expect(systemd.units()).toMatchObject([
+    { words: ['replicate', work, '--strategy', strategy, '--tlsca', ca], env: { NODE_EXTRA_CA_CERTS: ca } },
+  ]);
+});
+
+test('Node.js is found through its link on the PATH, and otherwise in its own directory first', () => {
+  const [linked, other] = [join(cli.root, 'linked'), join(cli.root, 'other')];
+  for (const directory of [linked, other]) mkdirSync(directory);
+  symlinkSync(realpathSync(process.execPath), join(linked, 'node'));
+  writeFileSync(join(other, 'node'), '');
+  const searchPath = (...directories: readonly string[]) =>
+    serviceCommandOf({ cwd: '/', env: { PATH: directories.join(delimiter) } }).env.PATH?.split(delimiter);
+  expect(searchPath(linked, 'relative', other)).toEqual([linked, other, dirname(process.execPath)]);
+  expect(searchPath(other, linked)).toEqual([dirname(process.execPath), other, linked]);
+});
