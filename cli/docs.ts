@@ -102,6 +102,8 @@ export const renderCliReference = (): string =>
     '',
     'A command that needs confirmation asks whenever stdin is a terminal, even if its output is redirected. Without a terminal it proceeds, unless the next line of stdin is `n` or `no` and arrives within half a second (on Linux, within a minute if another command is piped directly into this one). Scripts should pass `--yes`, which leaves stdin unread. Commands that can expose or destroy a secret or stored data require it.',
     '',
+    'If an option has no effect in combination with the others, the command prints a warning. It exits 2 instead if ignoring the option would do something that you have ruled out, as with `--dry-run` on a subcommand that has no preview.',
+    '',
     "Control characters in names are printed as `\\u001b`, and in suggested commands as `$'\\033'`, which bash and zsh understand. An IPv4 address with a part such as `010` is rejected, because some programs read that part as octal.",
     '',
     ...targetSection,

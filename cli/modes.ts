@@ -49,7 +49,15 @@ const declaredModes: { readonly [Name in CommandName]?: readonly DeclaredMode<Na
       ignores: ['limit'],
     },
   ],
-  delivery: [{ text: 'with --cancel', isActive: ({ cancel }) => cancel, ignores: ['threshold', 'to', 'adminKey'] }],
+  delivery: [
+    { text: 'with --cancel', isActive: ({ cancel }) => cancel, ignores: ['threshold', 'to', 'adminKey'] },
+    { text: 'without --server', isActive: ({ server }) => server.length === 0, ignores: ['ca'] },
+    {
+      text: 'without --key or --output',
+      isActive: ({ key, output }) => (key ?? output) === undefined,
+      ignores: ['replace'],
+    },
+  ],
   doctor: [
     { text: 'without --bootstrap', isActive: ({ bootstrap }) => bootstrap === undefined, ignores: ['dnsServer'] },
     {

@@ -95,6 +95,8 @@ export const connectHolder = async (context: Context, args: Arguments<'delivery'
       ? await clusterClientOptions(context, holderKey)
       : { key: holderKey, transport: endpointTransport(context, args, servers) };
   const systemKey = options.key.systemKey ?? args.systemKey;
+  if (args.systemKey !== undefined && args.systemKey !== systemKey)
+    output.warn(`--system-key has no effect, because this holder already trusts ${systemKey}`);
   const client = new DeliveryClient({
     ...options,
     key: { ...options.key, systemKey },

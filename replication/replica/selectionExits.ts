@@ -11,6 +11,7 @@ import type { LocalContext } from './context.ts';
 import type { Disk, MissingFile } from './disk.ts';
 import type { DateChange } from './history/dating.ts';
 import { retentionMsOf } from './history/retention.ts';
+import { paginate } from './pagination.ts';
 import type { Replica } from './replica.ts';
 import type { Yielder } from './yielder.ts';
 
@@ -18,8 +19,9 @@ import type { Yielder } from './yielder.ts';
 interface SelectionExit {
   readonly from: string;
   readonly to: string;
-  /** The old path of one of the files. Its return shows that the move was undone or the files were restored. */
+  /** The old path of one of the files. */
   readonly sample: string;
+  readonly fileCount: number;
   /** The last time at which the files were in the selection, in Unix ms. */
   readonly atMs: number;
 }
@@ -31,14 +33,29 @@ const exitsMax = 1_000;
 const readExits = ({ records }: Replica): readonly SelectionExit[] =>
   (records.metadata(exitsKey) ?? []) as readonly SelectionExit[];
 
+/** Whether the move was undone or the files were restored. The count tells a partial restore from a complete one. */
+const hasReturned = (disk: Disk, { records }: Replica, { from, sample, fileCount }: SelectionExit): boolean => {
+  if (disk.stat(sample) === undefined) return false;
+  let count = from === sample ? 1 : 0;
+  for (const page of paginate((after, limit) => records.diskRecordsBelow(from, after, limit)))
+    count += page.filter(({ kind }) => kind !== 'folder').length;
+  return count >= fileCount;
+};
+
+/** Returns where a file went when it left the selection. A restore can read it there, even without a server. */
+export const findMovedPath = (replica: Replica, path: string): string | undefined => {
+  const exit = readExits(replica).findLast(({ from }) => isWithin(path, from));
+  return exit && exit.to + path.slice(exit.from.length);
+};
+
 /** Returns the exits that the user can still act on. */
 export const listSelectionExits = (disk: Disk, replica: Replica): readonly SelectionExit[] =>
   readExits(replica).filter(
-    ({ to, sample, atMs }) =>
-      atMs > replica.history.nowMs - retentionMsOf(replica) &&
-      disk.stat(sample) === undefined &&
-      !disk.isDeleted(to) &&
-      disk.isIgnored(to),
+    (exit) =>
+      exit.atMs > replica.history.nowMs - retentionMsOf(replica) &&
+      !disk.isDeleted(exit.to) &&
+      disk.isIgnored(exit.to) &&
+      !hasReturned(disk, replica, exit),
   );
 
 export const restoreCommand = ({ root }: Disk, { from, atMs }: SelectionExit): string =>
@@ -72,8 +89,9 @@ const findExits = async (
   for (const [sample, newPath] of await disk.findMovedOut(files, yielder)) {
     const [from, to] = widenMove(sample, newPath, isMovedFolder);
     const key = `${from}\0${to}`;
-    const atMs = Math.floor(dateChange(sample).sinceMs) - 1;
-    if (atMs < (exits.get(key)?.atMs ?? Number.POSITIVE_INFINITY)) exits.set(key, { from, to, sample, atMs });
+    const { atMs: earlierMs = Number.POSITIVE_INFINITY, fileCount = 0 } = exits.get(key) ?? {};
+    const atMs = Math.min(earlierMs, Math.floor(dateChange(sample).sinceMs) - 1);
+    exits.set(key, { from, to, sample, fileCount: fileCount + 1, atMs });
   }
   return [...exits.values()];
 };

@@ -4,7 +4,7 @@ import { settlesWithin } from '../../../timing/waiting.ts';
 import type { FileMetadata } from '../../messages/change.ts';
 import { decodePieceList, pieceBytes } from '../../messages/content.ts';
 import type { Coordinator } from '../../server/coordinator.ts';
-import { locateContent } from './oldContent.ts';
+import { findMovedCopy, locateContent } from './oldContent.ts';
 import type { RestoreContext } from './restoreContext.ts';
 
 /**
@@ -20,7 +20,10 @@ const isHere = ({ disk, replica }: RestoreContext, file: FileMetadata): boolean 
   const { archivedName, currentPath, data } = locateContent(replica, file);
   if (data !== undefined) return true;
   if (archivedName !== undefined && disk.archive.stat(archivedName)?.size === file.size) return true;
-  if (currentPath === undefined) return false;
+  if (currentPath === undefined) {
+    const movedPath = findMovedCopy({ disk, replica }, file);
+    return movedPath !== undefined && disk.stat(movedPath)?.modifiedMs === file.modifiedMs;
+  }
   return disk.stat(currentPath)?.stamp === replica.records.file(currentPath)?.disk?.stamp;
 };
 

@@ -6,6 +6,7 @@ import { decodePieceList, hashOf, pieceBytes } from '../../messages/content.ts';
 import { simplifyErrorText } from '../../messages/errors.ts';
 import { type ReadPart, readAndHash, tryRead } from '../disk.ts';
 import type { Replica } from '../replica.ts';
+import { findMovedPath } from '../selectionExits.ts';
 import { Yielder } from '../yielder.ts';
 import type { OperationContext, RestoreContext } from './restoreContext.ts';
 
@@ -20,6 +21,16 @@ export const locateContent = ({ history, records }: Replica, { data, hash, path,
   };
 };
 
+/** Returns the path of a file that was moved out of the selection, if it still has its size. */
+export const findMovedCopy = (
+  { disk, replica }: Pick<RestoreContext, 'disk' | 'replica'>,
+  { path, size }: FileMetadata,
+): string | undefined => {
+  const movedPath = findMovedPath(replica, path);
+  const entry = movedPath === undefined ? undefined : disk.stat(movedPath);
+  return entry?.kind === 'file' && entry.size === size ? movedPath : undefined;
+};
+
 /** Returns readers for the local copies of some content. */
 export const findLocalReaders = ({ disk, replica }: RestoreContext, file: FileMetadata): readonly ReadPart[] => {
   const { archivedName, currentPath, data } = locateContent(replica, file);
@@ -28,6 +39,8 @@ export const findLocalReaders = ({ disk, replica }: RestoreContext, file: FileMe
   if (archivedName !== undefined) sources.push((offset, length) => disk.readArchived(archivedName, offset, length));
   if (currentPath !== undefined && disk.stat(currentPath)?.kind === 'file')
     sources.push((offset, length) => disk.read(currentPath, offset, length));
+  const movedPath = sources.length === 0 ? findMovedCopy({ disk, replica }, file) : undefined;
+  if (movedPath !== undefined) sources.push((offset, length) => disk.read(movedPath, offset, length));
   return sources;
 };
 

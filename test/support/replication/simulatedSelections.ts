@@ -174,7 +174,9 @@ class SelectionSimulation {
     const { context, folder, notify, world } = this.#laptop;
     for (const { path, remedy = '' } of problems) {
       const atMs = Date.parse(remedy.split('--at ')[1] ?? '');
-      await group.finish(restoreVersions(context as FolderContext, { path, atMs }, { clock: world.clock, signal }));
+      // The command also runs while the replica is stopped, so it must not need the server.
+      const { disk, replica } = context as FolderContext;
+      await group.finish(restoreVersions({ disk, replica }, { path, atMs }, { clock: world.clock, signal }));
       notify(path);
     }
     await this.#settle();
