@@ -37,11 +37,9 @@ const replaceStore = async (more: Partial<Arguments<'restore'>> = {}): Promise<s
 const edit = (change: (text: string) => string): void => writeFileSync(file, change(readFileSync(file, 'utf8')));
 /** Returns the backup as release 0.9 wrote it. */
 const withoutChecksum = (text: string): string => text.replace(/,"(checksum|sha512)":"\w+"/g, '');
-const withDamagedBalance = (text: string): string =>
+const withDamagedRecord = (text: string, from: string, to: string): string =>
   text.replace(/(?<="kind":"record".*"data":")[^"]+/, (data) =>
-    Buffer.from(Buffer.from(data, 'base64').toString('latin1').replace('1000000', '9000000'), 'latin1').toString(
-      'base64',
-    ),
+    Buffer.from(Buffer.from(data, 'base64').toString('latin1').replace(from, to), 'latin1').toString('base64'),
   );
 
 beforeEach(async () => {
@@ -92,7 +90,7 @@ test.each([
 ])(
   'only --accept-loss restores a damaged actor from a backup %s a checksum, and it is then unreadable',
   async (_, convert) => {
-    edit((text) => withDamagedBalance(convert(text)));
+    edit((text) => withDamagedRecord(convert(text), '1000000', '9000000'));
     await expect(replaceStore()).rejects.toThrow("account 'A-17' (its state is damaged). Nothing was changed");
     expect(await replaceStore({ acceptLoss: true })).toContain("account 'A-17'");
     const system = await open();
@@ -104,3 +102,11 @@ test.each([
     expect(await replaceStore()).toContain('already damaged');
   },
 );
+
+test('an actor whose state is stored under a damaged key is unreadable', async () => {
+  edit((text) => withDamagedRecord(text, 'actor.account/A-17', 'actor.account/A-13'));
+  await replaceStore({ acceptLoss: true });
+  const system = await open();
+  await expect(system.peek(account, 'A-17')).rejects.toMatchObject({ code: 'STATE_UNREADABLE' });
+  await system.stop();
+});
