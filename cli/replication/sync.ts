@@ -162,7 +162,7 @@ const serviceArguments = (
  */
 const createCoordinator = async (
   context: Context,
-  { maxBytes }: Partial<Arguments<'replicate'>>,
+  { dryRun: isDryRun, maxBytes }: Arguments<'replicate'>,
   replicaConfig: ReplicaConfig,
   onKeysChanged?: (keys: readonly string[], rotation: string) => void,
 ): Promise<Coordinator> => {
@@ -182,7 +182,12 @@ const createCoordinator = async (
       : context.output.warn(
           `the NATS server ${plain(server)} cannot reach a majority of its cluster; trying the other servers`,
         );
-  const syncOptions = { ...warnings, onQuorumChange, clock: context.clock, maxBytes };
+  const syncOptions = {
+    ...warnings,
+    onQuorumChange,
+    clock: context.clock,
+    ...(isDryRun ? { isDryRun } : { maxBytes }),
+  };
   return credentials.createShareCoordinator(context, replicaConfig, onKeysChanged, syncOptions);
 };
 
@@ -248,7 +253,7 @@ const printDryRun = async (
 ): Promise<undefined> => {
   const { clock, output, signal } = context;
   const { region: replicaName, share: syncGroup } = replicaConfig;
-  const coordinator = await createCoordinator(context, {}, replicaConfig);
+  const coordinator = await createCoordinator(context, args, replicaConfig);
   context.onExit(() => coordinator.close());
   const plannedActions = await planDryRun({
     folder,

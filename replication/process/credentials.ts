@@ -24,7 +24,7 @@ import { caName, certificateHostName } from '../messages/hosting.ts';
 import type { Coordinator } from '../server/coordinator.ts';
 import { encryptedCoordinator } from '../server/coordinatorEncrypted.ts';
 import { type KeyOwner, ShareKeyring } from '../server/keyring.ts';
-import { natsCoordinator } from '../server/natsCoordinator.ts';
+import { type CoordinatorAccess, natsCoordinator } from '../server/natsCoordinator.ts';
 import { type ReplicaConfig, resolveHostedServers } from './regionFile.ts';
 
 export const natsUrlDefault = 'nats://127.0.0.1:4222';
@@ -122,8 +122,8 @@ export const serverUrlsWithoutCredentials = (caller: CallerSettings, replicaConf
 
 /** JetStream settings that apply only while a folder is syncing. Commands that just query the server omit them. */
 export type SyncSettings = Pick<
-  JetStreamAccess,
-  'clock' | 'maxBytes' | 'onUnderReplicated' | 'onServerRisk' | 'onQuorumChange'
+  CoordinatorAccess,
+  'isDryRun' | 'clock' | 'maxBytes' | 'onUnderReplicated' | 'onServerRisk' | 'onQuorumChange'
 >;
 
 export const createJetStreamAccess = (

@@ -5,6 +5,7 @@ import { NodeTables } from '../../storage/sqlite/tables.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { NodeDisk } from '../disk/nodeDisk.ts';
 import type { ChangeEvent, ChangeType } from '../messages/change.ts';
+import { ReplicationError } from '../messages/errors.ts';
 import { losingVersions } from '../messages/versions.ts';
 import { resolveAllConflicts } from '../replica/conflicts.ts';
 import { createReplicaContext, type ReplicaContext } from '../replica/context.ts';
@@ -52,9 +53,15 @@ export const planDryRun = async (options: DryRunOptions): Promise<readonly Plann
       disk: new NodeDisk(folder, { isReadOnly: true }),
     };
     const world = createLocalWorld(clock);
-    await checkJoinable(context);
+    const isNewGroup = await checkJoinable(context).then(
+      () => false,
+      (error: unknown) => {
+        if (error instanceof ReplicationError && error.code === 'SHARE_MISSING') return true;
+        throw error;
+      },
+    );
     await scanAll(world, context, signal);
-    for (let hasMoreWork = true; hasMoreWork; ) {
+    for (let hasMoreWork = !isNewGroup; hasMoreWork; ) {
       ({ hasMoreWork } = await fetchMessages(world, context));
       await mergeFetchedChanges(world, context);
     }

@@ -89,6 +89,8 @@ const toStoredMessage = ({ data, seq, subject, time }: StoredMsg): StoredMessage
 type CoordinatorWorld = Pick<World, 'clock' | 'random'>;
 
 export interface CoordinatorAccess extends JetStreamAccess {
+  /** Neither creates nor updates the group's streams. If they are missing, every call fails with `SHARE_MISSING`. */
+  readonly isDryRun?: boolean;
   /** Each server's storage limit, if the caller knows it. JetStream does not reveal it to clients. */
   readonly serverBytesMax?: number | undefined;
 }
@@ -400,6 +402,11 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
     const js = jetstream(connection, jetStreamOptions(this.#access, timeoutMs));
     const manager = await js.jetstreamManager(true);
     const accessLevel = await this.#fetchAccessLevel(connection, manager);
+    if (this.#access.isDryRun) {
+      if (!(await this.#hasStream(manager)))
+        throw new ReplicationError('SHARE_MISSING', `'${this.#share}' does not exist on the server yet`);
+      return { connection, js, manager, entries: await new Kvm(js).open(this.stream, { allow_direct: false }) };
+    }
     const provisioner = this.#provisioner;
     const [, wasBlobStreamMissing, wasChangeStreamMissing] = await Promise.all(
       this.#streamPlans().map((plan) => provisioner?.ensure({ ...plan, timeoutMs })),
@@ -455,16 +462,20 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
     ];
   }
 
+  /** Any other failure is left for the next request to report. */
+  #hasStream(manager: JetStreamManager): Promise<boolean> {
+    return manager.streams.info(this.stream).then(
+      () => true,
+      (error: unknown) => !(error instanceof JetStreamApiError && error.code === JetStreamApiCodes.StreamNotFound),
+    );
+  }
+
   /** Returns this replica's access level, or undefined if `isochron replicate serve` does not run the server. */
   async #fetchAccessLevel(connection: NatsConnection, manager: JetStreamManager): Promise<AccessLevel | undefined> {
     if (this.askHost === undefined) return undefined;
     const { may: accessLevel } = await askHost(connection, { ask: 'state' });
     if (accessLevel === 'write') return accessLevel;
-    const streamExists = await manager.streams.info(this.stream).then(
-      () => true,
-      (error: unknown) => !(error instanceof JetStreamApiError && error.code === JetStreamApiCodes.StreamNotFound),
-    );
-    if (streamExists) return accessLevel;
+    if (await this.#hasStream(manager)) return accessLevel;
     throw new ReplicationError(
       'SHARE_MISSING',
       `'${this.#share}' is still empty, and this folder has read-only access: syncing starts automatically when a writer joins`,

@@ -4,7 +4,7 @@
  */
 // @module-tag slow
 import childProcess from 'node:child_process';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test, vi } from 'vitest';
@@ -197,6 +197,15 @@ describe('a dry run', () => {
     expect(treeOf(home)).toEqual(before);
     if (!hasDryRun) expect(stderr).toContain('--dry-run');
   });
+});
+
+test('a dry run creates no sync group on the server', async () => {
+  writeFileSync(join(folderOf('draft'), 'plan'), 'plan');
+  const words = ['replicate', 'draft', '--region', 'laptop', '--share', 'unborn', '--nats', server.url, '--dry-run'];
+  expect(await sharedCli.call(...words)).toMatchObject({ code: 0, stdout: expect.stringMatching(/would send.*plan/) });
+  const serverFiles = readdirSync(join(root, 'nats'), { recursive: true }).join();
+  expect(serverFiles).toContain('replication-files');
+  expect(serverFiles).not.toContain('unborn');
 });
 
 test('an option that a mode does not use is a warning, unless ignoring it would do harm', async () => {
