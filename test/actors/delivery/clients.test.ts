@@ -1,11 +1,13 @@
 /** The client registry and audit log on one validator's disk, as administrators, holders and validators leave. */
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { listEvents, trimEvents } from '../../../actors/delivery/auditLog.ts';
 import { listHolders, registerClient, removeClient } from '../../../actors/delivery/clients.ts';
 import { handlers } from '../../../actors/delivery/service.ts';
 import { restoreDeliveries } from '../../../actors/delivery/storage/backups.ts';
 import { readDeliveryEvents } from '../../../cluster/delivery/events.ts';
-import { fromBase64, toBase64, toHex, utf8 } from '../../../protocol/bytes.ts';
+import { fromBase64, toBase64, toHex } from '../../../protocol/bytes.ts';
 import { createKeyAgreement } from '../../../protocol/crypto.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
 import { approvalSigningInput } from '../../../protocol/delivery/seal.ts';
@@ -155,7 +157,8 @@ test('a validator with a new kex.key decrypts its data with the old one and re-e
   before.tables.close();
   const after = createDiskValidator(before.dir, undefined, before.store);
   await expect(after.desk()).rejects.toMatchObject({ code: 'KEY_MISMATCH' });
-  await after.world.backups!.write('former-20260101T000000Z.key', pieces(toHex(before.kexSecret)));
+  mkdirSync(join(before.dir, 'backups'), { recursive: true });
+  writeFileSync(join(before.dir, 'backups', 'former-20260101T000000Z.key'), toHex(before.kexSecret));
   expect(await after.secretOf(id)).toBe('secret');
   expect((await after.desk()).records.list({ backupId: id }, 1)[0]!.shareUnderDiskKey).not.toEqual(shareUnderDiskKey);
   await after.daily();
@@ -163,7 +166,3 @@ test('a validator with a new kex.key decrypts its data with the old one and re-e
   expect(await after.secretOf(id)).toBe('secret');
   after.tables.close();
 });
-
-async function* pieces(text: string) {
-  yield utf8(text);
-}
