@@ -3,7 +3,7 @@
  * `AsyncLocalStorage`: **actors and jobs run in an empty context, and a listener runs in the context that registered
  * it.** Only the trace is passed on, explicitly.
  *
- * Node.js gives a callback the context of whoever scheduled it. In a queue that many callers share, that is an
+ * Node.js gives a callback the context of the code that scheduled it. In a queue that many callers share, that is an
  * arbitrary caller. Restoring the sender's context would not be enough, because one caller's event also resumes the
  * work of others, and no context can follow an event into a thread or a store.
  */
@@ -33,7 +33,7 @@ const runInNewResource = <T>(run: () => T): T => new AsyncResource('IsochronDisp
 /** Calls `run` outside the contexts of all callers, actors and traces. */
 export const runInEmptyContext = <T>(run: () => T): T => emptyContext.runInAsyncScope(runInNewResource<T>, null, run);
 
-/** Returns a function that calls `listener` in the current context, whoever calls it. */
+/** Returns a function that calls `listener` in the current context, from any caller. */
 export const bindToCurrentContext = <Args extends unknown[], T>(
   listener: (...args: Args) => T,
 ): ((...args: Args) => T) => {

@@ -33,7 +33,7 @@ export interface StoredFailure {
   };
 }
 
-/** The nesting limit of the store has room for this many causes in the released fields. */
+/** The nesting limit of the store allows this many causes in the released fields. */
 const causesMax = 8;
 
 const toReleasedFields = (error: unknown, depth = 0): StoredFailure => {

@@ -37,7 +37,7 @@ export class ConsumerCensus {
     this.#stream = stream;
   }
 
-  /** @throws the errors of the JetStream client, also if a single consumer does not respond */
+  /** @throws the errors of the JetStream client, even when only one consumer does not respond */
   async count(manager: JetStreamManager): Promise<ConsumerCounts> {
     const names = await this.#listNames(manager);
     for (const name of this.#fetchedHashes.keys()) if (!names.has(name)) this.#fetchedHashes.delete(name);

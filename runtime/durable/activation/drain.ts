@@ -224,7 +224,7 @@ export class Drain {
   #listAwaited(actor: DrainableActor, nowMs: number): readonly RunningWork[] {
     const { deadlineMs, blocks } = this.#limits;
     const work = this.listRunning(actor).filter(
-      (one) => nowMs < Math.min(this.#sight(one, nowMs).deadlineMs, deadlineMs),
+      (running) => nowMs < Math.min(this.#sight(running, nowMs).deadlineMs, deadlineMs),
     );
     return work.length > 0 && work.length > (actor.calls?.countWaitingFor?.(blocks) ?? 0) ? work : [];
   }
