@@ -289,7 +289,8 @@ export interface DeadLetterLog {
 /** Holds the older steps of actors' histories, in segments that expire. */
 export interface HistoryLog {
   add(token: string, segment: Uint8Array): Promise<void>;
-  read(token: string): Promise<readonly Uint8Array[]>;
+  /** Returns at least the newest `count` segments, oldest first. It returns fewer only if there are no more. */
+  read(token: string, count?: number): Promise<readonly Uint8Array[]>;
   removeAll(token: string): Promise<void>;
 }
 

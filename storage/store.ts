@@ -45,10 +45,10 @@ export const duePrefix = 'keyed-due.';
 /** Finds due entries by their time. `prefix` is `keyed-due.<actor>.`. */
 export interface DueIndex {
   /**
-   * Returns the keys that are due after `afterMs` and up to `untilMs`. Without `afterMs`, later keys may be included
-   * too.
+   * Yields the keys that are due after `afterMs` and up to `untilMs`, in lists of limited length. Without `afterMs`,
+   * later keys may be included too. The store may change between two lists.
    */
-  keysBetween(prefix: string, afterMs: number | undefined, untilMs: number): readonly string[];
+  keysBetween(prefix: string, afterMs: number | undefined, untilMs: number): Iterable<readonly string[]>;
   /** Returns the key with this zero-based index among those that are due in a range, in the order of their times. */
   keyAt?(prefix: string, afterMs: number, untilMs: number, index: number): string | undefined;
   hasAfter(prefix: string, afterMs: number): boolean;
@@ -82,6 +82,8 @@ export interface Store {
   getOr?(key: string, ifDamaged: StoreValue): StoreValue | undefined;
   /** @internal Like `next`, without the values. */
   nextKeys?(prefix: string, after: string, count: number): readonly string[];
+  /** @internal Returns the last `count` keys that start with `prefix`, in ascending order. */
+  lastKeys?(prefix: string, count: number): readonly string[];
   /** @internal Marks the store as containing pages of records, after which releases up to 0.5 refuse to open it. */
   markAsPaged?(): void;
   /** @internal */

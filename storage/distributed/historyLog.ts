@@ -6,7 +6,10 @@ import type { Clock } from '../../timing/clock.ts';
 import type { HistoryLog } from '../actorStorage.ts';
 import { type Broker, type StoredMessage, type Stream, type StreamConfig, undefinedIfMissing } from '../broker.ts';
 import type { MessageLocation } from './layout.ts';
-import { readMessages, removeAll } from './readAll.ts';
+import { readLatestMessage } from './provenRead.ts';
+import { inParallel, readMessages, removeAll } from './readAll.ts';
+
+const concurrentReads = 16;
 
 export interface Retention {
   readonly maxAgeMs: number;
@@ -38,8 +41,25 @@ export class SharedHistoryLog implements HistoryLog {
     await this.stream.append({ subject: this.prefix + token, data: segment });
   }
 
-  async read(token: string): Promise<readonly Uint8Array[]> {
-    return (await this.#readSegments(token, { headersOnly: false })).map(({ data }) => data);
+  async read(token: string, count = Number.POSITIVE_INFINITY): Promise<readonly Uint8Array[]> {
+    const newest = Number.isFinite(count) ? await this.#readNewest(token, count) : undefined;
+    return (newest ?? (await this.#readSegments(token, { headersOnly: false }))).map(({ data }) => data);
+  }
+
+  /** Returns undefined if all segments have to be read. A stream cannot be read backwards, so it lists them first. */
+  async #readNewest(token: string, count: number): Promise<readonly StoredMessage[] | undefined> {
+    if (count === 1) {
+      const last = await readLatestMessage(this.stream, this.#clock, this.prefix + token).catch(undefinedIfMissing);
+      return last && [last];
+    }
+    const listed = await this.#readSegments(token, { headersOnly: true });
+    if (listed.length <= count) return undefined;
+    const messages: StoredMessage[] = [];
+    await inParallel(listed.slice(-count), concurrentReads, async ({ seq }) => {
+      const message = await this.stream.get(seq);
+      if (message !== undefined) messages.push(message);
+    });
+    return messages.length === count ? messages.sort((a, b) => a.seq - b.seq) : undefined;
   }
 
   async removeAll(token: string): Promise<void> {

@@ -8,6 +8,7 @@ import { compareBytes } from '../../protocol/bytes.ts';
 import type { Clock } from '../../timing/clock.ts';
 import type { SingletonItem, StoredItem } from '../actorStorage.ts';
 import { type Broker, messageIdHeader } from '../broker.ts';
+import { findTokensDueAtOnce } from '../commitLog/dueAtOnce.ts';
 import { LogReader } from '../commitLog/logReader.ts';
 import type { LayoutName } from '../commitLog/registry.ts';
 import { encodeEntry } from '../entries.ts';
@@ -15,7 +16,7 @@ import { RecordReader } from '../streamPerShard/recordReader.ts';
 import { isPageToken, pageToken } from '../tokens.ts';
 import { Bucket, type BucketEntry } from './bucket.ts';
 import { type ActorAddress, actorsBucket, withoutNamespace } from './layout.ts';
-import { readMessages } from './readAll.ts';
+import { inParallel, readMessages } from './readAll.ts';
 import { decodeSingleton, inboxStream, type SingletonRecord, stateKey } from './singleton/singletonRecord.ts';
 import { Watermarks } from './watermarks.ts';
 
@@ -44,8 +45,18 @@ export interface StateCopy {
 /** Discards failure reports. Readers report only the failures of watchers, which a backup does not use. */
 const reporter = { failed: () => {}, succeeded: () => {} };
 
-/** Creates the copy of keyed actors' records. They are indexed by token, which is an actor's encoded key. */
-export const createKeyedCopy = (context: CopyContext, layout: LayoutName, spool: Spool): StateCopy => {
+const concurrentReads = 16;
+
+/**
+ * Creates the copy of keyed actors' records. They are indexed by token, which is an actor's encoded key.
+ * @param needsOnlyDueActors whether the records that are not due at once may be left out
+ */
+export const createKeyedCopy = (
+  context: CopyContext,
+  layout: LayoutName,
+  spool: Spool,
+  needsOnlyDueActors = false,
+): StateCopy => {
   const { broker, address, clock } = context;
   const watermarks = new Watermarks(context);
   const logReader = layout === 'commit-log' ? new LogReader({ ...context, reporter, watermarks }) : undefined;
@@ -66,10 +77,16 @@ export const createKeyedCopy = (context: CopyContext, layout: LayoutName, spool:
     // The older layout has no commit count, so a record that came and went between two scans must count here.
     if (records.delete(token) || logReader === undefined) isChanged = true;
   };
+  const copyDueRecord = async (token: string): Promise<void> => {
+    const data = await reader.get(token);
+    if (data !== undefined) set(token, data, 0);
+  };
   return {
     address,
     update: async () => {
-      await reader.scan({ set, remove });
+      const usesIndex = needsOnlyDueActors && logReader !== undefined;
+      const tokens = usesIndex ? await findTokensDueAtOnce({ ...context, watermarks }) : undefined;
+      await (tokens === undefined ? reader.scan({ set, remove }) : inParallel(tokens, concurrentReads, copyDueRecord));
       const hasChanged = isChanged || commitCount !== logReader?.commitCount;
       isChanged = false;
       commitCount = logReader?.commitCount;

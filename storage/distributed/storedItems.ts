@@ -34,6 +34,8 @@ export interface ReadItemsOptions {
   readonly cut?: { readonly onMissed: () => void } | undefined;
   /** Moves a copied state out of memory, and returns a function that reads it back. By default it stays in memory. */
   readonly spool?: Spool;
+  /** Allows leaving out the keyed actors that are not due at once, and therefore have no outbox. */
+  readonly needsOnlyOutboxes?: boolean;
   /** Selects definitions by their qualified name. Default: all. */
   readonly includes?: (definitionName: string) => boolean;
 }
@@ -67,7 +69,7 @@ const createDefinitionDiscovery = async (
   broker: Broker,
   cluster: string,
   clock: Clock,
-  { spool = (data) => () => data, includes = () => true }: ReadItemsOptions,
+  { spool = (data) => () => data, includes = () => true, needsOnlyOutboxes = false }: ReadItemsOptions,
 ): Promise<() => Promise<readonly StateCopy[]>> => {
   const copies = new Map<string, StateCopy>();
   const contextOf = (name: string, storedShardCount?: number) => ({
@@ -77,7 +79,8 @@ const createDefinitionDiscovery = async (
   });
   const addKeyed = (name: string, layout: Parameters<typeof createKeyedCopy>[1], storedShardCount?: number): void => {
     const id = `keyed ${name}`;
-    if (!copies.has(id)) copies.set(id, createKeyedCopy(contextOf(name, storedShardCount), layout, spool));
+    if (!copies.has(id))
+      copies.set(id, createKeyedCopy(contextOf(name, storedShardCount), layout, spool, needsOnlyOutboxes));
   };
   const addSingleton = (name: string): void => {
     const id = `singleton ${name}`;

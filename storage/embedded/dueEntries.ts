@@ -6,6 +6,7 @@
  * has been set back since a due time was written.
  */
 import type { Clock } from '../../timing/clock.ts';
+import { delay } from '../../timing/waiting.ts';
 import { type DueRange, dueBatchSize, queuePositions } from '../dueTimes.ts';
 import { isStoreError } from '../errors.ts';
 import { duePrefix, type Store, type StoreEntry } from '../store.ts';
@@ -15,6 +16,7 @@ import { getOr, readEntries, readKeyBatches } from './storeAccess.ts';
 const clockMarkPrefix = 'clock.keyed.';
 const clockToleranceMs = 10_000;
 const keysPerWrite = 1_000;
+const keysPerTurn = 500;
 /** The index reports earlier times, which only an unset clock produces, in the first scan alone (sqlite/dueIndex.ts). */
 const orderedFromMs = 2 ** 32;
 
@@ -81,15 +83,30 @@ export class DueEntries {
     this.#clockMarkMs = nowMs;
   }
 
-  /** Returns due times by token. With an index, it returns only those in the range. */
-  scan(range: DueRange): ReadonlyMap<string, number> {
-    const afterMs = this.#wakeAllIfClockWasAhead() ? undefined : range.afterMs;
+  /** Returns due times by token. With an index, it returns only those in the range, and takes turns with other work. */
+  async scan({ afterMs, untilMs }: DueRange): Promise<ReadonlyMap<string, number>> {
+    const range = { afterMs: this.#wakeAllIfClockWasAhead() ? undefined : afterMs, untilMs };
+    const { dueIndex } = this.#store;
     const dueTimes = new Map<string, number>();
-    // An actor whose entry is damaged is activated at once, and then finds its due time in its record.
-    for (const [key, dueMs = 0] of this.#readRange({ afterMs, untilMs: range.untilMs }))
-      if (typeof dueMs === 'number') dueTimes.set(key.slice(this.#prefix.length), dueMs);
-    this.#tokensWithDueTime ??= new Set();
-    for (const token of dueTimes.keys()) this.#tokensWithDueTime.add(token);
+    const tokensWithDueTime = this.#tokensWithDueTime ?? new Set();
+    // An actor that is loaded during the scan must look up its own entry.
+    this.hasUnreadDueTimes = true;
+    this.#tokensWithDueTime = tokensWithDueTime;
+    let countSinceYield = 0;
+    for (const entries of this.#readRange(range)) {
+      // An actor whose entry is damaged is activated at once, and then finds its due time in its record.
+      for (const [key, dueMs = 0] of entries) {
+        if (typeof dueMs !== 'number') continue;
+        const token = key.slice(this.#prefix.length);
+        dueTimes.set(token, dueMs);
+        tokensWithDueTime.add(token);
+      }
+      countSinceYield += entries.length;
+      if (dueIndex === undefined || countSinceYield < keysPerTurn) continue;
+      countSinceYield = 0;
+      await delay(this.#clock, 0);
+    }
+    this.hasUnreadDueTimes = dueIndex?.hasAfter(this.#prefix, untilMs) ?? false;
     return dueTimes;
   }
 
@@ -100,16 +117,14 @@ export class DueEntries {
     return endMs !== undefined && endMs > afterMs ? endMs : undefined;
   }
 
-  #readRange({ afterMs, untilMs }: DueRange): Iterable<StoreEntry> {
+  *#readRange({ afterMs, untilMs }: DueRange): Iterable<readonly StoreEntry[]> {
     const { dueIndex } = this.#store;
-    if (dueIndex === undefined) return readEntries(this.#store, this.#prefix);
-    let keys = dueIndex.keysBetween(this.#prefix, afterMs, untilMs);
+    if (dueIndex === undefined) return yield [...readEntries(this.#store, this.#prefix)];
+    const ranges = [dueIndex.keysBetween(this.#prefix, afterMs, untilMs)];
     // If the clock has not been set, queue positions lie in the future.
     if (afterMs === undefined && untilMs < queuePositions.max)
-      keys = keys.concat(dueIndex.keysBetween(this.#prefix, queuePositions.min - 1, queuePositions.max));
-    const entries = keys.map((key): StoreEntry => [key, this.#read(key)]);
-    this.hasUnreadDueTimes = dueIndex.hasAfter(this.#prefix, untilMs);
-    return entries;
+      ranges.push(dueIndex.keysBetween(this.#prefix, queuePositions.min - 1, queuePositions.max));
+    for (const range of ranges) for (const keys of range) yield keys.map((key): StoreEntry => [key, this.#read(key)]);
   }
 
   /**
@@ -153,4 +168,27 @@ export class DueEntries {
   onCleared(token: string): void {
     this.#tokensWithDueTime?.delete(token);
   }
+}
+
+/** Yields the key prefix of each kind of actor that has due entries. */
+function* listDuePrefixes(store: Required<Pick<Store, 'nextKeys'>>): Iterable<string> {
+  for (let [key] = store.nextKeys(duePrefix, '', 1); key !== undefined; ) {
+    const prefix = key.slice(0, key.indexOf('.', duePrefix.length) + 1) || key;
+    yield prefix;
+    // Keys contain nothing above 0x7e.
+    [key] = store.nextKeys(duePrefix, `${prefix}\x7f`, 1);
+  }
+}
+
+/** Yields `<kind of actor>.<token>` for the actors of all kinds that are due at once, in lists of limited length. */
+export function* listActorsDueAtOnce(store: Store): Iterable<readonly string[]> {
+  const { dueIndex } = store;
+  const nextKeys = store.nextKeys?.bind(store);
+  const ranges =
+    dueIndex === undefined || nextKeys === undefined
+      ? [readKeyBatches(store, duePrefix, keysPerTurn)]
+      : Array.from(listDuePrefixes({ nextKeys }), (prefix) => dueIndex.keysBetween(prefix, undefined, 0));
+  for (const range of ranges)
+    for (const keys of range)
+      yield keys.filter((key) => getOr(store, key, 0) === 0).map((key) => key.slice(duePrefix.length));
 }

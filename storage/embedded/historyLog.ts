@@ -71,11 +71,17 @@ export class LocalHistoryLog implements HistoryLog {
     await groupCommit.addSegment(key, segment);
   }
 
-  async read(token: string): Promise<readonly Uint8Array[]> {
+  async read(token: string, count = Number.POSITIVE_INFINITY): Promise<readonly Uint8Array[]> {
     const { store } = this.#options;
     const prefix = `${this.#prefix}${token}.`;
-    const keys = store.keys(prefix).filter((key) => belongsTo(prefix, key));
-    return keys.map((key) => store.get(key)).filter((segment) => segment instanceof Uint8Array);
+    const listedKeys = (Number.isFinite(count) ? store.lastKeys?.(prefix, count) : undefined) ?? store.keys(prefix);
+    const keys = listedKeys.slice(-count);
+    const segments = keys
+      .filter((key) => belongsTo(prefix, key))
+      .map((key) => store.get(key))
+      .filter((segment) => segment instanceof Uint8Array);
+    // A damaged segment, or one of another actor, must not pass for the end of the history.
+    return segments.length < count && keys.length === count ? this.read(token) : segments;
   }
 
   async removeAll(token: string): Promise<void> {

@@ -19,7 +19,13 @@ const isDueTimeSql = `key > '${duePrefix}' AND key < '${duePrefix}' || char(127)
 
 export const createDueIndexSql = `CREATE INDEX entry_due ON entry (${prefixSql}, ${timeSql}, key) WHERE ${isDueTimeSql}`;
 
-const dueAfterClauseSql = `FROM entry INDEXED BY entry_due WHERE ${isDueTimeSql} AND ${prefixSql} = ? AND ${timeSql} > ?`;
+const fromIndexSql = 'FROM entry INDEXED BY entry_due';
+const dueAfterClauseSql = `${fromIndexSql} WHERE ${isDueTimeSql} AND ${prefixSql} = ? AND ${timeSql} > ?`;
+/** SQLite seeks by the first lower bound for `key` that it finds, so the cursor must precede the index's condition. */
+const sameTimeClauseSql = `${fromIndexSql} WHERE key > ? AND ${isDueTimeSql} AND ${prefixSql} = ? AND ${timeSql} = ?`;
+const keysPerPage = 500;
+
+type IndexRow = readonly [key: string, timeHex: string];
 
 const floatMarker = 0xfb;
 
@@ -35,17 +41,28 @@ const encodeFloat = (value: number): Buffer => {
  */
 export const openDueIndex = (db: Database.Database, runQuery: <T>(query: () => T) => T): DueIndex | undefined => {
   if (queryValues(db, "SELECT 1 FROM sqlite_schema WHERE name = 'entry_due'").length === 0) return undefined;
-  const selectBetween = db.prepare(`SELECT key ${dueAfterClauseSql} AND ${timeSql} <= ?`).raw();
+  const preparePage = (clauseSql: string) => {
+    const select = db.prepare(`SELECT key, hex(${timeSql}) ${clauseSql} LIMIT ${keysPerPage}`).raw();
+    return (...parameters: readonly unknown[]) => runQuery(() => select.all(parameters)) as readonly IndexRow[];
+  };
+  const readLater = preparePage(`${dueAfterClauseSql} AND ${timeSql} <= ? ORDER BY ${timeSql}, key`);
+  // A schedule gives all actors the same time.
+  const readSameTime = preparePage(`${sameTimeClauseSql} ORDER BY key`);
   const selectAt = db
     .prepare(`SELECT key ${dueAfterClauseSql} AND ${timeSql} <= ? ORDER BY ${timeSql} LIMIT 1 OFFSET ?`)
     .raw();
   const selectAnyDueAfter = db.prepare(`SELECT 1 ${dueAfterClauseSql} LIMIT 1`).raw();
   return {
-    keysBetween: (prefix, afterMs, untilMs) => {
-      const after = afterMs === undefined ? Buffer.alloc(0) : encodeFloat(afterMs);
-      return runQuery(() => selectBetween.all([prefix, after, encodeFloat(untilMs)]))
-        .flat()
-        .map(String);
+    *keysBetween(prefix, afterMs, untilMs) {
+      const until = encodeFloat(untilMs);
+      let rows = readLater(prefix, afterMs === undefined ? Buffer.alloc(0) : encodeFloat(afterMs), until);
+      for (let last = rows.at(-1); last !== undefined; last = rows.at(-1)) {
+        yield rows.map(([key]) => key);
+        const [key, timeHex] = last;
+        const time = Buffer.from(timeHex, 'hex');
+        rows = readSameTime(key, prefix, time);
+        if (rows.length === 0) rows = readLater(prefix, time, until);
+      }
     },
     keyAt: (prefix, afterMs, untilMs, index) =>
       runQuery(() => selectAt.all([prefix, encodeFloat(afterMs), encodeFloat(untilMs), index]))

@@ -49,6 +49,7 @@ interface Statements {
   readonly putMany: Database.Statement;
   readonly remove: Database.Statement;
   readonly keys: Database.Statement;
+  readonly lastKeys: Database.Statement;
   readonly setVersion: Database.Statement;
   readonly next: Database.Statement;
 }
@@ -79,6 +80,7 @@ const prepareStatements = (db: Database.Database): Statements => ({
   putMany: db.prepare(putSql(rowsPerPut)),
   remove: db.prepare('DELETE FROM entry WHERE key = ?'),
   keys: db.prepare('SELECT key FROM entry WHERE key >= ? AND key < ? ORDER BY key LIMIT ?').raw(),
+  lastKeys: db.prepare('SELECT key FROM entry WHERE key >= ? AND key < ? ORDER BY key DESC LIMIT ?').raw(),
   setVersion: db.prepare("UPDATE meta SET value = ? WHERE name = 'schema'"),
   next: db.prepare(nextPageSql).raw(),
 });
@@ -212,6 +214,11 @@ class SqliteStore implements Store {
       this.#statements.keys.all([lowerBound(prefix, after), upperBound(prefix), count]),
     );
     return rows.map((row) => String(Array.isArray(row) ? row[0] : row));
+  }
+
+  lastKeys(prefix: string, count: number): readonly string[] {
+    const rows = this.#withDatabase(() => this.#statements.lastKeys.all([prefix, upperBound(prefix), count]));
+    return rows.flat().map(String).reverse();
   }
 
   /** Returns up to `count` entries that start with `prefix` and follow the key `after`, which is empty at the start. */

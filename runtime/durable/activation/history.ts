@@ -50,6 +50,8 @@ const emptyAssociatedData = new Uint8Array();
 /** Steps move from the record to a segment once they reach this count or size. */
 const segmentStepsMax = 20;
 const segmentBytesMax = 16_384;
+/** A read that has not found all its steps asks for this many times as many segments. */
+const readGrowthFactor = 4;
 /** While segments cannot be written, the oldest steps beyond this size are discarded. */
 const backlogBytesMax = 200_000;
 /** Larger events and contexts are truncated. Live observers have the same limits (observers.ts). */
@@ -302,27 +304,52 @@ const identitySanitizer: SanitizeHistory = (value) => value;
 const totalBytes = (steps: readonly Uint8Array[]): number => steps.reduce((sum, { length }) => sum + length, 0);
 
 /**
- * Returns all retained steps, oldest first.
+ * Returns the last `limit` retained steps before a step number, oldest first. It reads segments from the newest
+ * backwards, until it has those steps and the full context on which they build.
  * @param stored the history entry of the record
+ * @param readSegments returns at least this many of the newest segments, unless there are no more
  */
-export const decodeSteps = (
+export const readSteps = async (
   stored: StoreValue | undefined,
-  segments: readonly Uint8Array[],
-): readonly HistoryStep[] => {
+  readSegments: (count: number) => Promise<readonly Uint8Array[]>,
+  { before, limit }: { readonly before: number; readonly limit: number },
+): Promise<readonly HistoryStep[]> => {
   const { data } = serializedHistorySchema.safeParse(stored);
   if (data === undefined) return [];
-  const segmentSteps = segments.flatMap((part) => decrypt(data.key, part));
-  // Deduplicate by step number, because steps that have just moved to a segment are still in the record too.
-  const steps = new Map(
-    [...segmentSteps, ...data.steps].map((bytes) => decodeCbor(bytes) as Step).map((step) => [step.number, step]),
-  );
+  const lastNumber = Math.min(Math.ceil(before), data.next) - 1;
+  const firstNumber = Math.max(1, lastNumber + 1 - limit);
+  const missingCount = data.next - data.steps.length - firstNumber;
+  for (let count = Math.max(1, Math.ceil(missingCount / segmentStepsMax) || 1); ; count *= readGrowthFactor) {
+    const segments = await readSegments(count);
+    const encodedSteps = [...segments.flatMap((part) => decrypt(data.key, part)), ...data.steps];
+    // Deduplicate by step number, because steps that have just moved to a segment are still in the record too.
+    const stepsByNumber = new Map(
+      encodedSteps.map((bytes) => decodeCbor(bytes) as Step).map((step) => [step.number, step]),
+    );
+    const baseNumber = findBaseNumber(stepsByNumber, firstNumber, lastNumber);
+    if (baseNumber === undefined && segments.length >= count) continue;
+    const steps = [...stepsByNumber.values()].filter(({ number }) => number >= (baseNumber ?? 0) && number < before);
+    return applyStepDeltas(steps.sort((a, b) => a.number - b.number)).slice(Math.max(0, steps.length - limit));
+  }
+};
+
+/** Returns the last step with a full context at or before `firstNumber`, or undefined if a step since then is missing. */
+const findBaseNumber = (
+  steps: ReadonlyMap<number, Step>,
+  firstNumber: number,
+  lastNumber: number,
+): number | undefined => {
+  for (let number = lastNumber; steps.has(number); number--)
+    if (number <= firstNumber && steps.get(number)?.isWhole === true) return number;
+  return undefined;
+};
+
+const applyStepDeltas = (steps: readonly Step[]): readonly HistoryStep[] => {
   let previous: HistoryStep | undefined;
-  return [...steps.values()]
-    .sort((a, b) => a.number - b.number)
-    .map((step) => {
-      previous = applyStepDelta(previous, step);
-      return previous;
-    });
+  return steps.map((step) => {
+    previous = applyStepDelta(previous, step);
+    return previous;
+  });
 };
 
 /** Decrypts a segment. The segments of a deleted actor with the same key cannot be decrypted, and are skipped. */

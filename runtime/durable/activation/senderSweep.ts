@@ -13,7 +13,7 @@ import type { EventOrigin } from '../../core/messaging/recipient.ts';
 import type { World } from '../../world/world.ts';
 import type { DeduplicationTable } from './deduplication.ts';
 
-/** A sweep reads the whole store, so it waits until a table has gained this many senders. */
+/** A sweep reads every outbox, so it waits until a table has gained this many senders. */
 export const newSendersPerSweep = 2_000;
 const retryMs = 60_000;
 /**

@@ -1,21 +1,26 @@
 /**
  * Finds the senders whose events may still be delivered, because they are in a stored outbox or in a singleton's inbox.
- * Receivers may drop the deduplication entries of all other senders.
+ * Receivers may drop the deduplication entries of all other senders. A keyed actor with an outbox is due at once, so
+ * the index of due times finds it without a scan of all records.
  */
 import { decodeCbor } from '../../../bus/codec.ts';
-import type { SingletonItem, StoredItem } from '../../../storage/actorStorage.ts';
+import { isBytes } from '../../../protocol/valueTypes.ts';
+import type { SingletonItem } from '../../../storage/actorStorage.ts';
 import type { Spool } from '../../../storage/distributed/stateCopies.ts';
 import { readSharedStates } from '../../../storage/distributed/storedItems.ts';
-import { readLocalStates } from '../../../storage/embedded/storedItems.ts';
+import { listActorsDueAtOnce } from '../../../storage/embedded/dueEntries.ts';
+import { recordPrefix } from '../../../storage/embedded/partition.ts';
+import { readKeyBatches } from '../../../storage/embedded/storeAccess.ts';
 import { decodeEntry } from '../../../storage/entries.ts';
+import type { Store, StoreValue } from '../../../storage/store.ts';
 import { delay } from '../../../timing/waiting.ts';
 import type { World } from '../../world/world.ts';
 import { outboxSuffix } from '../activation/actorRecord.ts';
 import { hasBroker, withBroker } from '../openStorage.ts';
-import { decodeRecord, type KeyedRecord } from '../record.ts';
+import { type KeyedRecord, tryDecodeRecord } from '../record.ts';
 
-/** A local store is synchronous, so the event loop gets a turn after this many records. */
-const recordsBetweenYields = 256;
+/** A local store is synchronous, so the event loop gets a turn after this many reads. */
+const readsBetweenYields = 32;
 const noData = new Uint8Array();
 
 const mayHaveOutbox = ({ buffer, byteOffset, length }: Uint8Array): boolean =>
@@ -27,36 +32,47 @@ const spool: Spool = (data) => {
   return () => copy;
 };
 
-const listOutboxSenders = (entries: KeyedRecord['entries']): readonly string[] =>
-  Object.entries(entries).flatMap(([key, entry]) => {
-    const outbox = key.endsWith(outboxSuffix) && decodeEntry(key, entry, () => {});
-    // The second item of a stored outbox entry is its sender id.
-    return Array.isArray(outbox) ? outbox.map((event) => String(event?.[1])) : [];
-  });
+/** The second item of a stored outbox entry is its sender id. */
+const listSendersOfOutbox = (outbox: StoreValue | undefined): readonly string[] =>
+  Array.isArray(outbox) ? outbox.map((event) => String(event?.[1])) : [];
 
-const listSenders = ({ kind, data }: StoredItem): readonly string[] => {
-  if (kind === 'singleton') {
-    const { entries, inbox } = decodeCbor(data) as SingletonItem;
-    return [...listOutboxSenders(entries), ...inbox.map(({ id }) => id.split('.')[0] ?? '')];
+const listSendersOfEntries = (entries: KeyedRecord['entries']): readonly string[] =>
+  Object.entries(entries).flatMap(([key, entry]) =>
+    key.endsWith(outboxSuffix) ? listSendersOfOutbox(decodeEntry(key, entry, () => {})) : [],
+  );
+
+/** A damaged record is skipped: its outbox cannot be delivered, and its actor reports the damage when it is activated. */
+const listSendersOfRecord = (data: StoreValue | undefined): readonly string[] =>
+  isBytes(data) && mayHaveOutbox(data) ? listSendersOfEntries(tryDecodeRecord(data)?.entries ?? {}) : [];
+
+async function* readSharedSenders(world: World): AsyncIterable<readonly string[]> {
+  const { bus, clock } = world;
+  const options = { spool, needsOnlyOutboxes: true };
+  const items = await withBroker(world, async (broker) => readSharedStates(broker, bus.cluster, clock, options));
+  for await (const { kind, data } of items) {
+    const singleton = kind === 'singleton' ? (decodeCbor(data) as SingletonItem) : undefined;
+    yield singleton === undefined
+      ? listSendersOfRecord(data)
+      : [...listSendersOfEntries(singleton.entries), ...singleton.inbox.map(({ id }) => id.split('.')[0] ?? '')];
   }
-  try {
-    return mayHaveOutbox(data) ? listOutboxSenders(decodeRecord(data).entries) : [];
-  } catch {
-    // Skip a damaged record: its outbox cannot be delivered, and its actor reports the damage when it is activated.
-    return [];
+}
+
+/** Yields one list for each read. A singleton's outbox is a store entry of its own. */
+function* readLocalSenders(store: Store): Iterable<readonly string[]> {
+  for (const actors of listActorsDueAtOnce(store)) {
+    yield [];
+    for (const actor of actors) yield listSendersOfRecord(store.get(recordPrefix + actor));
   }
-};
+  for (const keys of readKeyBatches(store, 'actor.', readsBetweenYields))
+    yield keys.flatMap((key) => (key.endsWith(outboxSuffix) ? listSendersOfOutbox(store.get(key)) : []));
+}
 
 export const findPendingSenders = async (world: World): Promise<ReadonlySet<string>> => {
-  const { bus, clock, store } = world;
-  const items = hasBroker(world)
-    ? await withBroker(world, async (broker) => readSharedStates(broker, bus.cluster, clock, { spool }))
-    : readLocalStates(store);
   const senders = new Set<string>();
   let count = 0;
-  for await (const item of items) {
-    for (const sender of listSenders(item)) senders.add(sender);
-    if (++count % recordsBetweenYields === 0) await delay(clock, 0);
+  for await (const list of hasBroker(world) ? readSharedSenders(world) : readLocalSenders(world.store)) {
+    for (const sender of list) senders.add(sender);
+    if (++count % readsBetweenYields === 0) await delay(world.clock, 0);
   }
   return senders;
 };

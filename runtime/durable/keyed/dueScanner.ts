@@ -7,10 +7,12 @@ import type { Partition } from '../../../storage/actorStorage.ts';
 import { dueLookAheadMs, dueScanIntervalMs, queuePositions } from '../../../storage/dueTimes.ts';
 import { type FailureReporter, retry } from '../../../storage/retry.ts';
 import { Timeout } from '../../../timing/timeout.ts';
+import { delay } from '../../../timing/waiting.ts';
 
 /** Scans overlap by this much, because a store may correct a due time slightly between two of them. */
 const overlapMs = 5_000;
 const clockJumpMinMs = 1_000;
+const timesPerTurn = 5_000;
 
 interface ScanListener {
   readonly onDue: (token: string, dueMs: number) => void;
@@ -71,10 +73,15 @@ export class DueScanner {
     return partition.dueTimes({ afterMs, untilMs: this.#untilMs });
   }
 
-  #onScanned(times: ReadonlyMap<string, number>): void {
+  async #onScanned(times: ReadonlyMap<string, number>): Promise<void> {
+    let count = 0;
+    for (const [token, dueMs] of times) {
+      if (++count % timesPerTurn === 0) await delay(this.#partition.clock, 0);
+      if (this.#state === 'closed') return;
+      this.#listener.onDue(token, dueMs);
+    }
     if (this.#state === 'closed') return;
     if (!this.#isCatchingUp) this.#state = 'idle';
-    for (const [token, dueMs] of times) this.#listener.onDue(token, dueMs);
     // The delay lets the timers of these actors fire first.
     if (this.#isCatchingUp) this.#nextScan.start(1, () => this.#listener.afterDueActors(() => this.scan()));
     else if (this.#isScanRequested || this.#partition.hasUnreadDueTimes === true) this.#scheduleScan();

@@ -31,7 +31,7 @@ const countIntact = (store: Store): number =>
 const expectCompact = (file: string, count: number): void => {
   const store = openApplicationStore(file);
   expect(countIntact(store)).toBe(count);
-  expect(store.dueIndex?.keysBetween('keyed-due.order.', 1e12, 3e12)).toEqual(['keyed-due.order.7']);
+  expect([...(store.dueIndex?.keysBetween('keyed-due.order.', 1e12, 3e12) ?? [])]).toEqual([['keyed-due.order.7']]);
   store.close();
   expect(statSync(file).size / count).toBeLessThan(1.5 * valueBytes);
 };

@@ -22,7 +22,7 @@ import type {
   StoredActors,
 } from '../../../core/messaging/keyedActors.ts';
 import { pendingWorkOf } from '../../../core/state/pendingWork.ts';
-import { decodeSteps, historySuffix } from '../../activation/history.ts';
+import { historySuffix, readSteps } from '../../activation/history.ts';
 import { type KeyedRecord, tokenOf, tryDecodeRecord, UnreadableRecordError } from '../../record.ts';
 import { InternalLetters, type LetterSource } from './internalLetters.ts';
 import { isDetailedJobState, JobIndex, type JobOwners } from './jobIndex.ts';
@@ -112,8 +112,7 @@ export class StoredActorReader implements StoredActors {
     const data = await this.#records.get(token);
     const stored = data && readRecordEntry(this.#definition, token, this.#decode(token, data), historySuffix);
     if (stored === undefined) return undefined;
-    const steps = decodeSteps(stored, await this.#history.read(token)).filter(({ number }) => number < before);
-    return steps.slice(Math.max(0, steps.length - limit));
+    return readSteps(stored, (count) => this.#history.read(token, count), { before, limit });
   }
 
   /** The number of actors in each state, as of the last call to `keys`. */
