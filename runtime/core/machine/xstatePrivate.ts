@@ -225,10 +225,42 @@ export const hasStateId = (machine: AnyStateMachine, id: string): boolean =>
 /** A scheduled event. XState creates a new object each time it schedules one. */
 export type DelayedSend = ReturnType<AnyActor['system']['getSnapshot']>['_scheduledEvents'][string];
 
-/** Returns the scheduled events in this actor's system. */
-export const delayedSendsOf = (actor: AnyActor): readonly DelayedSend[] =>
-  // `system.getSnapshot()` would first copy the table, which is slow with thousands of timers.
-  Object.values(systemOf(actor)._snapshot._scheduledEvents);
+type DelayedSendTable = Record<string, DelayedSend>;
+
+/** V8 sorts a large object's fields whenever it lists them, which takes a hundred times as long as listing a map. */
+const mirroredSendsMin = 64;
+const mirrorSymbol = Symbol('mirror');
+
+interface MirroredSnapshot {
+  _scheduledEvents: DelayedSendTable;
+  [mirrorSymbol]?: ReadonlyMap<string, DelayedSend>;
+}
+
+/** Keeps a map equal to XState's table of scheduled events. */
+const mirrorDelayedSends = (snapshot: MirroredSnapshot): void => {
+  const mirror = new Map(Object.entries(snapshot._scheduledEvents));
+  snapshot[mirrorSymbol] = mirror;
+  snapshot._scheduledEvents = new Proxy(snapshot._scheduledEvents, {
+    set: (table, id: string, send: DelayedSend) => {
+      mirror.set(id, send);
+      return Reflect.set(table, id, send);
+    },
+    deleteProperty: (table, id: string) => {
+      mirror.delete(id);
+      return Reflect.deleteProperty(table, id);
+    },
+  });
+};
+
+/** Returns the scheduled events in this actor's system. `system.getSnapshot()` would first copy their table. */
+export const delayedSendsOf = (actor: AnyActor): readonly DelayedSend[] => {
+  const snapshot: MirroredSnapshot = systemOf(actor)._snapshot;
+  const mirror = snapshot[mirrorSymbol];
+  if (mirror !== undefined) return Array.from(mirror.values());
+  const sends = Object.values(snapshot._scheduledEvents);
+  if (sends.length >= mirroredSendsMin) mirrorDelayedSends(snapshot);
+  return sends;
+};
 
 /** Schedules a delayed event that `source` can cancel by its id, as if `source` had sent it now. */
 export const sendLater = (

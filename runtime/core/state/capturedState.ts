@@ -37,8 +37,8 @@ export interface CapturedDelay {
   readonly rewoundFromMs: number | undefined;
   /** The due time on the monotonic clock. */
   readonly dueElapsedMs: number;
-  /** The stored form of an overdue timer, which is reused while the timers before it fire. */
-  overdueForm?: DelayedEvent;
+  /** The timer's last stored form, which is reused while overdue timers fire (timerCopies.ts). */
+  storedForm?: DelayedEvent;
 }
 
 export const isActive = ({ snapshot }: Pick<CapturedChild, 'snapshot'>): boolean => snapshot.status === 'active';

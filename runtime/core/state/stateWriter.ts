@@ -32,11 +32,10 @@ import { sourceOfChild, unnamedSource } from './actorSources.ts';
 import { type CapturedChild, type CapturedDelay, type CapturedState, isActive, isIdempotent } from './capturedState.ts';
 import type { IdempotentTasks } from './restore.ts';
 import { hasFinished, machineSnapshotOf, nestChildren } from './storedTree.ts';
+import { findCurrentForm, hasTimerBacklog } from './timerCopies.ts';
 
 /** A machine that spawns without ever calling `stopChild` accumulates finished children. Only the newest are stored. */
 const finishedChildrenMax = 32;
-/** A larger change of a timer's due time means that the wall clock has jumped. */
-const clockDriftMaxMs = 100;
 
 export interface PersistOptions {
   /** The unstored context fields, or undefined if the actor is not durable. */
@@ -92,33 +91,38 @@ export class StateWriter {
     const elapsedMs = clock.elapsed();
     const nowMs = clock.now();
     const rootPath: ActorPath = [];
+    const isCatchingUp = hasTimerBacklog(this.#captured.delayed, ({ dueElapsedMs }) => dueElapsedMs <= elapsedMs);
     const pathOf = (actor: AnyActorRef) => (actor === this.#root ? rootPath : this.#childrenByActor.get(actor)?.path);
     // Timers that the root or a direct child sends to itself go into that machine's `delayed` list, where releases up
     // to 0.4 expect them.
-    const selfTimers = new Map<string | undefined, DelayedEvent[]>();
+    const rootTimers: DelayedEvent[] = [];
+    const selfTimers = new Map<string | undefined, DelayedEvent[]>([[undefined, rootTimers]]);
     const timers: NonNullable<PersistedState['timers']>[number][] = [];
     this.#captured.delayed.forEach((delay, order) => {
       const from = pathOf(delay.send.source);
       const to = pathOf(delay.send.target);
       // Omit a timer whose sender or target has stopped, because it would have no effect.
       if (from === undefined || to === undefined) return;
-      const timer = this.#serializeTimer(delay, order, nowMs, delay.dueElapsedMs - elapsedMs);
-      if (from !== to || from.length > 1) timers.push({ ...timer, from, to });
+      const remainingMs = delay.dueElapsedMs - elapsedMs;
+      const isReusable = isCatchingUp && !this.#options.hasRefs && !this.#options.timerRetries?.has(delay.send.event);
+      const timer =
+        (isReusable ? findCurrentForm(delay, nowMs, remainingMs) : undefined) ??
+        this.#serializeTimer(delay, order, nowMs, remainingMs);
+      if (isReusable) delay.storedForm = timer;
+      if (from === rootPath && to === rootPath) rootTimers.push(timer);
+      else if (from !== to || from.length > 1) timers.push({ ...timer, from, to });
       else if (selfTimers.get(from[0])?.push(timer) === undefined) selfTimers.set(from[0], [timer]);
     });
     return { selfTimers, timers };
   }
 
   #serializeTimer(delay: CapturedDelay, order: number, nowMs: number, remainingMs: number): DelayedEvent {
-    const { send, delayMs, rewoundFromMs, overdueForm } = delay;
+    const { send, delayMs, rewoundFromMs } = delay;
     const { id, event, target } = send;
     const dueMs = nowMs + remainingMs;
     const retry = this.#options.timerRetries?.get(event);
-    const isReusable = remainingMs <= 0 && !this.#options.hasRefs && retry === undefined;
-    if (isReusable && overdueForm !== undefined && Math.abs(overdueForm.dueMs - dueMs) < clockDriftMaxMs)
-      return overdueForm;
     const origin = findTimerOrigin((this.#childrenByActor.get(target) ?? this.#captured).snapshot, event.type);
-    const timer = {
+    return {
       id,
       event: this.#withStoredRefs(exposeCaller(event)),
       delayMs,
@@ -129,8 +133,6 @@ export class StateWriter {
       ...retryField(retry),
       ...(this.#captured.children.length > 0 && { order }),
     };
-    if (isReusable) delay.overdueForm = timer;
-    return timer;
   }
 
   /** Serialises the children of one machine, which is the root if `parent` is undefined. */
