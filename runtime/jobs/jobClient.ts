@@ -229,7 +229,7 @@ export class JobClient {
 
   /**
    * Starts the job again if it has failed, and removes the dead letters of that failure.
-   * @param newInput replaces the stored input if the job has expired, which its dead letters do not
+   * @param newInput replaces the stored input if the job has expired, or had no space for it beside its dead letter
    */
   async #restartIfFailed(newInput: unknown): Promise<void> {
     const { actors, token, key, clock } = this.#job;
@@ -238,7 +238,7 @@ export class JobClient {
     // The list is read first, because the new run may add a dead letter of its own.
     const { letters } = await actors.letters.list(token);
     if (value === 'unknown' && letters.length === 0) return;
-    const input = value === 'unknown' ? newInput : (context as JobContext).input;
+    const input = value === 'failed' && 'input' in (context as JobContext) ? (context as JobContext).input : newInput;
     const atMs = clock.now();
     // Only a resent dead letter can restart a finished actor.
     const sender = syntheticSenderId('letter', `${key}/${atMs}`);

@@ -397,13 +397,17 @@ export class JobRun implements MachineRun, DrainableTasks {
     this.#enqueueAfter(delayMs);
   }
 
-  /** The failure is not committed without its dead letter, so the job can be resent even after a crash. */
+  /**
+   * The failure is not committed without its dead letter, so the job can be resent even after a crash. If the record
+   * has space for only one copy of the input, the letter gets it, or a full queue would hold up the commit.
+   */
   #fail(error: unknown): void {
     if (!this.hasTask) return;
     this.#saveProgress();
-    const { key, partition } = this.#owner;
+    const { key, partition, record } = this.#owner;
     const failure = { error: redactedErrorText(error), stack: errorStack(error) };
     this.#host.log.warn('job_failed', { unit: this.#host.poolId, key, ...failure });
+    record.store.delete(record.stateKey);
     this.#owner.addDeadLetter({
       event: submitEvent(this.#context.input, partition.clock.now()),
       reason: 'failed',
@@ -412,13 +416,15 @@ export class JobRun implements MachineRun, DrainableTasks {
     });
     const shortError = summarizeFailure(error);
     const context = { ...this.#context, error: toStoredFailure(error) };
-    this.#finish('failed', context, { input: context.input, error: shortError }, { error: shortError });
+    const { input, ...withoutInput } = context;
+    this.#finish('failed', context, { input, error: shortError }, withoutInput, { error: shortError });
   }
 
   /** Stores the first of these contexts that fits into the record. */
   #finish(value: 'done' | 'failed' | 'cancelled', ...contexts: readonly JobContext[]): void {
     const states = [...contexts, {}].map((context) => ({ value, context }));
-    storeWithFallbacks(states, ({ context }) => this.#owner.storeResult(finalViewOf(value, context)));
+    const letterBytes = this.#owner.record.letters.bytes;
+    storeWithFallbacks(states, ({ context }) => this.#owner.storeResult(finalViewOf(value, context), letterBytes));
     this.#onFinished();
   }
 

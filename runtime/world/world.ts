@@ -187,6 +187,8 @@ export interface World {
   readonly jetStream?: JetStreamAccess | undefined;
   /** @internal A broker for durable actors that replaces `jetStream`, as in simulations. */
   readonly broker?: Broker | undefined;
+  /** @internal Replaces the memory budget of keyed actors, as in simulations. */
+  readonly residentBytesMax?: number | undefined;
   /** @internal Is told about the storage of keyed actors and singletons, on a cluster node. */
   readonly storageHealth?: StorageHealthObserver | undefined;
   /** Identifies the service when several services share a server. Undefined on cluster nodes. */

@@ -70,6 +70,10 @@ import {
 } from './instanceParts.ts';
 import type { ResourceCounts, Scope, ScopeOwner } from './scope.ts';
 import { type Subscriber, Subscriptions } from './subscriptions.ts';
+import type { TimeSlicing } from './transaction.ts';
+
+/** So few overdue timers fire without a break, which keeps the handling of an ordinary event synchronous. */
+const unslicedTimersMax = 8;
 
 /**
  * The lifecycle of an instance:
@@ -97,6 +101,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   readonly deployedAtMs: number | undefined;
   /** What the last crash threw. The exit reason holds only its text. */
   crashError: unknown;
+  /** How many timers `fireOverdue` has yet to fire, in this time slice or a later one. It is 0 for the last few. */
+  overdueCount = 0;
   readonly environment: InstanceEnvironment;
   readonly hooks: ChildHooks;
   readonly #status: ActorStatus;
@@ -244,10 +250,16 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /**
    * Fires the timers and schedules whose time has passed, in the order of their deadlines, so that a later event cannot
    * overtake them. The instance may have exited when this returns.
+   * @param isSliced whether to stop at the end of the time slice
    */
-  fireOverdue(): void {
+  fireOverdue(isSliced = false): void {
+    this.overdueCount = 0;
     if (this.#phase !== 'running' || this.#dispatchDepth > 0 || this.#unpause !== undefined) return;
-    this.#runOutsideTrace(() => this.#runOverdueWork());
+    this.#runOutsideTrace(() => this.#runOverdueWork(isSliced ? this.turns : undefined));
+  }
+
+  get turns(): TimeSlicing | undefined {
+    return this.environment.transaction?.turns;
   }
 
   /** Overdue and deferred work must not get the trace and the baggage of the event that happens to release it. */
@@ -256,10 +268,14 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     else this.tracing.apart(run);
   }
 
-  #runOverdueWork(): void {
-    for (const { lateMs, fire } of this.#parts.scope.findOverdueTimers()) {
+  #runOverdueWork(turns: TimeSlicing | undefined): void {
+    const timers = this.#parts.scope.findOverdueTimers();
+    for (const [index, { lateMs, fire }] of timers.entries()) {
+      const remainingCount = timers.length - index - 1;
+      this.overdueCount = remainingCount > unslicedTimersMax ? remainingCount : 0;
       this.#sendScheduledEvents(lateMs);
       fire();
+      if (this.overdueCount > 0 && this.isOpen && turns?.hasTimeLeft() === false) return;
     }
     this.#sendScheduledEvents(0);
     if (this.#mustCatchUp && this.isOpen) {

@@ -6,6 +6,7 @@
  * There may be ten thousand scopes and most own little, so each collection is created lazily.
  */
 import type { Clock, Timer } from '../../../timing/clock.ts';
+import type { TimeSlicing } from './transaction.ts';
 
 /** The incarnation that owns a scope. */
 export interface ScopeOwner {
@@ -14,7 +15,10 @@ export interface ScopeOwner {
   /** Reports that a release function threw. The other release functions still run. */
   releaseFailed(error: unknown): void;
   /** Called before a timer fires that was already overdue when it was set, such as a restored one. */
-  fireOverdue?(): void;
+  fireOverdue?(isSliced: boolean): void;
+  /** How many overdue timers are waiting for a later time slice. No other timer may overtake them. */
+  readonly overdueCount?: number;
+  readonly turns?: TimeSlicing | undefined;
 }
 
 /** A timer of the machine whose time has passed, although the event loop has not run it yet. */
@@ -149,15 +153,26 @@ export class Scope implements Clock {
 
   /** Starts a timer that `close` cancels. If it is already overdue, the owner first fires all overdue ones in order. */
   #startTimer(handle: Timer, delayMs: number, run: () => void, isOverdue = false): Timer {
-    const baseTimer = this.#baseClock.after(delayMs, () => {
-      if (isOverdue) this.#owner.fireOverdue?.();
-      if (this.#timers?.delete(handle)) this.#owner.guard(run);
-    });
+    const baseTimer = this.#baseClock.after(delayMs, () => this.#fireInTurn(handle, run, isOverdue));
     if (this.#isOpen) {
       this.#timers ??= new Map();
       this.#timers.set(handle, baseTimer);
     } else this.#baseClock.cancel(baseTimer);
     return handle;
+  }
+
+  /** A deadline that waits for its turn counts as overdue meanwhile, so that no event can overtake it. */
+  #fireInTurn(handle: Timer, run: () => void, isOverdue: boolean): void {
+    const owner = this.#owner;
+    const fire = (): void => {
+      if (this.#timers?.has(handle) !== true) return;
+      if (isOverdue || owner.overdueCount) owner.fireOverdue?.(true);
+      if (owner.overdueCount) this.#fireInTurn(handle, run, isOverdue);
+      else if (this.#timers?.delete(handle)) owner.guard(run);
+    };
+    const turn = isDeadline(handle) || owner.overdueCount ? owner.turns?.resume() : undefined;
+    if (turn === undefined) fire();
+    else void turn.then(fire);
   }
 
   cancel(handle: Timer): void {

@@ -9,7 +9,16 @@ import type { MachineView } from '../machine/view.ts';
 
 export type Transaction = SingletonTransaction | KeyedTransaction;
 
+/** Shares the event loop between the timers of many actors and the rest of the application. */
+export interface TimeSlicing {
+  hasTimeLeft(): boolean;
+  /** Returns undefined if the caller may run now, and otherwise a promise that resolves in a later turn. */
+  resume(): Promise<void> | undefined;
+}
+
 interface DispatchBoundary extends Admission {
+  /** Undefined in a thread or process, whose event loop the actor has to itself. */
+  readonly turns?: TimeSlicing;
   /** The machine has handled an event, a delay or a task result. The events that it sent belong in the next commit. */
   acceptDispatch(): void;
   /** The last dispatch has failed, so the events that it sent must be dropped. The instance may or may not exit. */

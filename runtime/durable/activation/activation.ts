@@ -91,8 +91,8 @@ export interface ActivationHost {
   readonly senderSweep: SenderSweep;
   /** Reports events that are held up for a long time, for example by a full store. */
   readonly waits: WaitMonitor;
-  /** Keeps many busy actors from blocking the event loop. A singleton is only one actor, and needs none. */
-  readonly timeSlices?: TimeSlices;
+  /** Keeps bulk work from blocking the event loop. */
+  readonly timeSlices: TimeSlices;
   /** Tells the supervisor that an event was not handled. */
   readonly reportUndelivered: (failure: EventFailure & Pick<Envelope, 'event'>, key: string) => void;
 }
@@ -111,6 +111,8 @@ export interface ActivationOptions<R extends Runner> {
   readonly token: string;
   /** This process's right to run the actor, such as the lease of a singleton. */
   readonly ownership: Ownership;
+  /** Whether each round waits for a time slice. A singleton is only one actor, and need not. */
+  readonly takesTurns?: boolean;
   /** Reads the record, and returns the runner for it. */
   readonly load: () => Awaitable<R>;
   /** @throws RecordTooLargeError synchronously, before anything is written */
@@ -119,6 +121,8 @@ export interface ActivationOptions<R extends Runner> {
   readonly onFailure: (error: unknown) => void;
   /** Called when the store has refused a commit, which will be repeated. */
   readonly onDelayed: (error: unknown) => void;
+  /** Called when the queue is empty and everything is committed. */
+  readonly onSettled?: () => void;
 }
 
 export interface HandleOptions<R, T> {
@@ -165,9 +169,9 @@ export class Activation<R extends Runner> {
     );
   }
 
-  /** Whether the state in memory is waiting for a store that has refused it. */
+  /** Whether the state in memory is waiting for a store that has refused it, or has refused its dead letter. */
   get isCommitDelayed(): boolean {
-    return this.#delayedCommit !== undefined;
+    return this.#delayedCommit !== undefined || this.runner?.record.letters.isDelayingCommit === true;
   }
 
   /** Resolves when the running retry of a delayed commit has ended. `abort` cannot cancel that write. */
@@ -178,7 +182,7 @@ export class Activation<R extends Runner> {
   /** Returns the options that connect a record to this activation. */
   recordOptions(key: string): RecordOptions {
     const { id, token, host, ownership } = this.#options;
-    const { router, waits, senderSweep, deadLetters } = host;
+    const { router, waits, senderSweep, deadLetters, timeSlices } = host;
     const { clock, fence } = ownership;
     const { random, tracing } = host.world;
     const maySend = (): boolean => !this.hasEnded && ownership.isHeld;
@@ -194,7 +198,7 @@ export class Activation<R extends Runner> {
       ownership,
       onChange,
       senderSweep,
-      outbox: { clock, random, tracing, router, maySend, fence, waits, hasBroker: hasBroker(host.world) },
+      outbox: { clock, random, tracing, router, maySend, fence, waits, timeSlices, hasBroker: hasBroker(host.world) },
       letters: {
         clock,
         waits,
@@ -253,7 +257,7 @@ export class Activation<R extends Runner> {
   }
 
   /**
-   * Turns events into dead letters that do not fit into the record, or whose effect does not. The letters go straight
+   * TimeSlicing events into dead letters that do not fit into the record, or whose effect does not. The letters go straight
    * to the queue. Their ids are committed first, so that a retry cannot succeed beside a stored letter.
    * @param dispatchFailures the dead letters of the events that have failed by themselves
    */
@@ -303,16 +307,19 @@ export class Activation<R extends Runner> {
   /** Loads the record if necessary, and then runs and commits one round after another until nothing is left to do. */
   async #loop(): Promise<void> {
     this.#phase = 'busy';
+    const timeSlices = this.#options.takesTurns === true ? this.timeSlices : undefined;
     try {
-      while (!this.hasEnded && (this.#operations.length > 0 || this.runner?.record.isChanged === true)) {
+      for (let isLoading = false; !this.hasEnded && (this.#operations.length > 0 || this.runner?.record.isChanged); ) {
+        // A loaded actor does not queue again, or a burst would load all its actors before any of them could leave.
+        const slice: Promise<void> | undefined = isLoading ? timeSlices?.resume() : timeSlices?.enter();
+        if (slice !== undefined) await slice;
+        if (this.hasEnded) break;
+        isLoading = this.runner === undefined;
         if (this.runner === undefined) {
           const loaded = this.#options.load();
           this.#attachRunner(loaded instanceof Promise ? await loaded : loaded);
           continue;
         }
-        const slice = this.#options.host.timeSlices?.enter();
-        if (slice !== undefined) await slice;
-        if (this.hasEnded) break;
         const operationsInCommit = this.#operations[0]?.needsOwnCommit ? 1 : this.#operations.length;
         const round = this.#operations.splice(0, operationsInCommit);
         this.#round = round;
@@ -347,7 +354,9 @@ export class Activation<R extends Runner> {
       this.abort(error instanceof RecordTooLargeError ? undefined : error);
       this.#options.onFailure(error);
     }
-    if (!this.hasEnded) this.#phase = 'idle';
+    if (this.hasEnded) return;
+    this.#phase = 'idle';
+    this.#options.onSettled?.();
   }
 
   /** Starts using a loaded runner, and delivers the outbox events and dead letters that its record still holds. */
@@ -675,6 +684,14 @@ export class Activation<R extends Runner> {
   #whenActive(): Awaitable<void> {
     if (this.hasEnded) return Promise.reject(this.#actorMovedError);
     return this.#pauseEnded?.promise.then(() => this.#whenActive());
+  }
+
+  nextTurn(): Awaitable<void> {
+    return andThen(this.timeSlices.resume(), () => this.#whenActive());
+  }
+
+  get timeSlices(): TimeSlices {
+    return this.#options.host.timeSlices;
   }
 
   /** Commits everything, and then ends the activation. */

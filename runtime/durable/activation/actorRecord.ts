@@ -82,7 +82,7 @@ const isAttemptEntry = (key: string): boolean =>
 /** How often a remnant that remembers failed requests checks whether their dead letters still exist. */
 const failedRequestsCheckMs = 3_600_000;
 /** The dead letters in a record share one entry, and an entry may not be larger than 1 MB. */
-const lettersBytesMax = 900_000;
+const lettersBytesMax = 990_000;
 const remoteStatus = (): SenderStatus => 'remote';
 
 export class ActorRecord {

@@ -22,6 +22,7 @@ import { randomId } from '../../../protocol/bytes.ts';
 import type { FencingToken } from '../../../storage/actorStorage.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import { backoffMs } from '../../../timing/backoff.ts';
+import { Timeout } from '../../../timing/timeout.ts';
 import { delay } from '../../../timing/waiting.ts';
 import {
   type JobDefinition,
@@ -40,6 +41,7 @@ import type { World } from '../../world/world.ts';
 import { idPartOf, recordBytesMax } from '../record.ts';
 import { valueFromBytes, valueToBytes } from '../valueBytes.ts';
 import { OutgoingCalls } from './outgoingCalls.ts';
+import type { TimeSlices } from './timeSlices.ts';
 import type { Wait, WaitMonitor } from './waitMonitor.ts';
 
 export interface OutboxOptions extends Pick<World, 'clock' | 'random' | 'tracing'> {
@@ -54,6 +56,7 @@ export interface OutboxOptions extends Pick<World, 'clock' | 'random' | 'tracing
   readonly onChange: () => void;
   /** Reports deliveries that are held up for a long time. */
   readonly waits: WaitMonitor;
+  readonly timeSlices: Pick<TimeSlices, 'enter'>;
   /** @throws RecordTooLargeError if the record has no space for this many more bytes */
   readonly checkSpace: (bytes: number) => void;
 }
@@ -64,6 +67,13 @@ const retryBackoff = { minMs: 500, maxMs: 5_000, factor: 1.2 };
 const entryOverheadBytes = 40;
 /** A larger event would not fit into a message, so it bypasses the outbox. */
 const eventBytesMax = 900_000;
+/** Deliveries to this many receivers start together, before the others wait for a time slice. */
+const receiversPerTurn = 64;
+/**
+ * Each commit rewrites the whole outbox. A large one therefore commits its deliveries only once it has halved, or after
+ * a delay, which keeps the bytes written for a fan-out linear.
+ */
+const largeOutbox = { bytesMin: 16_000, commitDelayMs: 1_000 };
 
 /** The outcomes of the entries whose dispatch has failed. An event that its receiver ignores is also not handled. */
 const discardedOutcomes = new WeakSet<Promise<boolean>>();
@@ -78,8 +88,13 @@ export class Outbox {
   #currentDispatchEntries: OutboxEntry[] = [];
   /** The entries that the commit in progress adds to the stored outbox or removes from it. */
   #committingEntries: readonly OutboxEntry[] = [];
-  /** The deliveries in progress, by their receiver. */
-  #deliveries: Map<string, Wait> | undefined;
+  /** The entries that were committed and undelivered at the last flush, by their receiver. */
+  #entriesByReceiver: Map<string, OutboxEntry[]> | undefined;
+  /** The deliveries by their receiver. One that is waiting for its start has no `Wait` yet. */
+  #deliveries: Map<string, Wait | undefined> | undefined;
+  /** The value of `bytes` when the last commit began. */
+  #committedBytes: number;
+  #delayedCommit: Timeout | undefined;
   /**
    * A random sender id for this activation. Continuing under a stored id would be unsafe: a power cut may have rolled
    * its sequence number back, and receivers would drop the new events as duplicates.
@@ -97,6 +112,7 @@ export class Outbox {
     this.#options = options;
     this.calls = new OutgoingCalls(options.router);
     this.#entries = ((stored ?? []) as readonly StoredEntry[]).map((entry) => new OutboxEntry(this, entry, 'stored'));
+    this.#committedBytes = this.bytes;
   }
 
   /** Whether events may be sent now, because the outbox is open and this process still runs the actor. */
@@ -255,6 +271,8 @@ export class Outbox {
   beginCommit(): void {
     this.isChanged = false;
     if (this.#entries.length === 0) return;
+    this.#committedBytes = this.bytes;
+    this.#delayedCommit?.cancel();
     this.#committingEntries = this.#entries.filter(({ phase }) => phase === 'new' || phase === 'delivered');
   }
 
@@ -274,8 +292,28 @@ export class Outbox {
 
   /** Delivers all committed entries, in order for each receiver. */
   flush(): void {
-    for (const { to, phase } of this.#entries)
-      if (phase === 'stored' && !this.#deliveries?.has(to)) void this.#deliverAll(to);
+    this.#entriesByReceiver = undefined;
+    const newReceivers: string[] = [];
+    for (const entry of this.#entries) {
+      const { to, phase } = entry;
+      if (phase !== 'stored') continue;
+      this.#entriesByReceiver ??= new Map();
+      if (this.#entriesByReceiver.get(to)?.push(entry) === undefined) this.#entriesByReceiver.set(to, [entry]);
+      this.#deliveries ??= new Map();
+      if (this.#deliveries.has(to)) continue;
+      this.#deliveries.set(to, undefined);
+      newReceivers.push(to);
+    }
+    if (newReceivers.length > 0) void this.#startDeliveries(newReceivers);
+  }
+
+  async #startDeliveries(receivers: readonly string[]): Promise<void> {
+    for (const [index, to] of receivers.entries()) {
+      const turn = index > 0 && index % receiversPerTurn === 0 ? this.#options.timeSlices.enter() : undefined;
+      if (turn !== undefined) await turn;
+      if (this.#isClosed) return;
+      void this.#deliverAll(to);
+    }
   }
 
   /** Sends the committed entries for one receiver, and retries until each has an outcome or sending must stop. */
@@ -284,10 +322,9 @@ export class Outbox {
     const [receiver] = to.split('/');
     const silenceReason = `'${receiver}' is not accepting outbox events`;
     const wait = waits.begin(silenceReason);
-    this.#deliveries ??= new Map();
-    this.#deliveries.set(to, wait);
+    this.#deliveries?.set(to, wait);
     for (let failures = 0; ; ) {
-      const entries = this.#entries.filter((entry) => entry.to === to && entry.phase === 'stored');
+      const entries = this.#entriesByReceiver?.get(to)?.filter(({ phase }) => phase === 'stored') ?? [];
       if (entries.length === 0 || !this.mayLeave) break;
       // `bring` delivers the events, and tells whether each was handled. An undefined outcome needs a retry.
       const outcomes = await router.bring?.(to, entries).catch((error: unknown) => errorCode(error));
@@ -296,20 +333,31 @@ export class Outbox {
       for (const [i, outcome] of Array.isArray(outcomes) ? outcomes.entries() : [])
         if (outcome !== undefined) entries[i]?.complete(outcome);
       if (entries.some(({ phase }) => phase === 'delivered')) {
-        this.#markChanged();
+        this.#commitDeliveries();
         wait.sinceMs = clock.elapsed();
         failures = 0;
       }
       if (entries.some(({ phase }) => phase === 'stored')) await delay(clock, backoffMs(failures++, retryBackoff));
     }
-    this.#deliveries.delete(to);
+    this.#deliveries?.delete(to);
     waits.end(wait);
+  }
+
+  #commitDeliveries(): void {
+    const mayWait = this.#committedBytes >= largeOutbox.bytesMin && 2 * this.bytes > this.#committedBytes;
+    if (!mayWait || this.#isClosed) {
+      this.#markChanged();
+      return;
+    }
+    this.#delayedCommit ??= new Timeout(this.#options.clock);
+    if (!this.#delayedCommit.isPending) this.#delayedCommit.start(largeOutbox.commitDelayMs, () => this.#markChanged());
   }
 
   /** Stops delivering, because the activation has ended. The next activation delivers the committed entries. */
   close(): void {
     this.#isClosed = true;
-    for (const wait of this.#deliveries?.values() ?? []) this.#options.waits.end(wait);
+    this.#delayedCommit?.cancel();
+    for (const wait of this.#deliveries?.values() ?? []) if (wait !== undefined) this.#options.waits.end(wait);
     for (const entry of this.#entries) if (entry.phase === 'stored') entry.resolve(true);
   }
 }

@@ -1,46 +1,76 @@
 /**
- * Cooperative scheduling for the activations of one definition. One commit can release the next batches of thousands of
- * actors, and running them all in the same event-loop turn would block timers, heartbeats and health checks for seconds.
+ * Cooperative scheduling for the durable actors of one process. One commit can release the next batches of thousands of
+ * actors, and thousands of timers can be due together. Running them all in the same event-loop turn would block the
+ * application, heartbeats and health checks for seconds.
  */
 
 import type { Clock } from '../../../timing/clock.ts';
 import { Fifo } from '../../base/fifo.ts';
+import { areTimersFake } from '../../clock/realTimers.ts';
+import type { TimeSlicing } from '../../core/instance/transaction.ts';
 
-/** Once the activations have run for this long in one event-loop turn, further batches wait for the next turn. */
-const sliceMs = 50;
+/** A turn can contain the end of one slice, the commit of its work and the whole of the next slice. */
+const defaultSliceMs = 15;
 
-export class TimeSlices {
-  readonly #clock: Pick<Clock, 'elapsed' | 'immediate'>;
-  readonly #waiters = new Fifo<() => void>();
-  /** When the current slice ends. Undefined until an activation runs in the current event-loop turn. */
+type SliceClock = Pick<Clock, 'elapsed' | 'immediate'>;
+
+export class TimeSlices implements TimeSlicing {
+  readonly #clock: SliceClock;
+  readonly #sliceMs: number;
+  readonly #newWork = new Fifo<() => void>();
+  readonly #startedWork = new Fifo<() => void>();
+  /** When the current slice ends. Undefined until some work runs in the current event-loop turn. */
   #sliceEndMs: number | undefined;
+  #lastServed = this.#newWork;
 
-  constructor(clock: Pick<Clock, 'elapsed' | 'immediate'>) {
+  constructor(clock: SliceClock, sliceMs = defaultSliceMs) {
     this.#clock = clock;
+    this.#sliceMs = sliceMs;
   }
 
-  /** Returns undefined if the caller may run now, and otherwise a promise that resolves in a later turn. */
+  /** Returns undefined if new work may run now, and otherwise a promise that resolves in a later turn. */
   enter(): Promise<void> | undefined {
-    // A virtual clock has no `immediate` and does not advance while an actor runs, so it needs no time slicing.
-    if (this.#clock.immediate === undefined || (this.#waiters.size === 0 && this.#hasTimeLeft())) return undefined;
-    return new Promise((resolve) => this.#waiters.put(resolve));
+    return this.#waitIn(this.#newWork);
   }
 
-  #hasTimeLeft(): boolean {
+  /** Like `enter`, for work that already occupies memory or is already late. It does not queue behind new work. */
+  resume(): Promise<void> | undefined {
+    return this.#waitIn(this.#startedWork);
+  }
+
+  #waitIn(queue: Fifo<() => void>): Promise<void> | undefined {
+    if (queue.size === 0 && this.hasTimeLeft()) return undefined;
+    return new Promise((resolve) => queue.put(resolve));
+  }
+
+  /** Virtual time and fake timers do not advance while an actor runs, so they need no time slicing. */
+  hasTimeLeft(): boolean {
+    if (this.#clock.immediate === undefined) return true;
     const nowMs = this.#clock.elapsed();
     if (this.#sliceEndMs === undefined) {
-      this.#sliceEndMs = nowMs + sliceMs;
-      this.#clock.immediate?.(() => void this.#runNextSlice());
+      this.#sliceEndMs = nowMs + this.#sliceMs;
+      this.#clock.immediate(() => void this.#runNextSlice());
     }
-    return nowMs < this.#sliceEndMs;
+    return nowMs < this.#sliceEndMs || areTimersFake();
   }
 
   async #runNextSlice(): Promise<void> {
     this.#sliceEndMs = undefined;
-    while (this.#waiters.size > 0 && this.#hasTimeLeft()) {
-      this.#waiters.take()?.();
-      // Yield, so that the resumed activation runs before the time is checked again.
+    while (this.#newWork.size + this.#startedWork.size > 0 && this.hasTimeLeft()) {
+      // The queues alternate, so that neither can starve the other.
+      this.#lastServed = this.#lastServed === this.#newWork ? this.#startedWork : this.#newWork;
+      this.#lastServed.take()?.();
+      // Yield, so that the resumed work runs before the time is checked again.
       await undefined;
     }
   }
 }
+
+const slicesByClock = new WeakMap<SliceClock, TimeSlices>();
+
+/** Returns the instance that all definitions of a process share, because they share its event loop. */
+export const getTimeSlices = (clock: SliceClock): TimeSlices => {
+  const slices = slicesByClock.get(clock) ?? new TimeSlices(clock);
+  slicesByClock.set(clock, slices);
+  return slices;
+};

@@ -95,6 +95,16 @@ export class UnstoredLetters {
     return this.#isDelayed && sumBytes(this.#letters.filter(({ isEvictable }) => !isEvictable)) > backlogBytesMax;
   }
 
+  /** Whether the last attempt has failed and no other is running, so that the actor can leave memory. */
+  get isWaitingToRetry(): boolean {
+    return !this.#isStoring && this.#nextAttempt?.isPending === true;
+  }
+
+  /** Whether the queue has refused a letter that does not fit into the record. */
+  get isDelayingCommit(): boolean {
+    return this.#isDelayed && !this.#letters.every(isInRecord);
+  }
+
   /**
    * Resolves when the attempt that moves newly committed letters has ended, so that a caller who learns of a failure can
    * list its dead letter. Undefined if there is no such attempt.
@@ -140,7 +150,7 @@ export class UnstoredLetters {
     this.flush();
   }
 
-  /** Discards the letters, because their actor is being erased. */
+  /** Discards the letters, because their actor is being erased or their job runs again. */
   clear(): void {
     this.#letters = [];
   }

@@ -1,7 +1,7 @@
 /**
  * One keyed actor while it is in memory. It connects the activation loop to the actor's partition, which is the group
- * of keys that this process owns and commits together. It loads and writes the record, and passivates the actor when it
- * is idle.
+ * of keys that this process owns and commits together. It loads and writes the record. residency.ts decides when the
+ * actor leaves memory.
  *
  * An actor is *due* when it must be activated without an event: for a timer, a task, an undelivered outbox event or the
  * expiry of its final state. Its *token* is its escaped key. A *remnant* is the record of a deleted actor, which stays
@@ -47,9 +47,10 @@ import { initialViewOf } from './queries/initialView.ts';
 import { describeNewerVersion, storedView } from './queries/storedActor.ts';
 import type { RecordLoader } from './recordLoader.ts';
 import { encodeView } from './remoteViews.ts';
+import { Residency, type ResidencyHost, type ResidentActor } from './residency.ts';
 import type { BatchResult } from './rpc.ts';
 
-export interface KeyedHost extends MachineHost {
+export interface KeyedHost extends MachineHost, Omit<ResidencyHost, 'settings'> {
   /** The id of the supervised child, `<process>/<name>`. */
   readonly id: string;
   /** Tells whether a sender may still retry its last batch to this actor. */
@@ -72,12 +73,10 @@ export interface KeyedHost extends MachineHost {
 
 /** After a failed load or commit, an actor that is due is activated again after this delay. */
 const retryMs = 5_000;
-/** Caps `idleMs` for a finished actor with an expiry time, because its state can expire only after it is passivated. */
-const finishedActorIdleMaxMs = 30_000;
 
 const noTraces: readonly string[] = [];
 
-export class KeyedActor implements DrainableActor {
+export class KeyedActor implements DrainableActor, ResidentActor {
   readonly token: string;
   readonly partition: Partition;
   readonly activation: Activation<KeyedMachine>;
@@ -90,10 +89,10 @@ export class KeyedActor implements DrainableActor {
   /** Whether the store's index is known to hold that due time, and has not reported it yet. */
   #isDueTimeIndexed: boolean;
   #committedVersion: number | undefined;
-  #lastUsedMs: number;
-  readonly #idleTimer: Timeout;
+  readonly #residency: Residency;
   /** Starts the machine after a delay, such as a restart backoff. It is created on first use. */
   #startTimer: Timeout | undefined;
+  #startAtMs = 0;
 
   constructor(
     host: KeyedHost,
@@ -109,15 +108,15 @@ export class KeyedActor implements DrainableActor {
     this.#id = `${host.id}/${token}`;
     this.#key = key;
     this.#loader = loader;
-    this.#idleTimer = new Timeout(partition.clock);
     this.#committedDueMs = dueMs;
     this.#isDueTimeIndexed = dueMs === undefined;
-    this.#lastUsedMs = partition.clock.elapsed();
+    this.#residency = new Residency(host, this, partition.clock);
     this.activation = new Activation({
       host,
       id: this.#id,
       token,
       ownership: partition,
+      takesTurns: true,
       load: () => this.#load(loader),
       write: (pending, details) => this.#write(pending, details),
       onFailure: (error) => {
@@ -125,8 +124,12 @@ export class KeyedActor implements DrainableActor {
         this.abort();
       },
       onDelayed: (error) => host.reportFailure(this.#id, error),
+      onSettled: () => this.#residency.onSettled(),
     });
-    this.#checkIdleAfter(host.settings.idleMs);
+  }
+
+  get startAtMs(): number | undefined {
+    return this.#startTimer?.isPending === true ? this.#startAtMs : undefined;
   }
 
   /** Why this process cannot use the stored state. */
@@ -160,7 +163,7 @@ export class KeyedActor implements DrainableActor {
 
   /** Handles a batch whose events are in their wire encoding, and resolves once its effect is committed. */
   handle(wireBatch: Batch, waiter?: (result: BatchResult) => CommitWaiter): Promise<BatchResult> {
-    this.#markUsed();
+    this.#residency.markCalled();
     const { fingerprint, wantsResults, traces = noTraces } = wireBatch;
     const { sender, events, role } = decodeBatch(wireBatch, this.#host.name, this.token);
     // `Object.assign` is faster than a spread here. On Node.js 20, adding fields after a spread creates a hidden class
@@ -213,7 +216,7 @@ export class KeyedActor implements DrainableActor {
 
   /** Starts the machine if necessary, and returns its committed state in the wire encoding. */
   readView(): Promise<unknown> {
-    this.#markUsed();
+    this.#residency.markCalled();
     if (this.activation.isCommitDelayed) return this.#readStoredView();
     return this.activation.execute((machine) => {
       const isUnknownKey = !machine.record.exists && !machine.isRunningTask;
@@ -244,7 +247,7 @@ export class KeyedActor implements DrainableActor {
    * that has expired.
    */
   async wake(): Promise<void> {
-    this.#markUsed();
+    this.#residency.markUsed();
     const wakeUp = this.activation.execute((machine) => {
       const untilMs = machine.record.finalState && machine.dueMs;
       if (machine.record.isRemnant && !machine.needsStart) return this.#expireRemnant(machine.record);
@@ -265,13 +268,6 @@ export class KeyedActor implements DrainableActor {
     await this.activation.execute((machine) => (machine.record.exists ? machine.prepare() : undefined));
   }
 
-  /** Passivates the actor without waiting for `idleMs`, unless it has work to do. */
-  passivateIfIdle(): void {
-    if (this.activation.hasEnded) return;
-    this.#lastUsedMs = Number.NEGATIVE_INFINITY;
-    this.#checkIdleAfter(0);
-  }
-
   /** Deletes a remnant that is no longer needed. If only its evidence is still needed, it checks again later. */
   async #expireRemnant(record: ActorRecord): Promise<void> {
     if (record.hasUndelivered || record.crashMarks.hasSuspects) return;
@@ -286,7 +282,7 @@ export class KeyedActor implements DrainableActor {
    * @param sender identifies the call, so that its retry does not delete a new actor with the same key
    */
   async delete(sender: string | undefined): Promise<boolean> {
-    this.#markUsed();
+    this.#residency.markCalled();
     let history: ActorHistory | undefined;
     const existed = await this.activation.execute(async (machine) => {
       const earlierOutcomes = sender === undefined ? undefined : machine.record.batches.findOutcomes(sender, 1);
@@ -317,6 +313,7 @@ export class KeyedActor implements DrainableActor {
     const loadResult = await loader.load(token, checkActive).catch((error: unknown) => this.#throwReadError(error));
     const { data, aheadMs = 0 } = loadResult ?? {};
     const storedRecord = data && tryDecodeRecord(data);
+    this.#residency.storedBytes = data?.length ?? 0;
     this.#committedVersion = storedRecord?.remnant === undefined ? storedRecord?.version : undefined;
     const { openHistory, definition } = host;
     const options = {
@@ -329,7 +326,8 @@ export class KeyedActor implements DrainableActor {
     };
     const record = new ActorRecord(options, data && (storedRecord ?? { key: this.#key, entries: {}, senders: {} }));
     const scheduleStart = (delayMs: number): void => this.#scheduleStart(delayMs);
-    const passivateSoon = (): void => void Promise.resolve(this.whenDispatched()).then(() => this.passivateIfIdle());
+    const passivateSoon = (): void =>
+      void Promise.resolve(this.whenDispatched()).then(() => this.#residency.passivateIfIdle());
     const machine = new KeyedMachine(
       { host, activation, partition, id: this.#id, token, scheduleStart, passivateSoon },
       record,
@@ -426,7 +424,8 @@ export class KeyedActor implements DrainableActor {
       : undefined;
     const data = record && encodeRecord(record, commitLimitOf(this.#host.world) - pagedBytes, clock);
     const storedDueMs = dueMs === 0 && !machine?.record.hasUndelivered ? (machine?.stored.queuePosition ?? 0) : dueMs;
-    this.#markUsed();
+    this.#residency.markUsed();
+    this.#residency.storedBytes = data?.length ?? 0;
     // A failed write may still be stored, so the earlier of the two due times counts until the outcome is known.
     if (dueMs !== undefined) this.#committedDueMs = Math.min(dueMs, this.#committedDueMs ?? dueMs);
     const [committed] = partition.commit([{ token, data, pages, dueMs: storedDueMs, erases, waiter }]);
@@ -442,53 +441,14 @@ export class KeyedActor implements DrainableActor {
     });
   }
 
-  #markUsed(): void {
-    this.#lastUsedMs = this.partition.clock.elapsed();
-  }
-
   #scheduleStart(delayMs: number): void {
     this.#startTimer ??= new Timeout(this.partition.clock);
+    this.#startAtMs = this.partition.clock.now() + delayMs;
     if (!this.activation.hasEnded) this.#startTimer.start(delayMs, () => void this.wake());
   }
 
-  #checkIdleAfter(delayMs: number): void {
-    const intervalMaxMs = this.#host.settings.keepMs === undefined ? delayMs : finishedActorIdleMaxMs;
-    this.#idleTimer.start(Math.min(delayMs, intervalMaxMs), () => this.#checkIdle());
-  }
-
-  /** Passivates the actor if it is idle and has nothing to commit or deliver. Otherwise it checks again later. */
-  #checkIdle(): void {
-    const { runner: machine, isSettled } = this.activation;
-    const hasExpiryTime = machine?.record.finalState?.untilMs !== undefined;
-    const idleMs = hasExpiryTime
-      ? Math.min(this.#host.settings.idleMs, finishedActorIdleMaxMs)
-      : this.#host.settings.idleMs;
-    const { clock } = this.partition;
-    const remainingMs = this.#lastUsedMs + idleMs - clock.elapsed();
-    const nextTimerAtMs = machine?.record.finalState === undefined ? machine?.dueMs : undefined;
-    const msUntilNextTimer = (nextTimerAtMs ?? 0) - clock.now();
-    // Keep the actor in memory if its timer is due soon, because it would have to be reloaded almost at once.
-    if (msUntilNextTimer > 0 && msUntilNextTimer <= 2 * this.#host.settings.preloadMs)
-      this.#checkIdleAfter(Math.max(remainingMs, msUntilNextTimer + idleMs));
-    else if (remainingMs > 0 || !isSettled || machine?.isIdle === false)
-      this.#checkIdleAfter(Math.max(remainingMs, idleMs / 4, 1));
-    else if (machine?.record.hasUndelivered === true && machine.record.unreadableReason === undefined) {
-      // An actor with undelivered outbox events stays active, possibly for days. Stop its machine unless a timer needs
-      // it.
-      if (machine.dueMs === undefined) machine.stop();
-      else if (machine.needsStart) void this.wake();
-      this.#checkIdleAfter(idleMs);
-    } else {
-      const isQueued = machine?.isQueued === true;
-      this.activation.passivate();
-      if (isQueued) this.#onEnded(undefined);
-      else this.#onPassivated(nextTimerAtMs, machine);
-    }
-  }
-
-  #onPassivated(nextTimerAtMs: number | undefined, machine: KeyedMachine | undefined): void {
+  onPassivated(dueMs: number | undefined): void {
     const { preloadMs } = this.#host.settings;
-    const dueMs = nextTimerAtMs === undefined ? machine && this.activation.dueMsOf(machine) : nextTimerAtMs - preloadMs;
     const storedDueMs = this.#committedDueMs;
     const isEarlyEnough = storedDueMs !== undefined && dueMs !== undefined && storedDueMs - preloadMs <= dueMs;
     this.#onEnded(dueMs, this.#isDueTimeIndexed && isEarlyEnough ? storedDueMs : undefined);
@@ -509,7 +469,7 @@ export class KeyedActor implements DrainableActor {
   }
 
   #onEnded(dueMs: number | undefined, storedDueMs?: number): void {
-    this.#idleTimer.cancel();
+    this.#residency.close();
     this.#startTimer?.cancel();
     this.#host.onEnded(this, dueMs, storedDueMs);
   }

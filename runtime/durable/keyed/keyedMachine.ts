@@ -19,6 +19,7 @@ import { describeExit, type ExitReason, isAbnormal } from '../../core/child/exit
 import { crashFields, MachineStartError, toExitReason } from '../../core/errors.ts';
 import { type DispatchResult, toCrashResult } from '../../core/instance/dispatch.ts';
 import { Instance } from '../../core/instance/instance.ts';
+import type { TimeSlicing } from '../../core/instance/transaction.ts';
 import { deepCopy } from '../../core/machine/deepCopy.ts';
 import type { MachineView, VisibleState } from '../../core/machine/view.ts';
 import type { FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
@@ -46,6 +47,7 @@ import type { Activation, ActivationHost, Runner, RunnerResult } from '../activa
 import type { ActorRecord } from '../activation/actorRecord.ts';
 import type { Awaitable } from '../activation/awaitable.ts';
 import type { ReceivedBatch } from '../activation/batch.ts';
+import { catchUpInSlices } from '../activation/catchUp.ts';
 import { restartableTag } from '../activation/deadLetters.ts';
 import type { Drain } from '../activation/drain.ts';
 import { isStoredReason } from '../activation/failedEvents.ts';
@@ -161,6 +163,11 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     );
   }
 
+  /** Whether the stored state is unreadable, or the machine has crashed since its last event. */
+  get isFailing(): boolean {
+    return this.record.unreadableReason !== undefined || this.#restarts.failureCount > 0;
+  }
+
   get isRunningTask(): boolean {
     return this.#instance?.hasTask === true;
   }
@@ -204,13 +211,17 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
    */
   prepare(batch?: ReceivedBatch): Awaitable<void> {
     const isResendToFinishedActor = batch?.role.isStoredLetter === true && this.record.finalState !== undefined;
-    if (isResendToFinishedActor && this.view().tags.has(restartableTag)) this.delete({ erases: false });
+    if (isResendToFinishedActor && this.view().tags.has(restartableTag)) {
+      // A letter that is still waiting for space describes the failure that this resend repairs.
+      this.record.letters.clear();
+      this.delete({ erases: false });
+    }
     if (batch !== undefined && (batch.input ?? this.#input) !== undefined) this.#applyInput(batch.input);
     if (this.#recovery !== undefined)
       return this.#recovery.run().finally(() => {
         this.#recovery = undefined;
       });
-    this.#startAndCatchUp();
+    return catchUpInSlices(this.#options.activation, (isSliced) => this.#startAndCatchUp(isSliced)?.overdueCount ?? 0);
   }
 
   /**
@@ -317,12 +328,12 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
    * Starts the machine if necessary, and fires its overdue timers. Returns undefined if the actor has finished or cannot
    * start.
    */
-  #startAndCatchUp(): MachineRun | undefined {
+  #startAndCatchUp(isSliced = false): MachineRun | undefined {
     for (let restarts = 0; this.record.finalState === undefined; restarts++) {
       const instance = this.#start();
       // A timer that crashes the machine must not be blamed on the waiting event, so the machine starts again.
       if (instance !== undefined) this.#mayReplay = false;
-      if (restarts < catchUpRestartsMax) instance?.fireOverdue();
+      if (restarts < catchUpRestartsMax) instance?.fireOverdue(isSliced);
       if (instance === this.#instance) return instance;
     }
     return undefined;
@@ -456,6 +467,10 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
 
   // ── KeyedTransaction ──────────────────────────────────────────────────────
 
+  get turns(): TimeSlicing {
+    return this.#options.host.timeSlices;
+  }
+
   get admissionMs(): number | undefined {
     const { host, partition, token } = this.#options;
     return host.findDrain(partition)?.admissionMsOf(token);
@@ -478,9 +493,10 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
 
   /**
    * Stores the final state. An unstorable output is dropped and reported, so that the workflow does not run again.
+   * @param reservedBytes the space to leave for the rest of the record
    * @throws if the context cannot be stored
    */
-  storeResult(view: MachineView): void {
+  storeResult(view: MachineView, reservedBytes = 0): void {
     const { host, id, partition } = this.#options;
     const atMs = partition.clock.now();
     const retention = retentionOf({ atMs }, host.settings.keepMs, atMs);
@@ -488,7 +504,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     const error = storeWithFallbacks([state, withoutOutput(state)], (candidate) => {
       const encoded = encodeValue(candidate, '', stateStartDepth) as VisibleState;
       const { length } = encodeCbor(encoded);
-      const limit = recordLimitOf(host.world);
+      const limit = recordLimitOf(host.world) - reservedBytes;
       if (length > limit) throw new RecordTooLargeError(this.record.key, length, limit);
       this.stored.finish({ ...encoded, ...versionOf(host.definition), ...retention });
     });

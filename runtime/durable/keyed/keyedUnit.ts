@@ -54,7 +54,7 @@ import { mayReceiveRetry, retryRequest } from '../activation/retryBudget.ts';
 import { RetrySlots } from '../activation/retrySlots.ts';
 import { SenderSweep } from '../activation/senderSweep.ts';
 import { wallClockOffsetOf } from '../activation/storedMachine.ts';
-import { TimeSlices } from '../activation/timeSlices.ts';
+import { getTimeSlices } from '../activation/timeSlices.ts';
 import { WaitMonitor } from '../activation/waitMonitor.ts';
 import { createChangePublisher, serveKeyed } from '../external/nats.ts';
 import { hasBroker, StorageMonitor } from '../openStorage.ts';
@@ -194,7 +194,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
         senderSweep,
         senderStatusOf: (sender, token) => this.#senderStatusOf(sender, token),
         waits: this.#waitMonitor,
-        timeSlices: new TimeSlices(world.clock),
+        timeSlices: getTimeSlices(world.clock),
         hangWatch: this.#hangWatch,
         openHistory:
           historyMs === undefined
@@ -221,6 +221,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
       onResharded: (error) => this.#abort(toExitReason(error)),
     });
     actors.start(placement);
+    this.#cleanups.push(actors.exportMetrics());
     return {
       storage,
       storageId,

@@ -18,6 +18,7 @@ import { type BundledRequestHandler, decodeBundle, serveBundle } from './bundles
 import { DueScanner } from './dueScanner.ts';
 import { DueTimes } from './dueTimes.ts';
 import { KeyedActor, type KeyedHost } from './keyedActor.ts';
+import { getMemoryBudget } from './memoryBudget.ts';
 import { PartitionDrains } from './partitionDrains.ts';
 import { RecordLoader } from './recordLoader.ts';
 import { type ExpediteRequest, encodeRefusal, type Request, serveForwarded, type WaiterFactory } from './rpc.ts';
@@ -25,6 +26,13 @@ import { WakeQueue } from './wakeQueue.ts';
 
 /** An actor that is due while its partition is paused, or a drain holds all its tasks, is checked again after this delay. */
 const pausedRetryMs = 1_000;
+/** Evicted actors whose dead letters found a full queue retry after this delay, and at most once in each interval. */
+const letterRetry = { delayMs: 10_000, intervalMs: 10 };
+
+type SuppliedHost = Omit<
+  KeyedHost,
+  'onEnded' | 'deployedAtMsOf' | 'findDrain' | 'budget' | 'onEvicted' | 'nextLetterRetryMs'
+>;
 
 interface OwnedActors {
   readonly active: Map<string, KeyedActor>;
@@ -49,10 +57,15 @@ export class LocalActors implements PlacementListener {
   #passes: BackgroundPasses | undefined;
   /** When each partition was acquired, on the monotonic clock, because the wall clock may be corrected later. */
   readonly #acquiredElapsedMs = new WeakMap<Partition, number>();
+  #lastLetterRetryElapsedMs = 0;
 
-  constructor(host: Omit<KeyedHost, 'onEnded' | 'deployedAtMsOf' | 'findDrain'>, reporter: FailureReporter) {
+  constructor(host: SuppliedHost, reporter: FailureReporter) {
+    const evictions = host.world.metrics.counter('actors_evicted_total', { actor: host.name });
     this.#host = {
       ...host,
+      budget: getMemoryBudget(host.world),
+      onEvicted: () => evictions.add(),
+      nextLetterRetryMs: () => this.#nextLetterRetryMs(),
       onEnded: (actor, dueMs, storedDueMs) => this.#onActorEnded(actor, dueMs, storedDueMs),
       findDrain: (partition) => this.drains.find(partition),
       deployedAtMsOf: (partition) =>
@@ -64,6 +77,26 @@ export class LocalActors implements PlacementListener {
 
   get active(): readonly KeyedActor[] {
     return [...this.#partitions.values()].flatMap(({ active }) => [...active.values()]);
+  }
+
+  /** Keeps the gauge of resident actors current, and returns a function that ends this. */
+  exportMetrics(): () => void {
+    const { name, world } = this.#host;
+    const setCount = (count: number): void => world.metrics.gauge('actors_resident', count, { actor: name });
+    const stopUpdating = world.metrics.beforeRead(() =>
+      setCount([...this.#partitions.values()].reduce((sum, { active }) => sum + active.size, 0)),
+    );
+    return () => {
+      stopUpdating();
+      setCount(0);
+    };
+  }
+
+  #nextLetterRetryMs(): number {
+    const elapsedMs = this.#host.world.clock.elapsed();
+    const nextSlotMs = this.#lastLetterRetryElapsedMs + letterRetry.intervalMs;
+    this.#lastLetterRetryElapsedMs = Math.max(elapsedMs + letterRetry.delayMs, nextSlotMs);
+    return this.#lastLetterRetryElapsedMs - elapsedMs;
   }
 
   /**
@@ -146,13 +179,10 @@ export class LocalActors implements PlacementListener {
 
   /** Briefly activates an actor, so that it stores the migrated state and the schedules of the new definition. */
   async #followDeployment(partition: Partition | undefined, token: string): Promise<void> {
-    const partitionActors = partition && this.#partitions.get(partition);
-    const wasActive = partitionActors?.active.has(token) === true;
     const mayStart = partition !== undefined && this.#mayStartWork(partition);
     const actor = mayStart ? this.#activate(partition, token, keyOf(token)) : undefined;
     if (actor === undefined) throw new UnitStateError(this.#host.id, 'is not running this actor');
     await actor.followDeployment();
-    if (!wasActive) actor.passivateIfIdle();
   }
 
   #acquiredAtMsOf(partition: Partition): number {
@@ -285,7 +315,7 @@ export class LocalActors implements PlacementListener {
     const partitionActors = this.#partitions.get(actor.partition);
     if (partitionActors?.active.get(actor.token) !== actor) return;
     partitionActors.active.delete(actor.token);
-    if (storedDueMs === undefined || !partitionActors.scanner.leaveToScan(actor.token, storedDueMs))
-      partitionActors.dueTimes.set(actor.token, dueMs);
+    const isLeftToScan = storedDueMs !== undefined && partitionActors.scanner.leaveToScan(actor.token, storedDueMs);
+    partitionActors.dueTimes.set(actor.token, isLeftToScan ? undefined : dueMs);
   }
 }

@@ -24,7 +24,9 @@ export interface MachineRun {
   /** @throws StateUnreadableError */
   start(): void;
   /** Runs the work whose time or turn has come. */
-  fireOverdue(): void;
+  fireOverdue(isSliced?: boolean): void;
+  /** How many timers the last `fireOverdue` has left for a later time slice. */
+  readonly overdueCount?: number;
   dispatch(envelope: Envelope, listener?: DeliveryListener): DispatchResult;
   look(): MachineView;
   canPassivate(): boolean;
@@ -41,6 +43,8 @@ export interface RunOwner extends KeyedTransaction, Pick<ChildHooks, 'exited'> {
   readonly partition: Partition;
   readonly record: ActorRecord;
   readonly stored: StoredMachine;
+  /** @throws if the final state and `reservedBytes` do not fit into the record together */
+  storeResult(view: MachineView, reservedBytes?: number): void;
   /** Passivates the actor once its changes are committed, without waiting for `idleMs`. */
   passivateSoon(): void;
   /** Adds a dead letter to the next commit. */

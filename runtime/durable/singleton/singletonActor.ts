@@ -37,6 +37,7 @@ import { planRecovery, type Recovery } from '../activation/recovery.ts';
 import { Restarts } from '../activation/restarts.ts';
 import { SenderSweep } from '../activation/senderSweep.ts';
 import { StoredMachine } from '../activation/storedMachine.ts';
+import { getTimeSlices } from '../activation/timeSlices.ts';
 import { WaitMonitor } from '../activation/waitMonitor.ts';
 import { type KeyedRecord, RecordTooLargeError, toKeyedRecord } from '../record.ts';
 import { isProcessDeath, type MachineOwner, SingletonMachine } from './singletonMachine.ts';
@@ -129,6 +130,7 @@ export class SingletonActor implements MachineOwner {
       name: definition.name,
       poisonIsolator: getPoisonMessageIsolator(world.clock),
       senderSweep: new SenderSweep(world, id),
+      timeSlices: getTimeSlices(world.clock),
     };
     this.activation = new Activation<SingletonMachine>({
       host,

@@ -15,13 +15,14 @@ import { type ExitReason, isAbnormal } from '../../core/child/exitReason.ts';
 import { StartDeclinedError, toExitReason, UnitStateError } from '../../core/errors.ts';
 import type { DispatchResult } from '../../core/instance/dispatch.ts';
 import { Instance } from '../../core/instance/instance.ts';
-import type { SingletonTransaction } from '../../core/instance/transaction.ts';
+import type { SingletonTransaction, TimeSlicing } from '../../core/instance/transaction.ts';
 import type { Envelope, EventFailure } from '../../core/messaging/envelope.ts';
 import { finishedKey } from '../../core/state/finished.ts';
 import { IsolatedChild } from '../../isolation/isolatedUnit.ts';
 import type { Activation, Runner } from '../activation/activation.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
 import { type Awaitable, andThen } from '../activation/awaitable.ts';
+import { catchUpInSlices } from '../activation/catchUp.ts';
 import type { DrainableActor } from '../activation/drain.ts';
 import type { OutgoingCalls } from '../activation/outgoingCalls.ts';
 import type { Recovery } from '../activation/recovery.ts';
@@ -62,6 +63,7 @@ export class SingletonMachine implements Runner, SingletonTransaction, ChildHook
   #recovery: Recovery<SingletonMachine> | undefined;
   /** Whether the current start reruns work that is suspected of killing its process. */
   #isTrial = false;
+  #queuedCatchUp: Promise<void> | undefined;
 
   constructor(owner: MachineOwner, record: ActorRecord, restartTimer: Timeout) {
     this.#owner = owner;
@@ -90,6 +92,10 @@ export class SingletonMachine implements Runner, SingletonTransaction, ChildHook
     return this.record.outbox.calls;
   }
 
+  get turns(): TimeSlicing {
+    return this.#owner.activation.timeSlices;
+  }
+
   /** Tells the outbox which effect is sending. */
   get effect(): string | undefined {
     return this.#runnableMachine?.effect;
@@ -109,8 +115,14 @@ export class SingletonMachine implements Runner, SingletonTransaction, ChildHook
     if (this.#phaseEnded !== undefined) return this.#phaseEnded.promise.then(prepareAgain);
     if (!this.#owner.acceptsEvents || this.#phase === 'discarded') return undefined;
     if (this.#phase === 'down') return andThen(this.start(), prepareAgain);
-    if (this.machine instanceof Instance && restartCount < catchUpRestartsMax) this.machine.fireOverdue();
-    return this.isRunning ? undefined : prepareAgain();
+    const { machine } = this;
+    const fire = (isSliced: boolean): number => {
+      if (!(machine instanceof Instance) || restartCount >= catchUpRestartsMax) return 0;
+      machine.fireOverdue(isSliced);
+      return machine.overdueCount;
+    };
+    const isReady = (): boolean => this.isRunning && this.machine === machine;
+    return andThen(catchUpInSlices(this.#owner.activation, fire), () => (isReady() ? undefined : prepareAgain()));
   }
 
   dispatch(envelope: Envelope, id: string): Awaitable<DispatchResult> {
@@ -181,10 +193,20 @@ export class SingletonMachine implements Runner, SingletonTransaction, ChildHook
 
   /** Starts the machine after a delay, or lets a running one catch up with its deferred events. */
   #prepareAfter(delayMs: number): void {
+    this.#restartTimer.start(delayMs, () => void this.#queuePreparation());
+  }
+
+  /** Fires the rest of a long series in one operation, or the commit of each timer would rewrite all the others. */
+  #finishOverdueTimersTogether(): void {
+    this.#queuedCatchUp ??= Promise.resolve().then(async () => {
+      await this.#queuePreparation();
+      this.#queuedCatchUp = undefined;
+    });
+  }
+
+  #queuePreparation(): Promise<unknown> {
     // A failure ends the activation, and is reported as the singleton's exit.
-    const prepare = () =>
-      void this.#owner.activation.executeForActor((runner) => runner.prepare()).catch(() => undefined);
-    this.#restartTimer.start(delayMs, prepare);
+    return this.#owner.activation.executeForActor((runner) => runner.prepare()).catch(() => undefined);
   }
 
   // ── SingletonTransaction ──────────────────────────────────────────────────
@@ -196,7 +218,8 @@ export class SingletonMachine implements Runner, SingletonTransaction, ChildHook
   /** Commits a successful dispatch, together with the events that it has sent. */
   acceptDispatch(): void {
     this.record.acceptDispatch();
-    this.#owner.activation.flush();
+    if (this.machine instanceof Instance && this.machine.overdueCount > 0) this.#finishOverdueTimersTogether();
+    else this.#owner.activation.flush();
     this.#owner.onDispatched();
   }
 

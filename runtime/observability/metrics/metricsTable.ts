@@ -122,6 +122,12 @@ export const runtimeMetrics = {
       actor: actorLabelHelp,
     },
   ),
+  actors_resident: gauge('Keyed actors and durable jobs that are in the memory of this process.', {
+    actor: actorLabelHelp,
+  }),
+  actors_evicted_total: counter('Keyed actors and durable jobs that were passivated early to meet the memory budget.', {
+    actor: actorLabelHelp,
+  }),
   dead_letters_evicted_total: counter('Evictable dead letters that were discarded because their queue was full.', {
     actor: actorLabelHelp,
   }),

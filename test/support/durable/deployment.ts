@@ -25,6 +25,8 @@ export interface ProcessOptions {
   readonly tracing?: Tracing | undefined;
   /** Replaces the store in memory, for a test that needs the index of a SQLite file. */
   readonly store?: Store | undefined;
+  /** Replaces the memory budget of keyed actors. */
+  readonly residentBytesMax?: number | undefined;
   /** Receives the log instead of `logged`, for a long run. */
   readonly onLog?: (line: Line) => void;
 }
@@ -74,6 +76,7 @@ export const createDeployment = (kind: StorageKind = 'a broker') => {
         ...world,
         store: options.store ?? store,
         tracing,
+        residentBytesMax: options.residentBytesMax,
         service: { tree: treeName, namespace },
         ...(kind === 'a broker' && { broker }),
       },

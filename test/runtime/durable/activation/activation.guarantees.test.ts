@@ -11,6 +11,7 @@ import { compactOutcome, syntheticSenderId } from '../../../../runtime/durable/a
 import { PoisonMessageIsolator } from '../../../../runtime/durable/activation/quarantine.ts';
 import { RequestTable } from '../../../../runtime/durable/activation/requests/requestTable.ts';
 import { SenderSweep } from '../../../../runtime/durable/activation/senderSweep.ts';
+import { getTimeSlices } from '../../../../runtime/durable/activation/timeSlices.ts';
 import { WaitMonitor } from '../../../../runtime/durable/activation/waitMonitor.ts';
 import { type KeyedRecord, toKeyedRecord } from '../../../../runtime/durable/record.ts';
 import type { Ownership } from '../../../../storage/actorStorage.ts';
@@ -71,6 +72,7 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}, timerDueMs?: n
       senderSweep: new SenderSweep(world, 'node/order'),
       waits: new WaitMonitor(world, 'node/order', 'order'),
       poisonIsolator: isolator,
+      timeSlices: getTimeSlices(clock),
       reportUndelivered: () => {},
     },
     id: 'node/order/a',

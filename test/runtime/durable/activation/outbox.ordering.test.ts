@@ -3,6 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { IsochronError } from '../../../../index.ts';
 import { type ActorRouter, nullRouter } from '../../../../runtime/core/messaging/recipient.ts';
 import { Outbox } from '../../../../runtime/durable/activation/outbox.ts';
+import { getTimeSlices } from '../../../../runtime/durable/activation/timeSlices.ts';
 import { WaitMonitor } from '../../../../runtime/durable/activation/waitMonitor.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';
 
@@ -27,7 +28,7 @@ const setUp = (overrides: Partial<ActorRouter> = {}) => {
     ...overrides,
   };
   const waits = new WaitMonitor(world, 'node/order', 'order');
-  const hooks = { maySend: () => true, onChange: () => {}, checkSpace: () => {} };
+  const hooks = { maySend: () => true, onChange: () => {}, checkSpace: () => {}, timeSlices: getTimeSlices(clock) };
   const outbox = new Outbox({ ...world, ...hooks, router, waits, fence: undefined, hasBroker: false }, undefined);
   const commit = async (meanwhile = () => {}): Promise<void> => {
     outbox.acceptDispatch();

@@ -12,6 +12,8 @@ export interface Environment extends ReturnType<typeof memoryNetwork> {
   /** How the broker behaves between faults. */
   readonly baseline: BrokerFaults;
   readonly idleMs: number;
+  /** The memory budget of each process, or undefined for the default. */
+  readonly residentBytesMax: number | undefined;
   /** The streams that are deleted or rolled back right now. */
   readonly damagedStreams: Set<string>;
   /** These functions are called once, when a process next acquires a shard or a lease. */
@@ -55,7 +57,7 @@ export class BankProcess {
   }
 
   #start(): Incarnation {
-    const { clock: timeline, random, connect, idleMs, onJobRun, trace, violated } = this.#environment;
+    const { clock: timeline, random, connect, idleMs, residentBytesMax, onJobRun, trace, violated } = this.#environment;
     const name = `${this.#name}-${++this.#starts}`;
     // A handler may run again only if its uncommitted state has gone with the ownership of a shard.
     const handledIds = new Set<string>();
@@ -70,7 +72,7 @@ export class BankProcess {
     broker.link = this.#link;
     const incarnation: Incarnation = { name, clock, broker, hasEnded: false };
     const tree = bankTree(clock, idleMs, onJobRun, onHandled);
-    createSystem({ tree, world: { ...world, broker }, attributeErrors: false, metered: false }).then(
+    createSystem({ tree, world: { ...world, broker, residentBytesMax }, attributeErrors: false, metered: false }).then(
       (system) => {
         trace(name, 'is up');
         incarnation.system = system;

@@ -24,6 +24,7 @@ import { registerAsRelease05 } from '../layouts.ts';
 import { memoryNetwork } from '../memoryBroker.ts';
 import { type Backup, checkRestore, takeBackup } from './backups.ts';
 import { account, auditor, statement, watchedKey } from './bank.ts';
+import { tinyBudgetOf } from './budgets.ts';
 import { Clients, entriesByKey } from './clients.ts';
 import { busyKeys, doomedKeys, findRevived, openDoomed } from './deletions.ts';
 import { faults } from './faults.ts';
@@ -95,6 +96,7 @@ class Simulation {
       baseline: { ...Object.assign(network.server.faults, { latencyMs: 1 + 60 * random.fraction() ** 2 }) },
       // With a short idle time, timers and outboxes must survive passivation.
       idleMs: random.fraction() < 0.5 ? shortIdleMs : 30_000,
+      residentBytesMax: tinyBudgetOf(seed),
       damagedStreams: new Set(),
       onTakeover: [],
       onJobRun: (id) => `${id} run ${this.#jobRuns.set(id, (this.#jobRuns.get(id) ?? 0) + 1).get(id)}`,

@@ -7,6 +7,7 @@ import { defineApplication, type Host, type Item } from './workflow.ts';
 type Deployment = ReturnType<typeof createDeployment>;
 
 export interface Environment extends Pick<Host, 'onCall'> {
+  readonly residentBytesMax: number | undefined;
   readonly deployment: Deployment;
   readonly idleMs: number;
   /** Whether the version that a process gets when it starts has the bugs. */
@@ -59,7 +60,7 @@ export class ApplicationProcess {
     const { desk, flow, children } = defineApplication(host, idleMs);
     const onLog = (line: Line): void => trace(this.#name, line.action, line.fields);
     const incarnation: Incarnation = {
-      ...deployment.launch(children, { name: this.#name, onLog }),
+      ...deployment.launch(children, { name: this.#name, onLog, residentBytesMax: this.#environment.residentBytesMax }),
       desk,
       flow,
       hasBugs,

@@ -13,6 +13,7 @@ import { deadLetterLimits } from '../../../../../storage/actorStorage.ts';
 // The runtime loads this lazily, which takes real time.
 import '../../../../../runtime/durable/admin/pendingSenders.ts';
 import { createDeployment } from '../../deployment.ts';
+import { tinyBudgetOf } from '../budgets.ts';
 import { faults } from '../faults.ts';
 import { ApplicationProcess, type Environment, type Incarnation } from './process.ts';
 import { bugs, courier, type Item, type Route, singletonName, sitesByRoute } from './workflow.ts';
@@ -76,6 +77,7 @@ class Simulation {
     this.#environment = {
       deployment,
       idleMs: this.#pick([1_000, 30_000]),
+      residentBytesMax: tinyBudgetOf(seed),
       hasBugs: true,
       onCall: (kind, key, item) => this.#checkKey(kind, key, item),
       onLocalDeadLetter: () => this.#onDeadLetter(),

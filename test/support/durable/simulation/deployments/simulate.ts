@@ -8,6 +8,7 @@ import { createSeededRandom } from '../../../../../runtime/world/random.ts';
 import { openApplicationStore } from '../../../../../storage/sqlite/store.ts';
 import type { Store } from '../../../../../storage/store.ts';
 import { createDeployment, storageKinds } from '../../deployment.ts';
+import { tinyBudgetOf } from '../budgets.ts';
 import { Application, type Choose, generateSteps } from './application.ts';
 import { connection } from './bystanders.ts';
 
@@ -41,11 +42,13 @@ class Run {
   /** The processes of a run on SQLite follow each other, so they can share one database in memory. */
   readonly #store: Store | undefined;
   readonly #processes: Process[] = [];
+  readonly #residentBytesMax: number | undefined;
   #startCount = 0;
 
   constructor(seed: number, onTrace?: (line: string) => void) {
     const kind = storageKinds[seed % storageKinds.length];
     this.#choose = createChooser(seed);
+    this.#residentBytesMax = tinyBudgetOf(seed);
     const brokerChanges = seed % 5 === 0 ? splitChanges : sharedChanges;
     this.#changes = kind === 'a broker' ? brokerChanges : localChanges;
     this.#deployment = createDeployment(kind);
@@ -111,6 +114,7 @@ class Run {
         name,
         onLog,
         store: this.#store,
+        residentBytesMax: this.#residentBytesMax,
       }),
     );
   }

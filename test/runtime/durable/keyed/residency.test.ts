@@ -1,0 +1,95 @@
+/** When a keyed actor leaves memory, and that an eviction changes nothing but the number of loads. */
+import { describe, expect, test } from 'vitest';
+import { assign, setup } from 'xstate';
+import { type AnyDefinition, defineActor, delay, keyed, task } from '../../../../index.ts';
+import { budgetBytesOf } from '../../../../runtime/durable/keyed/memoryBudget.ts';
+import { createDeployment, type StorageKind, storageKinds } from '../../../support/durable/deployment.ts';
+
+const noBudget = 1;
+
+const deploy = async (storage: StorageKind, residentBytesMax?: number) => {
+  const deployment = createDeployment(storage);
+  const { clock, settle, server } = deployment;
+  server.shardCount = 1;
+  const calls = { starts: 0, tasks: 0, ringTimes: [] as number[] };
+  const ring = assign(({ context }) => {
+    calls.ringTimes.push(clock.now());
+    return { rings: context.rings + 1 };
+  });
+  const alarm: AnyDefinition = defineActor({
+    name: 'alarm',
+    durable: { version: 1 },
+    machine: setup({ actors: { work: task() } }).createMachine({
+      context: { rings: 0 },
+      initial: 'idle',
+      states: {
+        idle: { on: { soon: 'soon', later: 'later', work: 'working' } },
+        soon: { after: { 3000: { target: 'idle', actions: ring } } },
+        later: { after: { 100000: { target: 'idle', actions: ring } } },
+        working: { invoke: { src: 'work', onDone: 'idle', onError: 'idle' } },
+      },
+    } as never),
+    effects: () => {
+      calls.starts++;
+      return { work: () => delay(clock, 20_000).then(() => calls.tasks++) };
+    },
+  } as never);
+  const { system, metrics } = await deployment.start([keyed(alarm)], { residentBytesMax });
+  const send = (type: string) => settle(system.actor(alarm, 'a').send({ type }));
+  const residentCount = () => metrics.read().find(({ name }) => name === 'actors_resident')?.value;
+  return { clock, calls, send, residentCount };
+};
+
+describe.each(storageKinds)('on %s', (storage) => {
+  test('an actor that only its timer has woken leaves soon, and one with a caller stays', async () => {
+    const { clock, calls, send, residentCount } = await deploy(storage);
+    for (const round of [1, 2]) {
+      await send('later');
+      await clock.advance(20_000);
+      expect(residentCount()).toBe(1);
+      await clock.advance(82_000);
+      expect([calls.ringTimes.length, residentCount()]).toEqual([round, 0]);
+    }
+  });
+
+  test('an evicted actor is loaded once more for an imminent timer, which fires on time', async () => {
+    const { clock, calls, send, residentCount } = await deploy(storage, noBudget);
+    for (const round of [1, 2]) {
+      await send('soon');
+      const sentMs = clock.now();
+      await clock.advance(1_000);
+      expect(residentCount()).toBe(0);
+      await clock.advance(3_000);
+      expect(Math.abs((calls.ringTimes[round - 1] ?? 0) - sentMs - 3_000)).toBeLessThan(100);
+      expect(calls.starts).toBe(2 * round);
+    }
+  });
+
+  test('an actor with a running task is evicted only after the task', async () => {
+    const { clock, calls, send, residentCount } = await deploy(storage, noBudget);
+    for (const round of [1, 2]) {
+      await send('work');
+      await clock.advance(19_000);
+      expect(residentCount()).toBe(1);
+      await clock.advance(1_500);
+      expect([calls.tasks, calls.starts, residentCount()]).toEqual([round, round, 0]);
+    }
+  });
+});
+
+const mebibyte = 2 ** 20;
+
+test.each([
+  ['a fifth of the heap', { heapMb: 4_000, totalMb: 64_000, nodeOptions: '' }, 800],
+  ['a tenth of a small container', { heapMb: 4_000, totalMb: 500, nodeOptions: '' }, 50],
+  ['without the young generation', { heapMb: 442, totalMb: 64_000, nodeOptions: '--max-old-space-size=250' }, 50],
+  [
+    'by the last flag',
+    { heapMb: 442, totalMb: 64_000, nodeOptions: '--max-old-space-size=9 --max_old_space_size=250' },
+    50,
+  ],
+  ['within the heap of a thread', { heapMb: 100, totalMb: 64_000, nodeOptions: '--max-old-space-size=250' }, 20],
+])('the budget is %s', (_, { heapMb, totalMb, nodeOptions }, budgetMb) => {
+  const limits = { heapBytes: heapMb * mebibyte, totalBytes: totalMb * mebibyte, nodeOptions };
+  expect(budgetBytesOf(limits) / mebibyte).toBeCloseTo(budgetMb);
+});
