@@ -138,6 +138,15 @@ export const parseIgnore = (files: IgnoreFileTexts): IgnoreRules => {
   return { isIgnored: isIgnored ?? createIgnoreMatcher(patterns), problems };
 };
 
+/** Parses a replica's ignore files. The selection also applies on its own, so that no `!` rule can reach beyond it. */
+const parseReplicaRules = (files: IgnoreFileTexts): IgnoreRules => {
+  const rules = parseIgnore(files);
+  const { selection, selectionRules } = parseSelectionRules(String(files[localIgnoreFile]));
+  if (selection === undefined) return rules;
+  const { isIgnored: isUnselected } = parseIgnore({ [localIgnoreFile]: selectionRules });
+  return { ...rules, isIgnored: (path, isFolder) => isUnselected(path, isFolder) || rules.isIgnored(path, isFolder) };
+};
+
 type IgnoreFileTexts = Readonly<Record<string, string | FileError>>;
 
 const readIgnoreFiles = (root: string): IgnoreFileTexts =>
@@ -179,7 +188,7 @@ export class EffectiveRules {
     this.#root = root;
     this.#clock = clock;
     this.#texts = readIgnoreFiles(root);
-    this.#rules = parseIgnore(this.#texts);
+    this.#rules = parseReplicaRules(this.#texts);
   }
 
   /** Milliseconds until removed ignore rules stop applying, or 0 if no removal is pending. */
@@ -221,7 +230,7 @@ export class EffectiveRules {
       if (this.#clock !== undefined)
         this.#supersededRules = [...this.#supersededRules, this.#rules].slice(-supersededRuleSetsMax);
       this.#texts = texts;
-      this.#rules = parseIgnore(texts);
+      this.#rules = parseReplicaRules(texts);
       this.#changedAtMs = nowMs;
       return true;
     }

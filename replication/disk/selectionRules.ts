@@ -31,20 +31,25 @@ export const formatSelectionRules = (paths: readonly string[]): string => {
   return `${lines.join('\n')}\n`;
 };
 
+interface LocalRules {
+  /** The selected paths, or undefined if everything is synced. */
+  readonly selection: readonly string[] | undefined;
+  readonly selectionRules: string;
+  readonly userRules: string;
+}
+
 /**
- * Separates the selected paths from the rules that the user has written, who may also have moved the block or saved the
- * file with other line ends. `selection` is undefined if everything is synced.
+ * Separates the block from the rules that the user has written, who may also have moved the block or saved the file
+ * with other line ends.
  */
-export const parseSelectionRules = (
-  text: string,
-): { readonly selection: readonly string[] | undefined; readonly userRules: string } => {
+export const parseSelectionRules = (text: string): LocalRules => {
   const lines = splitLines(text);
   const start = lines.findIndex((line) => line.startsWith(header));
   const end = lines.indexOf(footer, start);
-  if (start < 0 || end < 0) return { selection: undefined, userRules: text };
-  const selection = lines
-    .slice(start, end)
+  if (start < 0 || end < 0) return { selection: undefined, selectionRules: '', userRules: text };
+  const block = lines.slice(start, end);
+  const selection = block
     .filter((line) => line.startsWith('!/') && !line.endsWith('/') && line !== ignoreFileRule)
     .map((line) => line.slice('!/'.length).replace(/\\(.)/gs, '$1'));
-  return { selection, userRules: lines.toSpliced(start, end - start + 1).join('\n') };
+  return { selection, selectionRules: block.join('\n'), userRules: lines.toSpliced(start, end - start + 1).join('\n') };
 };

@@ -400,7 +400,9 @@ export class Replica {
       if (this.records.metadata(serverDataLostAtKey) !== undefined) return false;
       const unsentChanges = queued.filter(({ change }) => {
         const versions = this.records.file(change.file.path)?.versions ?? [];
-        return change.type === 'CREATE' && Object.keys(change.clock).length === 1 && versions.length === 1;
+        // An edit replaces the queued creation, so a file that was saved twice is queued as an update.
+        const isNew = change.type === 'CREATE' || change.lifetime?.firstUnsent?.predecessors.length === 0;
+        return isNew && Object.keys(change.clock).length === 1 && versions.length === 1;
       });
       this.records.queue.remove(unsentChanges);
       for (const { change } of unsentChanges) this.records.remove(change.file.path);

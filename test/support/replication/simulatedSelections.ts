@@ -6,8 +6,9 @@
  * Nothing that has never been selected may reach the office. A file that leaves the selection but stays in the folder
  * must be named in the status, with a restore that brings it back. Nothing else may be reported.
  */
-import { cpSync, existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, cpSync, existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { localIgnoreFile } from '../../../replication/disk/ignore.ts';
 import { restrictToSubfolders } from '../../../replication/disk/selectiveSync.ts';
 import { isWithin } from '../../../replication/messages/paths.ts';
 import type { FolderContext } from '../../../replication/replica/context.ts';
@@ -20,6 +21,8 @@ import { differingPaths, type Tree } from './userEdits.ts';
 const stepCount = 6;
 const directories = ['docs', 'docs/old', 'clients/north/job-1', 'clients/north/job-2', 'private'];
 const selections = [['docs'], ['clients/north/job-1'], ['docs/old', 'clients/north'], ['docs', 'clients/north/job-2']];
+/** The laptop's own ignore rules, whose exceptions also match paths outside the selection. */
+const localRules = ['', '*.tmp\n!file-*\n', '*\n!*/\n!file-*\n!moved-*\n'];
 const { signal } = new AbortController();
 
 interface Move {
@@ -51,10 +54,31 @@ class SelectionSimulation {
   async run(): Promise<void> {
     const group = this.#group;
     await group.finish(this.#laptop.stop());
+    writeFileSync(join(this.#laptop.folder, localIgnoreFile), group.pick(localRules));
     this.#select();
     for (const directory of directories) for (const replica of group.replicas) this.#createFile(replica, directory);
     await this.#settle();
-    for (let step = 0; step < stepCount && group.violations.length === 0; step++) await this.#step();
+    for (let step = 0; step < stepCount && group.violations.length === 0; step++)
+      await (group.below(8) === 0 ? this.#reselectWithUnsentFiles() : this.#step());
+  }
+
+  /** Changes the selection while new files, some of which were saved again, are waiting to be sent. */
+  async #reselectWithUnsentFiles(): Promise<void> {
+    const group = this.#group;
+    const laptop = this.#laptop;
+    laptop.isOnline = false;
+    const paths = this.#selection.map((directory) => this.#createFile(laptop, directory));
+    for (let count = group.below(3); count > 0; count--) {
+      await group.clock.advance(5_000);
+      for (const path of paths) {
+        appendFileSync(join(laptop.folder, path), '+');
+        laptop.notify(path);
+      }
+    }
+    await group.clock.advance(5_000);
+    this.#select();
+    this.counts.reselected++;
+    await this.#settle();
   }
 
   #isSelected(path: string): boolean {
@@ -71,14 +95,16 @@ class SelectionSimulation {
     this.#laptop.notify('');
   }
 
-  #createFile(replica: SimulatedReplica, directory: string): void {
+  #createFile(replica: SimulatedReplica, directory: string): string {
     const name = `file-${++this.#nameCount}`;
     mkdirSync(join(replica.folder, directory), { recursive: true });
     // Large files are stored apart from their change. Many files have the same size.
     const content = Buffer.from(name.padEnd(this.#group.pick([10, 10, 5_000]), '.'));
     writeFileSync(join(replica.folder, directory, name), content);
     if (replica === this.#office) this.#publicContents.add(contentText(content));
-    replica.notify(`${directory}/${name}`);
+    const path = `${directory}/${name}`;
+    replica.notify(path);
+    return path;
   }
 
   /** Renames an entry, or copies and deletes it as a move to another disk does. */
