@@ -29,7 +29,7 @@ import type { Context } from '../context.ts';
 import type { ExitCode } from '../exitCodes.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { bytesText } from '../render/text.ts';
-import { isService } from '../systemd/serviceCommand.ts';
+import { connectionArguments, isService, outputArguments } from '../systemd/serviceCommand.ts';
 import { UserService } from '../systemd/userService.ts';
 import { waitForAbort } from '../terminal.ts';
 import { dateMinuteText } from '../times.ts';
@@ -74,11 +74,18 @@ const findFreePort = async (): Promise<number> => {
   throw new UsageError(`ports ${portDefault} to ${portDefault + portAttemptsMax - 1} are all in use`);
 };
 
+/** These options could be mistaken for the server's directory, address and certificates. */
+const warnAboutGlobalOptions = ({ cwd, globals, output }: Context, dir: string): void => {
+  for (const word of connectionArguments({ cwd, globals }).filter((argument) => argument.startsWith('--')))
+    output.warn(`${word} has no effect with replicate serve, which keeps its own settings in ${dir}`);
+};
+
 export const serve = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode> => {
   const { clock, cwd, output, random, signal } = context;
   const dir = resolve(cwd, args.paths[0] ?? serverDirectory());
   const syncGroup = args.share ?? syncGroupNameDefault;
   checkNameOption('share', syncGroup);
+  warnAboutGlobalOptions(context, dir);
   if (!isHostDirectory(dir)) checkServerDirectory(dir);
   else if (args.encrypt) checkCanEncrypt(readHostFile(dir), syncGroup);
   const service = args.systemd ? new UserService(context, { kind: 'server', directory: dir }) : undefined;
@@ -97,7 +104,7 @@ export const serve = async (context: Context, args: Arguments<'replicate'>): Pro
   const notify = (text: string, isWarning: boolean): void => (isWarning ? output.warn(text) : output.message(text));
   if (service !== undefined) {
     // The other options have been saved in the directory.
-    await service.install(['replicate', 'serve', dir, '--share', syncGroup]);
+    await service.install(['replicate', 'serve', dir, '--share', syncGroup, ...outputArguments(context)]);
     output.message(`systemd is now running the server; check it with: systemctl --user status ${service.name}`);
     printServerInfo(context, unstartedServer, syncGroup, initialInvitation);
     return exitCodes.ok;

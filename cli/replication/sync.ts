@@ -34,7 +34,7 @@ import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { specOf } from '../manifest.ts';
 import { checkMode } from '../modes.ts';
 import { formatCount, plain } from '../render/text.ts';
-import { globalArguments } from '../systemd/serviceCommand.ts';
+import { connectionArguments, outputArguments } from '../systemd/serviceCommand.ts';
 import { UserService } from '../systemd/userService.ts';
 import { createReplicaInspector } from './inspector.ts';
 import { SyncReporter } from './reporter.ts';
@@ -114,7 +114,7 @@ const sync = async (
     await saveRetention(folder, clock, args.keep);
   }
   if (service === undefined) return syncInForeground(context, args, folder, strategy);
-  await service.install(serviceArguments(context, args, folder, strategy));
+  await service.install(serviceArguments(context, args, folder, strategy), [...savedOptionNames, 'nats']);
   context.output.message(
     `systemd is now syncing ${plain(folder + selectionNote(folder))}; check it with: systemctl --user status ${service.name}`,
   );
@@ -134,7 +134,7 @@ const selectionNote = (folder: string): string => {
 };
 
 /** The options that are saved in the folder. In a unit, they would undo a later change at each start of the service. */
-const savedOptionNames = ['region', 'share', 'encrypt', 'only', 'keep'];
+const savedOptionNames = ['region', 'replica', 'share', 'encrypt', 'only', 'keep'];
 
 const serviceArguments = (
   context: Context,
@@ -152,7 +152,8 @@ const serviceArguments = (
     'replicate',
     folder,
     ...optionArguments(unsavedOptions, { ...args, strategy: strategyArgument }),
-    ...globalArguments(hasSavedServers ? { ...context, globals: { ...globals, nats: undefined } } : context),
+    ...connectionArguments({ cwd, globals: hasSavedServers ? { ...globals, nats: undefined } : globals }),
+    ...outputArguments(context),
   ];
 };
 

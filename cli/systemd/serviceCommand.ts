@@ -58,15 +58,15 @@ export const serviceCommandOf = ({ cwd, env }: Pick<Context, 'cwd' | 'env'>) => 
   return { node, env: variables };
 };
 
-/** Converts the global options back to command-line arguments. */
-export const globalArguments = ({
-  cwd,
-  globals,
-  output,
-}: Pick<Context, 'cwd' | 'globals' | 'output'>): readonly string[] => [
+/** Converts the global options that select a server and its credentials back to command-line arguments. */
+export const connectionArguments = ({ cwd, globals }: Pick<Context, 'cwd' | 'globals'>): readonly string[] => [
   ...(globals.dir === undefined ? [] : ['--dir', absoluteIfPath(cwd, globals.dir)]),
   ...(globals.nats === undefined ? [] : ['--nats', globals.nats]),
   ...loginArguments(globals, cwd),
+];
+
+/** Converts the global options that control the output back to command-line arguments. */
+export const outputArguments = ({ output }: Pick<Context, 'output'>): readonly string[] => [
   ...(output.json ? ['--json'] : []),
   ...(output.quiet ? ['--quiet'] : []),
 ];

@@ -58,13 +58,16 @@ const unquoteArgument = (text: string): string =>
     sequence.startsWith('\\x') ? Buffer.from(sequence.replaceAll('\\x', ''), 'hex').toString() : sequence.slice(1),
   );
 
+export interface ParsedUnit extends Pick<Unit, 'words'> {
+  readonly variableNames: readonly string[];
+  readonly workingDirectory: string | undefined;
+}
+
 /**
- * Returns the arguments after `isochron`, or undefined for a unit that this CLI has not written. Releases up to 0.9
- * started Node.js by its path, and set a working directory to which the arguments may be relative.
+ * Returns undefined for a unit that this CLI has not written. Releases up to 0.9 started Node.js by its path, and set a
+ * working directory to which the arguments may be relative.
  */
-export const parseUnitFile = (
-  text: string,
-): { readonly words: readonly string[]; readonly workingDirectory: string | undefined } | undefined => {
+export const parseUnitFile = (text: string): ParsedUnit | undefined => {
   const lines = splitLines(text);
   const setting = (name: string): string | undefined =>
     lines.find((line) => line.startsWith(`${name}=`))?.slice(name.length + 1);
@@ -73,5 +76,6 @@ export const parseUnitFile = (
   );
   const [, script, ...words] = command[0] === launcher ? command.slice(1) : command;
   if (script?.endsWith('/cli/main.js') !== true) return undefined;
-  return { words, workingDirectory: setting('WorkingDirectory')?.replaceAll('%%', '%') };
+  const variableNames = lines.flatMap((line) => /^Environment="?(\w+)=/.exec(line)?.[1] ?? []);
+  return { words, variableNames, workingDirectory: setting('WorkingDirectory')?.replaceAll('%%', '%') };
 };

@@ -20,7 +20,7 @@ import { globalOptions } from '../manifest/globalOptions.ts';
 import { collectOptions, type OptionSpec } from '../manifest/spec.ts';
 import { specOf } from '../manifest.ts';
 import { serviceCommandOf } from './serviceCommand.ts';
-import { parseUnitFile, renderUnitFile } from './unitFile.ts';
+import { type ParsedUnit, parseUnitFile, renderUnitFile } from './unitFile.ts';
 
 export interface ServiceSubject {
   readonly kind: 'folder' | 'server';
@@ -49,15 +49,26 @@ const withoutOptions = (words: readonly string[]): readonly string[] => {
   return words.filter((word, index) => !word.startsWith('--') && !flagsWithValue.includes(words[index - 1] ?? ''));
 };
 
-/** Returns what a unit runs, or undefined unless this CLI has written it. */
-const readSubject = (file: string): ServiceSubject | undefined => {
-  let unit: ReturnType<typeof parseUnitFile>;
+/** Returns undefined unless this CLI has written the unit. */
+const readUnit = (file: string): ParsedUnit | undefined => {
   try {
-    unit = parseUnitFile(readText(file));
+    return parseUnitFile(readText(file));
   } catch (error) {
     // A unit that cannot be read counts as somebody else's, and is never overwritten.
     if (!(error instanceof FileError)) throw error;
+    return undefined;
   }
+};
+
+/** Lists the names of a unit's options and variables. Their values may be secret. */
+const settingNamesOf = (unit: ParsedUnit | undefined): readonly string[] => [
+  ...(unit?.words ?? []).flatMap((word) => /^--[\w-]+/.exec(word)?.[0] ?? []),
+  ...(unit?.variableNames ?? []),
+];
+
+/** Returns what a unit runs, or undefined unless this CLI has written it. */
+const readSubject = (file: string): ServiceSubject | undefined => {
+  const unit = readUnit(file);
   if (unit === undefined) return undefined;
   const [command, first, second] = withoutOptions(unit.words);
   if (command !== 'replicate' || first === undefined) return undefined;
@@ -111,15 +122,22 @@ export class UserService {
   /**
    * Writes the unit, and starts or restarts the service.
    * @param words the arguments after `isochron`, with absolute paths
+   * @param savedOptionNames the options that are saved in the directory, although an earlier unit may have them
    * @throws UsageError if systemd rejects it
    */
-  async install(words: readonly string[]): Promise<void> {
+  async install(words: readonly string[], savedOptionNames: readonly string[] = []): Promise<void> {
     const { kind, directory } = this.#subject;
     const description = `Isochron ${kind === 'server' ? 'sync server in' : 'sync of'} ${directory}`;
     const text = renderUnitFile({ description, ...serviceCommandOf(this.#context), words });
+    const keptNames = [...settingNamesOf(parseUnitFile(text)), ...savedOptionNames.map((name) => `--${name}`)];
+    const lostNames = new Set(settingNamesOf(readUnit(this.#file)).filter((name) => !keptNames.includes(name)));
     mkdirSync(dirname(this.#file), { recursive: true });
     // Only the owner may read the unit file, because a server URL may contain a password.
     writeFileAtomic(secretFile(this.#file, text));
+    if (lostNames.size > 0)
+      this.#context.output.warn(
+        `${this.name} no longer runs with ${[...lostNames].join(', ')}; if it needs any of these, repeat this command with them`,
+      );
     const commands = [
       ['systemctl', '--user', 'daemon-reload'],
       ['systemctl', '--user', 'enable', this.name],

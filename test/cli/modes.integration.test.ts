@@ -106,8 +106,8 @@ describe('a service', () => {
   const situations = formsWith('systemd')
     .filter(({ options }) => options.some(({ name }) => name === 'systemd'))
     .flatMap((form) => {
-      // A server connects to nothing, and a service asks no questions.
-      const globals = form.name === 'replicate serve' ? [] : globalOptions.filter(({ name }) => name !== 'yes');
+      // A service asks no questions.
+      const globals = globalOptions.filter(({ name }) => name !== 'yes');
       const options = [...form.options, ...globals].filter(({ name }) => !['systemd', 'dry-run'].includes(name));
       // `join` would connect with these, which takes other servers. It shares their code with `replicate <folder>`.
       const needsServer = ({ name }: OptionSpec) => form.name === 'replicate join' && /^(dir|creds|tls|js-)/.test(name);
@@ -123,6 +123,11 @@ describe('a service', () => {
       return;
     }
     expect(code, stderr).toBe(0);
+    // A server connects to nothing.
+    if (form.name === 'replicate serve' && !form.options.includes(option) && !/json|quiet/.test(option.name)) {
+      expect(stderr).toContain(`--${option.name} has no effect`);
+      return;
+    }
     const checkSaved = (form.name === 'replicate serve' ? savedInServer : savedInFolder)[option.name];
     if (checkSaved !== undefined) await checkSaved(work);
     else expect(systemd.units().map(({ words }) => optionValue(option, words))).toEqual([optionValue(option, argv)]);

@@ -28,6 +28,14 @@ test('folders with the same names get a unit each, and installing one again upda
   expect(systemd.units().filter(({ words }) => words.includes('fork'))).toHaveLength(1);
 });
 
+test('installing a folder again names the options and variables that its service loses', async () => {
+  await cli
+    .with({ env: { NATS_JS_DOMAIN: 'hub' } })
+    .call('replicate', 'work', '--region', 'laptop', '--strategy', 'fork', '--keep', '1d', '--systemd');
+  expect((await install('work', '--only', 'docs')).stderr).toContain('no longer runs with --strategy, NATS_JS_DOMAIN;');
+  expect((await install('work', '--strategy', 'fork')).stderr).not.toContain('no longer');
+});
+
 test.each([
   ['isochron-files-laptop', '"--nats" "nats://127.0.0.1:1" "replicate" "--region" "laptop" "my 100%% $$work"', []],
   ['isochron-server', '"replicate" "serve" "my 100%% $$work" "--share" "files"', ['serve']],
