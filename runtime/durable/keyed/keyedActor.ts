@@ -44,7 +44,7 @@ import { decodeBatch } from './decodeBatch.ts';
 import { KeyedMachine, type MachineHost } from './keyedMachine.ts';
 import { encodeError } from './pendingReply.ts';
 import { initialViewOf } from './queries/initialView.ts';
-import { describeNewerVersion, storedView } from './queries/storedActor.ts';
+import { describeNewerVersion, hasDamagedStateKey, storedView } from './queries/storedActor.ts';
 import type { RecordLoader } from './recordLoader.ts';
 import { encodeView } from './remoteViews.ts';
 import { Residency, type ResidencyHost, type ResidentActor } from './residency.ts';
@@ -336,7 +336,7 @@ export class KeyedActor implements DrainableActor, ResidentActor {
     // go unnoticed.
     const { unreadable, version = 0 } = definition.durable ?? {};
     const mayDiscard = unreadable === 'restart';
-    if (data !== undefined && storedRecord === undefined) {
+    if (data !== undefined && (storedRecord === undefined || hasDamagedStateKey(definition, token, storedRecord))) {
       record.exists = true;
       // Store the damaged bytes as the state. The machine rejects that state, sets it aside and starts from scratch.
       if (mayDiscard) record.store.put(record.stateKey, { damaged: data });

@@ -7,7 +7,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { CborItem, toByteString } from '../../../../storage/cborItem.ts';
-import { checksumBytes, decodeEntry } from '../../../../storage/entries.ts';
+import { checksumBytes, decodeEntry, isEntryIntact } from '../../../../storage/entries.ts';
 import type { Store, StoreValue } from '../../../../storage/store.ts';
 import type { AnyDefinition } from '../../../core/definition/define.ts';
 import { type Finding, findBlockingFinding } from '../../../core/evolution/findings.ts';
@@ -55,6 +55,14 @@ export const readRecordEntry = (
 ): StoreValue | undefined => entriesOf(record).get(`actor.${name}/${token}${suffix}`);
 
 /**
+ * Whether a record seems to hold no actor only because the key of its state is damaged. An entry's checksum covers its
+ * key, which tells such a record from one that holds just an outbox.
+ */
+export const hasDamagedStateKey = ({ name }: NamedDefinition, token: string, record: KeyedRecord): boolean =>
+  (record.done ?? record.remnant ?? record.entries[`actor.${name}/${token}`]) === undefined &&
+  Object.entries(record.entries).some(([key, entry]) => !isEntryIntact(key, entry));
+
+/**
  * The result of comparing a record with the current machine. The state is migrated to the current version if it is
  * compatible.
  */
@@ -84,7 +92,7 @@ export const matchRecord = (
   });
   const entry = readEntry();
   if (entry === undefined)
-    return `actor.${definition.name}/${token}` in record.entries
+    return `actor.${definition.name}/${token}` in record.entries || hasDamagedStateKey(definition, token, record)
       ? unreadableMatch('the stored state is damaged')
       : { findings: [] };
   const keys = readRecordEntry(definition, token, record, taskKeysSuffix) as TaskKeys | undefined;
@@ -155,9 +163,10 @@ export const createListReader = (
     const entries = record.field('entries');
     if (entries === undefined) throw new Error('this is not the record of an actor');
     const entry = done ?? entries.field(prefix, token)?.within(checksumBytes);
-    if (entry === undefined) return undefined;
-    const state = done ?? entry.field('state');
-    if (state === undefined) throw new Error('the stored state is damaged');
+    if (entry === undefined && record.field('remnant') !== undefined) return undefined;
+    if (entry === undefined && !hasDamagedStateKey(definition, token, decodeRecord(data))) return undefined;
+    const state = done ?? entry?.field('state');
+    if (entry === undefined || state === undefined) throw new Error('the stored state is damaged');
     // Only an escaped or hashed token contains `=`. Any other token is the key itself.
     const key = token.includes('=') ? String(record.field('key')?.decode()) : token;
     const atMs = lastEventTimeMs(record);

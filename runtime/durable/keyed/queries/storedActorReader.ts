@@ -6,7 +6,6 @@
 import type { HistoryStep } from '../../../../protocol/supervisor/verbs.ts';
 import { actorsWithWorkMax } from '../../../../protocol/supervisor/withoutSchemas.ts';
 import type { HistoryLog, RecordSource } from '../../../../storage/actorStorage.ts';
-import { isEntryIntact } from '../../../../storage/entries.ts';
 import type { Clock } from '../../../../timing/clock.ts';
 import { coalesced } from '../../../../timing/promises.ts';
 import type { AnyDefinition } from '../../../core/definition/define.ts';
@@ -75,9 +74,6 @@ export class StoredActorReader implements StoredActors {
     if (view !== undefined) return view;
     const finding = findBlockingFinding(matchRecord(this.#definition, token, record).findings);
     if (finding !== undefined) throw this.#unreadableError(token, finding.why);
-    // Damage to the state's key leaves an entry under another key, which its checksum gives away.
-    if (Object.entries(record.entries).some(([key, entry]) => !isEntryIntact(key, entry)))
-      throw this.#unreadableError(token, 'the stored state is damaged');
     return undefined;
   }
 

@@ -108,5 +108,8 @@ test('an actor whose state is stored under a damaged key is unreadable', async (
   await replaceStore({ acceptLoss: true });
   const system = await open();
   await expect(system.peek(account, 'A-17')).rejects.toMatchObject({ code: 'STATE_UNREADABLE' });
+  expect((await system.keys(account)).actors).toMatchObject([{ key: 'A-17', status: 'unreadable' }]);
+  // Starting the actor from scratch would hide the loss.
+  expect(await system.actor(account, 'A-17').send({ type: 'pay' })).toBe(false);
   await system.stop();
 });
