@@ -189,7 +189,8 @@ export const sharesFromText = (text: string): readonly [ParsedShare, ...ParsedSh
   // Also search the raw email, because parts without a transfer encoding were not returned above.
   const rawTextShares = mailParts.length === 0 ? [] : parsePrefixedShares([text]).filter(isIntact);
   const distinctShares = new Map<unknown, ParsedShare>();
-  for (const parsed of [...prefixedShares, ...rawTextShares, ...parseMnemonicShares(text, prefixedShares.length > 0)]) {
+  const mnemonicShares = parseMnemonicShares(splitLines(text).join('\n'), prefixedShares.length > 0);
+  for (const parsed of [...prefixedShares, ...rawTextShares, ...mnemonicShares]) {
     const key = isIntact(parsed) ? shareSummary(parsed) : parsed;
     if (!distinctShares.has(key)) distinctShares.set(key, parsed);
   }
