@@ -12,6 +12,7 @@ import { sep } from 'node:path';
 import { systemCodeOf } from '../../cluster/errors.ts';
 import type { NodeDisk } from '../disk/nodeDisk.ts';
 import type { WatchDisk } from '../replica/actors.ts';
+import { isChangeIgnored } from '../replica/disk.ts';
 
 /** These platforms support native recursive watches. */
 const isRecursiveWatch = ['darwin', 'win32'].includes(process.platform);
@@ -65,7 +66,7 @@ export const watchFolder =
         const isNormalised = name !== '' && name === name.normalize('NFC') && !name.includes('\ufffd');
         const path = [folder, isNormalised ? name : ''].filter(Boolean).join('/');
         // A path with Unicode twins counts as ignored, but the scan must learn when they appear or disappear.
-        if (disk.locks.trackIfLockFile(path) || !disk.isIgnored(path) || disk.twins.covers(path)) onChange(path);
+        if (disk.locks.trackIfLockFile(path) || !isChangeIgnored(disk, path) || disk.twins.covers(path)) onChange(path);
       }).on('error', disableNewWatches);
     disk.onList = (folder, absolutePath) => {
       if (isRecursiveWatch && folder !== '') return;

@@ -268,3 +268,10 @@ export const copyToStaging = async (
   else disk.dropStaged(name);
   return actualHash === hash;
 };
+
+/**
+ * Whether a change at a path needs no scan. A path that has vanished may have been a directory, and some rules admit
+ * only directories, such as the parents of a selected subfolder.
+ */
+export const isChangeIgnored = (disk: Disk, path: string): boolean =>
+  disk.isIgnored(path) && (disk.stat(path) !== undefined || disk.isIgnored(path, true));

@@ -19,7 +19,7 @@ import { ReplicationError } from '../messages/errors.ts';
 import { gitWriteOrder, isGitObject, isWithin, joinPath, privateDirName, repositoryOf } from '../messages/paths.ts';
 import type { ScannedFile } from './comparing.ts';
 import type { FolderContext, LocalContext, ReplicaContext } from './context.ts';
-import { type DiskEntry, isSystemError, readAndHash } from './disk.ts';
+import { type DiskEntry, isChangeIgnored, isSystemError, readAndHash } from './disk.ts';
 import { acceptMatchingDisks, heldDeletionsKey, refreshRules, reportHiddenPaths } from './exclusions.ts';
 import { packedRefsDirs, unpackBranches } from './git/repositories.ts';
 import {
@@ -125,7 +125,7 @@ export const scanChanged = async (world: ActorWorld, context: FolderContext, sig
   await scan.isolate(archivePath, () => recoverRecentLateWrites(world, context, scan.reportUnreadable, signal));
   for (const path of paths)
     await scan.isolate(path, async () => {
-      if (path !== '' && context.disk.isIgnored(path)) return;
+      if (path !== '' && isChangeIgnored(context.disk, path)) return;
       await scan.scanPath(path);
       await scan.collectMissing(path);
     });

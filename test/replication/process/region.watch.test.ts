@@ -3,6 +3,7 @@ import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { it, onTestFinished } from 'vitest';
 import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
+import { restrictToSubfolders } from '../../../replication/disk/selectiveSync.ts';
 import { watchFolder } from '../../../replication/process/watcher.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
@@ -44,6 +45,16 @@ it('a moved directory and its replacement are both watched', { timeout: 10_000 }
     if (path.includes('/')) writeFileSync(join(root, path), 'text');
     await found(path);
   }
+});
+
+it('the renamed parent of a selected subfolder is detected', { timeout: 10_000 }, async () => {
+  const root = temporaryDirectory();
+  mkdirSync(join(root, 'clients/north/job-1'), { recursive: true });
+  restrictToSubfolders(root, ['clients/north/job-1']);
+  const found = watched(root);
+  await found('clients');
+  renameSync(join(root, 'clients'), join(root, 'customers'));
+  await found('clients');
 });
 
 it('a name in another Unicode normalisation form is detected', { timeout: 10_000 }, async () => {

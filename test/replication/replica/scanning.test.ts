@@ -17,9 +17,12 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
+import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
+import { restrictToSubfolders } from '../../../replication/disk/selectiveSync.ts';
 import type { FolderContext } from '../../../replication/replica/context.ts';
 import type { Disk } from '../../../replication/replica/disk.ts';
-import { scanAll } from '../../../replication/replica/scanning.ts';
+import { scanAll, scanChanged } from '../../../replication/replica/scanning.ts';
+import { buildReplicaStatus } from '../../../replication/replica/status.ts';
 import { listConflicts } from '../../../replication/replica/versionQueries.ts';
 import { applyPendingWrites } from '../../../replication/replica/writing.ts';
 import { diskError } from '../../support/faults/disks.ts';
@@ -612,4 +615,20 @@ it('with fork, a second conflict does not overwrite the copies from the first', 
   await editConcurrently(pair, texts[2] as string, texts[3] as string);
   expect(Object.values(treeOf(pair.here)).sort()).toEqual([...texts].sort());
   expect(treeOf(pair.there)).toEqual(treeOf(pair.here));
+});
+
+it('a scan of changed paths notices that the parent of a selected subfolder was renamed', async () => {
+  const { here, eu } = createPair();
+  const { signal } = new AbortController();
+  mkdirSync(join(here, 'clients/north'), { recursive: true });
+  writeFileSync(join(here, 'clients/north/plan'), 'plan');
+  restrictToSubfolders(here, ['clients/north']);
+  const context = { ...eu.site, disk: new NodeDisk(here) };
+  await scanAll(eu.world, context, signal);
+  renameSync(join(here, 'clients'), join(here, 'customers'));
+  context.dirtyPaths.add('clients');
+  await scanChanged(eu.world, context, signal);
+  expect(buildReplicaStatus(context, eu.world.clock.now()).troubles).toMatchObject([
+    { code: 'LEFT_SELECTION', path: 'clients/north' },
+  ]);
 });

@@ -133,9 +133,11 @@ class SelectionSimulation {
       this.#createFile(group.pick(group.replicas), group.pick(directories));
     else if (action === 'move') this.#move(group.pick(paths));
     else rmSync(join(laptop.folder, group.pick(paths)), { recursive: true });
-    for (const path of differingPaths(before, treeOf(laptop.folder))) {
+    const changedPaths = new Set(differingPaths(before, treeOf(laptop.folder)));
+    for (const path of changedPaths) {
       laptop.changeTimes.set(path, Math.floor(laptop.world.clock.now()));
-      laptop.notify(path);
+      // A watcher reports a renamed directory, but not its contents.
+      if (!changedPaths.has(dirname(path))) laptop.notify(path);
     }
   }
 
