@@ -60,6 +60,8 @@ const describeSyncState = (status: RegionStatus): { readonly tone: string; reado
   const pendingUploads = accessLevel === 'read' ? 0 : queued;
   if (pendingUploads + pendingDownloads > rejectedCount) return { tone: 'active', text: `Syncing${lag}` };
   if (rejectedCount > 0) return { tone: 'warn', text: `${countText(rejectedCount, 'file')} not synced` };
+  const movedCount = status.troubles.filter(({ code }) => code === 'LEFT_SELECTION').length;
+  if (movedCount > 0) return { tone: 'warn', text: `${countText(movedCount, 'item')} no longer synced` };
   if (notUploadedCount > 0)
     return { tone: 'active', text: `${countText(notUploadedCount, 'file')} not on the server yet` };
   return queued > 0
@@ -68,6 +70,10 @@ const describeSyncState = (status: RegionStatus): { readonly tone: string; reado
 };
 
 const toSentence = (text: string): string => `${escapeControlChars(text.slice(0, 1).toUpperCase() + text.slice(1))}.`;
+
+/** A remedy that ends with a command gets no full stop, which would be copied along with it. */
+const remedyText = (remedy: string | undefined): string =>
+  remedy === undefined ? '' : ` To fix this, ${escapeControlChars(remedy)}${remedy.includes('run: ') ? '' : '.'}`;
 
 /** The UI replaces this suggested command in a failure message with a button. */
 const allowDeletionsCommand = 'isochron replicate allow-deletions';
@@ -170,9 +176,7 @@ const allowDeletions = async (): Promise<void> => {
               {#each status.troubles as syncError (`${syncError.path} ${syncError.code} ${syncError.reason}`)}
                 <li>
                   <strong>{escapeControlChars(syncError.path)}</strong>
-                  <span class="warn"
-                    >{toSentence(syncError.text)}{syncError.remedy ? ` To fix this, ${syncError.remedy}.` : ''}</span
-                  >
+                  <span class="warn">{toSentence(syncError.text)}{remedyText(syncError.remedy)}</span>
                 </li>
               {/each}
             </ul>
