@@ -4,7 +4,9 @@ import type { Connection } from '../cluster/actorRouting.ts';
 import { commandText } from '../cluster/commandText.ts';
 import { findDurableChildren } from '../cluster/status/storedLetters.ts';
 import { errorText, IsochronError } from '../protocol/errors.ts';
+import { listKeysAfterScan } from '../protocol/supervisor/keyListing.ts';
 import type { TreeNode } from '../protocol/supervisor/verbs.ts';
+import { type ProgressContext, reportScanOf } from './keyListing.ts';
 import { formatCount } from './render/text.ts';
 
 export interface StuckActors {
@@ -19,24 +21,27 @@ export interface StuckActors {
   readonly hasLostData?: true;
 }
 
-/** The timeout is long because a process reads all its records to answer its first query. */
-const scanRequestOptions = { timeoutMs: 15_000 };
+/** The timeout is long because a scan can block a process of release 0.9 or earlier for seconds. */
+const letterRequestOptions = { timeoutMs: 15_000 };
 
-const queryCounts = async ({ bus }: Pick<Connection, 'bus'>, { id, hasKeys }: TreeNode): Promise<StuckActors> => {
+const queryCounts = async (
+  context: ProgressContext,
+  { bus }: Pick<Connection, 'bus'>,
+  { id, hasKeys }: TreeNode,
+): Promise<StuckActors> => {
   const processName = id.slice(0, id.indexOf('/'));
   let deadLetters: number | null = null;
   try {
-    deadLetters = (await askVerb(bus, processName, 'actor.letters', { id, limit: 1 }, scanRequestOptions)).total;
+    deadLetters = (await askVerb(bus, processName, 'actor.letters', { id, limit: 1 }, letterRequestOptions)).total;
     if (!hasKeys) return { id, unreadable: 0, deadLetters };
-    const { statuses } = await askVerb(
-      bus,
-      processName,
-      'actor.keys',
+    const { statuses } = await listKeysAfterScan(
+      (request, options) => askVerb(bus, processName, 'actor.keys', request, options),
       { id, limit: 1, details: true },
-      scanRequestOptions,
+      reportScanOf(context, id),
     );
     return { id, unreadable: statuses?.unreadable ?? null, deadLetters };
   } catch (error) {
+    context.signal.throwIfAborted();
     const hasLostData = error instanceof IsochronError && error.code === 'STORAGE_LOST';
     return { id, unreadable: null, deadLetters, error: errorText(error), ...(hasLostData && { hasLostData }) };
   }
@@ -46,13 +51,14 @@ const queryCounts = async ({ bus }: Pick<Connection, 'bus'>, { id, hasKeys }: Tr
  * Returns the counts for each keyed actor definition and singleton, querying only one of the processes that host it.
  */
 export const countStuckActors = (
+  context: ProgressContext,
   connection: Pick<Connection, 'bus'>,
   trees: readonly TreeNode[],
 ): Promise<readonly StuckActors[]> =>
   Promise.all(
     findDurableChildren(trees)
       .filter(({ status }) => status === 'running')
-      .map((child) => queryCounts(connection, child)),
+      .map((child) => queryCounts(context, connection, child)),
   );
 
 export const unreadableText = ({ id, unreadable: unreadableCount }: StuckActors): readonly string[] => {

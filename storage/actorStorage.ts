@@ -10,6 +10,7 @@
 import type { Clock } from '../timing/clock.ts';
 import type { DueRange } from './dueTimes.ts';
 import type { FailureReporter } from './retry.ts';
+import type { Turns } from './turns.ts';
 
 /** Receives storage failures and ownership changes, in order to log and count them. */
 export interface StorageObserver extends FailureReporter {
@@ -162,10 +163,13 @@ export interface RecordVisitor {
 /** Reads committed records, whichever process owns them. */
 export interface RecordSource {
   get(token: string): Promise<Uint8Array | undefined>;
-  /** Visits all records on the first call, and afterwards those that changed since the previous call. */
-  scan(visitor: RecordVisitor): Promise<void>;
+  /**
+   * Visits all records on the first call, and afterwards those that changed since the previous call. Calls must not
+   * overlap. Between them, the visitor may be told of this process's deletions, so that it need not retain their tokens.
+   */
+  scan(visitor: RecordVisitor, turns?: Turns): Promise<void>;
   /** Visits all records, independently of `scan`, and retains nothing. */
-  scanOnce(visitor: RecordVisitor): Promise<void>;
+  scanOnce(visitor: RecordVisitor, turns: Turns): Promise<void>;
   /** Reports new versions of a record, possibly skipping some. Returns a function that stops watching. */
   watch(token: string, onChange: (data: Uint8Array) => void): () => void;
 }
@@ -275,6 +279,13 @@ export const deadLetterLimits = {
   countPerActor: 1_000,
 } as const;
 
+/** Changes whenever a dead letter is added or removed. It may also count the dead letters of other definitions. */
+export interface DeadLetterExtent {
+  /** The number of the newest dead letter, even if it has been removed. */
+  readonly lastNumber: number;
+  readonly count: number;
+}
+
 /** Holds dead letters (events that could not be delivered or handled), numbered in the order of their arrival. */
 export interface DeadLetterLog {
   add(token: string, letters: readonly NewDeadLetter[]): Promise<AddedDeadLetters>;
@@ -283,6 +294,8 @@ export interface DeadLetterLog {
   /** Returns false if the dead letter was already gone. */
   remove(number: number): Promise<boolean>;
   count(token?: string): Promise<number>;
+  /** Unlike that of `count`, the cost of this call does not grow with the log. */
+  extent(): Promise<DeadLetterExtent>;
   removeAll(token: string): Promise<void>;
 }
 

@@ -84,6 +84,8 @@ export interface ScanOptions {
   readonly from: number;
   readonly filter?: string | undefined;
   readonly headersOnly?: boolean | undefined;
+  /** Makes `scan` fetch small batches, and await this function's result before it fetches the next one. */
+  readonly whenReady?: (() => Promise<void>) | undefined;
 }
 
 /**

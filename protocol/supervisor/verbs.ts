@@ -210,6 +210,9 @@ const actorSnapshotSchema = z.object({
   unreadable: z.string().optional().describe('Why the responding process cannot resume this keyed actor.'),
 });
 
+/** The length of a cursor that holds a time and a key of 128 characters, each of three bytes. */
+const cursorLengthMax = 528;
+
 const listedActorSchema = z.object({
   key: z.string(),
   value: z.unknown().describe('State value of the statechart.'),
@@ -546,7 +549,11 @@ export const supervisorMethods = {
       'Lists the keys of the keyed actors that have state, whether active or passivated. It activates none of them.',
     request: z.object({
       id: actorIdSchema,
-      after: z.string().max(128).optional().describe('Returns only actors listed after this key, for pagination.'),
+      after: z
+        .string()
+        .max(cursorLengthMax)
+        .optional()
+        .describe('The `next` of the previous page, or the key of the actor after which the page starts.'),
       order: z
         .enum(['oldest', 'newest'])
         .optional()
@@ -576,10 +583,21 @@ export const supervisorMethods = {
           `With \`details\`: whether to include the pending work of the first ${actorsWithWorkMax} actors, or of all listed jobs.`,
         ),
       details: z.boolean().optional().describe('Whether to include `actors`, `states`, `statuses` and `abandoned`.'),
+      waitMs: z
+        .int()
+        .min(0)
+        .max(60_000)
+        .optional()
+        .describe('If the stored actors are still being read after this time, the reply only reports `scanning`.'),
     }),
     reply: z.object({
       total: z.int().describe('Number of matching actors across all pages.'),
       keys: z.array(z.string()),
+      next: z.string().optional().describe('An opaque cursor for `after`. It is missing on the last page.'),
+      scanning: z
+        .object({ read: z.int().describe('Number of records read so far.') })
+        .optional()
+        .describe('Set only with `waitMs`, if the reply has no result yet. Repeat the request.'),
       actors: z.array(listedActorSchema).optional().describe('The listed actors with their states.'),
       states: z.record(z.string(), z.int()).optional().describe('Number of actors in each state, ignoring filters.'),
       statuses: z

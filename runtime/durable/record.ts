@@ -30,15 +30,17 @@ const safeKeyPattern = /^[\w:@+~!-]+$/;
 const isTokenSafe = (key: string): boolean =>
   typeof key === 'string' && key.length <= tokenLengthMax && safeKeyPattern.test(key);
 
+/** A key must not contain a lone surrogate, which UTF-8 cannot represent. */
+export const isValidKey = (key: string): boolean =>
+  typeof key === 'string' && key.length >= 1 && key.length <= keyLengthMax && !/[\ud800-\udfff]/u.test(key);
+
 /**
  * Returns the form of a key that is safe in subjects and store keys.
  * @throws DefinitionError if the key is invalid
  */
 export const tokenOf = (actor: string, key: string): string => {
   if (isTokenSafe(key)) return key;
-  // The pattern matches a lone surrogate, which UTF-8 cannot represent.
-  if (typeof key !== 'string' || key.length < 1 || key.length > keyLengthMax || /[\ud800-\udfff]/u.test(key))
-    throw new DefinitionError(actor, 'key', `must be a string of 1 to ${keyLengthMax} characters`);
+  if (!isValidKey(key)) throw new DefinitionError(actor, 'key', `must be a string of 1 to ${keyLengthMax} characters`);
   const token = escapeKey(key);
   if (token.length <= tokenLengthMax) return token;
   return isLegacyToken(key) ? key : hashPrefix + Buffer.from(sha256(utf8(key))).toString('base64url');

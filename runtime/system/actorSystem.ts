@@ -248,7 +248,7 @@ export class ActorSystem {
   }
 
   /**
-   * Queries keyed actors without activating them. Results are sorted by key; to get the next page, pass the last key as
+   * Queries keyed actors without activating them. Results are sorted by key; to get the next page, pass `next` as
    * `after`. For a job, it lists the durable jobs by id, in the states `working`, `done`, `failed` and `cancelled`.
    * @throws DefinitionError if `where` uses a field that is not in `durable.index`
    */
@@ -262,7 +262,7 @@ export class ActorSystem {
     checkOptions('keys', query, optionTable.keys);
     // Every key resolves to the same collection of actors, so an arbitrary key is used to find it.
     const { reading, letters } = this.#resolveKeyed(definition, 'any').actors;
-    return reading.keys(query, { letters, clock: this.#world.clock });
+    return reading.keys(query, { letters });
   }
 
   /**

@@ -284,15 +284,17 @@ const newestStepsThatFit = (steps: readonly HistoryStep[], bytesMax: number): Hi
 
 const listKeys = async (
   tree: RunningTree,
-  { id, details = false, work = false, ...query }: VerbRequest<'actor.keys'>,
+  { id, details = false, work = false, waitMs, ...query }: VerbRequest<'actor.keys'>,
 ) => {
   const { reading: storedActors, letters } = tree.actorsOf(id);
-  const { total, actors } = await storedActors.keys(query, { letters, clock: tree.clock, withWork: work });
+  const scanning = waitMs === undefined ? undefined : await storedActors.prepare({ letters }, waitMs);
+  if (scanning !== undefined) return { total: 0, keys: [], scanning };
+  const { actors, ...page } = await storedActors.keys(query, { letters, withWork: work, withCounts: details });
   const keys = actors.map(({ key }) => key);
-  if (!details) return { total, keys };
+  if (!details) return { ...page, keys };
   const { items = [], jobStates } = work ? await storedActors.listWork(actors) : {};
   return {
-    total,
+    ...page,
     keys,
     actors: actors.map((actor, index) => ({
       ...actor,

@@ -8,13 +8,14 @@
  */
 import { coalesced } from '../../timing/promises.ts';
 import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
-import { BrokerError, type Subscription, undefinedIfMissing } from '../broker.ts';
+import { BrokerError, type StreamState, type Subscription, undefinedIfMissing } from '../broker.ts';
 import { readDueMs, shardNumbersOf, shardOf } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { currentState, currentView, listSubjects, outdatedError } from '../distributed/provenRead.ts';
 import { readAll } from '../distributed/readAll.ts';
 import { indexHeader } from '../distributed/recordTime.ts';
 import { type RecordVersion, RecordWatchers } from '../distributed/recordWatchers.ts';
+import { forEachItem, type Turns, withoutPauses } from '../turns.ts';
 import { decodeEntry } from './logEntry.ts';
 import type { LogObserver } from './logShard.ts';
 import { LogTail } from './logTail.ts';
@@ -30,6 +31,7 @@ import {
 } from './names.ts';
 import { raiseCheckpointWatermark, readCheckpointed } from './readCheckpointed.ts';
 import { checkShardCount } from './registry.ts';
+import { ScannedTokens } from './scannedTokens.ts';
 import { shardGeneration } from './shardRecords.ts';
 
 /** A long timeout, because the replies to a scan's requests may be queued behind many scanned messages. */
@@ -45,11 +47,8 @@ interface ShardReadState {
   readonly tail: LogTail;
   /** Updates `tail`, and throws if the shard has lost data. */
   readonly refresh: (options: ReadOptions) => Promise<void>;
-  /**
-   * The tokens that scans have reported. `scannedIndex` is the index of the last log entry that those scans covered.
-   */
-  readonly scanned: Set<string>;
-  scannedIndex: number;
+  /** The tokens that scans have reported, and the last log entry that those scans covered. */
+  readonly scanned: ScannedTokens;
   readonly watchers: Map<string, Set<(data: Uint8Array) => void>>;
   /** The subscription to the log. The owner needs none, because it reports its own commits. */
   logSubscription?: Subscription | undefined;
@@ -66,23 +65,6 @@ interface ScanPosition {
   readonly hasDeferredRecord: boolean;
 }
 
-/** Reports a record to the visitor, or its removal if the data is missing or empty (a tombstone). */
-const reportRecord = (
-  visitor: RecordVisitor,
-  shard: ShardReadState,
-  token: string,
-  data?: Uint8Array,
-  dueMs?: number,
-): void => {
-  if (data === undefined || data.length === 0) {
-    shard.scanned.delete(token);
-    visitor.remove(token);
-  } else {
-    shard.scanned.add(token);
-    visitor.set(token, data, dueMs);
-  }
-};
-
 type ReaderContext = Omit<LayoutContext, 'random'>;
 
 export class LogReader implements RecordSource {
@@ -94,6 +76,8 @@ export class LogReader implements RecordSource {
    * since.
    */
   readonly #scanPositions = new Map<number, ScanPosition>();
+  /** The visitor of the last scan. It is undefined while a scan is running. */
+  #idleVisitor: RecordVisitor | undefined;
 
   constructor(context: ReaderContext) {
     this.#context = context;
@@ -126,30 +110,36 @@ export class LogReader implements RecordSource {
     setOwned(true);
     return {
       appended: ({ index, changes }) => {
-        for (const [token, data] of changes)
+        for (const [token, data] of changes) {
           if (data !== null && shard.watchers.has(token)) this.#watchers.report(token, { data, version: index });
+          // The next scan covers this entry again, and reports the record if it has been recreated since.
+          if (data === null && this.#idleVisitor !== undefined && index > shard.scanned.index)
+            shard.scanned.report(this.#idleVisitor, token, undefined);
+        }
       },
       ended: () => setOwned(false),
     };
   }
 
   /** Visits all records, without affecting what the next `scan` visits. */
-  scanOnce(visitor: RecordVisitor): Promise<void> {
+  scanOnce(visitor: RecordVisitor, turns: Turns): Promise<void> {
     const reader = new LogReader(this.#context);
-    return reader.scan(visitor).finally(() => reader.close());
+    return reader.scan(visitor, turns).finally(() => reader.close());
   }
 
   /** Visits all records on the first call, and afterwards those that have changed since the previous call. */
-  async scan(visitor: RecordVisitor): Promise<void> {
+  async scan(visitor: RecordVisitor, turns = withoutPauses): Promise<void> {
     await this.#context.watermarks.refresh();
+    this.#idleVisitor = undefined;
     const scanPair = async (pair: number): Promise<void> => {
-      const hadNewMessages = await this.#scanPair(pair, visitor);
+      const hadNewMessages = await this.#scanPair(pair, visitor, turns);
       // Scan again in a cluster, because a deposed leader may have omitted a record that a concurrent checkpoint
       // replaced. The second scan fails unless its replica has that checkpoint.
-      if (hadNewMessages && this.#context.broker.mayBeClustered) await this.#scanPair(pair, visitor);
+      if (hadNewMessages && this.#context.broker.mayBeClustered) await this.#scanPair(pair, visitor, turns);
     };
     // Wait for all streams even after a failure, so that the caller's next scan cannot overlap with this scan.
     const results = await Promise.allSettled(streamPairNumbers.map(scanPair));
+    this.#idleVisitor = visitor;
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   }
 
@@ -212,7 +202,7 @@ export class LogReader implements RecordSource {
       isProofRequested ||= needsProof;
       return update();
     };
-    const shard = { names, tail, refresh, scanned: new Set<string>(), scannedIndex: 0, watchers: new Map(), lastReads };
+    const shard = { names, tail, refresh, scanned: new ScannedTokens(), watchers: new Map(), lastReads };
     this.#shards.set(number, shard);
     return shard;
   }
@@ -295,7 +285,7 @@ export class LogReader implements RecordSource {
   }
 
   /** Scans the shards of one log stream and record stream. Returns whether the record stream had any new messages. */
-  async #scanPair(pair: number, visitor: RecordVisitor): Promise<boolean> {
+  async #scanPair(pair: number, visitor: RecordVisitor, turns: Turns): Promise<boolean> {
     const { broker, address, clock, watermarks } = this.#context;
     const { name } = describeRecordStream(address, pair).config;
     const stream = broker.stream(name, scanTimeoutMs);
@@ -321,56 +311,58 @@ export class LogReader implements RecordSource {
     const isIncremental =
       position?.generations === generations &&
       position.lastSeq <= lastSeq &&
-      [...tails].every(([shard, { newestEntry }]) => shard.scannedIndex <= newestEntry.index);
+      [...tails].every(([shard, { newestEntry }]) => shard.scanned.index <= newestEntry.index);
     const shardsWithRecords = new Set(shards.filter(({ scanned }) => scanned.size > 0));
     for (const [shard, { changes }] of tails)
-      for (const [token, { data, dueMs, entry }] of changes)
-        if (!isIncremental || entry.index > shard.scannedIndex) reportRecord(visitor, shard, token, data, dueMs);
+      await forEachItem(turns, changes, ([token, { data, dueMs, entry }]) => {
+        if (!isIncremental || entry.index > shard.scanned.index) shard.scanned.report(visitor, token, data, dueMs);
+      });
     const from = isIncremental ? position.lastSeq + 1 : 1;
     const filter = recordFilter(address, pair);
+    const listingFilters = shards.flatMap(({ names }) => names.recordFilters);
     let firstDeferredSeq = Number.POSITIVE_INFINITY;
     let oldestNewRecordSeq: number | undefined;
     // Skip the record stream if no checkpoint has finished since the last scan, because all newer changes are still in
     // the logs.
     const endSeq = isIncremental && !position.hasDeferredRecord && checkpointSeq < from ? 0 : lastSeq;
-    const reachedSeq = await readAll(stream, { clock, from, lastSeq: endSeq, filter }, (message) => {
-      if (!isRecordSubject(message.subject)) return;
-      const token = tokenFromSubject(message.subject);
-      const shard = this.#shard(shardOf(token, this.#context.address));
-      if (!shardsWithRecords.has(shard)) oldestNewRecordSeq ??= message.seq;
-      const change = tails.get(shard)?.changes.get(token);
-      if (change === undefined) reportRecord(visitor, shard, token, message.data, readDueMs(message));
-      // The stored record is newer than the logged change, because a checkpoint ran during this scan or a log was lost.
-      // The logged change is valid in both cases, but the next scan must read this record again.
-      else if (Number(message.header(indexHeader) ?? 0) > change.entry.index)
-        firstDeferredSeq = Math.min(firstDeferredSeq, message.seq);
-    });
+    const reachedSeq = await readAll(
+      stream,
+      { clock, from, lastSeq: endSeq, filter, turns, listingFilters },
+      (message) => {
+        if (!isRecordSubject(message.subject)) return;
+        const token = tokenFromSubject(message.subject);
+        const shard = this.#shard(shardOf(token, this.#context.address));
+        if (!shardsWithRecords.has(shard)) oldestNewRecordSeq ??= message.seq;
+        const change = tails.get(shard)?.changes.get(token);
+        if (change === undefined) shard.scanned.report(visitor, token, message.data, readDueMs(message));
+        // The stored record is newer than the logged change, because a checkpoint ran during this scan or a log was lost.
+        // The logged change is valid in both cases, but the next scan must read this record again.
+        else if (Number(message.header(indexHeader) ?? 0) > change.entry.index)
+          firstDeferredSeq = Math.min(firstDeferredSeq, message.seq);
+      },
+    );
     if (reachedSeq < checkpointSeq) {
       await Promise.all(shards.map(({ names }) => watermarks.verify(names.checkpointSource)));
       throw outdatedError();
     }
+    let state: Promise<StreamState> | undefined;
+    const hasDroppedMessage = async (seq: number): Promise<boolean> => {
+      state ??= currentState(stream, clock);
+      return seq < (await state).firstSeq;
+    };
     // Even a shard's first scan can miss a deletion, because a lagging follower still has the records that a compaction
     // has removed together with their tombstones.
     const hasReadRemovedRecords =
-      broker.mayBeClustered &&
-      oldestNewRecordSeq !== undefined &&
-      oldestNewRecordSeq < (await currentState(stream, clock)).firstSeq;
+      broker.mayBeClustered && oldestNewRecordSeq !== undefined && (await hasDroppedMessage(oldestNewRecordSeq));
     for (const [shard, { newestEntry, changes }] of tails) {
-      // A checkpointed deletion leaves no trace once its tombstone is compacted, so list the subjects to find such
-      // deletions.
-      const mayHaveMissedDeletion =
-        !isIncremental || Math.min(newestEntry.deletedIndex, newestEntry.savedIndex) > shard.scannedIndex;
-      if (mayHaveMissedDeletion && (hasReadRemovedRecords || shardsWithRecords.has(shard))) {
-        const listings = shard.names.recordFilters.map((slotFilter) =>
-          listSubjects(stream, clock, slotFilter, reachedSeq),
-        );
-        const subjects = new Set((await Promise.all(listings)).flat());
-        for (const token of shard.scanned)
-          if (!changes.has(token) && !subjects.has(shard.names.record(token)))
-            reportRecord(visitor, shard, token, undefined);
-      }
+      if (!hasReadRemovedRecords && !shardsWithRecords.has(shard)) continue;
+      if (isIncremental && !(await shard.scanned.mayHaveMissedDeletion(newestEntry, address, hasDroppedMessage)))
+        continue;
+      const listings = shard.names.recordFilters.map((slot) => () => listSubjects(stream, clock, slot, reachedSeq));
+      await shard.scanned.reportUnlisted(visitor, turns, listings, changes);
     }
-    for (const [shard, { newestEntry }] of tails) shard.scannedIndex = newestEntry.index;
+    for (const [shard, { newestEntry }] of tails)
+      shard.scanned.advanceTo(newestEntry, watermarks.generationOf(shard.names.checkpointSource));
     this.#scanPositions.set(pair, {
       lastSeq: Math.min(lastSeq, firstDeferredSeq - 1, reachedSeq),
       generations,

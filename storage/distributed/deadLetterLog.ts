@@ -29,6 +29,9 @@ const fullFraction = 0.99;
 /** A removed dead letter is also overwritten on the server's disk. */
 const overwriteOnDisk = true;
 
+/** Reading this many dead letters one by one is cheaper than listing a long queue. */
+const followedLettersMax = 16;
+
 /** Creates the stream, with a lower size limit if the server has too little space for `maxBytes`. */
 export const createDeadLetterStream = async (
   broker: Broker,
@@ -161,9 +164,21 @@ export class SharedDeadLetterLog implements DeadLetterLog {
     const clock = this.#clock;
     const isCurrent = async (letter: StoredMessage | undefined): Promise<boolean> =>
       letter !== undefined ||
-      (await stream.readIndex()) <= after ||
+      (await this.#hasOnlyOtherLettersAfter(after, filter)) ||
       (await readMessages(stream, { clock, filter, headersOnly: true })).every(({ seq }) => seq <= after);
     return readUntilCurrent(clock, () => stream.next(after, filter), isCurrent);
+  }
+
+  /** Whether the stream is proven to have no later dead letter that matches. It follows only a few of the others. */
+  async #hasOnlyOtherLettersAfter(after: number, filter: string): Promise<boolean> {
+    const readIndex = await this.#stream.readIndex();
+    if (readIndex - after > followedLettersMax) return false;
+    for (let seq = after; seq < readIndex; ) {
+      const letter = await this.#stream.next(seq, '>');
+      if (letter === undefined || letter.subject.startsWith(filter.replace(/>$/, ''))) return false;
+      seq = letter.seq;
+    }
+    return true;
   }
 
   /** Returns the first dead letter whose number is above `after`. The default token is a wildcard for all actors. */
@@ -183,6 +198,12 @@ export class SharedDeadLetterLog implements DeadLetterLog {
     const { messages = 0, subjects = {} } =
       (await currentState(this.#stream, this.#clock, filter).catch(undefinedIfMissing)) ?? {};
     return filter === undefined ? messages : Object.values(subjects).reduce((sum, count) => sum + count, 0);
+  }
+
+  async extent() {
+    const { lastSeq = 0, messages = 0 } =
+      (await currentState(this.#stream, this.#clock).catch(undefinedIfMissing)) ?? {};
+    return { lastNumber: lastSeq, count: messages };
   }
 
   async removeAll(token: string): Promise<void> {

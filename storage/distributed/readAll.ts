@@ -5,7 +5,9 @@
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
 import { BrokerError, type ScanOptions, type StoredMessage, type Stream, type StreamState } from '../broker.ts';
+import { StringSet } from '../offHeap/stringSet.ts';
 import { retry } from '../retry.ts';
+import { forEachItem, TurnQueue, type Turns, withoutPauses } from '../turns.ts';
 import { leaderStepDownMs } from './deposedLeader.ts';
 import { currentState, currentView, readUntilCurrent } from './provenRead.ts';
 
@@ -20,6 +22,10 @@ export interface ReadAllOptions extends ScanOptions {
   readonly clock: Clock;
   /** The leader's last sequence number, if the caller has just read it. */
   readonly lastSeq?: number;
+  /** Makes the read take turns with other work, and fetch messages no faster than they are visited. */
+  readonly turns?: Turns | undefined;
+  /** Divides the wanted subjects into parts that are listed one at a time, because a listing must fit into the heap. */
+  readonly listingFilters?: readonly string[];
 }
 
 /**
@@ -32,16 +38,31 @@ export interface ReadAllOptions extends ScanOptions {
  */
 export const readAll = async (
   stream: Stream,
-  { clock, lastSeq: knownLastSeq, ...options }: ReadAllOptions,
+  options: ReadAllOptions,
   visit: (message: StoredMessage) => void,
 ): Promise<number> => {
-  const seenSubjects = new Set<string>();
+  if (options.turns === undefined) return readInPasses(stream, options, visit);
+  const queue = new TurnQueue(options.turns, visit);
+  const whenReady = () => queue.drained();
+  return readInPasses(stream, { ...options, whenReady }, (message) => queue.put(message)).finally(whenReady);
+};
+
+const readInPasses = async (
+  stream: Stream,
+  { clock, lastSeq: knownLastSeq, turns = withoutPauses, listingFilters, ...options }: ReadAllOptions,
+  visit: (message: StoredMessage) => void,
+): Promise<number> => {
+  const seenSubjects = new StringSet();
+  const commonPrefixLength = Math.max(0, options.filter?.search(/[*>]/) ?? 0);
+  /** Whether a later pass has skipped a sequence number. The first pass counts as if it had. */
+  let hasGap = true;
   const fetchLastSeq = async (): Promise<number> => (await stream.readIndex()) || (await stream.state()).lastSeq;
   let lastSeq = knownLastSeq ?? (await fetchLastSeq());
   let lastVisited: StoredMessage | undefined;
   const trackAndVisit = (message: StoredMessage): void => {
+    hasGap ||= message.seq > lastVisitedSeq() + 1;
     lastVisited = message;
-    seenSubjects.add(message.subject);
+    seenSubjects.add(message.subject.slice(commonPrefixLength));
     visit(message);
   };
   const lastVisitedSeq = (): number => lastVisited?.seq ?? options.from - 1;
@@ -56,11 +77,14 @@ export const readAll = async (
       trackAndVisit(next);
     }
   };
-  const visitUnseenSubjects = async (): Promise<void> => {
+  const visitUnseenSubjects = async (filter: string): Promise<void> => {
     const view = await currentView(stream, clock);
-    const current = await view.state(options.filter ?? '>');
+    const current = await view.state(filter);
     if (current.lastSeq < lastVisitedSeq()) throw lagError;
-    const unseenSubjects = Object.keys(current.subjects).filter((subject) => !seenSubjects.has(subject));
+    const unseenSubjects: string[] = [];
+    await forEachItem(turns, Object.keys(current.subjects), (subject) => {
+      if (!seenSubjects.has(subject.slice(commonPrefixLength))) unseenSubjects.push(subject);
+    });
     await visitLastPerSubject(view, unseenSubjects, lastVisitedSeq(), visit);
   };
   for (let pass = 1; lastVisitedSeq() < lastSeq; pass++) {
@@ -69,12 +93,14 @@ export const readAll = async (
     const hasEndedEarly = lastVisitedSeq() < lastSeq;
     if (hasEndedEarly && options.filter === undefined && (await stream.state()).lastSeq < lastSeq)
       throw new BrokerError('unavailable', 'the stream ends before a message that it has acknowledged');
-    if (hasEndedEarly) break;
+    // Without a gap, no message was replaced before it was reached.
+    if (hasEndedEarly || !hasGap) break;
     if (pass === passesMax) {
-      await visitUnseenSubjects();
+      for (const filter of listingFilters ?? [options.filter ?? '>']) await visitUnseenSubjects(filter);
       break;
     }
     lastSeq = await fetchLastSeq();
+    hasGap = false;
   }
   return lastVisitedSeq();
 };

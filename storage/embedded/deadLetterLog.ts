@@ -143,6 +143,10 @@ export class LocalDeadLetterLog implements DeadLetterLog {
     return this.#listKeys(token).length;
   }
 
+  async extent() {
+    return { lastNumber: this.#totals.last, count: await this.count() };
+  }
+
   async removeAll(token: string): Promise<void> {
     this.#delete(this.#listKeys(token));
     const { ids = [], ...totals } = this.#totals;

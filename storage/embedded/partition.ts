@@ -63,7 +63,7 @@ export class LocalPartition implements Partition, Placement {
     this.#options = options;
     this.processId = processId;
     this.clock = clock;
-    this.records = new LocalRecordReader(store, clock, `${recordPrefix}${name}.`);
+    this.records = new LocalRecordReader(store, `${recordPrefix}${name}.`);
     this.hasPages = store.writeAll !== undefined;
     this.#dueEntries = new DueEntries(store, name, clock);
     const [firstKeys] = readKeyBatches(store, `${recordPrefix}${name}.`, 1);

@@ -2,17 +2,16 @@
  * Reads and watches the records (states) of one kind of keyed actor in a local store. A record's key is a prefix
  * followed by its token, which is the actor's encoded key.
  */
-import type { Clock } from '../../timing/clock.ts';
-import { delay } from '../../timing/waiting.ts';
 import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
 import { unreadableRecord } from '../distributed/layout.ts';
+import { StringSet } from '../offHeap/stringSet.ts';
 import type { Store, StoreValue } from '../store.ts';
+import { forEachItem, type Turns, withoutPauses } from '../turns.ts';
 import { getOr } from './storeAccess.ts';
 
-/** A long scan yields to the event loop at this interval. */
-const timeSliceMs = 20;
-/** The number of records per read. It bounds a scan's memory use, because a record can be as large as a megabyte. */
-const pageSize = 200;
+/** The number of records per read follows their size, because a record can be as large as a megabyte. */
+const pageRecords = { first: 8, max: 200 };
+const pageBytes = 2_000_000;
 
 /**
  * Reads a record. A damaged record is returned as `unreadableRecord`, because a missing one would restart its actor
@@ -23,24 +22,29 @@ export const readRecord = (store: Store, key: string): Uint8Array | undefined =>
 
 export class LocalRecordReader implements RecordSource {
   readonly #store: Store;
-  readonly #clock: Clock;
   readonly #prefix: string;
   readonly #watchers = new Map<string, Set<(data: Uint8Array) => void>>();
   /** The last key that the first scan has read. It is undefined once that scan is complete. */
   #cursor: string | undefined = '';
   /** The tokens that have changed since the last scan. */
-  readonly #changedTokens = new Set<string>();
-  #sliceEndMs = 0;
+  #changedTokens = new StringSet();
+  /** The changed tokens that the current scan has yet to visit, or that a failed scan has left. */
+  #unvisitedTokens = new StringSet();
+  /** The visitor of the last scan. Changes are tracked only once there is one. */
+  #visitor: RecordVisitor | undefined;
 
-  constructor(store: Store, clock: Clock, prefix: string) {
+  constructor(store: Store, prefix: string) {
     this.#store = store;
-    this.#clock = clock;
     this.#prefix = prefix;
   }
 
   /** Notifies the record's watchers of a commit, and marks the record for the next incremental scan. */
   onCommitted(token: string, data: Uint8Array | undefined): void {
-    if (this.#cursor !== '') this.#changedTokens.add(token);
+    // During the first scan, a page that was read before the deletion could add the record again.
+    if (data === undefined && this.#cursor === undefined) {
+      this.#changedTokens.delete(token);
+      this.#visitor?.remove(token);
+    } else if (this.#visitor !== undefined) this.#changedTokens.add(token);
     if (data !== undefined) for (const onChange of this.#watchers.get(token) ?? []) onChange(data);
   }
 
@@ -57,38 +61,46 @@ export class LocalRecordReader implements RecordSource {
   }
 
   /** Visits all records, without affecting what the next `scan` visits. */
-  scanOnce(visitor: RecordVisitor): Promise<void> {
-    return new LocalRecordReader(this.#store, this.#clock, this.#prefix).scan(visitor);
+  scanOnce(visitor: RecordVisitor, turns: Turns): Promise<void> {
+    return new LocalRecordReader(this.#store, this.#prefix).scan(visitor, turns);
   }
 
   /** Visits all records on the first call, and afterwards those that have changed since the previous call. */
-  async scan(visitor: RecordVisitor): Promise<void> {
-    this.#sliceEndMs = this.#clock.elapsed() + timeSliceMs;
-    while (this.#cursor !== undefined) {
-      this.#cursor = this.#readPage(this.#cursor, visitor);
-      await this.#yieldIfSliceEnded();
+  async scan(visitor: RecordVisitor, turns = withoutPauses): Promise<void> {
+    this.#visitor = visitor;
+    await this.#visitPages(visitor, turns);
+    await this.#visitTokens(visitor, turns);
+    // Later changes are left to the next scan, because this one would never end while commits outpace it.
+    [this.#unvisitedTokens, this.#changedTokens] = [this.#changedTokens, this.#unvisitedTokens];
+    await this.#visitTokens(visitor, turns);
+  }
+
+  async #visitPages(visitor: RecordVisitor, turns: Turns): Promise<void> {
+    for (let count = pageRecords.first; this.#cursor !== undefined; ) {
+      const page = this.#store.next?.(this.#prefix, this.#cursor, count);
+      // If the store has no paging, mark all records as changed, so that `scan` reads them one by one.
+      if (page === undefined)
+        await forEachItem(turns, this.#store.keys(this.#prefix), (key) =>
+          this.#changedTokens.add(key.slice(this.#prefix.length)),
+        );
+      let bytes = 1;
+      await forEachItem(turns, page ?? [], ([key, data = unreadableRecord]) => {
+        if (data instanceof Uint8Array) bytes += data.length;
+        visit(visitor, key.slice(this.#prefix.length), data);
+      });
+      this.#cursor = page?.at(-1)?.[0];
+      count = Math.min(pageRecords.max, 2 * count, Math.ceil((count * pageBytes) / bytes));
     }
-    for (const token of this.#changedTokens) {
+  }
+
+  async #visitTokens(visitor: RecordVisitor, turns: Turns): Promise<void> {
+    const tokens = this.#unvisitedTokens;
+    while (tokens.size > 0) {
+      await turns.enter();
+      const token = tokens.at(tokens.size - 1);
       visit(visitor, token, readRecord(this.#store, this.#prefix + token));
-      this.#changedTokens.delete(token);
-      await this.#yieldIfSliceEnded();
+      tokens.deleteRow(tokens.size - 1);
     }
-  }
-
-  /** Returns the last key of the page, or undefined if there are no more pages. */
-  #readPage(after: string, visitor: RecordVisitor): string | undefined {
-    const page = this.#store.next?.(this.#prefix, after, pageSize);
-    // If the store has no paging, mark all records as changed, so that `scan` reads them one by one.
-    if (page === undefined)
-      for (const key of this.#store.keys(this.#prefix)) this.#changedTokens.add(key.slice(this.#prefix.length));
-    for (const [key, data = unreadableRecord] of page ?? []) visit(visitor, key.slice(this.#prefix.length), data);
-    return page?.at(-1)?.[0];
-  }
-
-  async #yieldIfSliceEnded(): Promise<void> {
-    if (this.#clock.elapsed() < this.#sliceEndMs) return;
-    await delay(this.#clock, 0);
-    this.#sliceEndMs = this.#clock.elapsed() + timeSliceMs;
   }
 }
 

@@ -11,7 +11,7 @@ import {
   PubHeaders,
   type StreamInfo,
 } from '@nats-io/jetstream';
-import type { NatsConnection } from 'nats';
+import type { Msg, NatsConnection } from 'nats';
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
 import {
@@ -39,6 +39,7 @@ import { ignoreMissing } from './jetStream.ts';
 import { countCurrentReplicas, fetchLeaderInfo, hasAbsentReplica, longestFollowerSilenceMs } from './leaderInfo.ts';
 import { DeliveredMessage, fromLeaderReply, toNatsHeaders, toStoredMessage } from './messages.ts';
 import { readConfirmingAbsence } from './missingStreams.ts';
+import { readStreamPaced } from './pacedScan.ts';
 import type { QuorumWatch } from './quorumWatch.ts';
 import { fetchConfirmedInfo } from './readIndex.ts';
 import { isConsumerLimit, isDenied } from './refusals.ts';
@@ -266,14 +267,20 @@ export class JetStreamStream implements Stream {
     const { connection, clock } = this.#broker;
     const manager = await this.#broker.clients(scanTimeoutMs).manager;
     const scanSettings = { ...options, connection, manager, clock, stream: this.#name };
-    const consume = (receive: typeof visit, signal?: AbortSignal): Promise<void> =>
-      readStream({ ...scanSettings, signal, visit: (message) => receive(new DeliveredMessage(message)) });
+    const { whenReady } = options;
+    const consume = (receive: typeof visit, signal?: AbortSignal): Promise<void> => {
+      const settings = { ...scanSettings, signal, visit: (message: Msg) => receive(new DeliveredMessage(message)) };
+      return whenReady === undefined ? readStream(settings) : readStreamPaced({ ...settings, whenReady });
+    };
     const fetch = () => this.#fetchEach(options, Number.POSITIVE_INFINITY);
     try {
       await (this.#isClustered ? hedgedScan(clock, { consume, fetch }, visit) : consume(visit));
     } catch (error) {
       if (!isConsumerLimit(error)) throwBrokerError(error);
-      for await (const message of this.#fetchEach(options, (await this.state()).lastSeq)) visit(message);
+      for await (const message of this.#fetchEach(options, (await this.state()).lastSeq)) {
+        visit(message);
+        await whenReady?.();
+      }
     }
   }
 

@@ -26,10 +26,22 @@ export interface ReadStreamOptions {
 /** The interval of the server's idle heartbeats. They end a scan whose last messages were removed after it began. */
 const idleHeartbeatMs = 250;
 /** After this much silence, the server counts as unreachable. */
-const silenceTimeoutMs = 5_000;
+export const silenceTimeoutMs = 5_000;
 /** A cluster may place a consumer on an unreachable server. After each of these waits, another placement is tried. */
-const consumerStartTimeoutsMs = [1_000, 1_000, 2_000, 2_000];
-const nanosPerMs = 1e6;
+export const consumerStartTimeoutsMs: readonly number[] = [1_000, 1_000, 2_000, 2_000];
+export const nanosPerMs = 1e6;
+
+/** The settings of a temporary consumer that delivers each message once. */
+export const scanConsumerConfig = ({ from, filter, headersOnly = false }: ReadStreamOptions) => ({
+  deliver_policy: DeliverPolicy.StartSequence,
+  opt_start_seq: from,
+  ack_policy: AckPolicy.None,
+  inactive_threshold: silenceTimeoutMs * nanosPerMs,
+  mem_storage: true,
+  num_replicas: 1,
+  headers_only: headersOnly,
+  ...(filter !== undefined && { filter_subject: filter }),
+});
 
 /**
  * The maximum number of concurrent scans on one connection. All other traffic, including heartbeats, is queued behind
@@ -82,21 +94,14 @@ class ScanAttempt {
 
   /** Returns false if some messages were lost, or if the consumer showed no sign of life within `startTimeoutMs`. */
   async run(startTimeoutMs: number | undefined): Promise<boolean> {
-    const { clock, connection, filter, from, headersOnly = false, manager, stream } = this.#options;
+    const { clock, connection, manager, stream } = this.#options;
     const subscription = connection.subscribe(this.#inbox, { callback: (_, message) => this.#receive(message) });
     try {
       const consumerCreation = manager.consumers.add(stream, {
         deliver_subject: this.#inbox,
         flow_control: true,
         idle_heartbeat: idleHeartbeatMs * nanosPerMs,
-        deliver_policy: DeliverPolicy.StartSequence,
-        opt_start_seq: from,
-        ack_policy: AckPolicy.None,
-        inactive_threshold: silenceTimeoutMs * nanosPerMs,
-        mem_storage: true,
-        num_replicas: 1,
-        headers_only: headersOnly,
-        ...(filter !== undefined && { filter_subject: filter }),
+        ...scanConsumerConfig(this.#options),
       });
       // Abandon a consumer that is slow to start. The server removes it once it has been inactive.
       if (
@@ -174,7 +179,7 @@ class ScanAttempt {
  * Parses the reply subject `$JS.ACK.….<stream sequence>.<consumer sequence>.<time>.<pending>`. Newer servers append one
  * more token.
  */
-const parseAckSubject = ({ reply = '' }: Msg) => {
+export const parseAckSubject = ({ reply = '' }: Msg) => {
   const parts = reply.split('.');
   const hasExtraToken = parts.length === 12;
   const [streamSeq = 0, consumerSeq = 0, storedNs = 0] = parts.slice(hasExtraToken ? -5 : -4).map(Number);

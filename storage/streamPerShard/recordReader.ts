@@ -25,15 +25,19 @@ import { readAll, visitLastPerSubject } from '../distributed/readAll.ts';
 import { RecordWatchers } from '../distributed/recordWatchers.ts';
 import { copyHeader } from '../distributed/space/secureErasure.ts';
 import type { Watermarks } from '../distributed/watermarks.ts';
+import { StringSet } from '../offHeap/stringSet.ts';
 import type { FailureReporter } from '../retry.ts';
+import { forEachRow, type Turns, withoutPauses } from '../turns.ts';
 
 /** A long timeout, because the replies to a scan's requests may be queued behind many scanned messages. */
 const scanTimeoutMs = 10_000;
+/** Each read of a shard needs a consumer, and has a batch of messages in flight. */
+const concurrentReadsMax = 3;
 
 interface ScannedShard {
   readonly number: number;
   readonly stream: Stream;
-  readonly subjects: Set<string>;
+  readonly subjects: StringSet;
   lastSeq: number;
   /** Changes when an operator accepts a loss of the stream's data, after which the scan starts again. */
   generation: number;
@@ -47,6 +51,8 @@ export class RecordReader implements RecordSource {
   readonly #watchers: RecordWatchers;
   readonly #watermarks: Watermarks;
   #shards: readonly ScannedShard[] | undefined;
+  /** The last read of each queue. A shard's number selects its queue. */
+  readonly #lastReads: Promise<unknown>[] = [];
 
   constructor(broker: Broker, address: ActorAddress, clock: Clock, reporter: FailureReporter, watermarks: Watermarks) {
     this.#watermarks = watermarks;
@@ -81,23 +87,23 @@ export class RecordReader implements RecordSource {
   }
 
   /** Visits all records, without affecting what the next `scan` visits. */
-  scanOnce(visitor: RecordVisitor): Promise<void> {
+  scanOnce(visitor: RecordVisitor, turns: Turns): Promise<void> {
     const reader = this.#createReader();
-    return reader.scan(visitor).finally(() => reader.close());
+    return reader.scan(visitor, turns).finally(() => reader.close());
   }
 
   /** Visits all records on the first call, and afterwards those that have changed since the previous call. */
-  async scan(visitor: RecordVisitor): Promise<void> {
+  async scan(visitor: RecordVisitor, turns = withoutPauses): Promise<void> {
     this.#shards ??= shardNumbersOf(this.#address).map((number) => ({
       number,
       stream: this.#broker.stream(shardStream(this.#address, number), scanTimeoutMs),
-      subjects: new Set(),
+      subjects: new StringSet(),
       lastSeq: 0,
       generation: 0,
     }));
     await this.#watermarks.refresh();
     // Wait for all shards even after a failure, so that the caller's next scan cannot overlap with this scan.
-    const results = await Promise.allSettled(this.#shards.map((shard) => this.#scanShard(shard, visitor)));
+    const results = await Promise.allSettled(this.#shards.map((shard) => this.#scanShard(shard, visitor, turns)));
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   }
 
@@ -123,7 +129,7 @@ export class RecordReader implements RecordSource {
     return (await this.#watermarks.verify(name)) === undefined ? undefined : read();
   }
 
-  async #scanShard(shard: ScannedShard, visitor: RecordVisitor): Promise<void> {
+  async #scanShard(shard: ScannedShard, visitor: RecordVisitor, turns: Turns): Promise<void> {
     const { number, stream, subjects } = shard;
     const name = shardStream(this.#address, number);
     const expectedSeq = this.#watermarks.acknowledgedSeq(name);
@@ -145,7 +151,13 @@ export class RecordReader implements RecordSource {
       if (data.length === 0) visitor.remove(subject.slice(prefix.length));
       else visitor.set(subject.slice(prefix.length), data, readDueMs(message));
     };
-    const reachedSeq = await readAll(stream, { clock: this.#clock, from: shard.lastSeq + 1, lastSeq }, visit);
+    const options = { clock: this.#clock, from: shard.lastSeq + 1, lastSeq, turns };
+    const read = Promise.resolve(this.#lastReads[number % concurrentReadsMax]).then(() =>
+      readAll(stream, options, visit),
+    );
+    // This shard's scan receives the error, which must not block the next read in the queue.
+    this.#lastReads[number % concurrentReadsMax] = read.catch(() => undefined);
+    const reachedSeq = await read;
     const listSubjects = () => currentState(stream, this.#clock, `${shardSubject(this.#address, number)}.>`);
     // The scan ended early, possibly on a stale replica, so read each subject from a replica that is known to be
     // current.
@@ -154,10 +166,13 @@ export class RecordReader implements RecordSource {
     shard.lastSeq = lastSeq;
     if (subjects.size <= subjectCount) return;
     const current = await listSubjects().catch(undefinedIfMissing);
-    for (const subject of subjects) {
-      if (Object.hasOwn(current?.subjects ?? {}, subject)) continue;
-      subjects.delete(subject);
+    const lastRow = subjects.size - 1;
+    // A removal moves the last row, so the rows are visited backwards.
+    await forEachRow(turns, subjects.size, (offset) => {
+      const subject = subjects.at(lastRow - offset);
+      if (Object.hasOwn(current?.subjects ?? {}, subject)) return;
+      subjects.deleteRow(lastRow - offset);
       if (subject.startsWith(prefix)) visitor.remove(subject.slice(prefix.length));
-    }
+    });
   }
 }

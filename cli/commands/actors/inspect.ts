@@ -22,6 +22,7 @@ import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
 import { type Context, interactiveTimeout } from '../../context.ts';
+import { requestKeys } from '../../keyListing.ts';
 import { type Output, type Paint, withAllowedColours } from '../../output.ts';
 import { lastExitText, nodeActivity, statusColour } from '../../render/cluster.ts';
 import { distinctStackLines, stackLines } from '../../render/stackTraces.ts';
@@ -127,9 +128,7 @@ const inspectActor = async (
   // A pool without durable jobs has neither.
   const hasMachine = actor.status === 'running' && (actor.isPool !== true || actor.hasKeys === true);
   const isKeyed = hasMachine && key === undefined && actor.hasKeys === true;
-  const keysPage = isKeyed
-    ? await requestForActor(connection, address, 'actor.keys', { id, limit: 1 }, interactiveTimeout)
-    : undefined;
+  const keysPage = isKeyed ? await requestKeys(context, connection, address, { limit: 1 }) : undefined;
   const hasState = hasMachine && keysPage === undefined;
   const snapshot = hasState ? await fetchSnapshot(connection, address, key) : null;
   const history = keysPage === undefined ? await fetchHistory(output, connection, address, key) : [];
@@ -139,7 +138,7 @@ const inspectActor = async (
     ? await requestForActor(connection, address, 'actor.definition', { id }, interactiveTimeout)
     : null;
   const { children, ...actorFields } = actor;
-  const jobs = isKeyed && actor.isPool ? await fetchJobs(connection, address) : undefined;
+  const jobs = isKeyed && actor.isPool ? await fetchJobs(context, connection, address) : undefined;
   const commandOf = (words: string[]): string => commandOn(context, connection, words);
   const work = { id, key, pending: snapshot?.pending, jobs, nowMs: tree.nowMs ?? context.clock.now(), commandOf };
   const document = {

@@ -1,20 +1,18 @@
 /** The sections of `isochron inspect` that show pending work, each with the command that unblocks it. */
-import { type ActorAddress, type Connection, requestForActor } from '../../../cluster/actorRouting.ts';
+import type { ActorAddress, Connection } from '../../../cluster/actorRouting.ts';
 import type { PendingWork, WorkItem } from '../../../protocol/supervisor/verbs.ts';
 import { unfinishedJobStates, workItemsOf } from '../../../protocol/supervisor/workText.ts';
+import { type ProgressContext, requestKeys } from '../../keyListing.ts';
 import type { Paint } from '../../output.ts';
 import { plain } from '../../render/text.ts';
 import { workLines } from '../../render/work.ts';
 
 const jobsPerStateMax = 10;
-/** The timeout is long because a process reads all its records to answer its first query. */
-const scanRequestOptions = { timeoutMs: 15_000 };
 
 /** Counts a pool's jobs, and returns the oldest ones in each unfinished state. */
-export const fetchJobs = async (connection: Connection, address: ActorAddress) => {
-  const request = { id: address.id, details: true, work: true, order: 'oldest', limit: jobsPerStateMax } as const;
-  const fetchPage = (state?: string) =>
-    requestForActor(connection, address, 'actor.keys', { ...request, state }, scanRequestOptions);
+export const fetchJobs = async (context: ProgressContext, connection: Connection, address: ActorAddress) => {
+  const request = { details: true, work: true, order: 'oldest', limit: jobsPerStateMax } as const;
+  const fetchPage = (state?: string) => requestKeys(context, connection, address, { ...request, state });
   const { jobStates: states = {} } = await fetchPage();
   const pages = await Promise.all(unfinishedJobStates.filter((state) => state in states).map(fetchPage));
   const items = pages.flatMap(({ actors = [] }) => actors.flatMap(({ work = [] }) => work));

@@ -1,14 +1,15 @@
 /** `isochron ps --keyed` lists stored keyed actors and their states, without activating them. */
 
-import { requestForActor } from '../../../cluster/actorRouting.ts';
 import { connectTarget } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { resolveKeyedAddress } from '../../../cluster/keyedRouting.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
+import { nextPageAfter } from '../../../protocol/supervisor/keyListing.ts';
 import { actorsWithWorkMax, stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
+import { requestKeys } from '../../keyListing.ts';
 import { parseJsonOption } from '../../manifest/values.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
 import { plain } from '../../render/text.ts';
@@ -30,17 +31,16 @@ export const listKeyedActors = async (context: Context, name: string, args: Argu
   const { id } = address;
   let work = showsTable || output.json;
   const fetchPage = (after: string | undefined, limit: number): Promise<VerbReply<'actor.keys'>> =>
-    requestForActor(connection, address, 'actor.keys', { ...filter, id, details, work, after, limit }).catch(
-      (error: unknown) => {
-        // Large indexed fields can make a full page exceed the size limit of a message.
-        if (!(error instanceof IsochronError) || error.code !== 'PAYLOAD_TOO_LARGE' || limit === 1) throw error;
-        return fetchPage(after, Math.ceil(limit / 4));
-      },
-    );
+    requestKeys(context, connection, address, { ...filter, details, work, after, limit }).catch((error: unknown) => {
+      // Large indexed fields can make a full page exceed the size limit of a message.
+      if (!(error instanceof IsochronError) || error.code !== 'PAYLOAD_TOO_LARGE' || limit === 1) throw error;
+      return fetchPage(after, Math.ceil(limit / 4));
+    });
   const keys: string[] = [];
   const actors: ListedActor[] = [];
-  for (let total = 1; keys.length < total; ) {
-    const page = await fetchPage(keys.at(-1), pageSizeMax);
+  let after: string | undefined;
+  do {
+    const page = await fetchPage(after, pageSizeMax);
     // Releases up to 0.5 ignore the status filter. That is an error, because a cleanup script would otherwise get the
     // keys of active actors.
     if (filter.status !== undefined && page.statuses === undefined)
@@ -49,10 +49,11 @@ export const listKeyedActors = async (context: Context, name: string, args: Argu
       throw new UsageError(`${id} runs an earlier version of Isochron, which does not support --abandoned`);
     // The work of jobs is indexed, but that of other actors costs a read each.
     work &&= page.jobStates !== undefined;
-    total = page.keys.length === 0 ? 0 : page.total;
+    // The total tells only whether the first page is complete, because listed actors may be deleted meanwhile.
+    after = page.keys.length === page.total && keys.length === 0 ? undefined : nextPageAfter(page);
     keys.push(...page.keys);
     actors.push(...(page.actors ?? page.keys.map((key) => ({ key, value: null, fields: {} }))));
-  }
+  } while (after !== undefined);
   output.result({ actor: id, keys, actors }, () =>
     (showsTable
       ? tableLines(work ? jobColumns(context.clock.now()) : actorColumns(context.clock.now()), actors, output)

@@ -133,7 +133,7 @@ const showProcesses = async (
 
 /** Finds the problems of the actors in these trees, each with the command that shows its cause. */
 const checkActors = async (context: Context, connection: OperatorConnection, trees: readonly TreeNode[]) => {
-  const actors = connection.isApplication ? await countStuckActors(connection, trees) : [];
+  const actors = connection.isApplication ? await countStuckActors(context, connection, trees) : [];
   const problems: string[] = [];
   const warnings: string[] = [];
   const treeProblems = problemsOf(trees);

@@ -3,6 +3,7 @@
  * actor could not handle. A token is an actor's key, encoded for use in ids and subjects.
  */
 import type { AnyEventObject } from 'xstate';
+import type { DeadLetterExtent } from '../../../storage/actorStorage.ts';
 import type { Eviction } from '../../../storage/deadLetterEviction.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import type { DeadLetterReason } from './deadLetters.ts';
@@ -86,6 +87,10 @@ export interface StoredDeadLetters {
   add(token: string, key: string, letters: readonly FailedEvent[]): Promise<void>;
   list(token?: string, query?: DeadLettersQuery): Promise<DeadLettersPage>;
   find(number: number): Promise<StoredDeadLetter | undefined>;
+  /** @internal Returns the first dead letter whose number is above `after`. */
+  next(after: number): Promise<StoredDeadLetter | undefined>;
+  /** @internal Tells cheaply whether dead letters were added or removed. */
+  extent(): Promise<DeadLetterExtent>;
   remove(number: number): Promise<boolean>;
   /** Deletes all dead letters of one actor. */
   forget(token: string): Promise<void>;

@@ -120,18 +120,34 @@ export interface StoredActors {
   inspect(token: string): Promise<InspectedActor | undefined>;
   /** @internal The number of actors with each status, as of the last call to `keys`. */
   readonly statuses: Readonly<Record<KeyStatus, number>>;
-  /** @internal The number of actors with abandoned work, as of the last call to `keys`. */
+  /** @internal The number of actors with abandoned work, as of the last call to `keys` `withCounts`. */
   readonly abandonedCount: number;
   history(token: string, query: HistoryQuery): Promise<readonly HistoryStep[] | undefined>;
   /** @param source the dead letters of these actors, without which abandoned timers and schedules are not found */
-  keys(
-    query: KeysQuery,
-    source?: { readonly letters: StoredDeadLetters; readonly clock: Clock; readonly withWork?: boolean },
-  ): Promise<KeysPage>;
+  keys(query: KeysQuery, source?: QuerySource): Promise<KeysPage>;
+  /**
+   * @internal Reads the records that `keys` needs. If that takes longer than `waitMs`, it resolves with the progress, and
+   * the reading continues.
+   */
+  prepare(source: QuerySource, waitMs: number): Promise<ScanProgress | undefined>;
   /** @internal Returns the pending work of actors that `keys` has just listed `withWork`. */
   listWork(actors: readonly KeyedActorSummary[]): Promise<ListedWork>;
   /** The number of actors in each state, as of the last call to `keys`. */
   readonly states: Readonly<Record<string, number>>;
+}
+
+export interface QuerySource {
+  readonly letters: StoredDeadLetters;
+  /** @deprecated It has no effect. */
+  readonly clock?: Clock;
+  readonly withWork?: boolean;
+  /** @internal Whether the caller will read `abandonedCount`. */
+  readonly withCounts?: boolean;
+}
+
+export interface ScanProgress {
+  /** The number of records that the running scan has read. */
+  readonly read: number;
 }
 
 export interface ListedWork {
@@ -173,7 +189,7 @@ export interface KeysQuery {
   readonly search?: string | undefined;
   /** Sorts by the time of the last event. By default, actors are sorted by key. */
   readonly order?: 'oldest' | 'newest' | undefined;
-  /** Starts the page after the actor with this key. */
+  /** The `next` of the previous page, or the key of the actor after which the page starts. */
   readonly after?: string | undefined;
   /** The maximum number of actors. The default is 1,000. */
   readonly limit?: number | undefined;
@@ -200,6 +216,8 @@ export interface KeyedActorSummary {
 export interface KeysPage {
   /** The number of matching actors on all pages. */
   readonly total: number;
-  /** The actors on this page, sorted by key. */
+  /** The actors on this page, in the requested order. */
   readonly actors: readonly KeyedActorSummary[];
+  /** An opaque cursor, which is missing on the last page. Pass it as `after`, in an otherwise equal query. */
+  readonly next?: string;
 }

@@ -10,7 +10,7 @@ import type { AnyEventObject } from 'xstate';
 import { z } from 'zod';
 import { decodeCborKeepingBigints, encodeCbor } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
-import type { DeadLetterLog, NewDeadLetter } from '../../../storage/actorStorage.ts';
+import type { DeadLetterExtent, DeadLetterLog, NewDeadLetter } from '../../../storage/actorStorage.ts';
 import { isBrokerFailure } from '../../../storage/broker.ts';
 import { evictionOf } from '../../../storage/deadLetterEviction.ts';
 import { retry } from '../../../storage/retry.ts';
@@ -191,6 +191,15 @@ export class DeadLetterStore implements StoredDeadLetters {
   async find(number: number): Promise<StoredDeadLetter | undefined> {
     const storedLetter = await this.#storage.next(number - 1);
     return storedLetter?.number === number ? decodeDeadLetter(storedLetter) : undefined;
+  }
+
+  async next(after: number): Promise<StoredDeadLetter | undefined> {
+    const storedLetter = await this.#storage.next(after);
+    return storedLetter && decodeDeadLetter(storedLetter);
+  }
+
+  extent(): Promise<DeadLetterExtent> {
+    return this.#storage.extent();
   }
 
   /** Returns false if the dead letter was already gone. */

@@ -6,6 +6,7 @@ import type { Placement } from '../../../storage/actorStorage.ts';
 import type { FailureReporter } from '../../../storage/retry.ts';
 import { DeploymentPass } from './deploymentPass.ts';
 import type { KeyedHost } from './keyedActor.ts';
+import { scanSlicesOf } from './queries/scanSlices.ts';
 import { RetentionSweep } from './retention.ts';
 
 /** What the scans need from the actors of this process. */
@@ -28,7 +29,7 @@ export class BackgroundPasses {
         clock: world.clock,
         reporter,
         getRetention: () => placement.retention,
-        scan: (visitor) => placement.records.scanOnce(visitor),
+        scan: (visitor) => placement.records.scanOnce(visitor, scanSlicesOf(world.clock)),
         onDue: onExpired,
       });
     this.#deploymentPass = new DeploymentPass({ id, definition, world, placement, reporter, ...hooks });

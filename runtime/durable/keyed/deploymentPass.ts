@@ -16,6 +16,7 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import { errorCode } from '../../core/errors.ts';
 import type { World } from '../../world/world.ts';
 import { updateStatusOf } from './outdatedActors.ts';
+import { scanSlicesOf } from './queries/scanSlices.ts';
 
 /** The delay lets partitions that are acquired together share a pass. It doubles with each pass that does not finish. */
 const passBackoff = { minMs: 1_000, maxMs: 60_000 };
@@ -140,7 +141,7 @@ export class DeploymentPass {
       tokens.delete(token);
       incompatibleTokens.delete(token);
     };
-    await placement.records.scanOnce({ set, remove });
+    await placement.records.scanOnce({ set, remove }, scanSlicesOf(this.#options.world.clock));
     progress.incompatible = incompatibleTokens.size;
     return tokens;
   }

@@ -5,7 +5,7 @@
  * record. That suffices if `keepMs` has grown, because the actor is activated at its old expiry time. If `keepMs` has
  * shrunk, a background scan finds the actors that now expire sooner. Once a scan finds none, later starts skip it.
  */
-import type { RecordSource, ScanMarker } from '../../../storage/actorStorage.ts';
+import type { RecordVisitor, ScanMarker } from '../../../storage/actorStorage.ts';
 import { CborItem } from '../../../storage/cborItem.ts';
 import type { FailureReporter } from '../../../storage/retry.ts';
 import { isPageToken } from '../../../storage/tokens.ts';
@@ -53,7 +53,7 @@ export interface SweepOptions {
    * Returns the stored flag that says whether `keepMs` has been applied to the partitions that this process now owns.
    */
   readonly getRetention?: () => ScanMarker | undefined;
-  readonly scan: RecordSource['scanOnce'];
+  readonly scan: (visitor: RecordVisitor) => Promise<void>;
   /** Receives the escaped key (token) of each finished actor that must be activated before its stored expiry. */
   readonly onDue: (token: string, dueMs: number) => void;
 }

@@ -223,7 +223,9 @@ test('a pool that has lost its durable jobs is a problem for `status`', async ()
   for (const name of server.streams.keys()) if (/-(log|records)-\d$/.test(name)) server.streams.delete(name);
 
   // The command's own count can see the loss before the application has reported it.
-  const counts = await settle(countStuckActors({ bus: connectOperator(hub, clock) }, [system.tree()]));
+  const counts = await settle(
+    countStuckActors(commandContext().context, { bus: connectOperator(hub, clock) }, [system.tree()]),
+  );
   expect(counts).toEqual([expect.objectContaining({ id: 'one/echo', hasLostData: true })]);
   await clock.advance(noticeMs);
   expect(problemsOf([system.tree()])).toEqual([

@@ -1,5 +1,6 @@
 <script lang="ts">
 /** Lists the instances of a keyed actor with their states. Listing does not activate them, but opening one does. */
+import { nextPageAfter } from '../../../protocol/supervisor/keyListing.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { activePaths } from '../../chart/activity.ts';
 import { flattenStates, readStatechart, type State } from '../../chart/statechart.ts';
@@ -26,9 +27,11 @@ let searchText = $state('');
 let selectedState = $state<string>();
 let status = $state<KeysQuery['status']>();
 let order = $state<KeysQuery['order']>();
-/** The pagination cursors: the last key of each previous page. */
+/** The pagination cursors: where each previous page ended. */
 let cursors = $state.raw<readonly string[]>([]);
 let page = $state.raw<KeysReply>();
+/** The number of records that the process has read, while a query is waiting for its scan. */
+let scannedCount = $state<number>();
 let errorMessage = $state('');
 
 // ── States ──────────────────────────────────────────────────────────────────
@@ -63,11 +66,24 @@ const query = $derived<KeysQuery>({
 $effect(() => {
   const client = source;
   const sentQuery = query;
+  const superseded = new AbortController();
+  const { signal } = superseded;
   const refresh = async (): Promise<void> => {
-    const reply = await client.find(sentQuery);
-    if (sentQuery === query) page = reply;
+    const reply = await client.find(sentQuery, (readCount) => {
+      signal.throwIfAborted();
+      scannedCount = readCount;
+    });
+    if (!signal.aborted) page = reply;
   };
-  return poll(refreshMs, refresh, (message) => (errorMessage = message));
+  const stopPolling = poll(refreshMs, refresh, (message) => {
+    if (signal.aborted) return;
+    errorMessage = message;
+    scannedCount = undefined;
+  });
+  return () => {
+    superseded.abort();
+    stopPolling();
+  };
 });
 
 const rows = $derived.by((): readonly ListedKey[] => {
@@ -78,11 +94,17 @@ const rows = $derived.by((): readonly ListedKey[] => {
   return isFiltered ? actors : actors.filter(({ key }) => key.toLowerCase().includes(searchText.trim().toLowerCase()));
 });
 const fields = $derived(Object.keys(rows[0]?.fields ?? {}));
+const nextCursor = $derived.by((): string | undefined => {
+  if (page === undefined) return undefined;
+  // Without a cursor, the page is the last one or comes from a release that sends none.
+  const mayHaveMore = rows.length === rowsMax && cursors.length * rowsMax + rows.length < page.total;
+  return page.next ?? (mayHaveMore ? nextPageAfter(page) : undefined);
+});
 const isPool = $derived(page?.jobStates !== undefined);
 const hasWork = $derived(rows.some(({ work }) => work?.length));
 const cancelJob = async (key: string): Promise<void> => {
   await source.cancelJob(key);
-  page = await source.find(query);
+  page = await source.find(query, (readCount) => (scannedCount = readCount));
 };
 /** Lists the actors that are invoked in a state. */
 const invokedActorsText = (value: unknown): string => {
@@ -159,16 +181,16 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
         {formatNumber(cursors.length * rowsMax + 1)}–{formatNumber(cursors.length * rowsMax + rows.length)}
       </span>
       <button disabled={cursors.length === 0} onclick={() => (cursors = cursors.slice(0, -1))}>Previous</button>
-      <button
-        disabled={cursors.length * rowsMax + rows.length >= page.total}
-        onclick={() => (cursors = [...cursors, page?.keys.at(-1) ?? ''])}
-      >
+      <button disabled={nextCursor === undefined} onclick={() => (cursors = [...cursors, nextCursor ?? ''])}>
         Next
       </button>
     {/if}
   </div>
   {#if errorMessage !== ''}
     <p class="bad" role="alert">{errorMessage}</p>
+  {/if}
+  {#if scannedCount !== undefined}
+    <p class="dim" role="status">Indexing the stored actors: {formatNumber(scannedCount)} read so far…</p>
   {/if}
   <div class="lists">
     {#if page?.total === 0 && (query.state ?? query.search ?? status) === undefined}
@@ -244,7 +266,7 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
           <p class="dim">No actors match this key or state.</p>
         {/if}
       </section>
-    {:else if errorMessage === ''}
+    {:else if errorMessage === '' && scannedCount === undefined}
       <p class="dim">Loading the actors…</p>
     {/if}
     <DeadLetterList {router} {source} mayControl={bus.role === 'operator'} />

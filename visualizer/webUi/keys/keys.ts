@@ -3,6 +3,7 @@
 import { askVerb } from '../../../bus/askVerb.ts';
 import { NoRespondersError } from '../../../bus/errors.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
+import { listKeysAfterScan } from '../../../protocol/supervisor/keyListing.ts';
 import type { VerbReply, VerbRequest } from '../../../protocol/verbs.ts';
 import type { BrowserBus } from '../bus.ts';
 
@@ -26,8 +27,13 @@ export class KeyedActorClient {
     this.#node = id.slice(0, id.indexOf('/'));
   }
 
-  find(query: KeysQuery): Promise<KeysReply> {
-    return askVerb(this.#bus, this.#node, 'actor.keys', { ...query, id: this.id, details: true, work: true });
+  /** @param onProgress is called while the process is still reading its records. It may throw to stop waiting. */
+  find(query: KeysQuery, onProgress: (readCount: number) => void): Promise<KeysReply> {
+    return listKeysAfterScan(
+      (request, options) => askVerb(this.#bus, this.#node, 'actor.keys', request, options),
+      { ...query, id: this.id, details: true, work: true },
+      onProgress,
+    );
   }
 
   definition(): Promise<VerbReply<'actor.definition'>> {

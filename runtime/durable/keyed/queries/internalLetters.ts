@@ -2,76 +2,101 @@
  * Tracks which keyed actors have a stored dead letter from their own timer, schedule or task. An abandoned timer leaves
  * no other trace, because it is removed from the stored state.
  *
- * Each dead letter is normally read once. A count that does not add up reveals a removal, after which only the internal
- * dead letters are looked up again.
+ * Each dead letter is normally read once. The queue's extent reveals that some letter was removed, but not which. An
+ * internal dead letter is then looked up again, but only when a query's result depends on it.
  */
-import type { Clock } from '../../../../timing/clock.ts';
-import { atEndOfTurn } from '../../../../timing/waiting.ts';
+import type { DeadLetterExtent } from '../../../../storage/actorStorage.ts';
+import type { Turns } from '../../../../storage/turns.ts';
 import type { StoredDeadLetter, StoredDeadLetters } from '../../../core/messaging/deadLetterQueue.ts';
 
-export interface LetterSource {
-  readonly letters: Pick<StoredDeadLetters, 'list' | 'find'>;
-  readonly clock: Pick<Clock, 'after' | 'immediate'>;
-}
+export type LetterQueue = Pick<StoredDeadLetters, 'extent' | 'next' | 'find'>;
 
-/** How many dead letters are read in one turn of the event loop. A local store would otherwise block it for them all. */
-const pageLettersMax = 100;
+/** How many of the newest letters are remembered. If all of them have been removed, the whole queue is read again. */
+const landmarksMax = 100;
+const emptyExtent = { lastNumber: 0, count: 0 };
 
+const removedCountOf = ({ lastNumber, count }: DeadLetterExtent): number => lastNumber - count;
+
+/** Calls of its methods must not overlap. */
 export class InternalLetters {
-  readonly #letters: LetterSource['letters'];
-  readonly #clock: LetterSource['clock'];
-  readonly #keysByNumber = new Map<number, string>();
-  #lastLetter: Pick<StoredDeadLetter, 'number' | 'atMs'> | undefined;
-  /** The number of dead letters, if none has been removed since the last call. */
-  #expectedTotal = 0;
+  readonly #letters: LetterQueue;
+  readonly #turns: Turns;
+  /** The numbers of each actor's internal dead letters. */
+  readonly #numbersByKey = new Map<string, number[]>();
+  /** The actors that are known to have had such a letter since the last removal. */
+  readonly #confirmedKeys = new Set<string>();
+  /** The newest letters that were read. While one is still there, the numbering up to it has not restarted. */
+  readonly #landmarks: Pick<StoredDeadLetter, 'number' | 'atMs'>[] = [];
+  #extent = emptyExtent;
 
-  constructor({ letters, clock }: LetterSource) {
-    this.#clock = clock;
+  constructor(letters: LetterQueue, turns: Turns) {
     this.#letters = letters;
+    this.#turns = turns;
   }
 
-  /** Returns the keys of the actors that have an internal dead letter. Calls must not overlap. */
-  async readKeys(): Promise<ReadonlySet<string>> {
-    await this.#resetIfRenumbered();
-    const total = await this.#readNewLetters();
-    if (total !== this.#expectedTotal) await this.#dropRemovedLetters();
-    this.#expectedTotal = total;
-    return new Set(this.#keysByNumber.values());
+  /** The actors that have an internal dead letter. An actor that `confirm` has not covered may have lost it. */
+  get keys(): Iterable<string> {
+    return this.#numbersByKey.keys();
   }
 
-  async #dropRemovedLetters(): Promise<void> {
-    let count = 0;
-    for (const number of this.#keysByNumber.keys()) {
-      if ((await this.#letters.find(number)) === undefined) this.#keysByNumber.delete(number);
-      if (++count % pageLettersMax === 0) await this.#yield();
+  has(key: string): boolean {
+    return this.#numbersByKey.has(key);
+  }
+
+  /** Reads the dead letters that were added since the last call. */
+  async update(): Promise<void> {
+    const extent = await this.#letters.extent();
+    await this.#rewindToLandmark();
+    const previous = extent.lastNumber < this.#extent.lastNumber ? emptyExtent : this.#extent;
+    if (previous === emptyExtent || removedCountOf(extent) !== removedCountOf(previous)) this.#confirmedKeys.clear();
+    const landmarkNumber = this.#landmarks.at(-1)?.number;
+    let number = landmarkNumber === undefined ? 0 : Math.max(landmarkNumber, previous.lastNumber);
+    while (number < extent.lastNumber && extent.count > 0) {
+      await this.#turns.enter();
+      const letter = await this.#letters.next(number);
+      if (letter === undefined) break;
+      this.#add(letter);
+      number = letter.number;
+    }
+    this.#extent = extent;
+  }
+
+  /** Drops those of the given actors whose internal dead letters have all been removed. */
+  async confirm(keys: Iterable<string>): Promise<void> {
+    for (const key of keys) {
+      const numbers = this.#numbersByKey.get(key);
+      if (numbers === undefined || this.#confirmedKeys.has(key)) continue;
+      for (let number = numbers.at(-1); number !== undefined; numbers.pop(), number = numbers.at(-1)) {
+        await this.#turns.enter();
+        if ((await this.#letters.find(number)) !== undefined) break;
+      }
+      if (numbers.length === 0) this.#numbersByKey.delete(key);
+      else this.#confirmedKeys.add(key);
     }
   }
 
-  #yield(): Promise<void> {
-    return new Promise((resolve) => atEndOfTurn(this.#clock, resolve));
+  #add({ key, number, atMs, isInternal }: StoredDeadLetter): void {
+    if (this.#landmarks.push({ number, atMs }) > landmarksMax) this.#landmarks.shift();
+    if (isInternal !== true) return;
+    this.#numbersByKey.set(key, [...(this.#numbersByKey.get(key) ?? []), number]);
+    this.#confirmedKeys.add(key);
   }
 
-  /** If the newest known dead letter is gone, the numbering may have restarted, as it does in a recreated stream. */
-  async #resetIfRenumbered(): Promise<void> {
-    const last = this.#lastLetter;
-    if (last === undefined || (await this.#letters.find(last.number))?.atMs === last.atMs) return;
-    this.#keysByNumber.clear();
-    this.#lastLetter = undefined;
-    this.#expectedTotal = 0;
-  }
-
-  /** Returns the total number of dead letters. It comes from an empty page, so it includes no unread letter. */
-  async #readNewLetters(): Promise<number> {
-    for (;;) {
-      const query = { after: this.#lastLetter?.number, limit: pageLettersMax };
-      const { total, letters } = await this.#letters.list(undefined, query);
-      if (letters.length === 0) return total;
-      for (const { key, number, atMs, isInternal } of letters) {
-        if (isInternal === true) this.#keysByNumber.set(number, key);
-        this.#lastLetter = { number, atMs };
-        this.#expectedTotal++;
-      }
-      if (letters.length === pageLettersMax) await this.#yield();
+  /** Forgets the letters after the newest landmark that remains, because a recreated stream reuses their numbers. */
+  async #rewindToLandmark(): Promise<void> {
+    const landmarks = this.#landmarks;
+    let count = landmarks.length;
+    for (const { number, atMs } of landmarks.toReversed()) {
+      if ((await this.#letters.find(number))?.atMs === atMs) break;
+      count--;
+    }
+    if (count === landmarks.length) return;
+    landmarks.length = count;
+    this.#extent = emptyExtent;
+    const lastNumber = landmarks.at(-1)?.number ?? 0;
+    for (const [key, numbers] of this.#numbersByKey) {
+      while ((numbers.at(-1) ?? 0) > lastNumber) numbers.pop();
+      if (numbers.length === 0) this.#numbersByKey.delete(key);
     }
   }
 }

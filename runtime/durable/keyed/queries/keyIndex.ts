@@ -1,151 +1,227 @@
 /**
- * Queries keyed actors by their key, state and context fields. The index lives in the memory of the querying process. It is
- * built from the stored records on the first query, and each later query updates it. It therefore needs no writes,
- * covers states that predate it, and cannot stay out of date.
+ * Queries keyed actors by their key, state and context fields. The index lives in the memory of the querying process,
+ * outside its JavaScript heap (`actorTable.ts`). It is built from the stored records on the first query, and each later
+ * query updates it. It therefore needs no writes, covers states that predate it, and cannot stay out of date.
  *
- * Trade-off: it takes about 300 bytes for each actor, and the first query waits until all records have been read.
+ * Trade-off: the first query waits until all records have been read, and the filters `where`, `search` and `abandoned`
+ * look at every row in order to count their matches.
  */
-import { isDeepStrictEqual } from 'node:util';
 import { isPathActive } from '../../../../protocol/supervisor/withoutSchemas.ts';
 import type { RecordVisitor } from '../../../../storage/actorStorage.ts';
 import { isPageToken } from '../../../../storage/tokens.ts';
+import { forEachItem, forEachRow, type Turns } from '../../../../storage/turns.ts';
 import type { AnyDefinition } from '../../../core/definition/define.ts';
 import { matchesState } from '../../../core/machine/xstate.ts';
 import type { KeyedActorSummary, KeyStatus, KeysPage, KeysQuery } from '../../../core/messaging/keyedActors.ts';
 import { DefinitionError } from '../../../options/definitionError.ts';
+import { isValidKey, keyOf, tokenOf } from '../../record.ts';
+import { ActorTable, type IndexedActor, type Order, type Position } from './actorTable.ts';
+import { decodeTimeCursor, encodeCursor, PageEnds } from './cursors.ts';
+import type { FieldColumn } from './fieldColumn.ts';
 import { warnAboutImpossibleFilters } from './impossibleFilters.ts';
 import { isDetailedJobState, type JobIndex } from './jobIndex.ts';
-import { createListReader, type ListedActor } from './storedActor.ts';
+import { createListReader } from './storedActor.ts';
 
 const defaultLimit = 1_000;
 
-export class KeyIndex implements RecordVisitor {
-  readonly #definition: AnyDefinition;
-  readonly #jobs: JobIndex | undefined;
-  readonly #readSummary: ReturnType<typeof createListReader>;
-  /** The actors by token, which is the escaped key under which a record is stored. */
-  readonly #byToken = new Map<string, KeyedActorSummary>();
-  /** Removed actors that are still in the sorted list. */
-  readonly #removedActors = new Set<KeyedActorSummary>();
-  /** The actors in key order. The list is sorted lazily. */
-  #sortedActors: KeyedActorSummary[] = [];
-  #isSorted = true;
-  readonly #keysWithAbandonedTask = new Set<string>();
-  /** The actors that have a dead letter from their own timer, schedule or task. */
-  keysWithInternalLetter: ReadonlySet<string> = new Set();
+type RowTest = (row: number) => boolean;
 
-  constructor(definition: AnyDefinition, jobs?: JobIndex) {
-    this.#jobs = jobs;
+/** The actors that match a query. */
+interface Matches {
+  readonly total: number;
+  readonly has: RowTest;
+}
+
+export class KeyIndex implements RecordVisitor {
+  readonly jobs: JobIndex | undefined;
+  /** The number of actors' records that scans have read so far. */
+  readCount = 0;
+  readonly #definition: AnyDefinition;
+  readonly #turns: Turns;
+  readonly #readSummary: ReturnType<typeof createListReader>;
+  readonly #table: ActorTable;
+  readonly #pageEnds = new PageEnds();
+  /** The tokens of the deletions that have arrived during `withStableRows`. It is undefined at other times. */
+  #deferredRemovals: string[] | undefined;
+
+  constructor(definition: AnyDefinition, turns: Turns, createJobIndex?: (table: ActorTable) => JobIndex) {
     this.#definition = definition;
+    this.#turns = turns;
     this.#readSummary = createListReader(definition);
+    this.#table = new ActorTable(definition.durable?.index ?? []);
+    this.jobs = createJobIndex?.(this.#table);
   }
 
   /** Called by a scan for each stored record. The pages that belong to a record are not actors, and are skipped. */
   set(token: string, data: Uint8Array): void {
     if (isPageToken(token)) return;
-    const listedActor = this.#summarize(token, data);
-    const indexedActor = this.#byToken.get(token);
-    if (listedActor === undefined) {
+    this.readCount++;
+    const actor = this.#summarize(token, data);
+    if (actor === undefined) {
       this.remove(token);
       return;
     }
-    const { hasAbandonedTask, ...actor } = listedActor;
-    if (actor.status === 'unreadable') this.#jobs?.remove(token);
-    else this.#jobs?.set(token, data);
-    if (hasAbandonedTask) this.#keysWithAbandonedTask.add(actor.key);
-    else this.#keysWithAbandonedTask.delete(actor.key);
-    if (indexedActor !== undefined) {
-      Object.assign(indexedActor, actor);
-      return;
-    }
-    this.#byToken.set(token, actor);
-    this.#sortedActors.push(actor);
-    this.#isSorted = false;
+    const row = this.#table.set(token, actor);
+    this.jobs?.set(row, token, actor.state.status === 'unreadable' ? undefined : data);
   }
 
   remove(token: string): void {
-    const indexedActor = this.#byToken.get(token);
-    if (indexedActor === undefined) return;
-    this.#jobs?.remove(token);
-    this.#removedActors.add(indexedActor);
-    this.#keysWithAbandonedTask.delete(indexedActor.key);
-    this.#byToken.delete(token);
-    this.#isSorted = false;
+    if (this.#deferredRemovals === undefined) this.#table.remove(token);
+    else this.#deferredRemovals.push(token);
   }
 
-  #summarize(token: string, data: Uint8Array): ListedActor | undefined {
+  /** Runs queries, which take several turns and must not see rows move. No scan may run meanwhile. */
+  async withStableRows(read: () => Promise<void>): Promise<void> {
+    const removals: string[] = [];
+    this.#deferredRemovals = removals;
     try {
-      return this.#readSummary(token, data);
-    } catch {
-      // A damaged record is still listed.
-      return { key: token, value: null, status: 'unreadable', fields: {}, atMs: undefined };
+      await read();
+    } finally {
+      this.#deferredRemovals = undefined;
+      await forEachRow(this.#turns, removals.length, (index) => this.remove(removals[index] ?? ''));
     }
   }
 
-  /** @throws DefinitionError if a field is not indexed, or if neither the machine nor any stored actor has the state */
-  find({ state, status, abandoned, where = {}, search, order, after, limit = defaultLimit }: KeysQuery): KeysPage {
-    this.#checkIndexedFields(where);
-    this.#sort();
+  #summarize(token: string, data: Uint8Array): IndexedActor | undefined {
+    try {
+      const actor = this.#readSummary(token, data);
+      if (actor === undefined) return undefined;
+      const { key, fields, atMs, value, status, hasAbandonedTask = false } = actor;
+      return { key, fields, atMs, state: { json: JSON.stringify(value) ?? 'null', status, hasAbandonedTask } };
+    } catch {
+      // A damaged record is still listed.
+      return { key: keyOf(token), fields: {}, state: { json: 'null', status: 'unreadable', hasAbandonedTask: false } };
+    }
+  }
+
+  /**
+   * @param keysWithLetter the actors that have a dead letter from their own timer, schedule or task. Only the filter
+   * `abandoned` uses them, so the caller must mark them in the page.
+   * @throws DefinitionError if a field is not indexed, or if neither the machine nor any stored actor has the state
+   */
+  async find(query: KeysQuery, keysWithLetter: Iterable<string> = []): Promise<KeysPage> {
+    const { after, limit = defaultLimit } = query;
+    const table = this.#table;
+    const matches = await this.#match(query, keysWithLetter);
+    const order: Order = query.order === undefined ? 'key' : query.order === 'oldest' ? 'oldest' : 'newest';
+    const pageSize = limit < 0 ? matches.total : Math.trunc(limit) || 0;
+    // One more row shows whether there is a next page.
+    const rows = await this.#listRows(matches, order, this.#positionOf(order, after), pageSize + 1);
+    const actors: KeyedActorSummary[] = [];
+    await forEachItem(this.#turns, rows.slice(0, pageSize), (row) =>
+      actors.push({ ...table.summaryAt(row), ...(table.states.get(row).hasAbandonedTask && { abandoned: true }) }),
+    );
+    const lastRow = rows[actors.length - 1];
+    if (lastRow === undefined) return { total: matches.total, actors };
+    const end = table.positionAt(lastRow);
+    if (order !== 'key') this.#pageEnds.onListed(order, actors, end);
+    return { total: matches.total, actors, ...(rows.length > pageSize && { next: encodeCursor(order, end) }) };
+  }
+
+  /** Returns the position that a cursor or a key stands for. In an order by time, an unknown key has none. */
+  #positionOf(order: Order, after: string | undefined): Position | undefined {
+    if (after === undefined || after === null) return undefined;
+    const text = String(after);
+    if (order === 'key') return { key: text, atMs: 0 };
+    const position = decodeTimeCursor(text) ?? this.#pageEnds.find(order, text);
+    const row = position === undefined ? this.#rowOfKey(text) : undefined;
+    return row === undefined ? position : this.#table.positionAt(row);
+  }
+
+  #rowOfKey(key: string): number | undefined {
+    return isValidKey(key) ? this.#table.rowOf(tokenOf(this.#definition.name, key)) : undefined;
+  }
+
+  async #listRows(matches: Matches, order: Order, start: Position | undefined, countMax: number): Promise<number[]> {
+    const rows: number[] = [];
+    const wantedCount = Math.min(countMax, matches.total);
+    if (wantedCount === 0) return rows;
+    for (const block of await this.#table.rowsAfter(order, start, this.#turns)) {
+      for (const row of block) if (matches.has(row) && rows.push(row) === wantedCount) return rows;
+      await this.#turns.enter();
+    }
+    return rows;
+  }
+
+  async #match(query: KeysQuery, keysWithLetter: Iterable<string>): Promise<Matches> {
+    const { state, status, where = {} } = query;
+    const table = this.#table;
+    const jobTest = state !== undefined && isDetailedJobState(state) ? this.jobs?.matcherOf(state) : undefined;
+    const rowTests = [...(jobTest ? [jobTest] : []), ...this.#rowTestsOf(query, keysWithLetter)];
+    const isWantedState: boolean[] = [];
+    let total = 0;
+    await forEachItem(this.#turns, table.states.all, (shared) => {
+      const isWanted =
+        (status === undefined || shared.status === status) &&
+        (state === undefined || jobTest !== undefined || isInState(state, shared.value));
+      isWantedState[shared.id] = isWanted;
+      if (isWanted) total += shared.count;
+    });
+    let matches: Matches = { total, has: (row) => isWantedState[table.states.idAt(row)] === true };
+    if (total > 0 && rowTests.length > 0) matches = await this.#narrow(matches, rowTests);
+    if (matches.total === 0 && state !== undefined && jobTest === undefined) this.#checkState(state);
+    if (matches.total === 0) warnAboutImpossibleFilters(this.#definition.name, where, table.fields);
+    return matches;
+  }
+
+  /** Returns the tests for the filters that an actor's state alone does not decide. */
+  #rowTestsOf({ where = {}, abandoned, search }: KeysQuery, keysWithLetter: Iterable<string>): readonly RowTest[] {
+    const table = this.#table;
+    const tests = Object.entries(where).map(([field, expected]) => this.#indexedField(field).matcherOf(expected));
+    if (abandoned !== undefined) {
+      const rowsWithLetter = new Set(Array.from(keysWithLetter, (key) => this.#rowOfKey(key)));
+      tests.push((row) => (table.states.get(row).hasAbandonedTask || rowsWithLetter.has(row)) === abandoned);
+    }
     const text = search?.toLowerCase();
-    const fields = Object.entries(where);
-    const jobs = isDetailedJobState(state) ? this.#jobs : undefined;
-    const matches = ({ key, value, fields: actorFields, status: actorStatus }: KeyedActorSummary): boolean =>
-      (status === undefined || actorStatus === status) &&
-      (abandoned === undefined || this.#hasAbandonedWork(key) === abandoned) &&
-      (text === undefined || key.toLowerCase().includes(text)) &&
-      (state === undefined || isInState(state, jobs?.describe({ key, value }).state ?? value)) &&
-      fields.every(
-        ([field, expected]) =>
-          actorFields[field] === expected ||
-          (typeof expected === 'object' && isDeepStrictEqual(actorFields[field], expected)),
-      );
-    const hasFilter = fields.length > 0 || (text ?? state ?? status ?? abandoned) !== undefined;
-    const matchingActors = hasFilter ? this.#sortedActors.filter(matches) : this.#sortedActors;
-    if (matchingActors.length === 0 && state !== undefined && jobs === undefined) this.#checkState(state);
-    if (matchingActors.length === 0) warnAboutImpossibleFilters(this.#definition.name, where, this.#sortedActors);
-    const orderedActors = order === undefined ? matchingActors : sortByLastEvent(matchingActors, order);
-    const findPageStart = order === undefined ? binarySearchAfter : linearSearchAfter;
-    const startIndex = after === undefined ? 0 : findPageStart(orderedActors, after);
-    const actors = orderedActors
-      .slice(startIndex, startIndex + limit)
-      .map((actor) => ({ ...actor, ...(this.#hasAbandonedWork(actor.key) && { abandoned: true as const }) }));
-    return { total: matchingActors.length, actors };
+    if (text !== undefined) tests.push((row) => table.keyAt(row).toLowerCase().includes(text));
+    return tests;
+  }
+
+  async #narrow({ has }: Matches, tests: readonly RowTest[]): Promise<Matches> {
+    const isMatch = new Uint8Array(this.#table.size);
+    let total = 0;
+    await forEachRow(this.#turns, isMatch.length, (row) => {
+      if (!has(row)) return;
+      for (const test of tests) if (!test(row)) return;
+      isMatch[row] = 1;
+      total++;
+    });
+    return { total, has: (row) => isMatch[row] === 1 };
   }
 
   /** Counts the actors in each top-level state, or in each state of the parallel regions. */
   countByState(): Readonly<Record<string, number>> {
     const counts = new Map<string, number>();
-    for (const { value } of this.#byToken.values())
-      for (const path of topLevelStates(value)) counts.set(path, (counts.get(path) ?? 0) + 1);
+    for (const { value, count } of this.#table.states.all)
+      for (const path of topLevelStates(value)) counts.set(path, (counts.get(path) ?? 0) + count);
     return Object.fromEntries(counts);
   }
 
   countByStatus(): Readonly<Record<KeyStatus, number>> {
     const counts = { active: 0, done: 0, unreadable: 0 };
-    for (const { status = 'active' } of this.#byToken.values()) counts[status]++;
+    for (const { status, count } of this.#table.states.all) counts[status] += count;
     return counts;
   }
 
-  countAbandoned(): number {
-    let count = 0;
-    for (const { key } of this.#byToken.values()) if (this.#hasAbandonedWork(key)) count++;
-    return count;
+  countAbandoned(keysWithLetter: Iterable<string>): number {
+    const { states } = this.#table;
+    let total = states.all.reduce((sum, { hasAbandonedTask, count }) => sum + (hasAbandonedTask ? count : 0), 0);
+    for (const key of keysWithLetter) {
+      const row = this.#rowOfKey(key);
+      if (row !== undefined && !states.get(row).hasAbandonedTask) total++;
+    }
+    return total;
   }
 
-  #hasAbandonedWork(key: string): boolean {
-    return this.#keysWithAbandonedTask.has(key) || this.keysWithInternalLetter.has(key);
-  }
-
-  #checkIndexedFields(where: object): void {
-    const { name, durable } = this.#definition;
-    const { index = [] } = durable ?? {};
-    const unindexedField = Object.keys(where).find((field) => !index.includes(field));
-    if (unindexedField === undefined) return;
-    const indexedFields = index.length === 0 ? 'no fields' : index.join(', ');
+  #indexedField(field: string): FieldColumn {
+    const { fields } = this.#table;
+    const column = fields.get(field);
+    if (column !== undefined) return column;
+    const indexedFields = fields.size === 0 ? 'no fields' : [...fields.keys()].join(', ');
     throw new DefinitionError(
-      name,
+      this.#definition.name,
       'durable.index',
-      `has ${indexedFields}: add '${unindexedField}' to find actors by it`,
+      `has ${indexedFields}: add '${field}' to find actors by it`,
     );
   }
 
@@ -156,7 +232,7 @@ export class KeyIndex implements RecordVisitor {
   #checkState(state: string): void {
     const { machine, name } = this.#definition;
     const statePaths = statePathsOf(machine);
-    if (statePaths.includes(state) || [...this.#byToken.values()].some(({ value }) => isInState(state, value))) return;
+    if (statePaths.includes(state) || this.#table.states.all.some(({ value }) => isInState(state, value))) return;
     const hint =
       statePaths.length === 0
         ? 'its machine has none'
@@ -166,15 +242,6 @@ export class KeyIndex implements RecordVisitor {
       'state',
       `'${state}' does not exist: ${hint}${statePaths.length > statesShownMax ? ' …' : ''}`,
     );
-  }
-
-  #sort(): void {
-    if (this.#isSorted) return;
-    if (this.#removedActors.size > 0)
-      this.#sortedActors = this.#sortedActors.filter((actor) => !this.#removedActors.has(actor));
-    this.#removedActors.clear();
-    this.#sortedActors.sort((a, b) => (a.key < b.key ? -1 : Number(a.key > b.key)));
-    this.#isSorted = true;
   }
 }
 
@@ -199,26 +266,4 @@ const topLevelStates = (value: unknown): readonly string[] => {
   const regions = Object.entries(value ?? {});
   if (regions.length < 2) return regions.map(([state]) => state);
   return regions.flatMap(([region, childValue]) => topLevelStates(childValue).map((state) => `${region}.${state}`));
-};
-
-const sortByLastEvent = (
-  actors: readonly KeyedActorSummary[],
-  order: 'oldest' | 'newest',
-): readonly KeyedActorSummary[] => {
-  const sign = order === 'oldest' ? 1 : -1;
-  return actors.toSorted((a, b) => sign * ((a.atMs ?? 0) - (b.atMs ?? 0)));
-};
-
-const linearSearchAfter = (actors: readonly KeyedActorSummary[], key: string): number =>
-  actors.findIndex((actor) => actor.key === key) + 1;
-
-const binarySearchAfter = (sorted: readonly KeyedActorSummary[], key: string): number => {
-  let low = 0;
-  let high = sorted.length;
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if ((sorted[middle]?.key ?? '') > key) high = middle;
-    else low = middle + 1;
-  }
-  return low;
 };

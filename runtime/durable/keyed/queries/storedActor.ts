@@ -142,7 +142,7 @@ export interface ListedActor extends Pick<StoredActor, 'key' | 'value' | 'atMs'>
 }
 
 /**
- * Returns a reader for lists of up to 100,000 actors. It decodes only the listed fields, and leaves checksums to the
+ * Returns a reader for lists of millions of actors. It decodes only the listed fields, and leaves checksums to the
  * store or the server. The reader throws if a record is damaged.
  */
 export const createListReader = (

@@ -7,7 +7,6 @@ import type { HistoryStep } from '../../../../protocol/supervisor/verbs.ts';
 import { actorsWithWorkMax } from '../../../../protocol/supervisor/withoutSchemas.ts';
 import type { HistoryLog, RecordSource } from '../../../../storage/actorStorage.ts';
 import type { Clock } from '../../../../timing/clock.ts';
-import { coalesced } from '../../../../timing/promises.ts';
 import type { AnyDefinition } from '../../../core/definition/define.ts';
 import { findBlockingFinding } from '../../../core/evolution/findings.ts';
 import type { MachineView } from '../../../core/machine/view.ts';
@@ -18,14 +17,15 @@ import type {
   KeysPage,
   KeysQuery,
   ListedWork,
+  QuerySource,
+  ScanProgress,
   StoredActors,
 } from '../../../core/messaging/keyedActors.ts';
 import { pendingWorkOf } from '../../../core/state/pendingWork.ts';
 import { historySuffix, readSteps } from '../../activation/history.ts';
 import { type KeyedRecord, tokenOf, tryDecodeRecord, UnreadableRecordError } from '../../record.ts';
-import { InternalLetters, type LetterSource } from './internalLetters.ts';
-import { isDetailedJobState, JobIndex, type JobOwners } from './jobIndex.ts';
-import { KeyIndex } from './keyIndex.ts';
+import type { JobOwners } from './jobIndex.ts';
+import { QueryRunner } from './queryRunner.ts';
 import { entriesOf, matchRecord, readRecordEntry, storedView } from './storedActor.ts';
 
 const defaultLimit = 200;
@@ -36,11 +36,7 @@ export class StoredActorReader implements StoredActors {
   readonly #records: RecordSource;
   readonly #history: HistoryLog;
   readonly #clock: Clock;
-  readonly #jobs: JobIndex | undefined;
-  readonly #index: KeyIndex;
-  /** Queries that arrive during a slow scan share the next one. */
-  readonly #scan = coalesced(() => this.#records.scan(this.#index));
-  #scanLetters: (() => Promise<void>) | undefined;
+  readonly #queries: QueryRunner;
 
   /** @param owners is set if the actors are durable jobs */
   constructor(definition: AnyDefinition, records: RecordSource, history: HistoryLog, clock: Clock, owners?: JobOwners) {
@@ -48,8 +44,7 @@ export class StoredActorReader implements StoredActors {
     this.#records = records;
     this.#history = history;
     this.#clock = clock;
-    this.#jobs = owners && new JobIndex(definition.name, owners, clock);
-    this.#index = new KeyIndex(definition, this.#jobs);
+    this.#queries = new QueryRunner(definition, records, clock, owners);
   }
 
   /**
@@ -89,7 +84,7 @@ export class StoredActorReader implements StoredActors {
     const definition = this.#definition;
     const record = this.#decode(token, data);
     const { running: state, findings } = matchRecord(definition, token, record);
-    const job = await this.#jobs?.inspect(token, record.key, data);
+    const job = await this.#queries.index.jobs?.inspect(token, record.key, data);
     const entries = { id: `${definition.name}/${token}`, store: entriesOf(record) };
     const pending = pendingWorkOf({ ...entries, definition, state, job }, this.#clock.now());
     const blockingFinding = findBlockingFinding(findings);
@@ -113,26 +108,27 @@ export class StoredActorReader implements StoredActors {
 
   /** The number of actors in each state, as of the last call to `keys`. */
   get states(): Readonly<Record<string, number>> {
-    return this.#index.countByState();
+    return this.#queries.index.countByState();
   }
 
   get statuses(): StoredActors['statuses'] {
-    return this.#index.countByStatus();
+    return this.#queries.index.countByStatus();
   }
 
   get abandonedCount(): number {
-    return this.#index.countAbandoned();
+    return this.#queries.abandonedCount;
   }
 
-  async keys(query: KeysQuery, letters?: LetterSource & { readonly withWork?: boolean }): Promise<KeysPage> {
-    this.#scanLetters ??= letters && this.#createLetterScan(letters);
-    await Promise.all([this.#scan(), this.#scanLetters?.()]);
-    if (letters?.withWork === true || isDetailedJobState(query.state)) await this.#jobs?.refresh();
-    return this.#index.find(query);
+  keys(query: KeysQuery, source?: QuerySource): Promise<KeysPage> {
+    return this.#queries.find(query, source);
+  }
+
+  prepare(source: QuerySource, waitMs: number): Promise<ScanProgress | undefined> {
+    return this.#queries.prepare(source, waitMs);
   }
 
   async listWork(actors: readonly KeyedActorSummary[]): Promise<ListedWork> {
-    const jobs = this.#jobs;
+    const { jobs } = this.#queries.index;
     if (jobs !== undefined)
       return { items: actors.map((job) => [jobs.describe(job)]), jobStates: jobs.countByState(this.states) };
     const readItems = async ({ key, status }: KeyedActorSummary) => {
@@ -144,12 +140,5 @@ export class StoredActorReader implements StoredActors {
       return actor?.pending?.work?.slice(0, listedItemsMax) ?? [];
     };
     return { items: await Promise.all(actors.slice(0, actorsWithWorkMax).map(readItems)) };
-  }
-
-  #createLetterScan(letters: LetterSource): () => Promise<void> {
-    const internalLetters = new InternalLetters(letters);
-    return coalesced(async () => {
-      this.#index.keysWithInternalLetter = await internalLetters.readKeys();
-    });
   }
 }

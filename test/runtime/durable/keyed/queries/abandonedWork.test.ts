@@ -4,9 +4,9 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { createMachine, fromPromise } from 'xstate';
 import { defineActor, keyed } from '../../../../../index.ts';
-import { createVirtualClock } from '../../../../../runtime/clock/virtualClock.ts';
 import type { StoredDeadLetter } from '../../../../../runtime/core/messaging/deadLetterQueue.ts';
 import { InternalLetters } from '../../../../../runtime/durable/keyed/queries/internalLetters.ts';
+import { withoutPauses } from '../../../../../storage/turns.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../../../support/durable/deployment.ts';
 
 const setUp = async (kind: StorageKind) => {
@@ -78,56 +78,66 @@ describe.each(storageKinds)('on %s', (kind) => {
   });
 });
 
+/** A queue whose letters a test changes directly. It counts the letters that it hands out. */
+const createQueue = () => {
+  const queue = {
+    letters: [] as StoredDeadLetter[],
+    lastNumber: 0,
+    nowMs: 0,
+    readCount: 0,
+    add(key: string, isInternal: boolean): void {
+      const numbers = { number: ++queue.lastNumber, atMs: ++queue.nowMs };
+      queue.letters.push({ ...numbers, key, isInternal, event: { type: 'a' }, reason: 'crashed' });
+    },
+    read(isWanted: (number: number) => boolean): StoredDeadLetter | undefined {
+      queue.readCount++;
+      return queue.letters.find(({ number }) => isWanted(number));
+    },
+    extent: async () => ({ lastNumber: queue.lastNumber, count: queue.letters.length }),
+    next: async (after: number) => queue.read((number) => number > after),
+    find: async (wanted: number) => queue.read((number) => number === wanted),
+  };
+  return queue;
+};
+
 it('the tracked keys match the queue after any additions, removals and renumberings', async () => {
+  const key = fc.constantFrom('a', 'b', 'c', 'd');
   const operation = fc.oneof(
-    { arbitrary: fc.record({ add: fc.constantFrom('a', 'b', 'c', 'd'), isInternal: fc.boolean() }), weight: 5 },
+    { arbitrary: fc.record({ add: key, isInternal: fc.boolean() }), weight: 5 },
     { arbitrary: fc.record({ remove: fc.nat() }), weight: 3 },
     { arbitrary: fc.constant('recreate' as const), weight: 1 },
   );
-  const property = fc.asyncProperty(fc.array(fc.array(operation)), async (rounds) => {
-    let letters: StoredDeadLetter[] = [];
-    let [number, atMs] = [0, 0];
-    const tracker = new InternalLetters({
-      clock: createVirtualClock(),
-      letters: {
-        list: async (_, { after = 0 } = {}) => ({
-          total: letters.length,
-          letters: letters.filter((letter) => letter.number > after).slice(0, 2),
-        }),
-        find: async (wanted) => letters.find((letter) => letter.number === wanted),
-      },
-    });
-    for (const operations of rounds) {
+  const round = fc.record({ operations: fc.array(operation), listedKeys: fc.array(key) });
+  const property = fc.asyncProperty(fc.array(round), async (rounds) => {
+    const queue = createQueue();
+    const tracker = new InternalLetters(queue, withoutPauses);
+    for (const { operations, listedKeys } of rounds) {
       for (const step of operations) {
-        if (step === 'recreate') [letters, number] = [[], 0];
-        else if ('remove' in step) letters.splice(step.remove % (letters.length || 1), 1);
-        else {
-          const { add: key, isInternal } = step;
-          letters.push({ number: ++number, atMs: ++atMs, key, isInternal, event: { type: 'a' }, reason: 'crashed' });
-        }
+        if (step === 'recreate') Object.assign(queue, { letters: [], lastNumber: 0 });
+        else if ('remove' in step) queue.letters.splice(step.remove % (queue.letters.length || 1), 1);
+        else queue.add(step.add, step.isInternal);
       }
-      expect(await tracker.readKeys()).toEqual(
-        new Set(letters.flatMap(({ key, isInternal }) => (isInternal ? key : []))),
+      await tracker.update();
+      await tracker.confirm(listedKeys);
+      expect(listedKeys.filter((listed) => tracker.has(listed))).toEqual(
+        listedKeys.filter((listed) => queue.letters.some((letter) => letter.isInternal && letter.key === listed)),
       );
     }
   });
-  await fc.assert(property);
+  await fc.assert(property, { numRuns: 1_000 });
 });
 
-it('reading many dead letters lets the event loop run', async () => {
-  const letter = { atMs: 0, key: 'a', event: { type: 'a' }, reason: 'crashed' } as const;
-  const letters = Array.from({ length: 250 }, (_, index) => ({ ...letter, number: index + 1 }));
-  let turns = 0;
-  const immediate = (run: () => void): void => {
-    turns++;
-    run();
-  };
-  await new InternalLetters({
-    clock: { after: createVirtualClock().after, immediate },
-    letters: {
-      list: async (_, { after = 0, limit = 0 } = {}) => ({ total: 250, letters: letters.slice(after, after + limit) }),
-      find: async () => undefined,
-    },
-  }).readKeys();
-  expect(turns).toBe(2);
+it('dead letters are read once and in turns, and a removal costs only the lookups for the listed actors', async () => {
+  const queue = createQueue();
+  for (let count = 0; count < 250; count++) queue.add(`key${count}`, true);
+  let turnCount = 0;
+  const tracker = new InternalLetters(queue, { enter: () => void turnCount++ });
+  await tracker.update();
+  expect([queue.readCount, turnCount]).toEqual([250, 250]);
+  queue.readCount = 0;
+  queue.letters = queue.letters.slice(1, -1);
+  await tracker.update();
+  await tracker.confirm(['key0', 'key1']);
+  expect(['key0', 'key1', 'key249'].filter((key) => tracker.has(key))).toEqual(['key1']);
+  expect(queue.readCount).toBeLessThan(10);
 });

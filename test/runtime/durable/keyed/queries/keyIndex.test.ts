@@ -12,6 +12,7 @@ import {
 } from '../../../../../runtime/durable/keyed/queries/storedActor.ts';
 import { decodeRecord, encodeRecord, type KeyedRecord, tokenOf } from '../../../../../runtime/durable/record.ts';
 import { encodeEntry } from '../../../../../storage/entries.ts';
+import { withoutPauses } from '../../../../../storage/turns.ts';
 
 const index = ['customer', 'größe', 'an index with a name of more than 24 letters'];
 const order = defineActor({
@@ -82,23 +83,23 @@ test('a list shows the same fields of each actor as its decoded record', { tags:
   fc.assert(fc.property(key, stored, same), { numRuns: 300, seed: 5 });
 });
 
-test('a query for an unknown state is rejected with the list of known states', () => {
-  const found = new KeyIndex(order);
+test('a query for an unknown state is rejected with the list of known states', async () => {
+  const found = new KeyIndex(order, withoutPauses);
   found.set('a', recordOf('a', { value: 'cancelled', context: {}, version: 2 }));
-  expect(() => found.find({ state: 'payed' })).toThrow(
+  await expect(found.find({ state: 'payed' })).rejects.toThrow(
     "state 'payed' does not exist: its states are open, open.new, paid",
   );
-  expect(found.find({ state: 'paid' }).total).toBe(0);
+  expect((await found.find({ state: 'paid' })).total).toBe(0);
   // An earlier definition had this state, and the query finds the actors that are still in it.
-  expect(found.find({ state: 'cancelled' }).total).toBe(1);
-  expect(found.find({ state: 'cancelled', search: 'b' }).total).toBe(0);
+  expect((await found.find({ state: 'cancelled' })).total).toBe(1);
+  expect((await found.find({ state: 'cancelled', search: 'b' })).total).toBe(0);
 });
 
-test('a damaged record is listed, so that it gets noticed', () => {
-  const found = new KeyIndex(order);
+test('a damaged record is listed, so that it gets noticed', async () => {
+  const found = new KeyIndex(order, withoutPauses);
   found.set('a', Uint8Array.of(1, 2, 3));
   found.set('b', recordOf('b', { value: 'paid', context: {}, version: 2 }).subarray(0, 60));
-  expect(found.find({}).actors).toMatchObject([
+  expect((await found.find({})).actors).toMatchObject([
     { key: 'a', value: null },
     { key: 'b', value: null },
   ]);
