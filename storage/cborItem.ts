@@ -111,7 +111,8 @@ export class CborItem {
   decode(): unknown {
     const bytes = this.#bytes;
     const offset = this.#offset;
-    if (this.#hasMajorType(unsignedMajorType) && readLength(bytes, offset) < inlineValueLimit) return bytes[offset];
+    // The first byte is checked instead of the value, because a small bigint is stored in eight more bytes.
+    if (this.#hasMajorType(unsignedMajorType) && (bytes[offset] ?? 0) < inlineValueLimit) return bytes[offset];
     if (bytes[offset] === float64Marker) {
       for (let i = 0; i < floatBytes; i++) floatBuffer[i] = bytes[offset + 1 + i] ?? 0;
       return floatView.getFloat64(0);
