@@ -58,6 +58,35 @@ export const actorStorageContract = (title: string, setUp: () => StorageSetting)
     });
 
   describe(`actor storage on ${title}`, () => {
+    it('pauses a scan for every record, and loses no change that is committed during a pause', async (open) => {
+      const { placement, commit } = await joinAsOwner(await open());
+      const expected = new Map<string, string>();
+      const change = (token: string, text: string | undefined): Promise<void> => {
+        if (text === undefined) expected.delete(token);
+        else expected.set(token, text);
+        return commit(token, text);
+      };
+      for (const token of 'abcdef') await change(token, 'old');
+      const index = new Map<string, string | undefined>();
+      const counts = { pauses: 0, visits: 0 };
+      const visitor = {
+        set: (token: string, data: Uint8Array): void => {
+          expect(++counts.visits).toBeLessThanOrEqual(counts.pauses);
+          index.set(token, decodeText(data));
+        },
+        remove: (token: string) => index.delete(token),
+      };
+      const changes = [['f'], ['a', 'new'], ['g', 'new'], ['b'], ['f', 'again'], ['c'], ['e', 'new'], ['e']];
+      const enter = async (): Promise<void> => {
+        const [token, text] = changes.shift() ?? [];
+        if (token !== undefined) await change(token, text);
+        counts.pauses++;
+      };
+      for (let scans = 0; scans < 4; scans++) await placement.records.scan(visitor, { enter });
+      expect([changes, index]).toEqual([[], expected]);
+      await placement.close();
+    });
+
     it('commits, scans, watches and deletes records', async (open) => {
       const { placement, partitionOf, commit, read } = await joinAsOwner(await open());
       const index = new Map<string, string | undefined>();
