@@ -6957,9 +6957,9 @@ components:
           maxLength: 400
           description: A node (`validator-1`), or an actor on the receiving node (`validator-1/election`).
         after:
-          description: Returns only actors listed after this key, for pagination.
+          description: The `next` of the previous page, or the key of the actor after which the page starts.
           type: string
-          maxLength: 128
+          maxLength: 528
         order:
           description: "Sorts by the time of the last handled event. Default: sorted by key."
           type: string
@@ -7002,6 +7002,11 @@ components:
         details:
           description: Whether to include `actors`, `states`, `statuses` and `abandoned`.
           type: boolean
+        waitMs:
+          description: If the stored actors are still being read after this time, the reply only reports `scanning`.
+          type: integer
+          minimum: 0
+          maximum: 60000
       required:
         - id
     ActorKeysReply:
@@ -7014,6 +7019,18 @@ components:
           type: array
           items:
             type: string
+        next:
+          description: An opaque cursor for `after`. It is missing on the last page.
+          type: string
+        scanning:
+          description: Set only with `waitMs`, if the reply has no result yet. Repeat the request.
+          type: object
+          properties:
+            read:
+              type: integer
+              description: Number of records read so far.
+          required:
+            - read
         actors:
           description: The listed actors with their states.
           type: array
