@@ -4,10 +4,11 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { createClock } from '../../../index.ts';
 import type { Stream } from '../../../storage/broker.ts';
-import { inParallel } from '../../../storage/distributed/readAll.ts';
+import { inParallel, readAll } from '../../../storage/distributed/readAll.ts';
 import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
-import { type PlainServer, startConfigured } from '../../support/servers/jetStreamServer.ts';
+import { withoutPauses } from '../../../storage/turns.ts';
+import { type PlainServer, startConfigured, startRouted } from '../../support/servers/jetStreamServer.ts';
 import { sharedDirectory } from '../../support/temporary.ts';
 
 const directory = sharedDirectory();
@@ -23,10 +24,10 @@ beforeAll(async () => {
 });
 afterAll(() => server?.down());
 
-const setUp = async (sizes: readonly number[], user = 'full') => {
-  const connection = await connectJetStream({ servers: server.url.replace('//', `//${user}:test@`), node: 'reader' });
+const setUp = async (sizes: readonly number[], user = 'full', { url } = server, replicas = 1) => {
+  const connection = await connectJetStream({ servers: url.replace('//', `//${user}:test@`), node: 'reader' });
   onTestFinished(() => connection.close());
-  const broker = new JetStreamBroker(connection, { replicas: 1 }, createClock());
+  const broker = new JetStreamBroker(connection, { replicas }, createClock());
   const name = `scanned${++streamCount}`;
   await broker.createStream({ name, subject: `${name}.>` });
   const stream = broker.stream(name);
@@ -58,6 +59,16 @@ test('batches are limited in messages and in bytes, but even the largest message
   expect(seqs).toEqual(all);
   expect(countMax).toBeLessThanOrEqual(2_000);
   expect(bytesMax).toBeLessThanOrEqual(2_000_000);
+});
+
+test('a scan reads a replicated stream', async () => {
+  const servers = await startRouted(join(directory, 'cluster'));
+  onTestFinished(async () => void (await Promise.all(servers.map((member) => member.down()))));
+  const { stream, all } = await setUp(repeat(2_500, 1), 'full', servers[0], 3);
+  const seqs = new Set<number>();
+  // The consumer may be placed on a follower that lags, for which `readAll` makes up.
+  await readAll(stream, { clock: createClock(), from: 1, turns: withoutPauses }, ({ seq }) => seqs.add(seq));
+  expect([...seqs]).toEqual(all);
 });
 
 test('a scan ends although its last messages are removed', async () => {
