@@ -49,7 +49,8 @@ export class Meter {
 
   constructor(base: NodeClock) {
     this.#base = base;
-    const delayToTickMs = (delayMs: number) => Math.ceil(base.elapsed() + Math.max(delayMs, turnMs)) - base.elapsed();
+    const delayToTickMs = (delayMs: number) =>
+      delayMs === 0 ? turnMs : Math.ceil(base.elapsed() + delayMs) - base.elapsed();
     this.clock = {
       now: () => base.now() + this.#workMs,
       elapsed: () => base.elapsed() + this.#workMs,
