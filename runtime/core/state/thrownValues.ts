@@ -63,10 +63,21 @@ export class ErrorParts {
   }
 }
 
-const errorTypeOf = (error: Error): string =>
+const findErrorType = (error: Error): string =>
   Object.entries(runtimeErrorClasses).find(([, errorClass]) => error instanceof errorClass)?.[0] ??
   Object.keys(builtInErrorClasses).find((name) => extendsErrorClass(error, name)) ??
   'Error';
+
+const errorTypeOf = (error: Error): string =>
+  Object.getPrototypeOf(error) === Error.prototype ? 'Error' : findErrorType(error);
+
+/** One failure copies its stack several times, for its state, its dead letter and its caller. */
+let lastRedactedStack = { text: '', redactedText: '' };
+
+const redactStack = (text: string): string => {
+  if (text !== lastRedactedStack.text) lastRedactedStack = { text, redactedText: withoutSecrets(text) };
+  return lastRedactedStack.redactedText;
+};
 
 /** Whether this is a `Date`, `Map` or `Set` of any realm. A subclass would lose its methods in the store. */
 export const isBuiltInContainer = (value: object): value is Date | Map<unknown, unknown> | Set<unknown> => {
@@ -78,6 +89,7 @@ export const isBuiltInContainer = (value: object): value is Date | Map<unknown, 
 /** Lists the own fields, and those that a library's class provides, such as a getter for `status`. */
 const fieldNamesOf = (thrown: object): ReadonlySet<string> => {
   const names = new Set(Object.getOwnPropertyNames(thrown));
+  if (Object.getPrototypeOf(thrown) === Error.prototype) return names;
   const isBuiltIn = (prototype: object): boolean =>
     isObjectPrototype(prototype) || Object.hasOwn(builtInErrorClasses, prototype.constructor?.name);
   for (let from = Object.getPrototypeOf(thrown); from !== null && !isBuiltIn(from); from = Object.getPrototypeOf(from))
@@ -212,10 +224,11 @@ class ThrownValueCopier {
     return copy;
   }
 
-  #copyText(fullText: string, { reservedBytes }: Position): string {
+  #copyText(fullText: string, { name, reservedBytes }: Position): string {
     const lengthMax = Math.max(0, Math.floor(this.#remainingBytes - reservedBytes));
     const start = fullText.slice(0, lengthMax + credentialsLengthMax);
-    const text = this.#redacts ? withoutSecrets(start) : start;
+    const redact = name === 'stack' ? redactStack : withoutSecrets;
+    const text = this.#redacts ? redact(start) : start;
     const fits = start.length === fullText.length && text.length <= lengthMax;
     this.isCut ||= !fits;
     this.#remainingBytes -= Math.min(text.length, lengthMax);

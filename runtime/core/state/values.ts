@@ -188,8 +188,12 @@ class Encoder {
   }
 
   #encodeErrorFields(fields: Fields, depth: number): Fields {
-    const entries = Object.entries(fields).map(([name, value]) => [name, this.encodeOrOmit(value, depth + 1)]);
-    return Object.fromEntries(entries.filter(([, value]) => value !== undefined));
+    const copy: Fields = {};
+    for (const name of Object.keys(fields)) {
+      const value = this.encodeOrOmit(fields[name], depth + 1);
+      if (value !== undefined) copy[name] = value;
+    }
+    return copy;
   }
 
   /** Encodes a part of a thrown value. It is omitted if escaping has pushed it past the depth limit. */
@@ -350,11 +354,22 @@ interface EncodedError {
   readonly hidden: Fields;
 }
 
+/** Capturing and formatting a stack is most of an error's cost, and is wasted if the stored stack replaces it. */
+const createErrorWithoutStack = (message: string): Error => {
+  const { stackTraceLimit } = Error;
+  // Unlike an assignment, this does not throw if the built-in classes are frozen.
+  Reflect.set(Error, 'stackTraceLimit', undefined);
+  const error = new Error(message);
+  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
+  return error;
+};
+
 const decodeError = ({ type, name, message, fields, hidden: hiddenFields }: EncodedError): Error => {
+  const createError = () => ('stack' in hiddenFields ? createErrorWithoutStack(message) : new Error(message));
   const error: Error =
     type === 'DOMException'
       ? new DOMException(message, name)
-      : Object.setPrototypeOf(new Error(message), (errorClasses[type] ?? Error).prototype);
+      : Object.setPrototypeOf(createError(), (errorClasses[type] ?? Error).prototype);
   const defineFields = (group: Fields, enumerable: boolean): void => {
     for (const [field, value] of Object.entries(group))
       Object.defineProperty(error, field, {
