@@ -57,6 +57,32 @@ export interface DueIndex {
 /** A key and its value. The value is undefined if the entry is corrupt. */
 export type StoreEntry = readonly [key: string, value: StoreValue | undefined];
 
+/** @internal Tells a queued write what has become of its changes. */
+export interface WriteOutcome {
+  /** Calls `listener` once the changes made so far are on disk. */
+  afterCommit(listener: () => void): void;
+  /** Calls `listener` if the write has failed, or is about to be repeated. */
+  afterRollback(listener: () => void): void;
+}
+
+/**
+ * @internal Calls a store's writing methods. It may run twice, so it must leave other lasting effects to `afterCommit`,
+ * or undo them in `afterRollback`.
+ */
+export type QueuedWrite = (outcome: WriteOutcome) => void;
+
+/** @internal Lets writes share a flush, which does not block the event loop if the disk is slow (queuedWrites.ts). */
+export interface CommitQueue {
+  /** Runs `write` in the next shared transaction, and resolves once its changes are on disk. */
+  add(write: QueuedWrite): Promise<void>;
+  /** Whether commits currently run in the background. */
+  readonly isDiskSlow: boolean;
+  /** Resolves when the running commit has ended. Until then, any other use of the store blocks the thread. */
+  readonly runningCommit: Promise<void> | undefined;
+  /** Resolves when all writes that have been added so far have succeeded or failed. Undefined if there are none. */
+  readonly queuedWrites: Promise<void> | undefined;
+}
+
 /**
  * A node's durable, synchronous key-value store. A value survives a crash once `put` has returned. Keys have the form
  * `concern.name`.
@@ -88,6 +114,8 @@ export interface Store {
   markAsPaged?(): void;
   /** @internal */
   readonly dueIndex?: DueIndex | undefined;
+  /** @internal */
+  readonly commitQueue?: CommitQueue | undefined;
   /** Returns the keys that start with `prefix`, in ascending order. */
   keys(prefix: string): readonly string[];
   /**

@@ -17,6 +17,8 @@ export type Observer = (
   snapshot: MachineView,
   taken: readonly TakenTransition[],
   isEmitted?: boolean,
+  /** The event whose dispatch caused this observation, as its sender passed it. Only a singleton reports it. */
+  sentEvent?: AnyEventObject,
 ) => void;
 
 export interface RuntimeWorld extends World {

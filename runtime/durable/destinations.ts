@@ -98,6 +98,7 @@ class KeyedDestination implements Destination {
  * effect is stored. `send` returns a promise, unless the event was already committed or dropped synchronously.
  */
 class CommitDestination extends ChildDestination {
+  readonly reportsSentEvents = true;
   /** The senders that are waiting, oldest first. There can be several, because one object can be sent repeatedly. */
   readonly #receipts = new Map<AnyEventObject, Receipt[]>();
 

@@ -24,6 +24,8 @@ export interface Destination {
   readonly deadLetters: DeadLetterSource | undefined;
   /** The target for requests, which only keyed actors accept. */
   readonly keyed?: KeyedActorTarget;
+  /** Whether observations name the event that caused them (`sentEvent`), because several may wait for one commit. */
+  readonly reportsSentEvents?: boolean;
   send(event: AnyEventObject, onReport?: ReportListener): SendResult;
   /** Tells a waiting sender that its event's effect is stored, or that the event has become a dead letter. */
   settle?(event: AnyEventObject, isCommitted: boolean): void;

@@ -9,6 +9,7 @@ import { MemoryHub } from '../../bus/memory.ts';
 import type { ServerLogin } from '../../bus/nats/credentials.ts';
 import type { NatsOptions } from '../../bus/nats/transport.ts';
 import { tracedBus } from '../../bus/traced.ts';
+import { errorText } from '../../protocol/errors.ts';
 import { generateKexKey, generateNkey } from '../../protocol/identity/identity.ts';
 import { libraryMethods } from '../../protocol/libraryMethods.ts';
 import type { JetStreamAccess, JetStreamOptions, StreamOptions } from '../../storage/jetstream/connection.ts';
@@ -113,6 +114,9 @@ export const openWorld = async (options: LibraryWorldOptions): Promise<WorldHand
           onDamage: (key, reason) => effectiveLog.error('store_entry_damaged', { key, reason }),
           onMigrationPostponed: ({ message }) =>
             effectiveLog.warn('storage_failed', { unit: name, operation: 'migrate', error: message }),
+          clock,
+          onFailure: (operation, error) =>
+            effectiveLog.warn('storage_failed', { unit: name, operation, error: errorText(error) }),
         });
   checkStoreIsRestored(openedStore, store ?? ':memory:');
   const hub = new MemoryHub({ clock });

@@ -51,14 +51,17 @@ export class Observers {
    */
   watch(id: string, observer: Observer, wantsEmitted = false): () => void {
     const watchers = this.#watchers.get(id) ?? new Set();
+    let isWatching = true;
     const notify = guardListener(observer, (error) => {
       unwatch();
       this.#world.log.warn('observer_failed', { unit: id, error: errorText(error) });
     });
-    const guardedObserver: Observer = (event, snapshot, taken, isEmitted = false) => {
-      if (isEmitted === wantsEmitted) notify(event, snapshot, taken);
+    const guardedObserver: Observer = (event, snapshot, taken, isEmitted = false, sentEvent = undefined) => {
+      // A singleton's observation may arrive after the listener has unsubscribed.
+      if (isEmitted === wantsEmitted && isWatching) notify(event, snapshot, taken, isEmitted, sentEvent);
     };
     const unwatch = (): void => {
+      isWatching = false;
       watchers.delete(guardedObserver);
       if (watchers.size === 0 && this.#watchers.get(id) === watchers) this.#watchers.delete(id);
       this.#updateObservers(id);

@@ -1,7 +1,9 @@
 /** Waits for an actor's state, with a timeout and across restarts. */
+
 import type { AnyEventObject } from 'xstate';
 import { IsochronError } from '../../protocol/errors.ts';
 import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
+import { isPlainObject } from '../../protocol/valueTypes.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import { DeadlineError, rejectOnAbort } from '../../timing/waiting.ts';
@@ -14,6 +16,7 @@ import type { MachineView } from '../core/machine/view.ts';
 import type { WaitOptions } from '../core/messaging/actorRef.ts';
 import { checkEvent } from '../core/messaging/mailbox.ts';
 import type { Notice } from '../core/messaging/notices.ts';
+import type { Observer } from '../core/runtimeWorld.ts';
 import type { RunningTree } from './runningTree.ts';
 
 /** The default timeout. It is long enough for a restart with backoff. */
@@ -192,13 +195,15 @@ export const waitFor = <T>(
 export const ask = <T>(
   tree: RunningTree,
   id: string,
-  event: AnyEventObject,
+  givenEvent: AnyEventObject,
   reply: (view: MachineView) => T | undefined,
   abortSignal: AbortSignal,
 ): Promise<T> =>
   new Promise((resolve, reject) => {
     const wait = new PendingWait(resolve, reject, abortSignal);
     const destination = tree.resolve(id);
+    // Concurrent calls may pass the same object, so each sends a copy by which it recognises its dispatch.
+    const event = destination?.reportsSentEvents && isPlainObject(givenEvent) ? { ...givenEvent } : givenEvent;
     let isReceived = false;
     const onNotice = (notice: Notice): void => {
       if (notice.type === 'deadLetter' && notice.event === event) {
@@ -209,13 +214,15 @@ export const ask = <T>(
       if (notice.type === 'ended' && (isReceived || !notice.restarts))
         wait.fail(new ActorEndedError(id, notice.reason));
     };
-    const checkView = ({ type }: AnyEventObject, view: MachineView): void => {
+    const checkView = ({ type }: AnyEventObject, view: MachineView, sentEvent = event): void => {
       // A destination without `sendAndRead` cannot confirm delivery, so assume that the first dispatched event of the
-      // same type is the one that was sent.
-      isReceived ||= destination?.sendAndRead === undefined && type === event.type;
+      // same type is the one that was sent, unless it is known to be another sender's.
+      const isOfOtherSender = sentEvent !== event && sentEvent.type === type;
+      isReceived ||= destination?.sendAndRead === undefined && type === event.type && !isOfOtherSender;
       if (isReceived) wait.resolveIfMatched(() => reply(view));
     };
-    wait.addCleanups(tree.watch(id, checkView), tree.notices.hear(id, onNotice));
+    const observer: Observer = (observed, view, _taken, _isEmitted, sentEvent) => checkView(observed, view, sentEvent);
+    wait.addCleanups(tree.watch(id, observer), tree.notices.hear(id, onNotice));
     /**
      * Looks for the reply in the state that the event produced, and then in the current state. The two differ if other
      * events were handled in between.

@@ -105,6 +105,7 @@ export class DueEntries {
       if (dueIndex === undefined || countSinceYield < keysPerTurn) continue;
       countSinceYield = 0;
       await delay(this.#clock, 0);
+      await this.#store.commitQueue?.runningCommit;
     }
     this.hasUnreadDueTimes = dueIndex?.hasAfter(this.#prefix, untilMs) ?? false;
     return dueTimes;

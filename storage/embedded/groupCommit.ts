@@ -1,18 +1,20 @@
 /**
  * Group commit for one kind of actor in a local store: all records (actor states) and history segments (batches of past
- * steps) that are written in one event-loop turn share one transaction.
+ * steps) that are written in one event-loop turn share one transaction. If the store has a commit queue, that
+ * transaction is shared with all of its other writers too.
  */
 
 import type { Clock } from '../../timing/clock.ts';
 import { atEndOfTurn } from '../../timing/waiting.ts';
 import type { RecordChange } from '../actorStorage.ts';
 import { isStoreError } from '../errors.ts';
-import type { Store, StoreValue } from '../store.ts';
+import { writeAlone } from '../queuedWrites.ts';
+import type { QueuedWrite, Store, StoreValue, WriteOutcome } from '../store.ts';
 
 type Entries = Readonly<Record<string, StoreValue>>;
 
 /** Stores the changes and the other entries in one transaction. */
-type WriteRecords = (changes: readonly RecordChange[], otherEntries: Entries) => void;
+type WriteRecords = (changes: readonly RecordChange[], otherEntries: Entries, outcome: WriteOutcome) => void;
 
 interface Transaction {
   /** The last change of each record, by its token (the encoded actor key). */
@@ -63,14 +65,22 @@ export class GroupCommit {
 
   #openTransaction(): Transaction {
     if (this.#transaction !== undefined) return this.#transaction;
-    const endOfTurn = new Promise<void>((resolve) => atEndOfTurn(this.#clock, resolve));
-    const transaction: Transaction = { changes: new Map(), committed: endOfTurn.then(() => this.#commit(transaction)) };
+    const committed = this.#schedule((outcome) => this.#commit(transaction, outcome));
+    const transaction: Transaction = { changes: new Map(), committed };
     this.#transaction = transaction;
     return transaction;
   }
 
-  #commit(transaction: Transaction): void {
-    this.#transaction = undefined;
+  #schedule(write: QueuedWrite): Promise<void> {
+    const { commitQueue } = this.#store;
+    if (commitQueue !== undefined) return commitQueue.add(write);
+    return new Promise<void>((resolve) => atEndOfTurn(this.#clock, resolve)).then(() => writeAlone(write));
+  }
+
+  #commit(transaction: Transaction, outcome: WriteOutcome): void {
+    // If the write is being repeated, the next transaction may already be open.
+    if (this.#transaction === transaction) this.#transaction = undefined;
+    transaction.segmentFailure = undefined;
     const { writeRecords, segments = {} } = transaction;
     if (writeRecords === undefined) {
       this.#store.putAll(segments);
@@ -78,13 +88,13 @@ export class GroupCommit {
     }
     const changes = [...transaction.changes.values()];
     try {
-      writeRecords(changes, segments);
+      writeRecords(changes, segments, outcome);
     } catch (error) {
       // Retry without the history segments, so that a failing segment cannot block the commit of any actor's state.
       const mayBeHistorySegmentError = segmentErrorCodes.some((code) => isStoreError(error, code));
       if (transaction.segments === undefined || !mayBeHistorySegmentError) throw error;
       transaction.segmentFailure = error;
-      writeRecords(changes, {});
+      writeRecords(changes, {}, outcome);
     }
   }
 }

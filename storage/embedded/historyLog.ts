@@ -9,6 +9,7 @@ import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
 import type { HistoryLog } from '../actorStorage.ts';
 import { isStoreError } from '../errors.ts';
+import { queueWrite, readBetweenCommits } from '../queuedWrites.ts';
 import type { FailureReporter } from '../retry.ts';
 import type { Store } from '../store.ts';
 import type { GroupCommit } from './groupCommit.ts';
@@ -72,8 +73,11 @@ export class LocalHistoryLog implements HistoryLog {
   }
 
   async read(token: string, count = Number.POSITIVE_INFINITY): Promise<readonly Uint8Array[]> {
+    return readBetweenCommits(this.#options.store, () => this.#readNewest(`${this.#prefix}${token}.`, count));
+  }
+
+  #readNewest(prefix: string, count: number): readonly Uint8Array[] {
     const { store } = this.#options;
-    const prefix = `${this.#prefix}${token}.`;
     const listedKeys = (Number.isFinite(count) ? store.lastKeys?.(prefix, count) : undefined) ?? store.keys(prefix);
     const keys = listedKeys.slice(-count);
     const segments = keys
@@ -81,7 +85,8 @@ export class LocalHistoryLog implements HistoryLog {
       .map((key) => store.get(key))
       .filter((segment) => segment instanceof Uint8Array);
     // A damaged segment, or one of another actor, must not pass for the end of the history.
-    return segments.length < count && keys.length === count ? this.read(token) : segments;
+    const mayHaveMore = segments.length < count && keys.length === count;
+    return mayHaveMore ? this.#readNewest(prefix, Number.POSITIVE_INFINITY) : segments;
   }
 
   async removeAll(token: string): Promise<void> {
@@ -106,7 +111,7 @@ export class LocalHistoryLog implements HistoryLog {
       if (Math.abs(cutoffMs - this.#lastCutoffMs) < sweepIntervalMs) return;
       this.#lastCutoffMs = cutoffMs;
       await this.#deleteInBatches(this.#prefix, (key) => writtenAtMs(key) < cutoffMs);
-      store.put(cutoffPrefix + name, cutoffMs);
+      await queueWrite(store, () => store.put(cutoffPrefix + name, cutoffMs));
       reporter.succeeded('history');
     } catch (error) {
       // If the application has stopped, the next process repeats the sweep.
@@ -117,11 +122,16 @@ export class LocalHistoryLog implements HistoryLog {
   async #deleteInBatches(prefix: string, isObsolete: (key: string) => boolean): Promise<void> {
     const { store, clock } = this.#options;
     const obsoleteKeys: string[] = [];
-    for (const keys of readKeyBatches(store, prefix, deletionBatchSize)) {
+    const deleteKeys = (keys: readonly string[]): Promise<void> => queueWrite(store, () => deleteAll(store, keys));
+    const batches = readKeyBatches(store, prefix, deletionBatchSize)[Symbol.iterator]();
+    for (let isLast = false; !isLast; ) {
+      const reading = readBetweenCommits(store, (): readonly string[] => batches.next().value ?? []);
+      const keys = reading instanceof Promise ? await reading : reading;
+      isLast = keys.length < deletionBatchSize;
       obsoleteKeys.push(...keys.filter(isObsolete));
-      if (obsoleteKeys.length >= deletionBatchSize) deleteAll(store, obsoleteKeys.splice(0, deletionBatchSize));
-      if (keys.length === deletionBatchSize) await delay(clock, 0);
+      if (obsoleteKeys.length >= deletionBatchSize) await deleteKeys(obsoleteKeys.splice(0, deletionBatchSize));
+      if (!isLast) await delay(clock, 0);
     }
-    deleteAll(store, obsoleteKeys);
+    if (obsoleteKeys.length > 0) await deleteKeys(obsoleteKeys);
   }
 }

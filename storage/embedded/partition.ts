@@ -21,7 +21,8 @@ import {
   type WatchdogReportSettings,
 } from '../actorStorage.ts';
 import { allDueTimes } from '../dueTimes.ts';
-import type { StoreValue } from '../store.ts';
+import { readBetweenCommits } from '../queuedWrites.ts';
+import type { StoreValue, WriteOutcome } from '../store.ts';
 import { expandPageChanges, isPageToken } from '../tokens.ts';
 import { DueEntries } from './dueEntries.ts';
 import type { GroupCommit } from './groupCommit.ts';
@@ -35,6 +36,8 @@ const pagePrefix = 'pg.';
 /** Returns the store key of a record or of a page. */
 export const toStoreKey = (name: string, token: string): string =>
   `${isPageToken(token) ? pagePrefix : recordPrefix}${name}.${token}`;
+
+type Entries = Readonly<Record<string, StoreValue>>;
 
 export interface LocalPartitionOptions extends OwnerOptions {
   readonly groupCommit: GroupCommit;
@@ -113,9 +116,11 @@ export class LocalPartition implements Partition, Placement {
 
   async get(token: string): Promise<StoredRecord | undefined> {
     const { store, name } = this.#options;
-    const data = readRecord(store, toStoreKey(name, token));
-    if (data !== undefined && !isPageToken(token)) this.#dueEntries.onLoaded(token);
-    return data && { data, aheadMs: 0 };
+    return readBetweenCommits(store, () => {
+      const data = readRecord(store, toStoreKey(name, token));
+      if (data !== undefined && !isPageToken(token)) this.#dueEntries.onLoaded(token);
+      return data && { data, aheadMs: 0 };
+    });
   }
 
   commit(changes: readonly RecordChange[]): readonly Promise<void>[] {
@@ -123,24 +128,26 @@ export class LocalPartition implements Partition, Placement {
   }
 
   /** Stores the changes of one group commit. `otherEntries` are history segments, which join the last transaction. */
-  readonly #write = (changes: readonly RecordChange[], otherEntries: Readonly<Record<string, StoreValue>>): void => {
+  readonly #write = (changes: readonly RecordChange[], otherEntries: Entries, outcome: WriteOutcome): void => {
     const { store, name, reporter } = this.#options;
     if (!this.isHeld) throw new LeaseLostError(name);
-    // Deletions have a transaction of their own, because they may free the space that the other changes need.
+    // Deletions are written first and separately, because they may free the space that the other changes need.
     const deletions = changes.filter(({ data }) => data === undefined);
     deleteAll(
       store,
       deletions.flatMap((change) => this.#storeKeysOf(change)),
     );
-    this.#onCommitted(deletions);
+    outcome.afterCommit(() => this.#onCommitted(deletions));
     // A remnant is the small record that a deleted actor leaves behind, so writing it frees space too.
     const remnants = changes.filter(({ data, erases }) => data !== undefined && erases);
-    if (remnants.length > 0) this.#writeUpdates(remnants, {});
-    this.#onCommitted(remnants);
+    if (remnants.length > 0) this.#writeUpdates(remnants, {}, outcome);
+    outcome.afterCommit(() => this.#onCommitted(remnants));
     const updates = changes.filter(({ data, erases }) => data !== undefined && !erases);
-    if (updates.length > 0 || Object.keys(otherEntries).length > 0) this.#writeUpdates(updates, otherEntries);
-    reporter.succeeded('write');
-    this.#onCommitted(updates);
+    if (updates.length > 0 || Object.keys(otherEntries).length > 0) this.#writeUpdates(updates, otherEntries, outcome);
+    outcome.afterCommit(() => {
+      reporter.succeeded('write');
+      this.#onCommitted(updates);
+    });
   };
 
   #storeKeysOf(change: RecordChange): readonly string[] {
@@ -148,17 +155,18 @@ export class LocalPartition implements Partition, Placement {
     return [...keys, this.#dueEntries.keyOf(change.token)];
   }
 
-  #writeUpdates(updates: readonly RecordChange[], otherEntries: Readonly<Record<string, StoreValue>>): void {
+  #writeUpdates(updates: readonly RecordChange[], otherEntries: Entries, outcome: WriteOutcome): void {
     const { store, name } = this.#options;
     // Without a prototype, V8 uses a hash table instead of creating a hidden class for every set of keys.
     const entries: Record<string, StoreValue> = Object.create(null);
     const nowMs = this.clock.now();
     // The clock mark is a stored time, by which a later scan notices that the clock has been set back.
     const clockMark = updates.some(({ dueMs }) => dueMs !== undefined) && this.#dueEntries.clockMarkEntry(nowMs);
-    Object.assign(entries, otherEntries, this.#ownerEntry.unsavedEntries, clockMark);
+    const { unsavedEntries } = this.#ownerEntry;
+    Object.assign(entries, otherEntries, unsavedEntries, clockMark);
     const deletedKeys: string[] = [];
+    if (updates.some(({ pages }) => pages !== undefined)) store.markAsPaged?.();
     for (const update of updates) {
-      if (update.pages !== undefined) store.markAsPaged?.();
       for (const { token, data } of expandPageChanges(update)) {
         if (data === undefined) deletedKeys.push(toStoreKey(name, token));
         else entries[toStoreKey(name, token)] = data;
@@ -168,8 +176,10 @@ export class LocalPartition implements Partition, Placement {
       if (this.#dueEntries.prepareWrite(token, dueMs)) entries[this.#dueEntries.keyOf(token)] = dueMs ?? null;
     }
     writeAll(store, entries, deletedKeys);
-    this.#ownerEntry.unsavedEntries = undefined;
-    if (clockMark) this.#dueEntries.onClockMarkWritten(nowMs);
+    outcome.afterCommit(() => {
+      if (this.#ownerEntry.unsavedEntries === unsavedEntries) this.#ownerEntry.unsavedEntries = undefined;
+      if (clockMark) this.#dueEntries.onClockMarkWritten(nowMs);
+    });
   }
 
   #onCommitted(changes: readonly RecordChange[]): void {
@@ -180,7 +190,7 @@ export class LocalPartition implements Partition, Placement {
   }
 
   async dueTimes(range = allDueTimes): Promise<ReadonlyMap<string, number>> {
-    return this.#dueEntries.scan(range);
+    return readBetweenCommits(this.#options.store, () => this.#dueEntries.scan(range));
   }
 
   findDueBatchEnd(afterMs: number, untilMs: number): number | undefined {

@@ -5,6 +5,7 @@
 import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
 import { unreadableRecord } from '../distributed/layout.ts';
 import { StringSet } from '../offHeap/stringSet.ts';
+import { readBetweenCommits } from '../queuedWrites.ts';
 import type { Store, StoreValue } from '../store.ts';
 import { forEachItem, type Turns, withoutPauses } from '../turns.ts';
 import { getOr } from './storeAccess.ts';
@@ -49,7 +50,7 @@ export class LocalRecordReader implements RecordSource {
   }
 
   async get(token: string): Promise<Uint8Array | undefined> {
-    return readRecord(this.#store, this.#prefix + token);
+    return readBetweenCommits(this.#store, () => readRecord(this.#store, this.#prefix + token));
   }
 
   watch(token: string, onChange: (data: Uint8Array) => void): () => void {
@@ -77,6 +78,7 @@ export class LocalRecordReader implements RecordSource {
 
   async #visitPages(visitor: RecordVisitor, turns: Turns): Promise<void> {
     for (let count = pageRecords.first; this.#cursor !== undefined; ) {
+      await this.#store.commitQueue?.runningCommit;
       const page = this.#store.next?.(this.#prefix, this.#cursor, count);
       // If the store has no paging, mark all records as changed, so that `scan` reads them one by one.
       if (page === undefined)
@@ -97,6 +99,7 @@ export class LocalRecordReader implements RecordSource {
     const tokens = this.#unvisitedTokens;
     while (tokens.size > 0) {
       await turns.enter();
+      await this.#store.commitQueue?.runningCommit;
       const token = tokens.at(tokens.size - 1);
       visit(visitor, token, readRecord(this.#store, this.#prefix + token));
       tokens.deleteRow(tokens.size - 1);

@@ -4,7 +4,7 @@
  * singleton's id is `<process>/<name>`.
  */
 import { decodeEntry, encodeEntry } from '../entries.ts';
-import type { Store, StoreValue } from '../store.ts';
+import type { Store, StoreValue, WriteOutcome } from '../store.ts';
 import { writeAll } from './storeAccess.ts';
 
 type Entries = Readonly<Record<string, Uint8Array>>;
@@ -23,8 +23,6 @@ export const singletonNameOf = (id: string): string => id.slice(id.indexOf('/') 
 export const isOwnKey = (id: string, key: string): boolean => key === `actor.${id}` || key.startsWith(`actor.${id}.`);
 
 export class LocalSingletonStore {
-  /** Whether the last write has failed. */
-  isFailing = false;
   readonly #store: Store;
   readonly #id: string;
   readonly #name: string;
@@ -80,19 +78,19 @@ export class LocalSingletonStore {
   }
 
   /** Writes the changed entries and deletes those that are gone, in one transaction. @throws StoreError */
-  write(entries: Entries): void {
+  write(entries: Entries, outcome: WriteOutcome): void {
     const changedEntries: Record<string, StoreValue> = {};
     for (const [key, entry] of Object.entries(entries)) {
       const value = entry === this.#storedEntries[key] ? undefined : decodeEntry(key, entry, () => {});
       if (value !== undefined) changedEntries[this.#localKey(key)] = value;
     }
-    this.isFailing = true;
     const deletedKeys = Object.keys(this.#storedEntries)
       .filter((key) => !(key in entries))
       .map((key) => this.#localKey(key));
     if (Object.keys(changedEntries).length + deletedKeys.length > 0) writeAll(this.#store, changedEntries, deletedKeys);
-    this.isFailing = false;
-    this.#storedEntries = entries;
+    outcome.afterCommit(() => {
+      this.#storedEntries = entries;
+    });
   }
 
   #listKeys(id: string): readonly string[] {

@@ -4,7 +4,6 @@
  * write-ahead log.
  */
 import { existsSync, realpathSync, rmSync, statfsSync, statSync } from 'node:fs';
-import type Database from 'libsql';
 
 /** SQLite's default checkpoint threshold. */
 export const checkpointPages = 1_000;
@@ -13,8 +12,6 @@ export const checkpointPages = 1_000;
  * larger.
  */
 const pausedWalBytesMax = 256_000_000;
-/** The log shrinks to this size after a pause. */
-const retainedWalBytes = 16_000_000;
 
 export const pauseRequestPath = (file: string): string => `${realpathSync(file)}-copying`;
 
@@ -30,9 +27,9 @@ const isLogTooLarge = (file: string): boolean => {
   return size > Math.max(pausedWalBytesMax, statSync(file).size) || size > (bavail * bsize) / 2;
 };
 
-/** Returns a function that pauses or resumes checkpoints according to the request file. Call it before each write. */
-export const followPauseRequests = (path: string, db: Database.Database): (() => void) => {
-  if (path === ':memory:') return () => {};
+/** Returns a function that tells whether checkpoints must be postponed. Call it before each transaction. */
+export const followPauseRequests = (path: string): (() => boolean) => {
+  if (path === ':memory:') return () => false;
   // Resolve the path once, because SQLite keeps its log beside a symbolic link's target, and the working directory may
   // change.
   const file = realpathSync(path);
@@ -40,9 +37,7 @@ export const followPauseRequests = (path: string, db: Database.Database): (() =>
   let isPaused = false;
   return () => {
     if (isPaused && isLogTooLarge(file)) rmSync(requestPath, { force: true });
-    if (existsSync(requestPath) === isPaused) return;
-    isPaused = !isPaused;
-    db.pragma(`wal_autocheckpoint = ${isPaused ? 0 : checkpointPages}`);
-    db.pragma(`journal_size_limit = ${retainedWalBytes}`);
+    isPaused = existsSync(requestPath);
+    return isPaused;
   };
 };

@@ -23,6 +23,7 @@ import { copyUntilEof } from '../copyUntilEof.ts';
 import { StoreError } from '../errors.ts';
 import type { Store } from '../store.ts';
 import { pauseRequestPath } from './checkpointPause.ts';
+import { flushForeignLog } from './leftoverLog.ts';
 import { openStore } from './store.ts';
 
 const attemptsMax = 20;
@@ -43,6 +44,7 @@ export const openStoreCopy = (file: string): Pick<Store, 'get' | 'getOr' | 'keys
     const copy = join(directory, 'store');
     // The write-ahead log is beside the target of a symbolic link.
     copyConsistently(realpathSync(file), copy);
+    flushForeignLog(file);
     const store = openStore(copy);
     return {
       get: (key) => store.get(key),

@@ -31,6 +31,7 @@ import {
 import { createRequire } from 'node:module';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
+import { isMainThread } from 'node:worker_threads';
 import type Database from 'libsql';
 import { commonJsBundleUrl } from '../../protocol/commonJsBundle.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
@@ -38,6 +39,7 @@ import { isError } from '../../protocol/valueTypes.ts';
 import { StoreError, type StoreErrorCode } from '../errors.ts';
 import { syncFolder } from './bulkFile.ts';
 import { checkFileClaim, claimFile, hasLiveOwner, releaseFile } from './fileClaim.ts';
+import { flushLeftoverLog } from './leftoverLog.ts';
 
 /** SQLite's minimum page size. */
 const pageBytesMin = 512;
@@ -178,18 +180,50 @@ const requireSqlite = (): unknown => {
   return requireModule('libsql');
 };
 
+const requireAsyncSqlite = (): unknown => {
+  if (commonJsBundleUrl !== undefined) return createRequire(commonJsBundleUrl)('libsql/promise');
+  const requireModule = createRequire(import.meta.url);
+  return requireModule('libsql/promise');
+};
+
+type AsyncExec = (this: Database.Database, sql: string) => Promise<void>;
+let asyncExec: AsyncExec | undefined;
+
+/**
+ * libsql aborts the whole process if a background statement ends after its JavaScript environment has been destroyed.
+ * That happens when a worker thread is terminated, and only Node.js is known to skip it in `process.exit`.
+ */
+export const canExecInBackground = isMainThread && !('bun' in process.versions || 'deno' in process.versions);
+
+/**
+ * Runs SQL on one of libsql's threads. Its synchronous and its asynchronous class wrap the same kind of native
+ * connection, so the method of one works on an instance of the other.
+ */
+export const execInBackground = (db: Database.Database, sql: string): Promise<void> => {
+  asyncExec ??= withQuickReport(() => requireAsyncSqlite() as { prototype: { exec: AsyncExec } }).prototype.exec;
+  return asyncExec.call(db, sql);
+};
+
+/** libsql detects the C library from a diagnostic report, which by default blocks on a DNS query for each open socket. */
+const withQuickReport = <T>(load: () => T): T => {
+  const report: NodeJS.ProcessReport & { excludeNetwork?: boolean } = process.report;
+  const { excludeNetwork = false } = report;
+  report.excludeNetwork = true;
+  try {
+    return load();
+  } finally {
+    report.excludeNetwork = excludeNetwork;
+  }
+};
+
 /**
  * Loads libsql on first use, so that applications without storage do not need it and `doctor` can report that it is
  * missing.
  * @throws IsochronError `PACKAGE_MISSING`
  */
 export const loadSqlite = (): typeof Database => {
-  // libsql detects the C library from a diagnostic report, which by default blocks on a DNS query for each open socket.
-  const report: NodeJS.ProcessReport & { excludeNetwork?: boolean } = process.report;
-  const { excludeNetwork = false } = report;
-  report.excludeNetwork = true;
   try {
-    return requireSqlite() as typeof Database;
+    return withQuickReport(requireSqlite) as typeof Database;
   } catch (cause) {
     const isAbsent = errorText(cause).startsWith("Cannot find module 'libsql'");
     const machine = `${process.platform} ${process.arch}`;
@@ -197,8 +231,6 @@ export const loadSqlite = (): typeof Database => {
       ? 'a required package is missing: npm i libsql. If you use a bundler, add that package to its output'
       : `libsql has no native binary for ${machine}: install the packages on this machine, without --omit=optional`;
     throw new IsochronError('PACKAGE_MISSING', 500, message, { cause });
-  } finally {
-    report.excludeNetwork = excludeNetwork;
   }
 };
 
@@ -243,6 +275,7 @@ const connect = (file: string, journal: 'DELETE' | 'WAL', schema: SchemaHooks): 
   try {
     const isNew = queryValues(db, 'SELECT count(*) FROM sqlite_schema')[0] === 0;
     if (!isNew) schema.check(db);
+    if (!isNew) flushLeftoverLog(file);
     db.pragma(`journal_mode = ${journal}`);
     db.pragma('synchronous = FULL');
     // On macOS, only this setting flushes the disk's write cache. It has no effect elsewhere.

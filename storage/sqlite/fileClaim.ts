@@ -96,6 +96,8 @@ class FileClaim {
       // Do not make the error permanent, because the disk may only be unmounted. When it returns, the owner file shows
       // whether another process has opened the store.
       if (readFileIdentity(this.file) === undefined && this.#ownerDescriptor !== undefined) return loss;
+      // The checkpoint below is impossible inside a transaction, so it is left to a later call.
+      if (this.#db.inTransaction) return loss;
       this.#ownershipError = loss;
       // If only the log is gone, its acknowledged writes can still be saved through the open descriptor.
       if (this.#ownsFile) this.#db.exec('PRAGMA wal_checkpoint(TRUNCATE)');

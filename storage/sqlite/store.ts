@@ -1,10 +1,11 @@
 /**
  * A durable key-value store: one SQLite file (WAL, synchronous=FULL) with one writer, opened by database.ts. A
  * value is on disk when `put` returns, so terms, epochs and nonces can be stored before any message that depends on
- * them is sent.
+ * them is sent. Writers that can wait use the commit queue instead (commitQueue.ts).
  */
 import type Database from 'libsql';
 import { isBytes } from '../../protocol/valueTypes.ts';
+import type { Clock } from '../../timing/clock.ts';
 import {
   type CorruptionHandler,
   checkKey,
@@ -17,21 +18,15 @@ import { StoreError } from '../errors.ts';
 import { shortLivedSlabs } from '../slabs.ts';
 import type { DueIndex, Store, StoreEntry, StoreValue } from '../store.ts';
 import { BulkFile } from './bulkFile.ts';
-import { followPauseRequests, isPauseRequested } from './checkpointPause.ts';
-import {
-  closeDatabase,
-  closedError,
-  getRow,
-  openSqlite,
-  queryValues,
-  type SchemaHooks,
-  toStoreError,
-  truncateWal,
-} from './database.ts';
+import { isPauseRequested } from './checkpointPause.ts';
+import { SqliteCommitQueue } from './commitQueue.ts';
+import { closeDatabase, getRow, openSqlite, queryValues, type SchemaHooks, truncateWal } from './database.ts';
 import { openDueIndex } from './dueIndex.ts';
 import { checkFileClaim, findFileOwnershipError } from './fileClaim.ts';
+import { canShrink, FreeSpace } from './freeSpace.ts';
 import { SecretFile } from './secretFile.ts';
-import { applicationSchema, inTransaction, integrityCheckingSchema, schemaVersions } from './storeSchema.ts';
+import { applicationSchema, integrityCheckingSchema, schemaVersions } from './storeSchema.ts';
+import { Transactions } from './transactions.ts';
 
 /** The smallest size limit that can hold the empty tables. */
 const fileBytesMin = 65_536;
@@ -81,7 +76,7 @@ const prepareStatements = (db: Database.Database): Statements => ({
   remove: db.prepare('DELETE FROM entry WHERE key = ?'),
   keys: db.prepare('SELECT key FROM entry WHERE key >= ? AND key < ? ORDER BY key LIMIT ?').raw(),
   lastKeys: db.prepare('SELECT key FROM entry WHERE key >= ? AND key < ? ORDER BY key DESC LIMIT ?').raw(),
-  setVersion: db.prepare("UPDATE meta SET value = ? WHERE name = 'schema'"),
+  setVersion: db.prepare("UPDATE meta SET value = ?1 WHERE name = 'schema' AND value <> ?1"),
   next: db.prepare(nextPageSql).raw(),
 });
 
@@ -99,26 +94,38 @@ class SqliteStore implements Store {
   readonly bulk: BulkFile;
   readonly secrets?: SecretFile;
   readonly dueIndex: DueIndex | undefined;
-  /** Pauses or resumes SQLite's checkpoints, depending on whether a backup is copying the file. */
-  readonly #followPauseRequests: () => void;
-  #writeFailure: StoreError | undefined;
-  #isMarkedAsPaged = false;
+  readonly commitQueue: SqliteCommitQueue | undefined;
+  readonly #transactions: Transactions;
+  readonly #freeSpace: FreeSpace | undefined;
   #isOpen = true;
 
-  constructor(file: string, db: Database.Database, onDamage: CorruptionHandler) {
+  constructor(file: string, db: Database.Database, options: ApplicationStoreOptions) {
+    const { onDamage = () => {}, clock, onFailure = () => {} } = options;
+    const transactions = new Transactions(file, db, clock);
     this.#file = file;
     this.#db = db;
     this.#statements = prepareStatements(db);
     this.#onCorruption = onDamage;
-    this.#followPauseRequests = followPauseRequests(file, db);
+    this.#transactions = transactions;
     this.bulk = new BulkFile(`${file}-bulk`);
     if (file !== ':memory:') this.secrets = new SecretFile(`${file}-secrets`);
     this.dueIndex = openDueIndex(db, (query) => this.#withDatabase(query));
+    if (clock === undefined) return;
+    const commitQueue = new SqliteCommitQueue(transactions, clock, (error) => onFailure('commit', error));
+    this.commitQueue = commitQueue;
+    if (canShrink(db))
+      this.#freeSpace = new FreeSpace({
+        db,
+        transactions,
+        commitQueue,
+        clock,
+        onFailure: (error) => onFailure('shrink', error),
+      });
   }
 
   /** The reason why the store cannot be written now: `loss`, or the error of the last write. */
   get failure(): StoreError | undefined {
-    return this.loss ?? this.#writeFailure;
+    return this.loss ?? this.#transactions.failure;
   }
 
   /** An error if the store's files were deleted or replaced while it was open. */
@@ -178,14 +185,13 @@ class SqliteStore implements Store {
       parameters = [];
     }
     while (parameters.length > 0) boundStatements.push({ statement: put, parameters: parameters.splice(0, 2) });
-    this.#write(boundStatements);
+    this.#write(boundStatements, deletedKeys.length > 0);
   }
 
   /** Raises the schema version, to lock out releases that cannot read records stored in several parts (pages). */
   markAsPaged(): void {
-    if (this.#isMarkedAsPaged) return;
+    // A flag in memory could outlive a rollback, so the statement runs each time, and changes nothing after the first.
     this.#write([{ statement: this.#statements.setVersion, parameters: [schemaVersions.withPages] }]);
-    this.#isMarkedAsPaged = true;
   }
 
   /** It needs free disk space of up to twice the size of the database. */
@@ -239,46 +245,35 @@ class SqliteStore implements Store {
   }
 
   /**
-   * Closing never fails, because every write is already durable. On a full disk, the file stays locked until the
+   * Closing never fails, because every acknowledged write is durable. On a full disk, the file stays locked until the
    * process exits.
    */
   close(): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;
+    this.#freeSpace?.stop();
+    this.commitQueue?.drain();
     this.bulk.close();
     this.secrets?.close();
-    closeDatabase(this.#db);
+    if (this.#transactions.close()) closeDatabase(this.#db);
   }
 
-  /** Runs the statements in one transaction, and records whether that failed. */
-  #write(boundStatements: readonly BoundStatement[]): void {
-    const run = (): number =>
-      boundStatements.reduce((sum, { statement, parameters }) => sum + statement.run(parameters).changes, 0);
-    try {
-      checkFileClaim(this.#db);
-      this.#withDatabase(this.#followPauseRequests);
-      // A single statement is atomic by itself.
-      const changes = this.#withDatabase(boundStatements.length > 1 ? () => inTransaction(this.#db, run) : run);
-      checkFileClaim(this.#db);
-      // Only a real write proves that the disk has recovered.
-      if (changes > 0) this.#writeFailure = undefined;
-    } catch (error) {
-      if (error instanceof StoreError && error.code !== 'STORE_CLOSED') this.#writeFailure = error;
-      throw error;
-    }
+  #write(boundStatements: readonly BoundStatement[], hasDeletions = false): void {
+    this.#transactions.write(() => {
+      let changeCount = 0;
+      for (const { statement, parameters } of boundStatements) changeCount += statement.run(parameters).changes;
+      this.#freeSpace?.onWritten(hasDeletions);
+      return changeCount;
+    });
   }
 
   #withDatabase<T>(work: () => T): T {
-    if (!this.#isOpen) throw closedError(this.#file);
-    try {
-      return work();
-    } catch (error) {
-      throw toStoreError(this.#file, error);
-    }
+    return this.#transactions.use(work);
   }
 }
 
-const openWithSchema = (file: string, schema: SchemaHooks, { onDamage = () => {}, bytesMax }: StoreOptions): Store => {
+const openWithSchema = (file: string, schema: SchemaHooks, options: ApplicationStoreOptions): Store => {
+  const { bytesMax } = options;
   if (bytesMax !== undefined && !(bytesMax >= fileBytesMin)) {
     throw new RangeError(`bytesMax must be at least ${fileBytesMin}; got ${bytesMax}`);
   }
@@ -287,7 +282,7 @@ const openWithSchema = (file: string, schema: SchemaHooks, { onDamage = () => {}
       db.pragma(`max_page_count = ${Math.floor(bytesMax / Number(queryValues(db, 'PRAGMA page_size')[0]))}`);
     schema.createOrMigrate(db, isNew);
   };
-  return new SqliteStore(file, openSqlite(file, { check: schema.check, createOrMigrate }), onDamage);
+  return new SqliteStore(file, openSqlite(file, { check: schema.check, createOrMigrate }), options);
 };
 
 /**
@@ -300,9 +295,13 @@ export const openStore = (file: string, options: StoreOptions = {}): Store =>
 
 export interface ApplicationStoreOptions extends StoreOptions {
   /**
-   * Called if a file of release 0.5 or earlier keeps its slower layout for now, for example because the disk is full.
+   * Called if a file of an earlier release keeps its layout for now, for example because the disk is full.
    */
   readonly onMigrationPostponed?: (error: StoreError) => void;
+  /** The real clock. With it, the store has a commit queue, and returns its free space to the file system. */
+  readonly clock?: Clock;
+  /** Receives the errors that reach no caller: of a commit whose repetition succeeded, or of returning free space. */
+  readonly onFailure?: (operation: 'commit' | 'shrink', error: unknown) => void;
 }
 
 /**

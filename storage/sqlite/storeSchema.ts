@@ -9,6 +9,7 @@ import type Database from 'libsql';
 import type { StoreError } from '../errors.ts';
 import { queryValues, type SchemaHooks, throwUnusableFile, toStoreError } from './database.ts';
 import { createDueIndexSql } from './dueIndex.ts';
+import { canShrink, enableShrinkingSql, isWorthShrinking } from './freeSpace.ts';
 
 /**
  * The schema version becomes 2 when part of a record is first stored separately (as a page), which locks out releases
@@ -24,8 +25,10 @@ const entryColumns = '(key TEXT PRIMARY KEY NOT NULL, value BLOB NOT NULL)';
  * space.
  */
 const vacuumMarker = 'needs_vacuum';
+/** A file of release 0.9 or earlier is rewritten at the start only if its data is small enough to take about a second. */
+const rewrittenPagesMax = 16_384;
 
-export const inTransaction = <T>(db: Database.Database, work: () => T): T => {
+const inTransaction = <T>(db: Database.Database, work: () => T): T => {
   db.exec('BEGIN IMMEDIATE');
   try {
     const result = work();
@@ -80,7 +83,15 @@ const migrateLayout = (db: Database.Database): void => {
     INSERT INTO meta VALUES ('${vacuumMarker}', '')`;
   if (usesWithoutRowidTable(db)) inTransaction(db, () => db.exec(copySql));
   // Use a temporary file for the vacuum, because libsql would otherwise build the whole copy in memory.
-  db.exec(`PRAGMA temp_store = FILE; VACUUM; DELETE FROM meta WHERE name = '${vacuumMarker}'`);
+  db.exec(`PRAGMA temp_store = FILE; ${enableShrinkingSql}; VACUUM; DELETE FROM meta WHERE name = '${vacuumMarker}'`);
+};
+
+/** Whether a file that cannot shrink by itself has much free space, and little data to copy. */
+const isWorthRewriting = (db: Database.Database): boolean => {
+  if (canShrink(db)) return false;
+  const freePages = Number(queryValues(db, 'PRAGMA freelist_count')[0]);
+  const allPages = Number(queryValues(db, 'PRAGMA page_count')[0]);
+  return isWorthShrinking(freePages, allPages) && allPages - freePages <= rewrittenPagesMax;
 };
 
 /**
@@ -88,15 +99,18 @@ const migrateLayout = (db: Database.Database): void => {
  * full disk.
  */
 const migrateIfPossible = (file: string, db: Database.Database, onPostponed: (error: StoreError) => void): void => {
-  if (!usesWithoutRowidTable(db) && readMeta(db, vacuumMarker) === undefined) return;
+  const isRequired = usesWithoutRowidTable(db) || readMeta(db, vacuumMarker) !== undefined;
+  if (!isRequired && !isWorthRewriting(db)) return;
   try {
+    // A damaged file stays as it is, because its copy could lack rows and still look intact.
+    if (!isRequired) checkIntegrity(file, db);
     // Use a rollback journal. With a write-ahead log, the copy could commit although the main file has no space for it,
     // and fill the disk.
     db.pragma('journal_mode = TRUNCATE');
     migrateLayout(db);
   } catch (cause) {
     const error = toStoreError(file, cause);
-    if (error.code === 'STORE_UNREADABLE') throw error;
+    if (error.code === 'STORE_UNREADABLE' && isRequired) throw error;
     onPostponed(error);
   }
   db.exec('PRAGMA temp_store = DEFAULT');
@@ -122,7 +136,9 @@ export const applicationSchema = (file: string, onPostponed: (error: StoreError)
   },
   createOrMigrate: (db, isNew) => {
     db.pragma(`cache_size = -${applicationCacheKib}`);
-    if (isNew) createTables(db, `CREATE TABLE entry ${entryColumns}; ${createDueIndexSql}`);
-    else migrateIfPossible(file, db, onPostponed);
+    if (!isNew) return migrateIfPossible(file, db, onPostponed);
+    // Locking the file has written its header, after which the setting takes effect only through a vacuum.
+    db.exec(`${enableShrinkingSql}; VACUUM`);
+    createTables(db, `CREATE TABLE entry ${entryColumns}; ${createDueIndexSql}`);
   },
 });

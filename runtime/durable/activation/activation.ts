@@ -3,8 +3,8 @@
  * process runs an actor. It loads the record, dispatches events, commits the record, acknowledges the events and then
  * flushes the outbox. Everything that arrives during one commit shares the next one.
  *
- * The loop awaits only what is really asynchronous. With a synchronous store and an inline machine, an event is
- * therefore durable when `handle` returns, which singletons on SQLite promise.
+ * The loop awaits only what is really asynchronous. With a synchronous write and an inline machine, an event is
+ * therefore durable when `handle` returns, as it is for a singleton in memory or on a fast disk.
  *
  * Terms: the *record* is everything that is stored for one actor (actorRecord.ts). An *operation* is one item in the
  * loop's queue, such as a batch of events, and a *round* is the group of operations that share one commit. *Crash

@@ -73,6 +73,7 @@ export const findPendingSenders = async (world: World): Promise<ReadonlySet<stri
   for await (const list of hasBroker(world) ? readSharedSenders(world) : readLocalSenders(world.store)) {
     for (const sender of list) senders.add(sender);
     if (++count % readsBetweenYields === 0) await delay(world.clock, 0);
+    await world.store.commitQueue?.runningCommit;
   }
   return senders;
 };

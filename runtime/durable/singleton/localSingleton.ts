@@ -14,11 +14,13 @@ import type { Ownership } from '../../../storage/actorStorage.ts';
 import { LocalDeadLetterLog } from '../../../storage/embedded/deadLetterLog.ts';
 import { isOwnKey, LocalSingletonStore, singletonNameOf } from '../../../storage/embedded/singletonStore.ts';
 import { checksumBytes, valueBytesMax } from '../../../storage/entries.ts';
+import { readBetweenCommits, writeAlone } from '../../../storage/queuedWrites.ts';
 import { retry } from '../../../storage/retry.ts';
-import type { Store } from '../../../storage/store.ts';
+import type { QueuedWrite, Store } from '../../../storage/store.ts';
 import { type ChildHandle, type ChildView, reportFailedEvent, returnEnvelopes } from '../../core/child/child.ts';
 import type { DrainRequest } from '../../core/child/draining.ts';
 import { UnitStateError } from '../../core/errors.ts';
+import { Instance } from '../../core/instance/instance.ts';
 import type { MachineView } from '../../core/machine/view.ts';
 import { type SingletonDeadLetters, toStoppedDeadLetter } from '../../core/messaging/deadLetterQueue.ts';
 import {
@@ -38,7 +40,9 @@ import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { restoredSenderPrefix } from '../activation/deduplication.ts';
 import { StorageMonitor } from '../openStorage.ts';
 import { RecordTooLargeError } from '../record.ts';
+import { readCommittedState } from './committedView.ts';
 import { withRequestMethod } from './deadLetterCompat.ts';
+import { HeldObservations } from './heldObservations.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 
 /**
@@ -65,6 +69,10 @@ export class LocalSingleton implements ChildHandle {
    * acknowledgement and will never resend it, so its deduplication entry can be dropped.
    */
   #receivedOrigins: readonly StoredEvent['origin'][] = [];
+  /** Undefined for a store without a commit queue, which commits before any other code can run. */
+  readonly #observations: HeldObservations | undefined;
+  /** `queued` means that a write is waiting for a shared commit, and `failing` that it is being retried. */
+  #writePhase: 'idle' | 'queued' | 'failing' = 'idle';
   #isKilled = false;
 
   constructor(settings: SingletonSettings) {
@@ -99,6 +107,13 @@ export class LocalSingleton implements ChildHandle {
       post: (_token, _key, event, { sender = this.#sender, resent, onReport } = {}) =>
         this.#handle({ sender, number: 1, events: [event], resent }, onReport).catch(() => failed('away')),
     });
+    this.#observations =
+      store.commitQueue &&
+      new HeldObservations({
+        clock,
+        whenCommitted: () => this.#actor.activation.whenCommitted(),
+        currentEvent: () => this.#actor.currentEvent,
+      });
     this.#actor = new SingletonActor({
       ...settings,
       ownership,
@@ -107,7 +122,10 @@ export class LocalSingleton implements ChildHandle {
       mayFollowDeath: true,
       read: () => ({ key: name, entries: this.#store.read(), senders: {} }),
       write: (pending) => this.#write(pending),
-      createWorldOverrides: (recordStore) => ({ store: createRoutedStore(id, recordStore, store) }),
+      createWorldOverrides: (recordStore) => ({
+        store: createRoutedStore(id, recordStore, store),
+        observerOf: (observedId) => this.#holdUntilCommitted(world.observerOf(observedId)),
+      }),
       onStarted: () => hooks.started(),
       onEnding: () => hooks.ending?.(),
     });
@@ -141,11 +159,29 @@ export class LocalSingleton implements ChildHandle {
     return { ...view, state: this.#actor.waits.describe(view.state) };
   }
 
-  /** Returns the machine's state. Unless the store is failing, it first waits for the events delivered so far. */
+  /** Returns the committed state. Unless the store is failing, it first waits for the events delivered so far. */
   look(): MachineView | Promise<MachineView> {
-    return andThen(this.#store.isFailing ? undefined : this.#waitForUncommitted(), () => {
-      const view = this.machine?.look?.();
-      if (view === undefined) throw new UnitStateError(this.id, 'is not running');
+    if (this.#writePhase === 'failing') return this.#readStoredView();
+    return andThen(this.#waitForUncommitted(), () => {
+      const isAhead = this.#writePhase !== 'idle' || (this.#observations !== undefined && this.#actor.record.isChanged);
+      if (!isAhead) return this.#readMachineView();
+      // The machine may run ahead again as soon as this commit has ended, so the view is taken inside the next round.
+      return this.#actor.activation.execute(() => this.#readMachineView()).catch(() => this.#readStoredView());
+    });
+  }
+
+  #readMachineView(): Awaitable<MachineView> {
+    const view = this.machine?.look?.();
+    if (view === undefined) throw new UnitStateError(this.id, 'is not running');
+    return view;
+  }
+
+  #readStoredView(): Awaitable<MachineView> {
+    const { context, definition } = this.#settings;
+    const { store } = context.world;
+    return readBetweenCommits(store, () => {
+      const { view } = readCommittedState(store, this.id, definition);
+      if (view === undefined) throw new UnitStateError(this.id, 'cannot store its first state');
       return view;
     });
   }
@@ -158,12 +194,23 @@ export class LocalSingleton implements ChildHandle {
   }
 
   watch(observer: Observer | undefined): void {
-    this.machine?.watch?.(observer);
+    const heldObserver = this.#holdUntilCommitted(observer);
+    this.machine?.watch?.(heldObserver);
+    // `look` does not show the state that is waiting for the store, so a new observer would otherwise never learn of it.
+    const view = this.#writePhase === 'failing' && this.machine instanceof Instance ? this.machine.look() : undefined;
+    if (view !== undefined) heldObserver?.({ type: 'stored' }, view, []);
+  }
+
+  #holdUntilCommitted(observer: Observer | undefined): Observer | undefined {
+    return this.#observations === undefined ? observer : this.#observations.wrap(observer);
   }
 
   /** The number of events that are waiting for a commit or another thread. The mailbox uses it for backpressure. */
   get inFlight(): number {
-    return this.#uncommittedEvents.length;
+    const count = this.#uncommittedEvents.length;
+    // The next commit takes any number of events, so a burst that a fast disk accepts must not overflow on a slow one.
+    const isWaitingOnlyForDisk = this.#writePhase === 'queued' && this.#settings.limits.isolation === 'inline';
+    return isWaitingOnlyForDisk ? Math.min(count, 1) : count;
   }
 
   deliver(event: AnyEventObject): boolean {
@@ -172,7 +219,7 @@ export class LocalSingleton implements ChildHandle {
 
   /**
    * Delivers an event from the mailbox. A machine on this thread has handled and committed it when this returns, unless
-   * the store is failing. Returns whether the event was handled, and also true while its outcome is still unknown.
+   * the disk is slow or failing. Returns whether the event was handled, and also true while its outcome is still unknown.
    */
   deliverEnvelope(envelope: Envelope): boolean {
     const actor = this.#actor;
@@ -181,7 +228,7 @@ export class LocalSingleton implements ChildHandle {
     const reportOutcome = (outcome: EventOutcome): void => hooks.settled?.(event, outcome.type !== 'failed');
     actor.lastOutcome = undefined;
     const pendingOutcome = this.#handle(this.#createBatch(event), onReport);
-    if (actor.lastOutcome !== undefined && !this.#store.isFailing) {
+    if (actor.lastOutcome !== undefined && this.#writePhase === 'idle') {
       // The dispatch was synchronous. A failure after it ends the actor, and is reported as this child's exit.
       pendingOutcome.catch(() => undefined);
       reportOutcome(actor.lastOutcome);
@@ -249,23 +296,43 @@ export class LocalSingleton implements ChildHandle {
   #write({ record }: PendingRecord): Awaitable<void> {
     const entries = record?.entries ?? {};
     const oversizedEntry = Object.values(entries).find(({ length }) => length > valueBytesMax + checksumBytes);
-    if (oversizedEntry !== undefined)
+    if (oversizedEntry !== undefined) {
+      this.#observations?.discard();
       throw new RecordTooLargeError(singletonNameOf(this.id), oversizedEntry.length, valueBytesMax);
-    const write = (): void => this.#store.write(entries);
-    try {
-      return write();
-    } catch (error) {
-      this.#monitor.failed('write', error);
-      const { clock } = this.#settings.context.world;
-      const { waits } = this.#actor;
-      const wait = waits.begin(`a state cannot be stored: ${errorText(error)}`);
-      return retry(async () => write(), {
-        clock,
-        isWanted: () => !this.#isKilled,
-        reporter: this.#monitor,
-        operation: 'write',
-      }).finally(() => waits.end(wait));
     }
+    const release = this.#observations?.prepareRelease();
+    const write: QueuedWrite = (outcome) => {
+      // The next incarnation may already have read the record.
+      if (this.#isKilled) throw new UnitStateError(this.id, 'was killed before its state was stored');
+      this.#store.write(entries, outcome);
+    };
+    return andThen(this.#writeUntilStored(write), () => {
+      this.#writePhase = 'idle';
+      release?.();
+    });
+  }
+
+  /** On a fast disk, the write is synchronous, so that `send` can return its result at once. */
+  #writeUntilStored(write: QueuedWrite): Awaitable<void> {
+    const { commitQueue } = this.#settings.context.world.store;
+    const attempt = () => (commitQueue?.isDiskSlow === true ? commitQueue.add(write) : void writeAlone(write));
+    this.#writePhase = 'queued';
+    try {
+      return attempt()?.catch((error: unknown) => this.#retryWrite(error, attempt));
+    } catch (error) {
+      return this.#retryWrite(error, attempt);
+    }
+  }
+
+  async #retryWrite(error: unknown, attempt: () => Awaitable<void>): Promise<void> {
+    if (this.#isKilled) throw error;
+    this.#writePhase = 'failing';
+    this.#monitor.failed('write', error);
+    const { clock } = this.#settings.context.world;
+    const { waits } = this.#actor;
+    const wait = waits.begin(`a state cannot be stored: ${errorText(error)}`);
+    const options = { clock, isWanted: () => !this.#isKilled, reporter: this.#monitor, operation: 'write' };
+    await retry(async () => attempt(), options).finally(() => waits.end(wait));
   }
 
   drain(request: DrainRequest): Promise<unknown> | undefined {

@@ -30,7 +30,7 @@ import type { DrainRequest } from '../../core/child/draining.ts';
 import type { ExitReason } from '../../core/child/exitReason.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
 import type { PersistedState } from '../../core/machine/persistedState.ts';
-import { type MachineView, storedStateToView } from '../../core/machine/view.ts';
+import type { MachineView } from '../../core/machine/view.ts';
 import type { PostOptions, SingletonDeadLetters } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import {
@@ -46,7 +46,6 @@ import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import type { Observer } from '../../core/runtimeWorld.ts';
 import { readFinalView } from '../../core/state/finished.ts';
 import type { StoredEntries } from '../../core/state/pendingWork.ts';
-import { decodeState } from '../../core/state/values.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import { hungAfterMsDefault } from '../../watchdog/activityBoard.ts';
 import { mismatchedSignature } from '../activation/batch.ts';
@@ -58,6 +57,7 @@ import { eventTimeoutMs } from '../activation/retryBudget.ts';
 import { StorageMonitor, withBroker } from '../openStorage.ts';
 import { type KeyedRecord, recordLimitOf, waitingStatusText } from '../record.ts';
 import { valueToBytes } from '../valueBytes.ts';
+import { readCommittedState } from './committedView.ts';
 import {
   eventKey,
   formatOrigin,
@@ -552,10 +552,7 @@ export class SharedSingleton implements ChildHandle {
     const { definition } = this.#settings;
     const name = this.#name;
     const store = createMemoryStore({ image: new Map(Object.entries(entries)) });
-    const { state } = (store.get(`actor.${name}`) ?? {}) as { readonly state?: PersistedState };
-    const view =
-      readFinalView(store, name, definition) ??
-      (state && storedStateToView(definition.machine, decodeState(state), 'active'));
+    const { state, view } = readCommittedState(store, name, definition);
     if (view === undefined) return;
     this.storedState = state;
     this.storedEntries = { id: name, store };

@@ -174,6 +174,11 @@ export class SingletonActor implements MachineOwner {
     return this.#runner.machine;
   }
 
+  /** The event that is being dispatched, as its sender passed it. */
+  get currentEvent(): AnyEventObject | undefined {
+    return this.#runner.currentDispatch?.event;
+  }
+
   get acceptsEvents(): boolean {
     return !this.#isEnding && this.#ownership.isHeld;
   }

@@ -19,6 +19,7 @@ import {
   readLocalItems,
 } from '../../../../storage/embedded/storedItems.ts';
 import { decodeEntry } from '../../../../storage/entries.ts';
+import { writeAlone } from '../../../../storage/queuedWrites.ts';
 import { type RestoreMarker, restoreMarkerKey, restoreMarkerSchema } from '../../../../storage/restoreMarker.ts';
 import { openApplicationStore } from '../../../../storage/sqlite/store.ts';
 import type { Store } from '../../../../storage/store.ts';
@@ -126,11 +127,12 @@ export class DatabaseTarget implements RestoreTarget {
   async writeSingleton(item: StoredItem, restoreId: string): Promise<void> {
     const { name: processName, actor: qualifiedName } = item;
     const singleton = this.#openSingleton(processName, withoutNamespace(qualifiedName));
-    singleton.write(prepareSingletonRestore(item, restoreId, { hasInbox: false }).entries);
+    const { entries } = prepareSingletonRestore(item, restoreId, { hasInbox: false });
+    writeAlone((outcome) => singleton.write(entries, outcome));
   }
 
   async deleteSingleton(name: string, processName: string): Promise<void> {
-    this.#openSingleton(processName, name).write({});
+    writeAlone((outcome) => this.#openSingleton(processName, name).write({}, outcome));
   }
 
   #openSingleton(processName: string, name: string): LocalSingletonStore {
