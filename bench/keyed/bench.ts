@@ -1,6 +1,7 @@
 /** `bench -- keyed` measures keyed actors and durable jobs. Each part is described in its own file. */
 import { defineBench } from '../report.ts';
 import { benchmarkListing } from './listing.ts';
+import { benchmarkNeighbour } from './neighbour.ts';
 import { benchmarkOverload } from './overload.ts';
 import type { Plan, WorkloadSize } from './plan.ts';
 import { benchmarkRealisticLoads } from './realistic.ts';
@@ -44,6 +45,7 @@ const parts = {
   listing: benchmarkListing,
   sustained: benchmarkSustainedJobs,
   flushes: benchmarkFlushes,
+  neighbour: benchmarkNeighbour,
 };
 
 export const keyedBench = defineBench<Plan>('keyed', parts, (isQuick, logProgress) => ({

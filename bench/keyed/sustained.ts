@@ -2,42 +2,21 @@
  * Measures durable jobs for long enough to include checkpoints, expiry and compaction. The servers run under `strace`,
  * which counts their flushes, and can delay each one to imitate a slower disk.
  */
-import { spawnSync } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BenchError, checkThreshold, type PartResult, quantile } from '../report.ts';
 import { callerConcurrency, KeyRange, runClosedLoop } from './load.ts';
 import type { Plan, TrialResults, WorkloadSize } from './plan.ts';
+import { countFlushes, flushDelayMs, tracedStart, whyStraceUnavailable } from './slowDisk.ts';
 import { bullMqQueue, whyBullMqUnavailable } from './systems/bullmq.ts';
 import { createCartClient, openJobQueue, startShop } from './systems/isochron.ts';
-import { startNatsCluster, startProcess, whyFsyncUnavailable } from './testbed.ts';
+import { startNatsCluster, whyFsyncUnavailable } from './testbed.ts';
 import { runTrials } from './trials.ts';
 import { jobConcurrency, type OpenQueue } from './workloads.ts';
 
-const flushDelayMs = 3;
 const retentionMs = 15_000;
 const serverCounts: Readonly<Record<string, number>> = { 'one server': 1, 'three servers': 3 };
-const tracePrefix = 'flushes-';
 
-const whyUnavailable = (): string | undefined =>
-  whyFsyncUnavailable() ?? (spawnSync('strace', ['-V']).status === 0 ? undefined : 'strace is not on the PATH');
-
-/** With `-D`, the server itself is the child process, so that killing it ends its tracer too. */
-const tracedStart = (delayMs: number): typeof startProcess => {
-  const injection = delayMs > 0 ? ['-e', `inject=fsync,fdatasync:delay_exit=${1_000 * delayMs}`] : [];
-  const options = ['-D', '-f', '--seccomp-bpf', '-e', 'trace=fsync,fdatasync', '-e', 'signal=none', ...injection];
-  let count = 0;
-  return (directory, command, args) =>
-    startProcess(directory, 'strace', [...options, '-o', `${tracePrefix}${count++}`, command, ...args]);
-};
-
-/** Returns the mean number of flushes per server. */
-const countFlushes = (directory: string): number => {
-  const files = readdirSync(directory).filter((name) => name.startsWith(tracePrefix));
-  const traces = files.map((name) => readFileSync(join(directory, name), 'utf8'));
-  return (traces.join().split('sync(').length - 1) / files.length;
-};
+const whyUnavailable = (): string | undefined => whyFsyncUnavailable() ?? whyStraceUnavailable();
 
 const startServers = async (directory: string, count: number, delayMs: number) => ({
   name: 'host',

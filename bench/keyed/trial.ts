@@ -1,6 +1,7 @@
 /**
  * The child process of one trial. It generates the load for the system under test, and sends the results to its parent.
  */
+import { neighbourTrial } from './neighbour.ts';
 import { overloadTrial, serviceQueueCapacity } from './overload.ts';
 import type { TrialResults, WorkloadSize } from './plan.ts';
 import { realisticTrial } from './realistic.ts';
@@ -23,6 +24,7 @@ const run = (): Promise<TrialResults> => {
   if (part === 'realistic') return realisticTrial(directory, system, size);
   if (part === 'sustained') return sustainedTrial(directory, system, size);
   if (part === 'flushes') return flushesTrial(directory, system, size);
+  if (part === 'neighbour') return neighbourTrial(directory, system, size);
   if (part === 'scale') return scaleTrial(directory, system as Storage, size);
   return overloadTrial(directory, system as Storage, size, part === 'capacity' ? serviceQueueCapacity : undefined);
 };

@@ -6,7 +6,7 @@ import type { Plan, TrialResults } from './plan.ts';
 import { modulePath, networkIsolationArgs, whyFsyncUnavailable, withDirectory } from './testbed.ts';
 
 export interface Trial {
-  readonly part: 'rivals' | 'realistic' | 'scale' | 'overload' | 'capacity' | 'sustained' | 'flushes';
+  readonly part: 'rivals' | 'realistic' | 'scale' | 'overload' | 'capacity' | 'sustained' | 'flushes' | 'neighbour';
   readonly system: string;
   /** Whether the trial and its servers run in a network namespace that has only a loopback interface. */
   readonly isOffline?: boolean;
