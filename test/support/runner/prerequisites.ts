@@ -76,6 +76,7 @@ const probes: Readonly<Record<string, Probe>> = {
     ['-c', 'echo "#include <SoapySDR/Version.h>" | c++ -E -x c++ -'],
     'an imitated radio needs a C++ compiler and the SoapySDR headers (Debian packages g++ and libsoapysdr-dev)',
   ),
+  cc: needsCommand('cc', ['--version'], 'a traced disk needs a C compiler (Debian package gcc)'),
   go: needsCommand(go, ['version'], 'Go is not installed (Debian package golang-go)'),
   'go-nats': needsFile(
     join(goPath, 'src/github.com/nats-io/nats.go'),
