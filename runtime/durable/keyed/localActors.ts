@@ -202,7 +202,8 @@ export class LocalActors implements PlacementListener {
       onDue: (token, dueMs) => this.#onScanned(partition, token, dueMs),
       afterDueActors: (callback) => this.#wakeQueue.add(callback),
     });
-    this.#partitions.set(partition, { active: new Map(), dueTimes, loader: new RecordLoader(partition), scanner });
+    const loader = new RecordLoader(partition, this.#host.timeSlices);
+    this.#partitions.set(partition, { active: new Map(), dueTimes, loader, scanner });
     this.#host.settings.runner?.backlog.open(partition, {
       mayStart: () => this.#mayStartWork(partition),
       wake: (token) => this.#admit(partition, token),
