@@ -7,6 +7,7 @@ import type { Plan, WorkloadSize } from './plan.ts';
 import { benchmarkRealisticLoads } from './realistic.ts';
 import { benchmarkCompetitors } from './rivals.ts';
 import { scale } from './scale.ts';
+import { benchmarkSmallHeap } from './smallHeap.ts';
 import { benchmarkFlushes, benchmarkSustainedJobs } from './sustained.ts';
 
 const fullSize: WorkloadSize = {
@@ -46,6 +47,7 @@ const parts = {
   sustained: benchmarkSustainedJobs,
   flushes: benchmarkFlushes,
   neighbour: benchmarkNeighbour,
+  heap: benchmarkSmallHeap,
 };
 
 export const keyedBench = defineBench<Plan>('keyed', parts, (isQuick, logProgress) => ({

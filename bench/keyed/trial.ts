@@ -7,6 +7,7 @@ import type { TrialResults, WorkloadSize } from './plan.ts';
 import { realisticTrial } from './realistic.ts';
 import { contestants } from './rivals.ts';
 import { scaleTrial } from './scale.ts';
+import { smallHeapTrial } from './smallHeap.ts';
 import { flushesTrial, sustainedTrial } from './sustained.ts';
 import type { Storage } from './systems/isochron.ts';
 import type { Trial } from './trials.ts';
@@ -25,6 +26,7 @@ const run = (): Promise<TrialResults> => {
   if (part === 'sustained') return sustainedTrial(directory, system, size);
   if (part === 'flushes') return flushesTrial(directory, system, size);
   if (part === 'neighbour') return neighbourTrial(directory, system, size);
+  if (part === 'heap') return smallHeapTrial(directory, system, size);
   if (part === 'scale') return scaleTrial(directory, system as Storage, size);
   return overloadTrial(directory, system as Storage, size, part === 'capacity' ? serviceQueueCapacity : undefined);
 };

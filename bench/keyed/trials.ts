@@ -6,17 +6,32 @@ import type { Plan, TrialResults } from './plan.ts';
 import { modulePath, networkIsolationArgs, whyFsyncUnavailable, withDirectory } from './testbed.ts';
 
 export interface Trial {
-  readonly part: 'rivals' | 'realistic' | 'scale' | 'overload' | 'capacity' | 'sustained' | 'flushes' | 'neighbour';
+  readonly part:
+    | 'rivals'
+    | 'realistic'
+    | 'scale'
+    | 'overload'
+    | 'capacity'
+    | 'sustained'
+    | 'flushes'
+    | 'neighbour'
+    | 'heap';
   readonly system: string;
   /** Whether the trial and its servers run in a network namespace that has only a loopback interface. */
   readonly isOffline?: boolean;
+  /** The limit of the trial's heap. By default, Node.js chooses it. */
+  readonly heapMb?: number;
 }
 
-const runTrial = ({ part, system, isOffline }: Trial, { size }: Plan): Promise<TrialResults> =>
+const runTrial = ({ part, system, isOffline, heapMb }: Trial, { size }: Plan): Promise<TrialResults> =>
   withDirectory(async (directory) => {
     const child = fork(modulePath('trial'), [JSON.stringify({ part, system, directory, size })], {
       execPath: isOffline ? 'unshare' : process.execPath,
-      execArgv: [...(isOffline ? [...networkIsolationArgs, process.execPath] : []), '--expose-gc'],
+      execArgv: [
+        ...(isOffline ? [...networkIsolationArgs, process.execPath] : []),
+        '--expose-gc',
+        ...(heapMb === undefined ? [] : [`--max-old-space-size=${heapMb}`]),
+      ],
       env: { ...process.env, NODE_ENV: 'production', DO_NOT_TRACK: '1' },
       // Standard output is reserved for the report.
       stdio: ['ignore', process.stderr, process.stderr, 'ipc'],
