@@ -13,6 +13,7 @@ import { clockFact, isNodeReplacedFact } from './facts.ts';
 import { healthSource } from './membership/deviceCondition.ts';
 import { recordConnection } from './membership/duplicateNodes.ts';
 import { enforceRevocations } from './membership/enforcement.ts';
+import { recheckExpiry } from './membership/expiredSnapshots.ts';
 import { membership } from './membership/membership.ts';
 import { presence } from './membership/presence.ts';
 import { registerAuthorisationMetric, registerTimeMetrics } from './metricsTable.ts';
@@ -37,7 +38,9 @@ export const createNode = (options: NodeOptions): System => {
     application === undefined
       ? new System(systemOptions)
       : createApplicationSystem(systemOptions, application.askOwnNode);
-  enforceRevocations({ ...world, facts: system.facts, memory: system.memory });
+  const nodeWorld = { ...world, facts: system.facts, memory: system.memory };
+  enforceRevocations(nodeWorld);
+  system.facts.hear(clockFact, () => recheckExpiry(nodeWorld));
   system.facts.hear(clockFact, ({ synchronized }) => world.bus.setReady(synchronized));
   healthSource.set(system, { checks: () => options.checks?.() ?? [], tree: () => system.tree() });
   registerTimeMetrics(world, system.facts);

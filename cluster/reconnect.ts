@@ -94,6 +94,8 @@ interface ProbeContext extends ConnectionContext {
   /** The members to probe: the other validators, because each has a server. */
   readonly peerNames: () => readonly string[];
   readonly servers: () => readonly string[];
+  /** Whether messages have waited behind other data since this monotonic time. A failed probe then proves nothing. */
+  readonly wasCongestedSince?: (sinceMs: number) => boolean;
   /** Whether the node runs its own server, which it must keep connected to all other servers. */
   readonly hasServer?: boolean;
   /** The interval between probes once every validator has been probed on this connection. Devices set it. */
@@ -136,13 +138,13 @@ export const monitorReachability = async (context: ProbeContext, signal: AbortSi
     const mayRest = failures === 0 && countOnServer >= names.length;
     if (mayRest && clock.elapsed() - lastProbe.atMs < (context.restIntervalMs ?? 0)) continue;
     lastProbe = { atMs: clock.elapsed(), server: status.server, countOnServer: countOnServer + 1 };
-    const { outcome, wasBlocked } = await probeAndWatchLag(context, name);
+    const { outcome, wasDelayed } = await probeAndWatchLag(context, name);
     const mayReconnect = clock.elapsed() >= nextReconnectMs;
     if (outcome === 'reachable') contactedPeers.add(name);
     const peerServer =
       outcome === 'noResponders' && mayReconnect ? await findServerToTry(context, name, contactedPeers) : undefined;
     const isRouteMissing = peerServer !== undefined;
-    const isProbeFailed = (outcome === 'unreachable' || outcome === 'timeout' || isRouteMissing) && !wasBlocked;
+    const isProbeFailed = (outcome === 'unreachable' || outcome === 'timeout' || isRouteMissing) && !wasDelayed;
     failures = isProbeFailed ? failures + 1 : 0;
     // A fault that may concern only this peer is confirmed by probing it again. A peer that timed out may be hung, so
     // move on to the next.
@@ -212,11 +214,12 @@ const probe = async ({ bus, clock }: Pick<ProbeContext, 'bus' | 'clock'>, name: 
   }
 };
 
-/** Probes a validator, and reports whether this node's event loop was blocked in the meantime. */
-const probeAndWatchLag = async (context: Pick<ProbeContext, 'bus' | 'clock'>, name: string) => {
+/** Probes a validator, and reports whether this node's event loop or link has delayed the probe. */
+const probeAndWatchLag = async (context: Pick<ProbeContext, 'bus' | 'clock' | 'wasCongestedSince'>, name: string) => {
   const { clock } = context;
   const controller = new AbortController();
-  let lastCheckMs = clock.elapsed();
+  const startMs = clock.elapsed();
+  let lastCheckMs = startMs;
   let wasBlocked = false;
   const checkLag = (): void => {
     wasBlocked ||= clock.elapsed() - lastCheckMs > lagCheckIntervalMs + eventLoopLagMs;
@@ -225,7 +228,7 @@ const probeAndWatchLag = async (context: Pick<ProbeContext, 'bus' | 'clock'>, na
   every(clock, lagCheckIntervalMs, checkLag, controller.signal);
   const outcome = await probe(context, name).finally(() => controller.abort());
   checkLag();
-  return { outcome, wasBlocked };
+  return { outcome, wasDelayed: wasBlocked || context.wasCongestedSince?.(startMs) === true };
 };
 
 // ── Network partitions ──
@@ -266,6 +269,7 @@ interface NodeConnection {
   /** Whether to discover further servers. This is false if the user specified the servers explicitly. */
   readonly mayFind: boolean;
   readonly reconnect: ConnectionContext['reconnect'];
+  readonly wasCongestedSince: (sinceMs: number) => boolean;
   readonly onQuorumRegained: (listener: (server: string) => void) => void;
   /** Whether the node runs its own server. */
   readonly hasServer: boolean;
@@ -316,7 +320,7 @@ export const maintainConnection = (connection: NodeConnection, signal: AbortSign
     (system.facts.get(membersFact)?.all ?? []).flatMap(({ name, role }) =>
       role === 'validator' && name !== config.name ? [name] : [],
     );
-  const context = { bus, clock, log, reconnect };
+  const context = { bus, clock, log, reconnect, wasCongestedSince: connection.wasCongestedSince };
   if (allowsDiscovery) void rediscoverServers({ ...context, servers, discoverServers }, signal);
   const probeServer = async (url: string): Promise<boolean> =>
     (await probeServerInfo(url, clock, serverInfoTimeoutMs)) !== undefined;

@@ -16,6 +16,8 @@ export interface ServiceWatchContext {
   /** The time after which a node without beacons falls back on its own clock. It exceeds the duration of a failover. */
   readonly beaconTimeoutMs: number;
   readonly receivesBeacons: () => boolean;
+  /** Whether messages have waited behind other data since this monotonic time, as beacons then do too. */
+  readonly wasCongestedSince?: (sinceMs: number) => boolean;
   /** Returns the URLs of all known servers, in a stable order. */
   readonly servers: () => readonly string[];
   readonly isServerUp: (url: string) => Promise<boolean>;
@@ -39,10 +41,11 @@ export const watchService = async (context: ServiceWatchContext, signal: AbortSi
   let moves = 0;
   let waitingSinceMs = clock.elapsed();
   while (!signal.aborted) {
+    const sleptAtMs = clock.elapsed();
     await sleepUnlessAborted(clock, beaconTimeoutMs / checksPerTimeout, signal);
     const status = bus.status();
     if (receivesBeacons()) moves = 0;
-    if (receivesBeacons() || status.type !== 'connected') {
+    if (receivesBeacons() || status.type !== 'connected' || context.wasCongestedSince?.(sleptAtMs)) {
       waitingSinceMs = clock.elapsed();
       continue;
     }

@@ -6,7 +6,9 @@
 import { existsSync, statSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { resolve } from 'node:path';
+import { clockFact } from '../actors/facts.ts';
 import { nodeMetrics } from '../actors/metricsTable.ts';
+import { knownTime, readStoredTime } from '../actors/time/epochRecord.ts';
 import {
   createNodeIdentity,
   type HardwareConfig,
@@ -33,6 +35,7 @@ import { type BurstLog, createBurstLog } from '../runtime/observability/log/logB
 import { RecentLines } from '../runtime/observability/log/recentLines.ts';
 import { createMetrics } from '../runtime/observability/metrics/metrics.ts';
 import { openTracing, withUntracedTimers } from '../runtime/observability/trace.ts';
+import type { System } from '../runtime/system/system.ts';
 import { version } from '../runtime/version.ts';
 import type { Log, Random } from '../runtime/world/world.ts';
 import { StoreError } from '../storage/errors.ts';
@@ -65,6 +68,9 @@ interface OpenedNode {
   readonly storageHealth: StorageHealth;
   /** Moves the bus to the first of the given servers that responds. */
   readonly reconnect: NatsBus['reconnect'];
+  /** Makes the bus check the servers' certificates against the time of these actors, instead of the stored time. */
+  readonly followClusterTime: (system: Pick<System, 'facts' | 'memory'>) => void;
+  readonly wasCongestedSince: NatsBus['wasCongestedSince'];
   /** Calls the listener with the server's `host:port` whenever JetStream can commit again after losing its quorum. */
   readonly onQuorumRegained: (listener: (server: string) => void) => void;
   /** Makes the JetStream connection use the servers and the replica count of this membership. */
@@ -113,14 +119,12 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
   const serverUrls = await options.nats();
   const tables = new NodeTables(paths.tables, clock, log);
   const metrics = createMetrics(nodeMetrics);
+  let currentTime = () => readStoredTime(store, files.snapshot.genesisMs);
   const natsBus = await connectNats({
     ...buildBusOptions(files, { clock, random, metrics, rejectionLog }),
+    ...linkOptions(files, log, clock),
     servers: serverUrls,
-    seed: files.natsSeed,
-    whenAway: 'wait',
-    ...meteredLinkOptions(files),
-    onClockBehind: (validFrom) => logClockBehind(log, clock, validFrom),
-    ...tlsOption(files.dir, files.config.nats.tls),
+    knownTime: () => currentTime(),
   });
   const bus = tracedBus(natsBus, tracing);
   const quorumListeners: ((server: string) => void)[] = [];
@@ -166,11 +170,24 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
     askOwnNode: (...request) => natsBus.askOwnNode(...request),
     storageHealth,
     reconnect: (servers) => natsBus.reconnect(servers),
+    followClusterTime: ({ facts, memory }) => {
+      currentTime = () => knownTime({ ...world, facts, memory });
+      facts.hear(clockFact, () => natsBus.recheckCertificate());
+    },
+    wasCongestedSince: (sinceMs) => natsBus.wasCongestedSince(sinceMs),
     onQuorumRegained: (listener) => quorumListeners.push(listener),
     followMembership: followStorageServers(files, serverUrls, jetStream),
     close,
   };
 };
+
+const linkOptions = (files: NodeFiles, log: Log, clock: Clock) => ({
+  seed: files.natsSeed,
+  whenAway: 'wait' as const,
+  ...meteredLinkOptions(files),
+  onClockBehind: (validFrom: Date) => logClockBehind(log, clock, validFrom),
+  ...tlsOption(files.dir, files.config.nats.tls),
+});
 
 /** Only a device's link may be metered. A validator must notice a dead server, and return, as soon as possible. */
 const meteredLinkOptions = ({ config, parameters }: NodeFiles): Pick<NatsOptions, 'keepAliveMs' | 'whenRefused'> =>
@@ -283,7 +300,7 @@ const logClockBehind = (log: Log, clock: Clock, validFrom: Date): void =>
   log.warn('clock_behind', {
     now: new Date(clock.now()).toISOString(),
     certificateFrom: validFrom.toISOString(),
-    advice: "set this machine's clock; until then an expired certificate may be accepted as valid",
+    advice: "set this machine's clock, which dates its log lines",
   });
 
 // ── Parts shared with the in-memory cluster ──

@@ -5,6 +5,7 @@
  *
  * Cluster time is the monotonic clock plus `baseMs`, and the leader broadcasts it in signed beacons. Epochs are fixed
  * intervals of that time. They are counted from genesis, keep advancing without beacons (holdover), and never decrease.
+ * The sole exception is a rebuild, whose validators cannot know the earlier time. A device then starts again, once.
  *
  * To prevent replay, an unsynchronised node accepts a beacon only inside a reply to its own nonce. A beacon with a
  * corrupt configuration still provides the time. A node that cannot reach the leader asks the other validators, whose
@@ -36,7 +37,13 @@ export type ClockSample = { readonly baseMs: number; readonly rttMs: number; rea
  * The current epoch, and the term and sequence number of the last accepted beacon. The record is stored before the node
  * acts on it, so that a restart cannot move the epoch backwards.
  */
-export type EpochRecord = { readonly epoch: number; readonly term: number; readonly seq: number };
+export type EpochRecord = {
+  readonly epoch: number;
+  readonly term: number;
+  readonly seq: number;
+  /** The administrator generation of the last rebuild that this device has followed. */
+  readonly rebuild?: number;
+};
 
 export type EpochInput = {
   readonly timing: EpochTiming;
@@ -118,6 +125,8 @@ export type EpochEvent =
   | { readonly type: 'epoch.began'; readonly epoch: number; readonly atMs: number }
   /** The leader has sent the configuration that the last beacon refers to. */
   | { readonly type: 'config.fetched'; readonly config: FeatureConfig }
+  /** This device's membership comes from a rebuild, which began this administrator generation. */
+  | { readonly type: 'cluster.rebuilt'; readonly generation: number }
   /** An operator starts a clock measurement. */
   | { readonly type: 'operator.calibrate' };
 
@@ -236,6 +245,7 @@ const epochSetup = setup({
     storeRecord: action<RecordParams>(),
     storeConfig: action<ConfigParams>(),
     replyWithTime: action<ReplyParams>(),
+    reportReset: action<{ readonly epoch: number }>(),
 
     acceptBeacon: assign(({ context, event }) => {
       const { leader, beacon, isConfigValid } = narrowEvent(event, ...beaconEventTypes);
@@ -249,7 +259,12 @@ const epochSetup = setup({
         holdoverStartEpoch: null,
         // Measurements against a previous leader's clock do not apply to the new leader.
         samples: beacon.term > context.record.term ? [] : context.samples,
-        record: { epoch: Math.max(context.record.epoch, beacon.epoch), term: beacon.term, seq: beacon.beaconSeq },
+        record: {
+          ...context.record,
+          epoch: Math.max(context.record.epoch, beacon.epoch),
+          term: beacon.term,
+          seq: beacon.beaconSeq,
+        },
       };
     }),
     applyMeasurement: assign(({ context, event }) => {
@@ -277,6 +292,19 @@ const epochSetup = setup({
       return !context.everSynchronized || baseMs > context.baseMs + correctionMinMs
         ? { baseMs, correctedAtMs: atMs, samples: [], pendingRequest: null }
         : {};
+    }),
+    /**
+     * Discards the time and the beacons. The term stays, because a leader learns it from the device and then exceeds it.
+     * The sequence number does not, because a rebuilt cluster can use the same term again.
+     */
+    discardTime: assign(({ context: { baseMs, record, timing }, event }) => {
+      const rebuild = narrowEvent(event, 'cluster.rebuilt').generation;
+      return initialContext({
+        timing,
+        baseMs,
+        record: { epoch: 0, term: record.term, seq: 0, rebuild },
+        previous: null,
+      });
     }),
     advanceEpoch: assign(({ context: { record }, event }) => ({
       record: { ...record, epoch: narrowEvent(event, 'epoch.began').epoch },
@@ -311,6 +339,8 @@ const epochSetup = setup({
     isDifferentLeader: ({ context, event }) =>
       narrowEvent(event, 'beacon.unconfirmed').leader !== (context.timeSource ?? context.leader),
     isLaterEpoch: ({ context, event }) => narrowEvent(event, 'epoch.began').epoch > context.record.epoch,
+    isNewerRebuild: ({ context, event }) =>
+      narrowEvent(event, 'cluster.rebuilt').generation > (context.record.rebuild ?? 0),
     wasSynchronized: ({ context }) => context.everSynchronized,
     /** The leader is using a configuration that this node does not have. */
     lacksConfig: ({ context: { beacon, config } }) =>
@@ -384,6 +414,17 @@ export const epochMachine = epochSetup.createMachine({
     "Maintains a node's cluster clock and epoch in four parallel regions. `clock` tracks whether the time is trusted. A single beacon could be a replay, so it can only keep a node synchronised (`beacon.accepted`). To become synchronised, the node needs a reply to its own time request, or two consistent UDP beacons. `calibration` sends that request periodically, and whenever a beacon cannot be trusted yet (`beacon.unconfirmed`). If the leader does not reply, it asks all validators. `counter` advances the epoch even without beacons, and `configuration` fetches a missing feature configuration.",
   context: ({ input }) => initialContext(input),
   type: 'parallel',
+  on: {
+    'cluster.rebuilt': {
+      guard: 'isNewerRebuild',
+      target: ['.clock.unsynchronized', '.counter.waiting', '.calibration.askingAll', '.configuration.current'],
+      actions: [
+        { type: 'reportReset', params: ({ context }) => ({ epoch: context.record.epoch }) },
+        'discardTime',
+        storeNewEpoch,
+      ],
+    },
+  },
   states: {
     clock: {
       initial: 'unsynchronized',

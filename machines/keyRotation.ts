@@ -68,7 +68,7 @@ export type KeyRotationEvent =
   | { readonly type: 'device.agreed'; readonly epoch: number; readonly entropy: AgreementEntropy }
   /** A validator that had copies of the keys was revoked, so this node has erased them. */
   | { readonly type: 'keys.revoked' }
-  /** Holdover has lasted too long, so this node's keys are no longer valid. */
+  /** Holdover has lasted too long, or the cluster was rebuilt, so this node's keys are no longer valid. */
   | { readonly type: 'resync.forced' };
 
 export type KeysInput = { readonly epoch: number; readonly home: string | null };

@@ -3,6 +3,7 @@
  * epochs and rarer beacons make a device cheaper.
  */
 import type { Parameters } from './parameters.ts';
+import { labPreset } from './presets.ts';
 
 const clamp = (value: number, min: number, max: number): number => Math.min(max, Math.max(min, value));
 
@@ -28,6 +29,10 @@ const keepAliveMaxMs = 30_000;
 /** Returns the interval between NATS pings on an idle connection. */
 export const keepAliveIntervalMs = ({ beaconIntervalMs }: Pick<Parameters, 'beaconIntervalMs'>): number =>
   clamp(beaconIntervalMs / 2, keepAliveMinMs, keepAliveMaxMs);
+
+/** Timings that are as fast as those of the `lab` preset cannot work on a slow link anyway. */
+export const supportsSlowLinks = ({ beaconIntervalMs }: Pick<Parameters, 'beaconIntervalMs'>): boolean =>
+  beaconIntervalMs > labPreset.beaconIntervalMs;
 
 /** A link with a round trip of at least this length is reported as slow. */
 export const slowRoundTripMs = 500;

@@ -50,7 +50,7 @@ const folders = {
   'replication/server/': `${library} zod ${natsClient}`,
   'replication/statecharts/': `${placeholders} timing/ xstate`,
   'visualizer/': `* -nats -xstate -libsql -node:* -node:*/promises replication/index.ts
-    cluster/status/{actorProblems,fleetReport,gather,health,storedLetters,timeline,view}.ts
+    cluster/status/{actorProblems,fleetReport,gather,health,pacing,storedLetters,timeline,view}.ts
     cluster/membership/{departure,heldMembership,nextStep,placement}.ts
     bus/ -bus/{nats/transport,nats/natsPrivate,udp}.ts timing/ protocol/`,
   'cli/': `visualizer/chart/ replication/index.ts ./replication/{conflicts,replicate}.ts client/ cluster/ simulation/

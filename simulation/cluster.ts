@@ -363,6 +363,14 @@ export class SimulatedCluster {
     this.#replacedKeys.set(node.name, { node, membership });
   }
 
+  /** @internal Moves a stopped validator to a new machine, which has a clock battery and an empty disk. */
+  replaceMachine(name: string, clockErrorMs: number): void {
+    this.replaceDisk(name);
+    this.#tokenShares.delete(name);
+    this.#nodesWithoutClockBattery.delete(name);
+    this.setClock(name, clockErrorMs);
+  }
+
   /** Kills a node during its next disk write. */
   crashInWrite(name: string, writeOutcome: CrashEffect): void {
     this.#crashOnWrite.set(name, writeOutcome);

@@ -7,6 +7,7 @@ import { createSeededRandom, type SeededRandom } from '../runtime/world/random.t
 import {
   type ByzantineBehaviour,
   deeds,
+  endOf,
   type Fault,
   type FaultType,
   interruptions,
@@ -40,6 +41,8 @@ const faultPhaseFraction = 0.6;
 const faultsMax = 12;
 const keyRestoreProbability = 0.3;
 const throttleProbability = 0.4;
+const fieldStoryProbability = 0.5;
+const clusterOffsetsMs = [-5 * 3_600_000, 0, 2 * 3_600_000] as const;
 const linkRatesKbit = [2.4, 9.6, 9.6, 64] as const;
 /**
  * Probability that a scenario uses threshold signatures. It is low because they are slow, and because the token safety
@@ -125,7 +128,30 @@ export const drawScenario = (seed: number, options: FuzzOptions = {}): Scenario 
   if (isDefaultMix && random.chance(keyRestoreProbability)) faults.push(drawFault('keyRestore'));
   if (isDefaultMix && faults.length < faultsMax && random.chance(throttleProbability))
     faults.push(drawFault('throttle'));
-  return withoutUnrecoverableFaults({ ...scenario, faults: faults.sort((a, b) => a.atMs - b.atMs) });
+  const drawn = withoutUnrecoverableFaults({ ...scenario, faults: faults.sort((a, b) => a.atMs - b.atMs) });
+  const hasFieldStory = isDefaultMix && faults.length <= faultsMax - 2 && devices > 0;
+  return hasFieldStory && random.chance(fieldStoryProbability) ? withFieldStory(random, drawn, faultPhaseEndMs) : drawn;
+};
+
+/**
+ * Adds the events that can strand a device. One device is off until the faults end, and boots with any clock. The
+ * cluster may also be rebuilt after the other faults, by an administrator whose clock is hours from the cluster time.
+ */
+const withFieldStory = (random: RandomPicker, scenario: Scenario, endMs: number): Scenario => {
+  const lastFaultEndMs = Math.max(0, ...scenario.faults.map(endOf));
+  const rebuildMs = Math.min(random.faultDurationMs(), endMs - lastFaultEndMs - 1);
+  const isRebuilt = rebuildMs > 0 && random.chance(0.6);
+  const rebuild: Fault = { type: 'rebuild', atMs: lastFaultEndMs + 1, forMs: rebuildMs };
+  const atMs = Math.floor(random.upTo(endMs));
+  const nodes = [`device-${random.integer(1, scenario.devices)}`];
+  const clocks = random.pick(['keep', 'lose', 'buildDate', 'future'] as const);
+  const outage: Fault = { type: 'powerCut', atMs, forMs: endMs - atMs, nodes, clocks };
+  const faults = [...scenario.faults, ...(isRebuilt ? [rebuild] : []), ...(random.chance(0.8) ? [outage] : [])];
+  return {
+    ...scenario,
+    clocks: { ...scenario.clocks, clusterAheadMs: random.pick(clusterOffsetsMs) },
+    faults: faults.sort((a, b) => a.atMs - b.atMs),
+  };
 };
 
 /** A clock whose error exceeds this may show the wrong epoch. */
@@ -142,7 +168,7 @@ const withoutUnrecoverableFaults = (scenario: Scenario): Scenario => {
   const { clocks, faults } = scenario;
   const hasWrongClocks =
     clocks.skewMs > clockErrorMaxMs ||
-    faults.some((fault) => fault.type === 'stepClock' || (fault.type === 'powerCut' && fault.clocks === 'lose'));
+    faults.some((fault) => fault.type === 'stepClock' || (fault.type === 'powerCut' && fault.clocks !== 'keep'));
   const firstKeyLoss = faults.find(losesKeys);
   const firstDiskLoss = faults.find(({ type }) => type === 'diskLoss');
   const limitDiskLoss = (fault: Fault): Fault => {
@@ -205,6 +231,7 @@ const randomFault = (random: RandomPicker, type: FaultType, nodes: readonly stri
     case 'stepClock':
       return { type, atMs, node, byMs: random.pick(clockStepsMs) };
     case 'serverDown':
+    case 'rebuild':
       return { type, atMs, forMs };
     case 'traitor':
       return { type, atMs, node, forMs, deed: random.pick<ByzantineBehaviour>(deeds) };
@@ -318,8 +345,8 @@ const withBetterConditions = function* (scenario: Scenario): Generator<Scenario>
   if (threshold > 1) yield { ...scenario, threshold: 1 };
   for (const key of ['loss', 'delayMs', 'jitterMs', 'duplication'] as const)
     if (network[key] > 0) yield { ...scenario, network: { ...network, [key]: 0 } };
-  for (const key of ['skewMs', 'driftPpm'] as const)
-    if (clocks[key] > 0) yield { ...scenario, clocks: { ...clocks, [key]: 0 } };
+  for (const key of ['skewMs', 'driftPpm', 'clusterAheadMs'] as const)
+    if (clocks[key]) yield { ...scenario, clocks: { ...clocks, [key]: 0 } };
 };
 
 const withShorterFaults = function* (scenario: Scenario): Generator<Scenario> {

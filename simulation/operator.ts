@@ -5,6 +5,7 @@
  * Membership changes add and remove a *spare* member, which is never started.
  */
 
+import { clusterNow } from '../actors/facts.ts';
 import { keyring } from '../actors/identity/keyring.ts';
 import { nextRecoveryStep } from '../actors/ledger/recoveryStep.ts';
 import type { SignedSnapshot } from '../actors/membership/currentSnapshot.ts';
@@ -15,8 +16,10 @@ import { ignoreIsochronError } from '../protocol/errors.ts';
 import { computeTokenRequestProof } from '../protocol/identity/featureKeys.ts';
 import { needsSystemKey, signRecovery } from '../protocol/ledger/recovery.ts';
 import { generateLocalMac, generateNodeMaterial, toPublicMember } from '../protocol/material.ts';
+import type { Envelope } from '../protocol/membership/envelope.ts';
 import { planChange } from '../protocol/membership/plan.ts';
-import { signSnapshot } from '../protocol/membership/sign.ts';
+import { nextRebuild } from '../protocol/membership/rebuild.ts';
+import { signAdminProof, signSnapshot } from '../protocol/membership/sign.ts';
 import {
   nextRank,
   nextSnapshot,
@@ -52,7 +55,10 @@ const hasSpare = ({ members }: Snapshot): boolean => members.some(({ name }) => 
 export class SimulatedOperator {
   readonly validators: readonly string[];
   readonly devices: readonly string[];
+  /** @internal How far the administrator's clock is ahead of the simulation's, in ms. */
+  clockAheadMs = 0;
   readonly #cluster: SimulatedCluster;
+  #adminProof: Envelope;
   readonly #random = createSeededRandom(operatorSeed);
   #bus: Bus | undefined;
   #lastSignedMembership: Snapshot | undefined;
@@ -63,6 +69,7 @@ export class SimulatedOperator {
 
   constructor(cluster: SimulatedCluster) {
     this.#cluster = cluster;
+    this.#adminProof = cluster.material.adminProof;
     this.validators = cluster.nodes.filter((node) => cluster.member(node).role === 'validator');
     this.devices = cluster.nodes.filter((node) => cluster.member(node).role === 'device');
   }
@@ -82,15 +89,22 @@ export class SimulatedOperator {
   async issueToken(validator: string): Promise<VerbReply<'mat.issue'>> {
     const cluster = this.#cluster;
     for (const device of this.devices.filter((node) => cluster.isRunning(node))) {
-      const epoch = cluster.epochNow(device);
-      const keys = keyring.of(cluster.world(device)).findReceivedKeys(epoch, toHex(cluster.member(device).mac));
-      if (keys === undefined) continue;
-      const proof = toHex(computeTokenRequestProof(keys.featureKey, epoch, keys.pseudonym));
-      const claim = { devicePseudonym: toHex(keys.pseudonym), epoch, proof };
-      return (await cluster.ask(validator, 'mat.issue', claim, device)) as VerbReply<'mat.issue'>;
+      const request = this.requestTokenAs(device, validator);
+      if (request !== undefined) return await request;
     }
     const epoch = cluster.isRunning(validator) ? cluster.epochNow(validator) : 0;
     return this.ask(validator, 'mat.grant', { devicePseudonym: toHex(this.#random.bytes(pseudonymBytes)), epoch });
+  }
+
+  /** @internal Requests a token with a running device's current keys. Returns undefined if it has none. */
+  requestTokenAs(device: string, validator: string): Promise<VerbReply<'mat.issue'>> | undefined {
+    const cluster = this.#cluster;
+    const epoch = cluster.epochNow(device);
+    const keys = keyring.of(cluster.world(device)).findReceivedKeys(epoch, toHex(cluster.member(device).mac));
+    if (keys === undefined) return undefined;
+    const proof = toHex(computeTokenRequestProof(keys.featureKey, epoch, keys.pseudonym));
+    const claim = { devicePseudonym: toHex(keys.pseudonym), epoch, proof };
+    return cluster.ask(validator, 'mat.issue', claim, device) as Promise<VerbReply<'mat.issue'>>;
   }
 
   /** Revokes a random token ID and returns it. */
@@ -125,9 +139,35 @@ export class SimulatedOperator {
     const rank = previousMaterial.role === 'validator' ? nextRank(this.#membership) : undefined;
     const random = (length: number): Uint8Array => this.#random.bytes(length);
     const node = generateNodeMaterial({ ...previousMaterial, rank }, random);
-    const revokesOldKeys = true;
-    const change = withUpdatedMember(this.#membership, toPublicMember(node), revokesOldKeys);
+    const change = withUpdatedMember(this.#membership, toPublicMember(node));
     this.#cluster.replaceKeys(node, this.#publish(change));
+  }
+
+  /** @internal Gives every stopped validator a new machine and new keys, as `isochron rebuild` does. */
+  rebuild(): void {
+    const cluster = this.#cluster;
+    const { admin, system } = cluster.material;
+    const random = (length: number): Uint8Array => this.#random.bytes(length);
+    const nowMs = cluster.clock.now() + this.clockAheadMs;
+    const current = this.#membership;
+    let next: SnapshotFields = { ...current, ...(hasSpare(current) && withoutMember(current, spareName)) };
+    const nodes = this.validators.map((name) => {
+      const node = generateNodeMaterial({ ...cluster.member(name), rank: nextRank(next) }, random);
+      next = { ...next, ...withUpdatedMember(next, toPublicMember(node)) };
+      return node;
+    });
+    const { members, rankMax = 0, revoked = [] } = next;
+    const rebuild = nextRebuild(current, nowMs);
+    const { validFromNs, validToNs } = current.adminProof;
+    const proof = { clusterId: current.clusterId, peerId: admin.publicKey, validFromNs, validToNs };
+    this.#adminProof = signAdminProof({ ...proof, generation: rebuild.generation }, nkeySigner(system.seed));
+    const { envelope } = this.#sign({ members, rankMax, revoked, rebuild, ...this.#dealTokenKey(next) }, nowMs);
+    this.#spareMember = undefined;
+    this.#hasLostKeys = true;
+    for (const node of nodes) {
+      cluster.replaceKeys(node, envelope);
+      cluster.replaceMachine(node.name, this.clockAheadMs);
+    }
   }
 
   /** Removes a member, as `isochron membership remove` does. */
@@ -141,9 +181,9 @@ export class SimulatedOperator {
     if (!this.#hasLostKeys) return;
     const step = await nextRecoveryStep(this.#connection, this.#membership);
     if (step.type !== 'authorise') return;
-    const { admin, adminProof, system } = this.#cluster.material;
+    const { admin, system } = this.#cluster.material;
     const cosigners = needsSystemKey(step.plan.set, step.survivors.withVotes) ? [nkeySigner(system.seed)] : [];
-    const fields = { ...step.plan, adminProof, issuedAtMs: this.#cluster.clock.now() };
+    const fields = { ...step.plan, adminProof: this.#adminProof, issuedAtMs: this.#cluster.clock.now() };
     const envelope = signRecovery(fields, [nkeySigner(admin.seed), ...cosigners]);
     await Promise.all(validatorNamesOf(this.#membership).map((name) => this.ask(name, 'ledger.recover', { envelope })));
   }
@@ -159,23 +199,38 @@ export class SimulatedOperator {
     return this.#lastSignedMembership;
   }
 
-  #sign(change: Partial<SnapshotFields>): SignedSnapshot {
-    const { admin, adminProof, system } = this.#cluster.material;
-    // Set the issue time just after the previous one, so that nodes with slow clocks do not reject it as future-dated.
-    const envelope = signSnapshot(nextSnapshot(this.#membership, 0, change), adminProof, nkeySigner(admin.seed));
+  /**
+   * Dates a change in cluster time, as the CLI does. It takes the earliest time of the synchronised nodes, so that a
+   * partition does not make one side reject the change as future-dated.
+   */
+  #signingTimeMs(): number {
+    const cluster = this.#cluster;
+    const nodes = cluster.nodes.filter((node) => cluster.isRunning(node) && cluster.isSynchronized(node));
+    return nodes.length > 0 ? Math.min(...nodes.map((node) => clusterNow(cluster.world(node)))) : 0;
+  }
+
+  #sign(change: Partial<SnapshotFields>, nowMs = this.#signingTimeMs()): SignedSnapshot {
+    const { admin, system } = this.#cluster.material;
+    const fields = nextSnapshot(this.#membership, nowMs, change);
+    const envelope = signSnapshot(fields, this.#adminProof, nkeySigner(admin.seed));
     this.#lastSignedMembership = verifySnapshot(envelope, { systemKey: system.publicKey });
     return { envelope, snapshot: this.#lastSignedMembership };
   }
 
-  /** Plans and signs a change, pushes it to every node and returns its envelope. Unreachable nodes fetch it later. */
-  #publish(change: Pick<SnapshotFields, 'members' | 'revoked'>): unknown {
+  /** Returns the fields of a new token key, if the change needs one. */
+  #dealTokenKey(change: Pick<SnapshotFields, 'members' | 'revoked'>): Partial<SnapshotFields> {
     const [share] = this.#cluster.material.nodes.flatMap(({ groupShare }) => (groupShare ? [groupShare] : []));
     const facts = { configuredNames: [], isLocal: true, observedThreshold: share && readShareHeader(share).threshold };
     const { secrets } = planChange(this.#membership, change, facts);
+    if (secrets === undefined) return {};
     const random = (length: number): Uint8Array => this.#random.bytes(length);
-    const tokenKey = secrets && this.#cluster.dealTokenKey(change.members, random, secrets.threshold);
-    const keyFields = tokenKey && { groupKey: tokenKey.groupKey, tokenShares: tokenKey.tokenShares };
-    const { envelope } = this.#sign({ ...change, ...keyFields });
+    const { groupKey, tokenShares } = this.#cluster.dealTokenKey(change.members, random, secrets.threshold);
+    return { groupKey, tokenShares };
+  }
+
+  /** Plans and signs a change, pushes it to every node and returns its envelope. Unreachable nodes fetch it later. */
+  #publish(change: Pick<SnapshotFields, 'members' | 'revoked'>): unknown {
+    const { envelope } = this.#sign({ ...change, ...this.#dealTokenKey(change) });
     for (const node of this.#cluster.nodes)
       void this.ask(node, 'membership.push', { envelope }).catch(ignoreIsochronError);
     return envelope;

@@ -52,6 +52,10 @@ export const runScenario = async (input: Scenario, options: RunOptions = {}): Pr
     ...options,
     watched: options.actors ? [...checkedInvariants, noApplicationCrash] : checkedInvariants,
   });
+  // Cluster time cannot precede its genesis, so either the nodes or the administrator are set ahead.
+  const { clusterAheadMs = 0 } = scenario.clocks;
+  if (clusterAheadMs > 0) for (const node of cluster.nodes) cluster.stepClock(node, clusterAheadMs);
+  else monitor.operator.clockAheadMs = -clusterAheadMs;
   monitor.startAll();
   const lastFaultEndMs = scenario.faults.reduce((last, fault) => Math.max(last, endOf(fault)), 0);
   const faults = new Faults(cluster, monitor, scenario);
@@ -90,6 +94,9 @@ const buildRunResult = (
 // ── Faults ───────────────────────────────────────────────────────────────────
 
 const noop: EndFault = () => {};
+
+const dayMs = 86_400_000;
+const bootClockErrorsMs = { buildDate: -200 * dayMs, future: 15_000 * dayMs } as const;
 
 /** The start or the end of a fault. */
 interface FaultStep {
@@ -156,6 +163,8 @@ export class Faults {
         return network.partition([fault.between[0]], [fault.between[1]]);
       case 'powerCut':
         return this.#cutPower(fault);
+      case 'rebuild':
+        return this.#loseValidators();
       case 'oneWay':
         return network.cut(fault.from, fault.to);
       case 'network': {
@@ -217,8 +226,19 @@ export class Faults {
   /** A node's store syncs every write, so only the servers that an application uses can have unsynced writes. */
   #cutPower({ nodes, clocks }: Extract<Fault, { readonly type: 'powerCut' }>): EndFault {
     const restarts = nodes.map((node) => this.#crash(node, 'keep'));
-    if (clocks === 'lose') for (const node of nodes) this.#cluster.removeClockBattery(node);
+    for (const node of nodes)
+      if (clocks === 'lose') this.#cluster.removeClockBattery(node);
+      else if (clocks !== 'keep') this.#cluster.setClock(node, bootClockErrorsMs[clocks]);
     return () => {
+      for (const restart of restarts) restart();
+    };
+  }
+
+  #loseValidators(): EndFault {
+    const { operator } = this.#monitor;
+    const restarts = operator.validators.map((node) => this.#crash(node, 'keep'));
+    return () => {
+      operator.rebuild();
       for (const restart of restarts) restart();
     };
   }

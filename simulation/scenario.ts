@@ -74,13 +74,19 @@ export const faultSchema = z.discriminatedUnion('type', [
   }),
   /**
    * The nodes lose power together, and with it every write that was not synced. With `clocks: 'lose'`, they have no
-   * clock battery, and boot in 1970 from now on.
+   * clock battery, and boot in 1970 from now on. With `buildDate` or `future`, they next boot with a clock that is
+   * months behind or decades ahead.
    */
   defineFaultSchema('powerCut', {
     nodes: nodeListSchema,
     forMs: durationSchema,
-    clocks: z.enum(['keep', 'lose']).default('keep'),
+    clocks: z.enum(['keep', 'lose', 'buildDate', 'future']).default('keep'),
   }),
+  /**
+   * Every validator goes down and loses its disk. When the fault ends, the administrator rebuilds the cluster on
+   * machines whose clocks agree with the administrator's.
+   */
+  defineFaultSchema('rebuild', { forMs: durationSchema }),
   /** The node goes down, and returns with its keys and an empty disk. */
   defineFaultSchema('diskLoss', { node: nodeNameSchema, forMs: durationSchema }),
   /**
@@ -167,6 +173,8 @@ export const scenarioSchema = z.strictObject({
       skewMs: delaySchema.default(0),
       /** Maximum frequency error of an oscillator, in parts per million. */
       driftPpm: z.number().nonnegative().max(driftPpmMax).default(0),
+      /** How far the cluster time is ahead of the administrator's clock, in ms. It is negative if it is behind. */
+      clusterAheadMs: z.number().min(-durationMaxMs).max(durationMaxMs).optional(),
     })
     .prefault({}),
   faults: z.array(faultSchema).max(faultsMax).default([]),
@@ -205,6 +213,7 @@ export const named = (fault: Fault): readonly string[] => {
       return [fault.from, fault.to];
     case 'network':
     case 'serverDown':
+    case 'rebuild':
     case 'interrupt':
       return [];
     default:

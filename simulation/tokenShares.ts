@@ -17,6 +17,10 @@ export class TokenShareFiles {
     return this.#shares.get(name) ?? groupShare;
   }
 
+  delete(name: string): void {
+    this.#shares.delete(name);
+  }
+
   /** Stores the share and restarts the node's token actors whenever the token key changes. */
   follow(node: NodeMaterial, system: System): void {
     system.facts.hear(membersFact, (members) => {

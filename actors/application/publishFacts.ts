@@ -24,7 +24,10 @@ export const publishNodeFacts = (node: PublishingNode): (() => void) => {
   const { facts, identity } = node;
   const isDevice = identity.role === 'device';
   facts.hear(clockFact, ({ epoch, synchronized, head: leader, term }) => {
+    const published = facts.get(nodeFacts.epoch);
     if (leader !== null) facts.state(nodeFacts.epoch, { epoch, synchronized });
+    // After a rebuild, a device has no epoch until it is synchronised again.
+    else if (published !== undefined) facts.state(nodeFacts.epoch, { ...published, synchronized: false });
     // A device takes no part in elections, so it knows the leader only from the beacons.
     if (isDevice)
       facts.state(nodeFacts.leader, synchronized && leader !== null ? { name: leader, term, self: false } : null);

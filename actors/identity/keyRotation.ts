@@ -32,7 +32,15 @@ const logSuppressionMs = 60_000;
 /** Maps clock updates to events. Only a change of epoch, leader or synchronisation matters, not a clock correction. */
 const createClockEventMapper = ({ facts, identity }: NodeActorWorld) => {
   let lastFingerprint = '';
+  let lastEpoch = 0;
   return ({ epoch, head: leader, synchronized }: ClockFact) => {
+    // After a rebuild, a device discards its time, and with it every key.
+    const hasSteppedBack = epoch < lastEpoch;
+    lastEpoch = epoch;
+    if (hasSteppedBack) {
+      lastFingerprint = '';
+      return { type: 'resync.forced' } as const;
+    }
     const home = identity.role === 'validator' ? null : leader;
     const knowsTime = synchronized || (leader !== null && facts.get(isResyncForcedFact) !== true);
     const fingerprint = `${epoch} ${home} ${synchronized}`;

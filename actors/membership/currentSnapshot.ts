@@ -11,7 +11,7 @@ import { assertExtendsSnapshot, compareSnapshots, isSuccessor } from '../../prot
 import { Members, MembershipError, type Snapshot } from '../../protocol/membership/types.ts';
 import { verifySnapshot, verifySuccessor } from '../../protocol/membership/verify.ts';
 import { memo } from '../../runtime/world/memory.ts';
-import { clusterNow } from '../facts.ts';
+import { knownTime } from '../time/epochRecord.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { applyInheritedRevocations, retainEvidence } from './inheritedRevocations.ts';
 
@@ -31,6 +31,12 @@ const currentSnapshotMemo = memo('membership.held', (): SignedSnapshot | undefin
 
 /** The current snapshot as it was signed, without the revocations that a rebuilt cluster has inherited. */
 const signedSnapshotMemo = memo('membership.signed', (): SignedSnapshot | undefined => undefined);
+
+/** The snapshot with which this process started. */
+export const snapshotAtStart = memo('membership.atStart', (): Snapshot | undefined => undefined);
+
+/** The current snapshot, if this node adopted it without knowing the time and has not been synchronised since. */
+export const uncheckedSnapshot = memo('membership.unchecked', (): Snapshot | undefined => undefined);
 
 const setCurrentSnapshot = (world: SnapshotWorld, signed: SignedSnapshot): SignedSnapshot => {
   const current = { ...signed, snapshot: applyInheritedRevocations(world, signed.snapshot) };
@@ -78,6 +84,7 @@ export const loadSnapshot = (world: SnapshotWorld): SignedSnapshot => {
   const storedSnapshot = signedSnapshotMemo.of(world) ?? readStoredSnapshot(world);
   const newestSnapshot = loadNewerSnapshot(world, storedSnapshot);
   if (storedSnapshot !== undefined) retainEvidence(world, newestSnapshot.snapshot, storedSnapshot);
+  snapshotAtStart.set(world, snapshotAtStart.of(world) ?? newestSnapshot.snapshot);
   return setCurrentSnapshot(world, newestSnapshot);
 };
 
@@ -111,7 +118,8 @@ export const adoptSnapshot = (
 ): SignedSnapshot | undefined => {
   const previous = signedSnapshotMemo.of(world);
   const previousSnapshot = previous?.snapshot;
-  const snapshot = verifySuccessor(envelope, { ...trustOptions(world), nowMs: clusterNow(world) }, previousSnapshot);
+  const time = knownTime(world);
+  const snapshot = verifySuccessor(envelope, { ...trustOptions(world), time }, previousSnapshot);
   if (previousSnapshot !== undefined) {
     if (from === 'admin') assertExtendsSnapshot(snapshot, previousSnapshot);
     if (!isSuccessor(snapshot, previousSnapshot)) return undefined;
@@ -119,6 +127,7 @@ export const adoptSnapshot = (
   const parsedEnvelope: Envelope = envelopeSchema.parse(envelope);
   if (previous !== undefined) retainEvidence(world, snapshot, previous);
   world.store.put(snapshotKey, parsedEnvelope);
+  uncheckedSnapshot.set(world, time.isSynchronized ? undefined : snapshot);
   return setCurrentSnapshot(world, { envelope: parsedEnvelope, snapshot });
 };
 

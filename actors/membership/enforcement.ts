@@ -29,6 +29,7 @@ import { revokeGroupKeys, updateGroupKeys } from '../tokens/groupKeys.ts';
 import { announceRevocations } from '../tokens/revocationMessages.ts';
 import { tryStore } from '../tryStore.ts';
 import { trackRevokedKeys } from './lostRevocations.ts';
+import { peerTable } from './peerTable.ts';
 
 const storeKey = 'membership.trusted';
 
@@ -52,7 +53,9 @@ const persist = (world: EnforcementWorld): void => {
 
 const enforceOnValidator = (world: EnforcementWorld, members: Members, before: TrustedKeys): void => {
   // Devices come first, because their pseudonyms are found through their keys.
-  lockOutMembers(world, members, formerDevices(before, members));
+  const devices = formerDevices(before, members);
+  lockOutMembers(world, members, devices);
+  for (const { name } of devices) peerTable.of(world).requestPing(name);
   if (!exposesValidatorSecrets(before, members)) return;
   revokeGroupKeys(world);
   eraseAllKeys(world);

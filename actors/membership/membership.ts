@@ -38,7 +38,8 @@ import { memo } from '../../runtime/world/memory.ts';
 import { backoffMs } from '../../timing/backoff.ts';
 import { everyAligned } from '../../timing/waiting.ts';
 import type { AnswersOf } from '../answers.ts';
-import { clusterNow, isNodeReplacedFact, membersFact, presenceFact } from '../facts.ts';
+import { isNodeReplacedFact, membersFact, presenceFact } from '../facts.ts';
+import { knownTime } from '../time/epochRecord.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { checkIns } from './checkIn.ts';
 import {
@@ -50,6 +51,7 @@ import {
 } from './currentSnapshot.ts';
 import { lastConnectedAtMs, takeStopReasonChange, tryResume } from './duplicateNodes.ts';
 import { acceptEvidenceOffer, collectEvidence, findEvidence, offerEvidence } from './evidenceExchange.ts';
+import { recordRejection } from './expiredSnapshots.ts';
 import {
   fetchOfferedSnapshot,
   handleOffer,
@@ -153,7 +155,14 @@ const createSnapshotReceiver = (world: NodeActorWorld): SnapshotReceiver => ({
   offerQueues: offerQueues.of(world),
   chooseQueue: world.identity.role === 'device' ? (source) => chooseDeviceQueue(world, source) : undefined,
   getCurrentSnapshot: () => currentSnapshot(world)?.snapshot,
-  adoptSnapshot: (envelope, from) => adoptAndAnnounce(world, envelope, from),
+  adoptSnapshot: (envelope, from) => {
+    try {
+      return adoptAndAnnounce(world, envelope, from);
+    } catch (error) {
+      if (from === 'member') recordRejection(world, error);
+      throw error;
+    }
+  },
 });
 
 /**
@@ -313,14 +322,14 @@ const offerSnapshotTo = (world: NodeActorWorld, name: string, { snapshot }: Sign
 // ── Status ───────────────────────────────────────────────────────────────────
 
 type Status = VerbReply<'membership.status'>;
-type StatusWorld = Pick<NodeActorWorld, 'clock' | 'facts' | 'identity' | 'memory'>;
+type StatusWorld = Pick<NodeActorWorld, 'clock' | 'config' | 'facts' | 'identity' | 'memory' | 'store'>;
 
 /** Maximum number of absent members listed in a reply. */
 const absentNamesMax = 100;
 const nsPerMs = 1_000_000n;
 
 const isInPast = (timeNs: bigint | undefined, world: StatusWorld): boolean =>
-  timeNs !== undefined && BigInt(Math.floor(clusterNow(world))) * nsPerMs >= timeNs;
+  timeNs !== undefined && BigInt(Math.floor(knownTime(world).atMs)) * nsPerMs >= timeNs;
 
 const membershipHealth = (
   world: StatusWorld,

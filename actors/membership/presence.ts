@@ -15,6 +15,7 @@ import { every, everyAligned, sleepUnlessAborted } from '../../timing/waiting.ts
 import type { AnswersOf } from '../answers.ts';
 import { clusterNow, membersFact, presenceFact } from '../facts.ts';
 import { verifyBusMessage } from '../signedMessages.ts';
+import { knownTime } from '../time/epochRecord.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { conditionReporter } from './deviceCondition.ts';
@@ -43,7 +44,7 @@ const createHeartbeatSender = (world: NodeActorWorld) => {
     const heartbeat = {
       type: 'presence',
       from: identity.mac,
-      count: peers.nextSequenceNumber(clusterNow(world)),
+      count: peers.nextSequenceNumber(knownTime(world).atMs),
       timestampMs: Math.floor(clusterNow(world)),
       lateMs: peers.takeMaxLagMs(),
       missing: macs.slice(0, missingMembersMax),
@@ -143,6 +144,11 @@ const receiveHeartbeat = (world: NodeActorWorld) => {
   const peers = peerTable.of(world);
   const countIgnored = (reason: string): undefined =>
     world.metrics.count('presence_ignored_total', { reason }) as undefined;
+  /** A machine with a wrong clock, an empty disk or former keys cannot announce itself, so it must be pinged. */
+  const distrust = (name: string, refusal: Refusal): Refusal => {
+    peers.requestPing(name);
+    return refusal;
+  };
   return (
     busMessage: BusMessage<'presence.here'>,
   ): ({ readonly type: 'heartbeat.received' } & PresenceHeartbeatParams) | Refusal | undefined => {
@@ -152,10 +158,12 @@ const receiveHeartbeat = (world: NodeActorWorld) => {
     if (sender === undefined) return countIgnored('not_a_member');
     if (sender.role === 'client') return countIgnored('client');
     const verification = verifyBusMessage(world, busMessage);
-    if ('refused' in verification) return verification;
+    if ('refused' in verification) return distrust(sender.name, verification);
     const { count: heartbeatSeq, lateMs, missing: missingMembers, timestampMs } = verification.message;
-    if (Math.abs(timestampMs - clusterNow(world)) > clockToleranceMs) return refuse('not_fresh');
-    if (heartbeatSeq <= peers.lastSequenceNumber(sender.name)) return refuse('replayed');
+    if (Math.abs(timestampMs - clusterNow(world)) > clockToleranceMs) return distrust(sender.name, refuse('not_fresh'));
+    const lastSeq = peers.lastSequenceNumber(sender.name);
+    if (heartbeatSeq === lastSeq) return refuse('replayed');
+    if (heartbeatSeq < lastSeq) return distrust(sender.name, refuse('replayed'));
     const names = missingMembers.flatMap((mac) => members.byMac(mac)?.name ?? []);
     return { type: 'heartbeat.received', from: sender.name, count: heartbeatSeq, lateMs, missing: names };
   };

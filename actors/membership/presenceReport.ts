@@ -6,11 +6,19 @@ import { clusterNow, membersFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { checkIns } from './checkIn.ts';
 import { clockOffsetToleranceMs } from './deviceCondition.ts';
+import { inheritedRevocations } from './inheritedRevocations.ts';
 import { peerTable } from './peerTable.ts';
+
+const byName = (a: PeerStatusReport, b: PeerStatusReport): number => (a.name < b.name ? -1 : 1);
 
 export const validatorPresenceReport = (world: NodeActorWorld, isBrief: boolean): PresenceStatus => {
   const atMs = world.clock.now();
-  const members = peerTable.of(world).list();
+  // A device that a rebuild has listed again is locked out, and must not pass for an omitted, healthy one.
+  const lockedOutDevices = inheritedRevocations
+    .of(world)
+    .members.filter(({ role }) => role === 'device')
+    .map(({ name }): PeerStatusReport => ({ name, state: 'gone', sinceMs: atMs, heardMs: null }));
+  const members = [...peerTable.of(world).list(), ...lockedOutDevices].sort(byName);
   const hash = world.facts.get(membersFact)?.hash;
   if (!isBrief || hash === undefined) return { atMs, members };
   const ownOffsetMs = clusterNow(world) - atMs;
@@ -37,7 +45,7 @@ export const devicePresenceReport = async (world: NodeActorWorld): Promise<Prese
     .map(({ name }): PeerStatusReport => {
       return { name, state: absent.includes(name) ? 'gone' : unlistedState, sinceMs: atMs, heardMs: null };
     });
-  return { atMs, members: [...peerTable.of(world).list(), ...otherDevices].sort((a, b) => (a.name < b.name ? -1 : 1)) };
+  return { atMs, members: [...peerTable.of(world).list(), ...otherDevices].sort(byName) };
 };
 
 export const setPresenceGauges = (world: NodeActorWorld): void => {

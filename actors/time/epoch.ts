@@ -31,6 +31,7 @@ import {
   toleratedEpochs,
 } from '../../machines/epoch.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
+import { lastRebuildGeneration } from '../../protocol/membership/rebuild.ts';
 import type { Member } from '../../protocol/membership/types.ts';
 import type { Beacon, FeatureConfig } from '../../protocol/messages.ts';
 import { epochAt, epochStart } from '../../protocol/time/epochs.ts';
@@ -56,12 +57,14 @@ import {
   type UdpBeaconFact,
   udpBeaconFact,
 } from '../facts.ts';
+import { currentSnapshot } from '../membership/currentSnapshot.ts';
 import { checkNonceReplay, verifyBusMessage, verifySigner } from '../signedMessages.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { laggingLeader } from './epochAhead.ts';
+import { epochRecord, storeEpochRecord } from './epochRecord.ts';
 import { isValidConfig, NotConfiguredError, recordConfig } from './featureConfig.ts';
 import { takeLeaderClock } from './leaderTime.ts';
-import { earliestTime, epochRecord, isTimeUsed, storeEpochRecord } from './storedTime.ts';
+import { earliestTime, isTimeUsed } from './storedTime.ts';
 import { checkClaimedTerm, recordTerm } from './terms.ts';
 
 const nonceBytes = 16;
@@ -84,9 +87,13 @@ const epochEffects = (world: NodeActorWorld): EffectsOf<typeof epochMachine> => 
     storeRecord: ({ record, timeMs }) => {
       storeEpochRecord(world, record, timeMs);
       recordTerm(world, record.term);
-      if (record.epoch === lastLoggedEpoch) return;
+      // A record without a beacon has just been reset.
+      if (record.epoch === lastLoggedEpoch || (record.epoch === 0 && record.seq === 0)) return;
       lastLoggedEpoch = record.epoch;
       log.info('epoch_began', { epoch: record.epoch, term: record.term });
+    },
+    reportReset: ({ epoch }) => {
+      if (epoch > 0) log.warn('cluster_time_reset', { epoch });
     },
     storeConfig: ({ config }) => {
       if (config !== null) recordConfig(world, config, epochRecord.of(world).epoch);
@@ -334,6 +341,15 @@ const validatorToAsk = (world: NodeActorWorld, attempt: number): string | undefi
   return peersLeaderFirst[(attempt - 1) % peersLeaderFirst.length];
 };
 
+/** Validators never step back. After a rebuild, they start on empty disks. */
+const rebuildEvent = (world: NodeActorWorld) => {
+  const snapshot = world.identity.role === 'device' ? currentSnapshot(world)?.snapshot : undefined;
+  const generation = snapshot === undefined ? 0 : lastRebuildGeneration(snapshot);
+  return generation > (epochRecord.of(world).rebuild ?? 0)
+    ? ({ type: 'cluster.rebuilt', generation } as const)
+    : undefined;
+};
+
 export const epoch = defineNodeActor({
   name: 'epoch',
   machine: epochMachine,
@@ -351,6 +367,7 @@ export const epoch = defineNodeActor({
   effects: epochEffects,
   receives: epochReceivers,
   hears: (world) => [
+    hears(membersFact, () => rebuildEvent(world)),
     hears(udpBeaconFact, (udpBeacon) => onUdpBeacon(world, udpBeacon)),
     hears(lastSentBeaconFact, (beacon) => ({
       type: 'beacon.sent',

@@ -19,7 +19,8 @@ import { memo } from '../../runtime/world/memory.ts';
 import { epochTiming, membersFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { allowedClockStepMs, halfRemainingLifetimeMs } from './epochAhead.ts';
-import { earliestTime, epochRecord, isClockRunning, isTimeUsed } from './storedTime.ts';
+import { epochRecord, isClockRunning } from './epochRecord.ts';
+import { earliestTime, isTimeUsed } from './storedTime.ts';
 
 /** Two system clocks agree if they differ by at most this much. */
 const clockAgreementMs = 60_000;

@@ -1,5 +1,6 @@
 /** Verifies a certificate chain without using this machine's clock. */
 import { X509Certificate } from 'node:crypto';
+import { type KnownTime, unknownTime, validationTimeMs } from '../../protocol/validity.ts';
 
 /** Maximum length of the chain from a server's certificate to its CA. */
 const chainLengthMax = 8;
@@ -12,10 +13,14 @@ export const splitPemCertificates = (pem: unknown): readonly string[] =>
   String(pem).match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
 
 /**
- * Returns whether a server certificate chains to one of the given CAs. All certificates in the chain must have been
- * valid at the latest `notBefore` time, which is a lower bound for the current time.
+ * Returns whether a server certificate chains to one of the given CAs, and all certificates in the chain are valid at
+ * the same time by the rule in protocol/validity.ts.
  */
-export const chainsToTrustedCa = (certificate: X509Certificate, pems: readonly string[]): boolean => {
+export const chainsToTrustedCa = (
+  certificate: X509Certificate,
+  pems: readonly string[],
+  time: KnownTime = unknownTime,
+): boolean => {
   const caCertificates = pems.map((pem) => new X509Certificate(pem));
   const keyUsages = certificate.keyUsage;
   if (keyUsages !== undefined && !keyUsages.some((id) => serverKeyUsageOids.includes(id))) return false;
@@ -24,7 +29,7 @@ export const chainsToTrustedCa = (certificate: X509Certificate, pems: readonly s
     const current: X509Certificate = next;
     chain.push(current);
     const signingCa = caCertificates.find((candidate) => isSignedBy(current, candidate));
-    if (signingCa !== undefined) return validityPeriodsOverlap([...chain, signingCa]);
+    if (signingCa !== undefined) return isValidAt([...chain, signingCa], time);
     const issuer = current.issuerCertificate;
     next = issuer?.ca && isSignedBy(current, issuer) ? issuer : undefined;
   }
@@ -38,7 +43,17 @@ export const fingerprintOf = (certificate: X509Certificate | undefined): string 
 export const isSignedBy = (certificate: X509Certificate, issuer: X509Certificate): boolean =>
   certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
 
-const validityPeriodsOverlap = (chain: readonly X509Certificate[]): boolean => {
-  const latestValidFromMs = Math.max(...chain.map(({ validFrom }) => Date.parse(validFrom)));
-  return chain.every(({ validTo }) => latestValidFromMs <= Date.parse(validTo));
+/** The last date that X.509's two-digit years can express. A cluster's own CA uses it to mean "no expiry". */
+const noExpiryMs = Date.UTC(2049, 11, 31, 23, 59, 59);
+
+/** Returns the end of a certificate's validity period in Unix ms. */
+export const expiryOf = ({ validTo }: X509Certificate): number => {
+  const expiryMs = Date.parse(validTo);
+  return expiryMs === noExpiryMs ? Number.POSITIVE_INFINITY : expiryMs;
+};
+
+const isValidAt = (chain: readonly X509Certificate[], time: KnownTime): boolean => {
+  const validFromMs = Math.max(...chain.map(({ validFrom }) => Date.parse(validFrom)));
+  const atMs = validationTimeMs(time, validFromMs);
+  return validFromMs <= atMs && chain.every((certificate) => atMs <= expiryOf(certificate));
 };

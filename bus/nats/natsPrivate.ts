@@ -1,7 +1,7 @@
 /**
  * Every use of the private API of nats.js is confined to this file. It works around five problems. nats.js:
  * - waits as long for an unreachable address as for a slow login (`dial`);
- * - rejects a certificate that is not yet valid, as on a board whose clock starts years behind (`startTLS`);
+ * - checks a certificate against the system clock, which on some boards is years off (`startTLS`);
  * - does not reconnect after the clock is set back until the clock has caught up (`limitReconnectWait`);
  * - drops a working connection whose pongs are queued behind a large message (`takeOverLiveness`);
  * - spends most of its time encoding and decoding (`createPublisher`, messageReader.ts).
@@ -9,6 +9,7 @@
  * Trade-off: package.json pins the nats.js packages to one exact version, which is compiled in. If a new version lacks one of
  * these parts, the public API is used, and test/bus/nats/messageReader.integration.test.ts reports which part is missing.
  */
+import type { X509Certificate } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import { rootCertificates, type TLSSocket } from 'node:tls';
 import {
@@ -24,7 +25,7 @@ import {
 import { NodeTransport, nodeResolveHost } from 'nats/lib/node_transport.js';
 import type { HeaderList, Transport } from '../bus.ts';
 import { contentTypeHeader, contentTypes, copiedMessageBytesMax } from '../codec.ts';
-import { chainsToTrustedCa, fingerprintOf, splitPemCertificates } from './certificateChain.ts';
+import { chainsToTrustedCa, expiryOf, fingerprintOf, splitPemCertificates } from './certificateChain.ts';
 import { type ClusterTrust, readClusterTrust, trustedNamesOf } from './clusterTrust.ts';
 import { type Handlers, MessageReader, type Parser } from './messageReader.ts';
 import type { RefusalBackoff } from './refusals.ts';
@@ -33,7 +34,7 @@ import type { ServerTlsOptions } from './servers.ts';
 /** The private parts of a connection. If one is missing, the slower public API is used instead. */
 interface NatsInternals {
   readonly servers: ServerPool;
-  readonly transport: { readonly socket?: Socket; readonly tcpSocket?: Socket };
+  readonly transport: { readonly socket?: Socket; readonly tcpSocket?: Socket; uncheckedExpiryMs?: number | undefined };
   readonly heartbeats: { maxOut: number };
   readonly parser: Parser;
   readonly sendCommand: (command: Uint8Array) => void;
@@ -120,6 +121,7 @@ export const takeOverLiveness = (connection: NatsConnection) => {
   return {
     /** Unlike the public statistics, this count includes incomplete messages and TLS records. */
     receivedBytes: (): number => internals.transport?.tcpSocket?.bytesRead ?? connection.stats().inBytes,
+    sentBytes: (): number => internals.transport?.socket?.bytesWritten ?? connection.stats().outBytes,
     sendPong: (): void => internals.sendCommand?.(pongCommand),
   };
 };
@@ -184,10 +186,20 @@ type Address = Parameters<NodeTransport['connect']>[0];
 /** The connect timeout for one address. A lost SYN packet is retransmitted twice within this time. */
 const connectTimeoutMs = 5_000;
 const certNotYetValidCode = 'CERT_NOT_YET_VALID';
+const certExpiredCode = 'CERT_HAS_EXPIRED';
+
+/** Returns the expiry of a certificate that was accepted without knowing the time, once for each connection. */
+export const takeUncheckedExpiry = (connection: NatsConnection): number => {
+  const { transport = {} } = natsInternals(connection);
+  const expiryMs = transport.uncheckedExpiryMs ?? Number.POSITIVE_INFINITY;
+  transport.uncheckedExpiryMs = undefined;
+  return expiryMs;
+};
 
 class ClockTolerantTransport extends NodeTransport {
-  /** Whether the server's certificate is not yet valid according to this machine's clock. */
-  #isClockBehind = false;
+  /** The code with which the system clock has made OpenSSL reject the server's certificate. */
+  #dateError: typeof certNotYetValidCode | typeof certExpiredCode | undefined;
+  uncheckedExpiryMs: number | undefined;
   /** The socket below TLS. */
   tcpSocket: Socket | undefined;
 
@@ -195,10 +207,11 @@ class ClockTolerantTransport extends NodeTransport {
     try {
       await super.connect(address, options);
     } catch (error) {
-      const toleratesClockBehind = options.tls != null && 'onClockBehind' in options.tls;
-      if ((error as { readonly code?: unknown }).code !== certNotYetValidCode || !toleratesClockBehind || this.done)
-        throw error;
-      this.#isClockBehind = true;
+      const { code } = error as { readonly code?: unknown };
+      const { knownTime, onClockBehind } = (options.tls ?? {}) as Partial<ServerTlsOptions>;
+      const isDateError = code === certNotYetValidCode || (code === certExpiredCode && knownTime !== undefined);
+      if (!isDateError || onClockBehind === undefined || this.done) throw error;
+      this.#dateError = code;
       // Discard the data that nats.js has buffered from the failed attempt.
       this.yields = [];
       await super.connect(address, options);
@@ -222,7 +235,7 @@ class ClockTolerantTransport extends NodeTransport {
   }
 
   /**
-   * Starts TLS. If the certificate is pinned, the cluster has replaced its CA, or this machine's clock is behind, this
+   * Starts TLS. If the certificate is pinned, the cluster has replaced its CA, or this machine's clock is wrong, this
    * method verifies the certificate itself, because Node cannot relax one check without disabling all verification.
    */
   override async startTLS(): Promise<TLSSocket> {
@@ -232,11 +245,14 @@ class ClockTolerantTransport extends NodeTransport {
     // nats.js reports an unreadable file when it reads it again.
     const pem = caFile === undefined ? ca : await this.loadFile(caFile).catch(() => '');
     const trust = 'onClockBehind' in tls ? readClusterTrust(pem) : undefined;
-    if (!this.#isClockBehind && fingerprints === undefined && trust === undefined) return super.startTLS();
-    this.options = { ...this.options, tls: { ...tls, ...{ rejectUnauthorized: false } } };
+    const verifiesItself = this.#dateError !== undefined || fingerprints !== undefined || trust !== undefined;
+    if (verifiesItself) this.options = { ...this.options, tls: { ...tls, ...{ rejectUnauthorized: false } } };
     const socket = await super.startTLS();
     try {
-      this.#verifyServer(socket, tls as ServerTlsOptions, pem, trust);
+      const certificate = socket.getPeerX509Certificate();
+      if (verifiesItself) this.#verifyServer(socket, certificate, tls as ServerTlsOptions, pem, trust);
+      if (certificate !== undefined && fingerprints === undefined)
+        this.#checkExpiry(certificate, tls as ServerTlsOptions);
       return socket;
     } catch (error) {
       socket.destroy();
@@ -244,8 +260,24 @@ class ClockTolerantTransport extends NodeTransport {
     }
   }
 
-  #verifyServer(socket: TLSSocket, tls: ServerTlsOptions, pem: unknown, trust: ClusterTrust | undefined): void {
-    const certificate = socket.getPeerX509Certificate();
+  /** A system clock that shows an image's build date lets OpenSSL accept a certificate that has expired since. */
+  #checkExpiry(certificate: X509Certificate, { knownTime }: ServerTlsOptions): void {
+    const time = knownTime?.();
+    if (time === undefined) return;
+    if (time.atMs > expiryOf(certificate)) {
+      const message = `the server's certificate expired at ${certificate.validTo}, according to the cluster time`;
+      throw Object.assign(new Error(message), { code: 'CERT_EXPIRED_IN_CLUSTER_TIME' });
+    }
+    if (!time.isSynchronized) this.uncheckedExpiryMs = expiryOf(certificate);
+  }
+
+  #verifyServer(
+    socket: TLSSocket,
+    certificate: X509Certificate | undefined,
+    tls: ServerTlsOptions,
+    pem: unknown,
+    trust: ClusterTrust | undefined,
+  ): void {
     if (tls.fingerprints !== undefined) {
       if (tls.fingerprints.includes(fingerprintOf(certificate) ?? '')) return;
       throw new Error("the server's certificate does not have the expected fingerprint");
@@ -254,13 +286,14 @@ class ClockTolerantTransport extends NodeTransport {
     if (certificate === undefined) throw untrustedServerError(socket);
     const trustedNames = trust && trustedNamesOf(certificate, trust);
     const caCertificates = pem === undefined ? rootCertificates : splitPemCertificates(pem);
-    if (trustedNames === undefined && !(this.#isClockBehind && chainsToTrustedCa(certificate, caCertificates)))
-      throw untrustedServerError(socket);
+    const hasValidChain = (): boolean =>
+      this.#dateError !== undefined && chainsToTrustedCa(certificate, caCertificates, tls.knownTime?.());
+    if (trustedNames === undefined && !hasValidChain()) throw untrustedServerError(socket);
     const peer = certificate.toLegacyObject();
     const provenNames = trustedNames && { subject: { ...peer.subject, CN: '' }, subjectaltname: trustedNames };
     const error = tls.checkServerIdentity(this.tlsName, { ...peer, ...provenNames });
     if (error !== undefined) throw error;
-    if (this.#isClockBehind) tls.onClockBehind(new Date(certificate.validFrom));
+    if (this.#dateError === certNotYetValidCode) tls.onClockBehind(new Date(certificate.validFrom));
   }
 }
 

@@ -15,6 +15,7 @@ import { keepAliveMinMs } from '../../protocol/intervals.ts';
 import type { Role } from '../../protocol/roles.ts';
 import { BusOptionError, TlsRequiredError } from '../errors.ts';
 import { permissionsFor } from '../permissions.ts';
+import { transferMaxMs } from './keepAlive.ts';
 import { isLoopback, loginTimeoutMs, statsSubject, storeAccount } from './servers.ts';
 
 /** The number of replies allowed per request. A higher limit slows nats-server 2.9 from 120 000 to 6 500 messages/s. */
@@ -108,6 +109,8 @@ export interface ServerConfig {
   readonly storeFileMb?: number;
   /** The interval between pings to an idle client. Default: three seconds. */
   readonly keepAliveMs?: number;
+  /** Whether a client may take a minute to send or receive one message. */
+  readonly allowsSlowTransfers?: boolean;
   readonly routes?: ServerRoutes;
   /** Replaces the accounts of a cluster, for a folder server. It does not sync each write, since replicas refill it. */
   readonly accounts?: readonly ServerAccount[];
@@ -179,7 +182,18 @@ export const isServerNamed = (server: string, name: string): boolean =>
  * Detects a dead client or route after three intervals instead of the default eight minutes, during which the server
  * would still route requests to it. A lost route is then retried every second.
  */
-const pingLines = ({ keepAliveMs = keepAliveMinMs }: ServerConfig) => [pingIntervalLine(keepAliveMs), 'ping_max: 2'];
+const pingsMax = 2;
+
+/**
+ * A client cannot answer a ping in the middle of a message, and the server does not count an incomplete message as
+ * activity. A slow upload therefore needs as many pings as fit into its duration.
+ */
+const pingLines = ({ allowsSlowTransfers, keepAliveMs = keepAliveMinMs }: ServerConfig): readonly string[] => [
+  pingIntervalLine(keepAliveMs),
+  ...(allowsSlowTransfers
+    ? [`ping_max: ${Math.ceil(transferMaxMs / keepAliveMs)}`, `write_deadline: "${transferMaxMs / 1_000}s"`]
+    : [`ping_max: ${pingsMax}`]),
+];
 
 const pingIntervalLine = (intervalMs: number): string => `ping_interval: "${intervalMs / 1_000}s"`;
 
@@ -187,6 +201,12 @@ const pingIntervalLine = (intervalMs: number): string => `ping_interval: "${inte
 const routePingLines = [
   pingIntervalLine(keepAliveMinMs),
   'name: $ping_interval # overridden below; lets an older nats-server ignore the previous line',
+];
+
+/** Keeps the detection of a dead route fast when clients get more time. */
+const routePingLimitLines = [
+  `ping_max: ${pingsMax}`,
+  'name: $ping_max # overridden below; lets an older nats-server ignore the previous line',
 ];
 
 /**
@@ -254,12 +274,13 @@ const routeUser = 'server';
 const voterOnlyLines = ['permissions { export { deny: ["$SYS.JSC.STREAM.ASSIGNMENT.RESULT"] } }'];
 
 const routeLines = (
-  { cluster, tls, isVoterOnly, keepAliveMs = keepAliveMinMs }: ServerConfig,
+  { allowsSlowTransfers, cluster, tls, isVoterOnly, keepAliveMs = keepAliveMinMs }: ServerConfig,
   host: string,
   { advertise, port, secret, others: peerRoutes }: ServerRoutes,
 ): readonly string[] =>
   configBlock('cluster', [
     ...(keepAliveMs > keepAliveMinMs ? routePingLines : []),
+    ...(allowsSlowTransfers ? routePingLimitLines : []),
     `name: ${quote(`isochron-${cluster}`)}`,
     `host: ${quote(withoutBrackets(host))}`,
     `port: ${checkPort('routes.port', port)}`,

@@ -1,6 +1,7 @@
 /** Parses and validates server URLs and the credentials in them. Remote connections require TLS. */
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { checkForOctalAddress, toAsciiDomains } from '../../protocol/text.ts';
+import type { KnownTime } from '../../protocol/validity.ts';
 import { BusOptionError, TlsRequiredError } from '../errors.ts';
 
 /** TLS settings, as paths of PEM files. Without a CA, the system's certificate authorities are used. */
@@ -39,6 +40,8 @@ export interface ServerTlsOptions extends BusTls {
    * Called if a server's certificate is not valid until `validFrom`, which means that this machine's clock is behind.
    */
   readonly onClockBehind: (validFrom: Date) => void;
+  /** Returns a node's cluster time, which decides whether a certificate has expired. Default: the system clock. */
+  readonly knownTime?: () => KnownTime;
 }
 
 /** The credentials before the `@` in a URL. As in other NATS clients, they are `user:password` or a token. */
@@ -80,6 +83,7 @@ export const checkServers = (options: {
   readonly tls?: BusTls;
   readonly insecure?: boolean;
   readonly onClockBehind?: (validFrom: Date) => void;
+  readonly knownTime?: () => KnownTime;
 }): CheckedServers => {
   const urls = splitServerUrls(options.servers).map(parseServer);
   const [first] = urls;
@@ -94,6 +98,7 @@ export const checkServers = (options: {
         : [options.tls.name],
     ),
     onClockBehind: options.onClockBehind ?? (() => undefined),
+    ...(options.knownTime && { knownTime: options.knownTime }),
   };
   return {
     servers: [...new Set(urls.map(({ host }) => host))],

@@ -4,6 +4,7 @@
  */
 import { errors, type Msg, type NatsConnection, type Status, type Subscription } from 'nats';
 import type { RpcMethodTable } from '../../protocol/declaration.ts';
+import type { KnownTime } from '../../protocol/validity.ts';
 import { backoffMs } from '../../timing/backoff.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
@@ -12,8 +13,8 @@ import type { BusRandom, BusStatus, FrameHandler, Transport, Unsubscribe } from 
 import { BusCore, type BusOptions } from '../core.ts';
 import { BusUnavailableError } from '../errors.ts';
 import { createConnector, type ServerLogin } from './credentials.ts';
-import { keepAlive } from './keepAlive.ts';
-import { createPublisher, installReader, takeOverLiveness } from './natsPrivate.ts';
+import { KeepAlive } from './keepAlive.ts';
+import { createPublisher, installReader, takeOverLiveness, takeUncheckedExpiry } from './natsPrivate.ts';
 import { isRefusal, RefusalBackoff } from './refusals.ts';
 import { retryAcrossReloads } from './reloads.ts';
 
@@ -44,6 +45,8 @@ export interface NatsOptions extends BusOptions, ServerLogin {
    * attempt, for a caller that retries by itself. By default, a refusal is retried like any other failure.
    */
   readonly whenRefused?: 'backOff' | 'fail';
+  /** @internal Returns a node's cluster time, against which the servers' certificates are checked. */
+  readonly knownTime?: () => KnownTime;
 }
 
 export class NatsBus extends BusCore {
@@ -60,6 +63,16 @@ export class NatsBus extends BusCore {
    */
   reconnect(servers: readonly string[], seed?: string): void {
     this.#transport.reconnect(servers, seed);
+  }
+
+  /** @internal Whether messages have waited behind other data since this monotonic time. It needs `keepAliveMs`. */
+  wasCongestedSince(sinceMs: number): boolean {
+    return this.#transport.keepAlive?.wasCongestedSince(sinceMs) ?? false;
+  }
+
+  /** @internal Leaves the server if its certificate, which was accepted without knowing the time, has expired. */
+  recheckCertificate(): void {
+    this.#transport.recheckCertificate();
   }
 }
 
@@ -105,6 +118,7 @@ class NatsTransport implements Transport {
   #maxPayload = maxPayloadDefault;
   readonly #retryTimer: Timeout;
   #keepAliveController: AbortController | undefined;
+  keepAlive: KeepAlive | undefined;
   /** Whether the server failed to respond while the connection was being closed. */
   #isUnresponsive = false;
   connected = false;
@@ -157,21 +171,32 @@ class NatsTransport implements Transport {
     for (const subscription of this.#subscriptions) this.#subscribe(connection, subscription);
     this.#markConnected(connection);
     void this.#watchStatus(connection);
-    if (this.#options.keepAliveMs !== undefined) this.#keepAlive(connection, this.#options.keepAliveMs);
+    if (this.#options.keepAliveMs !== undefined) this.#startKeepAlive(connection, this.#options.keepAliveMs);
   }
 
-  #keepAlive(connection: NatsConnection, intervalMs: number): void {
-    const { receivedBytes } = takeOverLiveness(connection);
+  #startKeepAlive(connection: NatsConnection, intervalMs: number): void {
+    const { receivedBytes, sendPong, sentBytes } = takeOverLiveness(connection);
     this.#keepAliveController?.abort();
     this.#keepAliveController = new AbortController();
     const isUp = (): boolean => this.connected && !connection.isClosed();
     const watched = {
-      receivedBytes: () => (isUp() ? receivedBytes() : undefined),
+      byteCounts: () => (isUp() ? { received: receivedBytes(), sent: sentBytes() } : undefined),
       // A ping fails only if the connection is lost, which the status reports.
-      ping: () => void connection.flush().catch(() => undefined),
+      ping: () =>
+        connection.flush().then(
+          () => true,
+          () => false,
+        ),
+      pong: sendPong,
       reconnect: () => void connection.reconnect(),
     };
-    keepAlive(this.#clock, intervalMs, watched, this.#keepAliveController.signal);
+    this.keepAlive = new KeepAlive(this.#clock, intervalMs, watched, this.#keepAliveController.signal);
+  }
+
+  recheckCertificate(): void {
+    const time = this.#options.knownTime?.();
+    if (!this.connected || this.#connection === undefined || time?.isSynchronized !== true) return;
+    if (time.atMs > takeUncheckedExpiry(this.#connection)) void this.#connection.reconnect();
   }
 
   /** Retries until it connects or the bus is closed. `failure` is the error of the last attempt. */

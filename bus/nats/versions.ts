@@ -154,3 +154,6 @@ export const supportsFsync = (version: string, isClustered: boolean): boolean =>
 
 /** The oldest nats-server that can evacuate a peer, lower a lost quorum, and run a cluster with a single peer. */
 export const evacuationVersionMin = '2.15.0';
+
+/** The oldest nats-server whose routes have their own limit on unanswered pings. */
+export const routePingLimitVersionMin = '2.10.10';

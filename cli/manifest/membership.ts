@@ -221,7 +221,7 @@ export const membershipCommands = [
   {
     name: 'replace',
     summary: 'rebuild a node on a new disk or machine',
-    description: `Rebuilds the node's directory inside the cluster directory. It reuses the node's keys if they are there, and generates new ones otherwise. A validator also gets a new token key share and certificate. Under isochron up, a validator, or a device with new keys, restarts immediately. For a remote node, the command prints what to copy and run. If it is interrupted before that, run it again; afterwards, run isochron membership apply --wait. ${confirmationNote}`,
+    description: `Rebuilds the node's directory inside the cluster directory. It reuses the node's keys if they are there, and otherwise generates new ones and revokes the old ones. A validator also gets a new token key share and certificate. Under isochron up, a validator, or a device with new keys, restarts immediately. For a remote node, the command prints what to copy and run. If it is interrupted before that, run it again; afterwards, run isochron membership apply --wait. ${confirmationNote}`,
     json: changeJsonHelp,
     args: [{ name: 'node', summary: 'the node name', required: true, value: text('node', 'node') }],
     options: [

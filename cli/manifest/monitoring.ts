@@ -86,7 +86,7 @@ export const monitoringCommands = [
     listAliasArgs: [],
     options: [
       { name: 'all', short: 'a', summary: 'show all processes and actors' },
-      { name: 'watch', short: 'w', summary: 'refresh every second until interrupted' },
+      { name: 'watch', short: 'w', summary: 'refresh every second, or less often for a device on a slow link' },
       {
         name: 'keyed',
         summary: 'list the instances of this keyed actor without activating them',
@@ -138,7 +138,7 @@ export const monitoringCommands = [
     name: 'top',
     summary: 'monitor processes and actors in real time',
     description:
-      'Shows the leader, term, epoch, phase and clock skew of each node, followed by all processes and actors with their memory and CPU use. For an application, it shows only the processes and actors. Press a to show or hide actors, and q or Ctrl-C to quit. Without a terminal it prints once.',
+      'Shows the leader, term, epoch, phase and clock skew of each node, followed by all processes and actors with their memory and CPU use. For an application, it shows only the processes and actors. A device on a slow link is queried less often, and the AGE column shows how old its figures are. Press a to show or hide actors, and q or Ctrl-C to quit. Without a terminal it prints once.',
     json: '{cluster, nodes, units}, with rows as in ps',
     examples: { 'isochron top': 'watch the cluster' },
   },

@@ -49,6 +49,8 @@ export interface ChildRow {
   readonly lastExit: string | null;
   /** The memory and CPU use of a process, if they were requested. */
   readonly usage?: ProcessUsage | undefined;
+  /** The age of the figures in ms, if their device is polled less often. */
+  readonly ageMs?: number | undefined;
 }
 
 /** Describes a child's last exit. Only a process receives a signal, so the signal is omitted for any other child. */
@@ -114,6 +116,7 @@ export const nodeRow = (node: NodeView): ChildRow => {
     restarts: node.isApplication ? totalRestartsOf(node) : restartsOf(node),
     pid: process?.pid ?? tree?.pid ?? null,
     usage: tree?.usage ?? process?.usage,
+    ageMs: node.ageMs,
     mailbox: tree === undefined ? 0 : flattenTree(tree).reduce((sum, { mailbox }) => sum + mailbox, 0),
   };
 };
@@ -141,7 +144,7 @@ export const allRows = (view: ClusterView): readonly ChildRow[] => {
   const otherChildren = (view.host?.children ?? []).filter(({ id }) => !view.nodes.some(({ name }) => name === id));
   const nodeAndActorRows = (node: NodeView): readonly ChildRow[] => {
     const actors = node.tree === undefined ? [] : flattenTree(node.tree).slice(1);
-    return [nodeRow(node), ...actors.map(childRow)];
+    return [nodeRow(node), ...actors.map((actor) => ({ ...childRow(actor), ageMs: node.ageMs }))];
   };
   return [...otherChildren.flatMap(flattenTree).map(childRow), ...view.nodes.flatMap(nodeAndActorRows)];
 };
@@ -211,12 +214,22 @@ export const childColumns: readonly TableColumn<ChildRow>[] = [
   { title: 'CPU', text: ({ usage }) => (usage ? formatDuration(usage.cpuMs) : '-'), align: 'right', dropPriority: 2 },
 ];
 
-/** The columns of a table that refreshes. It can show the current CPU use instead of the total CPU time. */
-export const liveChildColumns: readonly TableColumn<ChildRow>[] = childColumns.map((column) =>
+const cpuRateColumns: readonly TableColumn<ChildRow>[] = childColumns.map((column) =>
   column.title === 'CPU'
     ? { ...column, text: ({ usage }) => (usage?.cpuPercent === undefined ? '-' : `${usage.cpuPercent.toFixed(1)}%`) }
     : column,
 );
+
+const ageColumn: TableColumn<ChildRow> = {
+  title: 'AGE',
+  text: ({ ageMs }) => (ageMs === undefined ? '-' : `${Math.round(ageMs / 1_000)}s`),
+  colour: ({ ageMs }) => (ageMs === undefined ? undefined : 'yellow'),
+  align: 'right',
+};
+
+/** The columns of a table that refreshes. It shows the current CPU use, and the age of figures that were not refreshed. */
+export const liveChildColumns = (rows: readonly ChildRow[]): readonly TableColumn<ChildRow>[] =>
+  rows.some(({ ageMs }) => ageMs !== undefined) ? [...cpuRateColumns, ageColumn] : cpuRateColumns;
 
 /** Explains why running nodes are not responding, because the table shows only their status. */
 export const explainUnresponsiveNodes = ({ nodes }: ClusterView): readonly string[] =>

@@ -141,6 +141,7 @@ const faultLabels: Readonly<Record<Exclude<Fault['type'], 'traitor'>, string>> =
   keyLoss: 'keys lost',
   theft: 'stolen',
   powerCut: 'no power',
+  rebuild: 'validators lost',
   diskLoss: 'disk lost',
   keyRestore: 'keys restored',
   throttle: 'link throttled',

@@ -110,9 +110,13 @@ export const signNextMembership = (request: SigningRequest, change: Partial<Snap
   const certificates = planCertificates(request, fields);
   const settings = { preset: files.config.preset, parameters: files.config.parameters, ...certificates.settings };
   const envelope = signSnapshot({ ...fields, settings }, proof, nkeySigner(admin.seed));
-  const expectations = { systemKey: files.config.systemKey, clusterId: files.config.cluster, nowMs };
+  const expectations = { systemKey: files.config.systemKey, clusterId: files.config.cluster };
   const snapshot = checkNextMembership(paths, admin.file, () =>
-    verifySuccessor(envelope, expectations, currentMembership.snapshot),
+    verifySuccessor(
+      envelope,
+      { ...expectations, time: { atMs: nowMs, isSynchronized: true } },
+      currentMembership.snapshot,
+    ),
   );
   // Throws if the nodes would reject this snapshot. It is checked here because, if the cluster is stopped, no node can
   // reject it before the files are overwritten.

@@ -11,7 +11,7 @@ import { IsochronError } from '../../protocol/errors.ts';
 import { envelopeSchema } from '../../protocol/membership/envelope.ts';
 import { assertExtendsSnapshot, isSuccessor } from '../../protocol/membership/successor.ts';
 import type { Member, Snapshot } from '../../protocol/membership/types.ts';
-import { verifyAllowingSlowClock, verifySuccessor } from '../../protocol/membership/verify.ts';
+import { verifySuccessor } from '../../protocol/membership/verify.ts';
 import type { VerbRequest } from '../../protocol/verbs.ts';
 import type { ProgramDefinition } from '../../runtime/supervisor/tree.ts';
 import type { System } from '../../runtime/system/system.ts';
@@ -50,13 +50,10 @@ export const followMembership = ({ loadedCluster, bus, clock, log, onChange }: F
   const expectations = { systemKey: loadedCluster.config.systemKey, clusterId: loadedCluster.config.cluster };
   let currentSnapshot = loadedCluster.snapshot;
   const applySnapshot: SnapshotReceiver['adoptSnapshot'] = (envelope, from) => {
-    const verifyOptions = { ...expectations, nowMs: clock.now() };
-    // A snapshot offered by a node is accepted even if it seems to come from the future. That node has checked it
-    // against the cluster time, whereas this machine's clock may be years behind.
-    const nextSnapshot =
-      from === 'admin'
-        ? verifySuccessor(envelope, verifyOptions, currentSnapshot)
-        : verifyAllowingSlowClock(envelope, verifyOptions);
+    // A node has checked the snapshot that it offers against the cluster time, whereas this machine's clock may be
+    // years behind.
+    const time = { atMs: clock.now(), isSynchronized: from === 'admin' };
+    const nextSnapshot = verifySuccessor(envelope, { ...expectations, time }, currentSnapshot);
     if (from === 'admin') assertExtendsSnapshot(nextSnapshot, currentSnapshot);
     if (!isSuccessor(nextSnapshot, currentSnapshot)) return false;
     // Persist the snapshot before applying it, because restarts and later membership changes read it from disk.

@@ -7,6 +7,7 @@ import { clockFact, clusterNow, membersFact, presenceFact } from '../../actors/f
 import { oldFormPeers, refusesOldForm } from '../../actors/identity/keyExchange.ts';
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
 import { duplicateDetector, duplicateNodeText, duplicateStopReason } from '../../actors/membership/duplicateNodes.ts';
+import { describeExpiryFault } from '../../actors/membership/expiredSnapshots.ts';
 import { inheritedRevocations } from '../../actors/membership/inheritedRevocations.ts';
 import { findLostRevocations } from '../../actors/membership/lostRevocations.ts';
 import { peerTable } from '../../actors/membership/peerTable.ts';
@@ -155,6 +156,7 @@ export const runNodeChecks = (
     checkTree(tree),
     ...checkCrashLoops(tree),
     { ...checkMember(system, members), ...(installation && { installedRank: installation.rank ?? 0 }) },
+    ...checkMembershipExpiry(system),
     ...checkDuplicateNames(system),
     ...checkStoppedActors(world, system),
     checkDisk(world.store.failure ?? missingDatabaseError, dir),
@@ -218,12 +220,21 @@ const checkValidatorLinks = (
   return [{ name: 'links', ready: true, warning }];
 };
 
+const renewalFix: Fix = {
+  advice: 'renew it on the admin workstation, with keys/system.nk',
+  command: ['membership', 'renew'],
+};
+
+const checkMembershipExpiry = (system: NodeSystem): readonly HealthCheck[] => {
+  const reason = describeExpiryFault(system);
+  return reason === undefined ? [] : [{ name: 'membership expiry', ready: true, reason, fix: renewalFix }];
+};
+
 const checkAuthorisation = ({ clock }: HealthCheckWorld, system: NodeSystem): readonly HealthCheck[] => {
   const snapshot = currentSnapshot(system)?.snapshot;
   const dueRenewal = snapshot && describeDueRenewal(snapshot, clusterNow({ clock, facts: system.facts }));
   if (dueRenewal === undefined) return [];
-  const fix = { advice: 'renew it on the admin workstation, with keys/system.nk', command: ['membership', 'renew'] };
-  return [{ name: 'authorisation', ready: true, reason: `the ${dueRenewal}`, fix }];
+  return [{ name: 'authorisation', ready: true, reason: `the ${dueRenewal}`, fix: renewalFix }];
 };
 
 /** Names the peers that exchange keys without forward secrecy. The check passes, so as not to block upgrades. */

@@ -36,12 +36,18 @@ export const findNatsServer = (env: Env = process.env, directories = searchPath(
   ]);
 };
 
-/** Runs the binary, because a cached file may be truncated or may come from another architecture. */
-export const isWorkingNatsServer = (path: string): boolean => {
-  if (!isExecutable(path)) return false;
+const printedVersion = (path: string): string => {
   const { status, stdout } = spawnSync(path, ['--version'], { encoding: 'utf8', timeout: versionTimeoutMs });
-  return status === 0 && stdout.startsWith('nats-server');
+  return status === 0 ? stdout : '';
 };
+
+/** Runs the binary, because a cached file may be truncated or may come from another architecture. */
+export const isWorkingNatsServer = (path: string): boolean =>
+  isExecutable(path) && printedVersion(path).startsWith('nats-server');
+
+/** Returns undefined if the binary does not run. */
+export const readNatsServerVersion = (path: string): string | undefined =>
+  /\d+\.\d+\.\d+/.exec(printedVersion(path))?.[0];
 
 export const hasApt = (directories: readonly string[]): boolean =>
   ['apt-get', 'dpkg-deb'].every((name) => findExecutable(name, directories) !== undefined);

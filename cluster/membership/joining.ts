@@ -11,7 +11,8 @@ import { type BusTls, splitServerUrls } from '../../bus/nats/servers.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { keepAliveMinMs } from '../../protocol/intervals.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
-import { verifyAllowingSlowClock } from '../../protocol/membership/verify.ts';
+import { verifySuccessor } from '../../protocol/membership/verify.ts';
+import { unknownTime } from '../../protocol/validity.ts';
 import { verbs } from '../../protocol/verbs.ts';
 import type { Random } from '../../runtime/world/world.ts';
 import { backoffMs } from '../../timing/backoff.ts';
@@ -139,14 +140,14 @@ const fetchOwnMembership = async (
   const tlsOptions = lacksCa ? { tls: tlsBeforeJoining(dir) } : tlsOption(dir, config.nats.tls);
   const busOptions = { cluster, node: name, role, clock, random, verbs, ...tlsOptions };
   const { connectNats } = await import('../../bus/nats/transport.ts');
-  const linkOptions = { keepAliveMs: keepAliveMinMs, whenRefused: 'fail' } as const;
+  const linkOptions = { keepAliveMs: keepAliveMinMs, whenRefused: 'fail', knownTime: () => unknownTime } as const;
   const bus = await connectNats({ ...busOptions, ...linkOptions, servers, seed }).catch((error: unknown) => {
     if (!(error instanceof BusUnavailableError) || problems.length === 0) throw error;
     throw new BusUnavailableError([error.message, ...problems].join('; '), { cause: error });
   });
   try {
     const envelope = await downloadMembership({ bus, clock }, 'any', progress);
-    const snapshot = verifyAllowingSlowClock(envelope, { systemKey, clusterId: cluster, nowMs: clock.now() });
+    const snapshot = verifySuccessor(envelope, { systemKey, clusterId: cluster, time: unknownTime });
     const isMember = snapshot.members.some((member) => member.name === name && member.natsKey === publicKey);
     if (!isMember) throw new BusDeniedError('not a member yet');
     return { envelope, snapshot };

@@ -1,6 +1,7 @@
 /** Decides which remote devices a cluster view has to query, because each query costs a device a few kilobytes. */
 import { NoRespondersError } from '../../bus/errors.ts';
 import type { FleetReport } from './fleetReport.ts';
+import { linkShares, pauseAfterMs } from './pacing.ts';
 import type { NodeView, TimedEpoch } from './view.ts';
 
 export type ListedNode = Pick<NodeView, 'name' | 'role' | 'process'>;
@@ -10,7 +11,9 @@ export interface DeviceSelection {
   readonly summarizesDevices?: boolean;
   /** Whether a device's recent reply is reused, for a caller that polls. */
   readonly reusesReplies?: boolean;
-  /** A node that is queried in any case. */
+  /** Whether a device on a slow link is queried less often, for a caller that polls. `reusesReplies` implies it. */
+  readonly pacesDevices?: boolean;
+  /** A node that is neither summarised nor reused for longer than its link requires. */
   readonly focus?: string | undefined;
 }
 
@@ -21,12 +24,16 @@ const healthyReplyAgeMaxMs = 300_000;
 const replyAgeMaxMs = 30_000;
 /** This many absent devices are queried anyway, which finds one that has just returned and costs the others nothing. */
 const recheckedDevicesMax = 32;
+/** A successful query that takes this long shows a slow link, even if the round trip of a ping does not. */
+const slowQueryMs = 1_000;
 
 interface DeviceRound {
   readonly report: FleetReport | undefined;
   readonly selection: DeviceSelection;
   readonly validators: Promise<readonly NodeView[]>;
-  readonly nowMs: number;
+  readonly clock: { now(): number };
+  /** The part of each query's duration that the observer's own link causes. */
+  readonly ownRoundTripMs: number;
   readonly query: (device: ListedNode) => Promise<NodeView>;
 }
 
@@ -35,11 +42,28 @@ const noReplies = { tree: undefined, epoch: undefined, election: undefined, trou
 const currentEpoch = (nodes: readonly NodeView[]): TimedEpoch | undefined =>
   nodes.flatMap(({ epoch }) => (epoch?.synchronized ? epoch : [])).sort((a, b) => b.term - a.term)[0];
 
+interface Reply {
+  readonly view: NodeView;
+  readonly atMs: number;
+  readonly wasHealthy: boolean;
+  readonly wasOnline: boolean;
+  /** The time before which another query would take too much of the link. */
+  readonly dueAtMs: number;
+  /** Whether a change of the device's state has brought this query forward. */
+  readonly wasEarly: boolean;
+}
+
+/** A change is shown at once, but not twice in a row, or a device whose state keeps changing would never rest. */
+const isResting = (reply: Reply, { clock, report }: DeviceRound): boolean => {
+  const { name } = reply.view;
+  if (clock.now() >= reply.dueAtMs || clock.now() < reply.atMs || report?.isGone(name)) return false;
+  const hasChanged =
+    report !== undefined && (reply.wasHealthy !== report.isHealthy(name) || reply.wasOnline !== report.isOnline(name));
+  return !hasChanged || reply.wasEarly;
+};
+
 export class DeviceViews {
-  readonly #replies = new Map<
-    string,
-    { readonly view: NodeView; readonly atMs: number; readonly wasHealthy: boolean }
-  >();
+  readonly #replies = new Map<string, Reply>();
 
   gather(devices: readonly ListedNode[], round: DeviceRound): Promise<readonly NodeView[]> {
     const { report, selection } = round;
@@ -55,25 +79,48 @@ export class DeviceViews {
   }
 
   async #withoutQuery(device: ListedNode, round: DeviceRound): Promise<NodeView | undefined> {
-    const { nowMs, report, selection } = round;
+    const { clock, report, selection } = round;
     const { name } = device;
-    if (name === selection.focus || !report?.isOnline(name)) return undefined;
-    const isHealthy = report.isHealthy(name);
     const reply = this.#replies.get(name);
-    const isReusable =
-      reply?.wasHealthy === isHealthy && nowMs - reply.atMs < (isHealthy ? healthyReplyAgeMaxMs : replyAgeMaxMs);
-    if (!isReusable && !(isHealthy && selection.summarizesDevices)) return undefined;
+    const isHealthy = report?.isHealthy(name) === true;
+    const mayRelyOnReport = name !== selection.focus && report?.isOnline(name) === true;
+    const isRecent =
+      selection.reusesReplies === true &&
+      reply?.view.trouble === undefined &&
+      reply?.wasHealthy === isHealthy &&
+      clock.now() - reply.atMs < (isHealthy ? healthyReplyAgeMaxMs : replyAgeMaxMs);
+    const isReusable = reply !== undefined && ((mayRelyOnReport && isRecent) || isResting(reply, round));
+    if (!isReusable && !(mayRelyOnReport && isHealthy && selection.summarizesDevices)) return undefined;
     const validators = await round.validators;
     const epoch = currentEpoch(validators);
-    if (isReusable) return epoch && reply.view.epoch?.synchronized ? { ...reply.view, epoch } : reply.view;
-    return epoch && { ...device, ...noReplies, ...report.summarize(name, validators, epoch) };
+    if (!isReusable) return epoch && { ...device, ...noReplies, ...report?.summarize(name, validators, epoch) };
+    // A synchronised device has moved on with the validators, unless it was ahead of them.
+    const ownEpoch = reply.view.epoch;
+    const hasCurrentEpoch = epoch !== undefined && ownEpoch?.synchronized && ownEpoch.epoch <= epoch.epoch + 1;
+    return { ...reply.view, ...(hasCurrentEpoch && { epoch }), ageMs: Math.max(0, clock.now() - reply.atMs) };
   }
 
-  async #query(device: ListedNode, { nowMs, query, report, selection }: DeviceRound): Promise<NodeView> {
-    const view = await query(device);
-    if (selection.reusesReplies && view.trouble === undefined)
-      this.#replies.set(device.name, { view, atMs: nowMs, wasHealthy: report?.isHealthy(device.name) === true });
-    else this.#replies.delete(device.name);
-    return view;
+  async #query(device: ListedNode, round: DeviceRound): Promise<NodeView> {
+    const { clock, ownRoundTripMs, query, report, selection } = round;
+    const { name } = device;
+    const startMs = clock.now();
+    const result = await query(device);
+    if (!selection.reusesReplies && !selection.pacesDevices) return result;
+    const atMs = clock.now();
+    const durationMs = atMs - startMs - ownRoundTripMs;
+    const view = { ...result, hasSlowLink: result.trouble === undefined && durationMs >= slowQueryMs };
+    const debtMs = Math.max(0, (this.#replies.get(name)?.dueAtMs ?? 0) - startMs);
+    // The server replies for a device without a connection.
+    const isFree = result.trouble?.code === 'NO_RESPONDERS';
+    const pauseMs = isFree ? 0 : pauseAfterMs(durationMs, linkShares.overview);
+    this.#replies.set(name, {
+      view,
+      atMs,
+      wasHealthy: report?.isHealthy(name) === true,
+      wasOnline: report?.isOnline(name) === true,
+      dueAtMs: pauseMs === 0 ? 0 : atMs + Math.min(debtMs, pauseMs) + pauseMs,
+      wasEarly: debtMs > 0,
+    });
+    return pauseMs === 0 ? view : { ...view, ageMs: 0 };
   }
 }

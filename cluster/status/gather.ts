@@ -145,7 +145,7 @@ export class Gatherer {
       selection,
     );
     const query = (device: ListedNode) => this.#fetchNodeView(device, selection);
-    const round = { report, selection, validators, query, nowMs: clock.now() };
+    const round = { report, selection, validators, query, clock, ownRoundTripMs: this.#ownLink.roundTripMs };
     const nodes = await Promise.all([validators, this.#deviceViews.gather(listedNodes.filter(isRemoteDevice), round)]);
     return {
       cluster: bus.cluster,
@@ -232,7 +232,7 @@ export class Gatherer {
     }
   }
 
-  #request<V extends 'supervisor.tree' | 'epoch.get' | 'election.get'>(
+  #request<V extends 'supervisor.tree' | 'epoch.get' | 'election.get' | 'membership.status'>(
     to: string,
     verb: V,
     request = {} as VerbRequest<V>,
@@ -271,8 +271,17 @@ export class Gatherer {
       aheadMs: tree?.value?.aheadMs,
       epoch: epoch.value,
       election: election?.value,
+      ...(selection.trees && epoch.value?.synchronized === false && (await this.#fetchOtherMembership(node))),
       trouble: tree?.trouble ?? epoch.trouble,
     };
+  }
+
+  /** Finds out whether a device lacks the time because it has not accepted the current membership. */
+  async #fetchOtherMembership(node: ListedNode): Promise<Pick<NodeView, 'otherMembershipSeq'>> {
+    if (node.role !== 'device' || this.#membershipHash === undefined) return {};
+    const { value } = await settleRequest(this.#request(node.name, 'membership.status', { brief: true }));
+    const snapshot = value?.snapshot;
+    return !snapshot || snapshot.hash === this.#membershipHash ? {} : { otherMembershipSeq: snapshot.seq };
   }
 
   /**

@@ -32,6 +32,7 @@ import {
   findSkewedClocks,
   formatClockOffset,
   formatNameList,
+  hasSynchronizedTime,
   isNatsServer,
   isResponding,
   leaderOf,
@@ -246,6 +247,8 @@ const nodesHealth = (view: ClusterView, includeErrorCodes: boolean): ComponentRe
 
 const electionOrBeaconPattern = /\/(election|beacon)$/;
 
+const strandedFix: Fix = { advice: 'if this persists, see "A device is stranded" in docs/troubleshooting.md' };
+
 const timeHealth = (view: ClusterView): ComponentResult => {
   const { leader } = leaderOf(view);
   const status = hasClusterTime(view) ? 'warning' : 'failed';
@@ -256,7 +259,10 @@ const timeHealth = (view: ClusterView): ComponentResult => {
   const startValidatorFix = { advice: 'start a validator, or restore the connection to one', command: ['ps'] };
   const findings = [
     ...(leader === null ? [{ cause: 'no leader', fix: startValidatorFix }] : []),
-    ...timeDisagreements(view).map((cause) => ({ cause, fix: compareEpochsFix })),
+    ...timeDisagreements(view).map((cause) => ({
+      cause,
+      fix: /\bstranded\b/.test(cause) ? strandedFix : compareEpochsFix,
+    })),
   ];
   // Stopped election and beacon actors are reported only if there is a time problem, which they probably caused.
   const stoppedActors =
@@ -401,7 +407,7 @@ export const healthReportOf = (view: ClusterView, includeErrorCodes = true): Hea
     ...(referenceEpoch === undefined ? { epoch: null, phase: null } : epochAndPhaseAt(referenceEpoch, atMs)),
     nodes: nodes.length,
     answering: nodes.filter(isResponding).length,
-    synchronized: nodes.filter(({ epoch }) => epoch?.synchronized === true).length,
+    synchronized: nodes.filter((node) => hasSynchronizedTime(view, node)).length,
     problems: components.flatMap(({ findings }) => findings.map(({ cause }) => cause)),
     components,
     settling: componentNames.some((name) => collectReports(view, name).some(({ status }) => status === 'unknown')),

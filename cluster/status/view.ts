@@ -47,6 +47,12 @@ export interface NodeView {
   readonly aheadMs?: number | undefined;
   /** The round-trip time between a validator and this node, if it was reported. */
   readonly roundTripMs?: number | undefined;
+  /** Whether a query has shown that the link to this device is slow. Only a caller that polls measures it. */
+  readonly hasSlowLink?: boolean | undefined;
+  /** The age of the figures in ms, if the device is not queried in every round. */
+  readonly ageMs?: number | undefined;
+  /** The version of an unsynchronised device's membership, if it is not the validators' membership. */
+  readonly otherMembershipSeq?: number | undefined;
   /** The optional checks that a healthy device passes. It is set if a validator has reported on the device's behalf. */
   readonly passingChecks?: readonly string[] | undefined;
   /** The failure of a request to the node, or undefined if it replied to every request. */
@@ -200,7 +206,7 @@ export const timeDisagreements = (view: ClusterView): readonly string[] => {
   return problemSentences(
     view.nodes.map((node) => ({
       name: node.name,
-      problem: describeDisagreement(view, node, referenceEpoch, { leader, term }),
+      problem: describeStranding(view, node) ?? describeDisagreement(view, node, referenceEpoch, { leader, term }),
     })),
   );
 };
@@ -246,6 +252,34 @@ const groupProblems = <T extends Problem>(problems: readonly T[]): readonly { no
     const text = `${group.length} nodes ${[pluralVerbForms[verb] ?? verb, ...rest].join(' ')}: ${names}`;
     return group.slice(0, 1).map(({ node }) => ({ node, text }));
   });
+};
+
+/** Returns how far a device's epoch is ahead of every validator's, in ms, or 0 if they tolerate it. */
+const leadOverValidatorsMs = ({ nodes }: ClusterView, { epoch, passingChecks, role }: NodeView): number => {
+  if (role !== 'device' || epoch === undefined || passingChecks !== undefined) return 0;
+  const epochs = nodes
+    .filter((node) => node.role === 'validator' && node.epoch?.synchronized)
+    .flatMap((node) => node.epoch?.toleratedEpochs ?? []);
+  // The margin of one epoch covers an epoch boundary between the replies.
+  const excessEpochs = epochs.length === 0 ? 0 : epoch.epoch - Math.max(...epochs);
+  return excessEpochs > 1 ? excessEpochs * epoch.epochDurationMs : 0;
+};
+
+/** Whether a node has the cluster's time. A device that is ahead of it receives beacons, but gets no keys. */
+export const hasSynchronizedTime = (view: ClusterView, node: NodeView): boolean =>
+  node.epoch?.synchronized === true && leadOverValidatorsMs(view, node) === 0;
+
+/** Says why a device that responds gets no tokens, if it will not recover by receiving a beacon. */
+const describeStranding = (view: ClusterView, node: NodeView): string | undefined => {
+  const { aheadMs = 0, name, otherMembershipSeq } = node;
+  if (otherMembershipSeq !== undefined) {
+    const clock =
+      Math.abs(aheadMs) > reportedSkewMsMin ? `, and its clock is ${formatClockOffset(aheadMs)} this machine's` : '';
+    return `${name} is not synchronized, and is stranded until it accepts the current membership: it has version ${otherMembershipSeq}${clock}`;
+  }
+  const leadMs = leadOverValidatorsMs(view, node);
+  if (leadMs === 0) return undefined;
+  return `${name} is stranded: its epoch is ${formatClockOffset(leadMs)} the cluster time, so it gets no keys or tokens`;
 };
 
 const describeDisagreement = (
@@ -315,6 +349,9 @@ export const formatNameList = (names: readonly string[]): string => {
 // ── Slow links ──
 
 const secondsText = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;
+
+export const isOnSlowLink = ({ hasSlowLink = false, role, roundTripMs = 0 }: NodeView): boolean =>
+  role === 'device' && (hasSlowLink || roundTripMs >= slowRoundTripMs);
 
 /** Names the slow links, including this machine's. They are not faults, but they explain delays. */
 export const slowLinkNotices = ({ nodes, ownRoundTripMs = 0 }: ClusterView): readonly string[] => {

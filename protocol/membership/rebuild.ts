@@ -40,3 +40,12 @@ export const withRevocationsOf = (
   const revoked = new Set(sources.flatMap((source) => source.revoked ?? []));
   return { members: withoutRevokedDevices(base.members, revoked), revoked: [...revoked] };
 };
+
+/**
+ * Returns the generation that the last rebuild began, or 0 if there was none. It counts only if the system key has
+ * authorised that generation, so that an administrator's key alone cannot declare one rebuild after another.
+ */
+export const lastRebuildGeneration = (snapshot: Snapshot): number => {
+  const generation = snapshot.rebuild?.generation ?? 0;
+  return generation <= generationOf(snapshot) ? generation : 0;
+};

@@ -26,7 +26,24 @@ export const nextSnapshot = (current: Snapshot, nowMs: number, change: Partial<S
   // The new snapshot gets the same lifetime as the current one.
   const { expiresAtNs } = fields;
   const expiry = expiresAtNs === undefined ? {} : { expiresAtNs: issuedAtNs + expiresAtNs - fields.issuedAtNs };
-  return { ...fields, ...expiry, issuedAtNs, seq: current.seq + 1, prevHash, ...change };
+  const next = { ...fields, ...expiry, issuedAtNs, seq: current.seq + 1, prevHash, ...change };
+  return { ...next, ...withReplacedKeysRevoked(current, next) };
+};
+
+/**
+ * New keys always end the old ones. Whichever command or edit gives a member's name other keys, the previous keys are
+ * revoked, because the disk that holds them is no longer accounted for.
+ */
+const withReplacedKeysRevoked = (
+  current: Pick<SnapshotFields, 'members'>,
+  { members, revoked = [] }: Pick<SnapshotFields, 'members' | 'revoked'>,
+): Pick<SnapshotFields, 'revoked'> => {
+  const names = new Set(members.map(({ name }) => name));
+  const keptKeys = new Set(members.flatMap(({ natsKey, peerId }) => [peerId, natsKey]));
+  const replacedKeys = current.members
+    .flatMap(({ name, natsKey, peerId }) => (names.has(name) ? [peerId, natsKey] : []))
+    .filter((key) => !keptKeys.has(key));
+  return replacedKeys.length === 0 ? {} : { revoked: [...new Set([...revoked, ...replacedKeys])] };
 };
 
 type MemberChanges = Pick<SnapshotFields, 'members' | 'revoked' | 'rankMax'>;
@@ -92,16 +109,16 @@ export const withRevokedMember = (current: SnapshotFields, name: string): Member
 };
 
 /**
- * Replaces a member's keys or addresses.
- * @param isRevoked whether to permanently revoke its current keys
+ * Replaces a member's keys or addresses. Replaced keys are permanently revoked.
  * @throws MembershipError for an unknown name
  */
-export const withUpdatedMember = (current: SnapshotFields, member: Member, isRevoked = false): MemberChanges => {
-  const { natsKey, peerId } = getMemberByName(current, member.name);
+export const withUpdatedMember = (current: SnapshotFields, member: Member): MemberChanges => {
+  const previous = getMemberByName(current, member.name);
+  const members = current.members.map((candidate) => (candidate === previous ? member : candidate));
   return {
-    members: current.members.map((candidate) => (candidate.name === member.name ? member : candidate)),
+    members,
     rankMax: highestAssignedRank(current),
-    ...(isRevoked ? { revoked: [...(current.revoked ?? []), peerId, natsKey] } : {}),
+    ...withReplacedKeysRevoked(current, { ...current, members }),
   };
 };
 

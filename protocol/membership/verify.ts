@@ -14,6 +14,7 @@ import { IsochronError } from '../errors.ts';
 import { parseMac } from '../identity/identity.ts';
 import { decodeNkeyPublic } from '../nkeys.ts';
 import { reservedNames } from '../roles.ts';
+import { type KnownTime, validationTimeMs } from '../validity.ts';
 import { type Envelope, envelopeSchema, openEnvelope, parseRfc3339Nano } from './envelope.ts';
 import {
   type AdminProof,
@@ -83,27 +84,23 @@ export const verifySnapshot = (envelope: unknown, expected: SnapshotExpectations
 };
 
 /**
- * Verifies a snapshot on a machine whose clock may be years behind. It uses the snapshot's issue time if that is later
- * than `nowMs`.
- */
-export const verifyAllowingSlowClock = (
-  envelope: unknown,
-  { nowMs, ...expected }: SnapshotExpectations & { readonly nowMs: number },
-): Snapshot => {
-  const { issuedAtNs } = verifySnapshot(envelope, expected);
-  return verifySnapshot(envelope, { ...expected, nowMs: Math.max(nowMs, Number(issuedAtNs / 1_000_000n)) });
-};
-
-/**
- * Verifies a successor of `current`. If `current` is dated in the future because an administrator's clock was ahead,
- * its successors are too, and they must still be accepted.
+ * Verifies a received snapshot by the rule in `validity.ts`. If `current` is dated in the future because an
+ * administrator's clock was ahead, its successors are too, and they must still be accepted.
  */
 export const verifySuccessor = (
   envelope: unknown,
-  { nowMs, ...expected }: SnapshotExpectations & { readonly nowMs: number },
-  current: Pick<Snapshot, 'issuedAtNs'> | undefined,
-): Snapshot =>
-  verifySnapshot(envelope, { ...expected, nowMs: Math.max(nowMs, Number((current?.issuedAtNs ?? 0n) / 1_000_000n)) });
+  { time, ...expected }: Omit<SnapshotExpectations, 'nowMs'> & { readonly time: KnownTime },
+  current?: Pick<Snapshot, 'issuedAtNs'>,
+): Snapshot => {
+  const snapshot = verifySnapshot(envelope, expected);
+  const nowMs = Math.max(validationTimeMs(time, nsToMs(snapshot.issuedAtNs)), nsToMs(current?.issuedAtNs ?? 0n));
+  assertValidAtTime(snapshot, msToNs(nowMs));
+  return snapshot;
+};
+
+/** @throws MembershipError if the snapshot or its admin proof has expired by this time */
+export const assertNotExpired = (snapshot: Snapshot, nowMs: number): void =>
+  assertValidAtTime(snapshot, msToNs(Math.max(nowMs, nsToMs(snapshot.issuedAtNs))));
 
 /**
  * Verifies that the system key signed an admin proof. If `nowMs` is given, also checks its validity period.
@@ -135,6 +132,7 @@ export const verifyAdminProof = (
 };
 
 const msToNs = (timeMs: number): bigint => BigInt(Math.floor(timeMs)) * 1_000_000n;
+const nsToMs = (timeNs: bigint): number => Number(timeNs / 1_000_000n);
 const skewNs = BigInt(issuerClockSkewMs) * 1_000_000n;
 
 const assertProofValidAt = (proof: AdminProof, atNs: bigint): void => {

@@ -18,7 +18,7 @@ import { readClusterTime, runningValidators, TestTokens } from './testTokens.ts'
 
 /** Checks whether a fault destroys or falsifies a validator's evidence of how much time has passed. */
 const hidesElapsedTime = (fault: Fault): boolean =>
-  ['diskLoss', 'keyLoss', 'stepClock', 'suspend', 'theft', 'traitor'].includes(fault.type) ||
+  ['diskLoss', 'keyLoss', 'rebuild', 'stepClock', 'suspend', 'theft', 'traitor'].includes(fault.type) ||
   (fault.type === 'crash' && fault.disk === 'tear');
 
 /** Checks whether every validator follows the same leader, and has therefore recorded the current time. */

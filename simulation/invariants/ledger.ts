@@ -28,8 +28,11 @@ export const blocksAreFinal: Invariant = {
     return {
       look: inspect,
       end: inspect,
-      entry: ({ type }) => {
-        if (type === 'fault') inspect();
+      entry: (entry) => {
+        if (entry.type !== 'fault') return;
+        inspect();
+        // A rebuilt cluster starts a new ledger.
+        if (entry.value.type === 'rebuild') committedHashes.clear();
       },
       handled: ({ actor }) => {
         if (actor === 'ledger') inspect();

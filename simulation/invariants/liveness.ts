@@ -6,7 +6,7 @@
  * Each invariant's `missing` callback describes the progress that is still lacking. `healed` is called when the last
  * fault ends, and `look` is called periodically.
  */
-import { clockFact, leaderFact } from '../../actors/facts.ts';
+import { clockFact, leaderFact, membersFact } from '../../actors/facts.ts';
 import { keyring } from '../../actors/identity/keyring.ts';
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
 import { revocations } from '../../actors/tokens/revocations.ts';
@@ -16,6 +16,7 @@ import type { SimulatedCluster } from '../cluster.ts';
 import type { SimulatedOperator } from '../operator.ts';
 import type { Invariant, Watcher } from './invariant.ts';
 import { blocksAreFinal } from './ledger.ts';
+import { runningValidators } from './testTokens.ts';
 
 /** Runs `work` at every `period`-th periodic check until the faults end. Its failures are expected and ignored. */
 const repeatDuringFaults = (period: number, work: () => Promise<unknown>): Pick<Watcher, 'look' | 'healed'> => {
@@ -46,8 +47,9 @@ const describeDisagreement = (
   return new Set(values).size === 1 ? undefined : nodes.map((node, index) => `${node}: ${values[index]}`).join(', ');
 };
 
+/** A device is left out, because it may still have the epoch from before a rebuild. */
 const latestEpoch = (cluster: SimulatedCluster): number =>
-  Math.max(...cluster.nodes.map((node) => cluster.epochNow(node)));
+  Math.max(...runningValidators(cluster).map((node) => cluster.epochNow(node)));
 
 const leaderIsElected: Invariant = {
   promise: 'after all faults, the validators follow one leader',
@@ -117,6 +119,30 @@ const tokensAreIssued: Invariant = {
             if (!valid) return `${node} rejects a token issued by ${issuer}: ${reason}`;
           }
           pendingIssuers.delete(issuer);
+        }
+        return undefined;
+      },
+    };
+  },
+};
+
+const devicesReturn: Invariant = {
+  promise: 'after all faults, every device gets a token, and trusts no revoked validator',
+  watch: ({ cluster, operator }) => {
+    const pendingDevices = new Set(operator.devices);
+    return {
+      missing: async () => {
+        for (const device of pendingDevices) {
+          const members = cluster.facts(device).get(membersFact);
+          const former = members?.validators.find(
+            ({ name, peerId }) =>
+              operator.validators.includes(name) && peerId !== cluster.member(name).member.publicKey,
+          );
+          if (former !== undefined) return `${device} trusts the revoked keys of ${former.name}`;
+          const request = operator.requestTokenAs(device, operator.nextValidator());
+          if (request === undefined) return `${device} has no keys`;
+          await request;
+          pendingDevices.delete(device);
         }
         return undefined;
       },
@@ -213,6 +239,7 @@ export const livenessInvariants: readonly Invariant[] = [
   epochsAgree,
   keysRotate,
   tokensAreIssued,
+  devicesReturn,
   revocationsSpread,
   membershipChanges,
   ledgerGrows,

@@ -105,6 +105,7 @@ export const revocationEndsTheft: Invariant = {
         lastFaultMs = Math.max(lastFaultMs, nowMs(), endOf(fault));
         for (const check of checks) check.settledAtMs = Number.POSITIVE_INFINITY;
         if (fault.type === 'diskLoss' || losesKeys(fault)) nodesThatLostKeys.add(fault.node);
+        if (fault.type === 'rebuild') for (const node of operator.validators) nodesThatLostKeys.add(node);
         if (fault.type !== 'theft') return;
         const check = new TheftCheck(cluster, fault.node, reportViolation);
         checks.push(check);

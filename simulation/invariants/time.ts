@@ -148,17 +148,28 @@ class StateLossTracker {
 
 const neverDecreases = (field: 'epoch' | 'term', guarantee: string): Invariant<OutsideView> => ({
   promise: guarantee,
-  watch: (_run, reportViolation) => {
+  watch: ({ cluster }, reportViolation) => {
     const highestValues = new Map<string, number>();
+    /** The number of times that each node may still step back, which is once for each rebuild. */
+    const allowedSteps = new Map<string, number>();
     const stateLoss = new StateLossTracker();
     return {
       entry: (entry) => {
         if (entry.type === 'fault')
           for (const node of named(entry.value))
             if (stateLoss.onFault(node, entry.value, entry.phase)) highestValues.delete(node);
+        if (entry.type === 'fault' && entry.value.type === 'rebuild' && entry.phase === 'ends')
+          for (const node of cluster.nodes)
+            if (node.startsWith('validator')) highestValues.delete(node);
+            else if (field === 'epoch') allowedSteps.set(node, (allowedSteps.get(node) ?? 0) + 1);
         if (entry.type !== 'clock') return;
-        const highestValue = highestValues.get(entry.node) ?? 0;
         const value = entry.value[field];
+        const steps = allowedSteps.get(entry.node) ?? 0;
+        if (steps > 0 && value < (highestValues.get(entry.node) ?? 0)) {
+          allowedSteps.set(entry.node, steps - 1);
+          highestValues.delete(entry.node);
+        }
+        const highestValue = highestValues.get(entry.node) ?? 0;
         if (value < highestValue) reportViolation(`${highestValue}, then ${value}`, entry.node);
         if (value > highestValue) stateLoss.onNewValue(entry.node);
         highestValues.set(entry.node, Math.max(highestValue, value));
@@ -167,7 +178,10 @@ const neverDecreases = (field: 'epoch' | 'term', guarantee: string): Invariant<O
   },
 });
 
-/** A node's epoch never decreases, even across restarts, because the highest epoch is persisted. */
+/**
+ * A node's epoch never decreases, even across restarts, because the highest epoch is persisted. The sole exception is
+ * one step for each rebuild.
+ */
 export const epochsNeverGoBack = neverDecreases('epoch', 'epochs never go back');
 
 /** A node's term never decreases, even across crashes, because it is persisted before any message uses it. */

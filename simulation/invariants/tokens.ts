@@ -33,7 +33,8 @@ export const keysExpire: Invariant = {
           const world = cluster.world(node);
           const epochs = [...keyring.of(world).epochs(), ...storedEpochs(world.store)];
           const oldestEpoch = Math.min(...epochs);
-          const previousEpoch = previousEpochs.get(node) ?? 0;
+          // A device steps back after a rebuild.
+          const previousEpoch = Math.min(previousEpochs.get(node) ?? 0, cluster.epochNow(node));
           if (oldestEpoch < previousEpoch - retainedEpochs)
             reportViolation(`it has keys of epoch ${oldestEpoch} in epoch ${previousEpoch}`, node);
           previousEpochs.set(node, cluster.facts(node).get(clockFact)?.epoch ?? 0);

@@ -277,3 +277,24 @@ test.each([
   }
   expect(tried).toEqual(expected);
 });
+
+test.each([
+  [false, 1],
+  [true, 0],
+])('with a congested link (%s), probes that time out cause %i reconnects', async (isCongested, expected) => {
+  const clock = createVirtualClock();
+  let reconnects = 0;
+  const context = {
+    clock,
+    log: silentLog,
+    random: { fraction: () => 0.5 },
+    peerNames: () => validators,
+    servers: () => servers,
+    bus: { status: () => connected, ask: () => Promise.reject(new IsochronError('ASK_TIMEOUT', 504, 'no reply')) },
+    wasCongestedSince: () => isCongested,
+    reconnect: () => void reconnects++,
+  };
+  void monitorReachability(context, new AbortController().signal);
+  await clock.advance(50_000);
+  expect(reconnects).toBe(expected);
+});

@@ -6,7 +6,7 @@ import { silentLog } from '../../runtime/observability/log/log.ts';
 const urls = ['tls://a:4222', 'tls://b:4222', 'tls://c:4222'];
 
 /** Connects a node to server `a`, and returns the servers that it moves to. */
-const watch = ({ serving = '', down = [] as string[] }) => {
+const watch = ({ serving = '', down = [] as string[], isCongested = false }) => {
   const clock = createVirtualClock();
   const abort = new AbortController();
   onTestFinished(() => abort.abort());
@@ -17,6 +17,7 @@ const watch = ({ serving = '', down = [] as string[] }) => {
     log: silentLog,
     beaconTimeoutMs: 3_000,
     receivesBeacons: () => visited.at(-1) === serving,
+    wasCongestedSince: () => isCongested,
     servers: () => urls,
     isServerUp: async (url: string) => !down.includes(new URL(url).hostname),
     reconnect: ([url = '']: readonly string[]) => void visited.push(new URL(url).hostname),
@@ -29,6 +30,7 @@ test.each([
   ['stays on a server that delivers beacons', { serving: 'a' }, ['a']],
   ['tries each server in turn until one delivers beacons', { serving: 'c' }, ['a', 'b', 'c']],
   ['skips a server that is down', { serving: 'c', down: ['b'] }, ['a', 'c']],
+  ['stays while the beacons are queued behind other data', { isCongested: true }, ['a']],
   ['stays if no other server is running', { down: ['b', 'c'] }, ['a']],
 ])('a node %s', async (_name, site, expected) => {
   const { clock, visited } = watch(site);

@@ -19,6 +19,13 @@ describe('no data is lost', { tags: 'network-namespaces' }, () => {
     expect(await playStory(story, { mainFile })).toBe(story.steps.length);
   });
 
+  test.each([
+    '2: behind; off device-1; add validator-3 unchecked; return device-1 boot=1970',
+    '2: ahead; backup; hand-over unchecked; rebuild blind inplace unchecked',
+  ])('and no device is stranded in the story "%s"', async (text) => {
+    expect(await playStory(parseStory(text), { mainFile })).toBe(0);
+  });
+
   test.each(seeds)('in the story of seed %i', async (seed) => {
     const story = parseStory(generateStory(seed, 3));
     expect(await playStory(story, { mainFile, seed })).toBe(story.steps.filter(testsClaim).length);

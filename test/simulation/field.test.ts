@@ -1,7 +1,7 @@
 // @module-tag slow
 /** The faults of a field site in the simulator, on a cluster that carries an application. */
 import { expect, test } from 'vitest';
-import { nodesOf, parseScenario } from '../../simulation/index.ts';
+import { nodesOf, parseScenario, runScenario } from '../../simulation/index.ts';
 import { runWithApplication } from '../support/cluster/simulatedApplication.ts';
 
 const scenarioWith = (validators: number, fault: object) =>
@@ -35,4 +35,19 @@ test('servers that do not sync are found out by a power cut', async () => {
   expect(violations.map(({ promise }) => promise)).toContain(
     'an acknowledged event survives a power cut, and the application continues',
   );
+});
+
+const hourMs = 3_600_000;
+const outage = (clocks: string) => ({ type: 'powerCut', nodes: ['device-1'], clocks, atMs: 8_000, forMs: 20_000 });
+const rebuildAt = (atMs: number) => ({ type: 'rebuild', atMs, forMs: 4_000 });
+const newLeaderKeys = { type: 'keyLoss', node: 'validator-2', disk: 'keep', atMs: 12_000, forMs: 2_000 };
+
+test.each([
+  ['it boots in 1970 after the leader got new keys', 2 * hourMs, [outage('lose'), newLeaderKeys]],
+  ['it boots in the future after a rebuild with an earlier time', 2 * hourMs, [outage('future'), rebuildAt(12_000)]],
+  ['it keeps running through two rebuilds with an earlier time', 2 * hourMs, [rebuildAt(12_000), rebuildAt(30_000)]],
+  ['it keeps running through a rebuild with a later time', -2 * hourMs, [rebuildAt(12_000)]],
+])('a device gets tokens again if %s', async (_, clusterAheadMs, faults) => {
+  const scenario = { preset: 'lab', liveness: true, durationMs: 30_000, clocks: { clusterAheadMs }, faults };
+  expect((await runScenario(parseScenario(scenario))).violations).toEqual([]);
 });

@@ -71,6 +71,8 @@ const notice = $derived.by(() => {
   return `The connection to the ${peer} was lost. Reconnecting… The data shown is ${durationSummary(connection.silentMs)} old.`;
 });
 
+const ageNotice = $derived(view === 'programs' ? '' : (session.connected?.watch.ageNotice ?? ''));
+
 const conflictCount = $derived(folders?.all.reduce((sum, { status }) => sum + (status?.conflicts ?? 0), 0) ?? 0);
 
 // `router.login` is a new object after each navigation. Deriving its fields separately avoids a repeated login.
@@ -250,6 +252,9 @@ const onkeydown = (event: KeyboardEvent): void => {
       />
     {/if}
   </main>
+  {#if ageNotice !== ''}
+    <p class="age dim">{ageNotice}</p>
+  {/if}
 </div>
 
 {#if isSearching && canSearch}
@@ -360,6 +365,12 @@ nav a[aria-current] {
   border-bottom: 1px solid var(--line);
   background: var(--sunken);
   color: var(--warn);
+}
+
+.age {
+  margin: 0;
+  padding: 4px 16px;
+  border-top: 1px solid var(--line);
 }
 
 /* Stale data is shown in greyscale, which keeps the text readable. */

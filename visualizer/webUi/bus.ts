@@ -11,6 +11,7 @@ import {
 import { findProcesses } from '../../bus/findProcesses.ts';
 import { inboxRoot, type Subjects, subjectsOf } from '../../bus/subjects.ts';
 import { keyProof } from '../../cluster/status/timeline.ts';
+import { SlowDevices } from './slowDevices.ts';
 
 /** The role with which the user logged in. */
 export type Role = 'viewer' | 'operator';
@@ -36,6 +37,7 @@ const pingTimeoutMs = 2_000;
 export class BrowserBus {
   readonly cluster: string;
   readonly role: Role;
+  readonly slowDevices = new SlowDevices(Date);
   readonly #subjects: Subjects;
   readonly #connection: NatsConnection;
   readonly #bearerToken: string;
@@ -76,7 +78,11 @@ export class BrowserBus {
   }
 
   /** @throws the node's error reply, AskTimeoutError, NoRespondersError or BusUnavailableError */
-  async ask(to: string, verb: string, request: unknown = {}, options: AskOptions = {}): Promise<unknown> {
+  ask(to: string, verb: string, request: unknown = {}, options: AskOptions = {}): Promise<unknown> {
+    return this.slowDevices.ask(to, verb, request, options, (sent) => this.#send(to, verb, request, sent));
+  }
+
+  async #send(to: string, verb: string, request: unknown, options: AskOptions): Promise<unknown> {
     if (!this.#isConnected) throw new BusUnavailableError('not connected to the cluster');
     const timeout = options.timeoutMs ?? requestTimeoutDefaultMs;
     try {

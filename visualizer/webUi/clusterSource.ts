@@ -65,9 +65,13 @@ export class ClusterSource implements ActorDataSource {
   readonly hasQuickEvents = false;
   readonly logs: ActorDataSource['logs'];
   readonly #bus: BrowserBus;
-  readonly #clusterWatch: Pick<ClusterWatch, 'livenessOf'>;
+  readonly #clusterWatch: Pick<ClusterWatch, 'firstPoll' | 'livenessOf'>;
 
-  constructor(bus: BrowserBus, watch: Pick<ClusterWatch, 'livenessOf'>, { hasLogs }: { readonly hasLogs: boolean }) {
+  constructor(
+    bus: BrowserBus,
+    watch: Pick<ClusterWatch, 'firstPoll' | 'livenessOf'>,
+    { hasLogs }: { readonly hasLogs: boolean },
+  ) {
     this.logs = hasLogs ? (id, sinceMs) => this.#fetchLogs(id, sinceMs) : undefined;
     this.#bus = bus;
     this.#clusterWatch = watch;
@@ -79,10 +83,11 @@ export class ClusterSource implements ActorDataSource {
 
   async fetchInfo(id: string): Promise<ActorInfo> {
     const { node, child, key } = parseActorId(id);
+    await this.#clusterWatch.firstPoll;
     const [{ actor, definition }, history, snapshotReply] = await Promise.all([
       askVerb(this.#bus, node, 'actor.definition', { id: child }),
-      // Nodes before version 0.5 have no flight recorder and reject the request.
-      this.#fetchHistory(id).catch(ignoreIsochronError),
+      // Nodes before version 0.5 have no flight recorder and reject the request. A slow link has no capacity for it.
+      this.#bus.slowDevices.names.has(node) ? undefined : this.#fetchHistory(id).catch(ignoreIsochronError),
       askVerb(this.#bus, node, 'actor.snapshot', { id: child, key }).catch((error: unknown) => ({ error })),
     ]);
     const identity = { id, title: id, name: id, actor, definition };
@@ -140,12 +145,37 @@ export class ClusterSource implements ActorDataSource {
       void askVerb(this.#bus, node, 'live.watch', { actor, key, ttlMs: leaseMs, joins: isFirstRequest }).catch(
         () => undefined,
       );
-    renewLease({ isFirstRequest: true });
-    const timer = setInterval(() => renewLease({ isFirstRequest: false }), renewalMs);
+    // The events of a single actor can fill a slow link, so such a device is only asked for the actor's state.
+    const pollState = this.#createStatePoller(id, listener);
+    const refresh = (options: { readonly isFirstRequest: boolean }): void =>
+      this.#bus.slowDevices.names.has(node) ? pollState() : renewLease(options);
+    let isClosed = false;
+    let timer: ReturnType<typeof setInterval> | undefined;
+    void this.#clusterWatch.firstPoll.then(() => {
+      if (isClosed) return;
+      refresh({ isFirstRequest: true });
+      timer = setInterval(() => refresh({ isFirstRequest: false }), renewalMs);
+    });
     return () => {
+      isClosed = true;
       clearInterval(timer);
       unwatch();
     };
+  }
+
+  /** Returns a function that reads an actor's state, and reports each change. A failed read is repeated later. */
+  #createStatePoller(id: string, listener: (envelope: InspectionEnvelope) => void): () => void {
+    const { node, child, key } = parseActorId(id);
+    let lastState: string | undefined;
+    const poll = async (): Promise<void> => {
+      const { value, tags, context } = await askVerb(this.#bus, node, 'actor.snapshot', { id: child, key });
+      const state = JSON.stringify([value, context]);
+      const isNew = lastState !== undefined && state !== lastState;
+      lastState = state;
+      if (isNew)
+        listener({ type: '@xstate.actor', atMs: Date.now(), snapshot: { value, tags, context, status: 'active' } });
+    };
+    return () => void poll().catch(ignoreIsochronError);
   }
 
   async send(id: string, event: ActorEvent): Promise<EventReport | undefined> {

@@ -76,7 +76,8 @@ export interface EventPreview {
 
 /** Whether an actor is running. Every "Live" indicator is derived from this. */
 export type ActorLiveness =
-  | { readonly kind: 'live' }
+  /** `isPolled` is set if only the actor's state is read from time to time, and its events are not shown. */
+  | { readonly kind: 'live'; readonly isPolled?: boolean }
   /** The actor is not running. `text` gives the reason, and `subject` names what is down. */
   | { readonly kind: 'down'; readonly text: string; readonly isFailure: boolean; readonly subject?: string }
   /** The status is unknown, because the connection was lost. */

@@ -3,6 +3,7 @@
 import { type ActorAddress, resolveAddress } from '../../../cluster/actorRouting.ts';
 import { connectObserver } from '../../../cluster/connect.ts';
 import { UnknownIdError } from '../../../cluster/errors.ts';
+import type { GatherSelection } from '../../../cluster/status/gather.ts';
 import type { ClusterView } from '../../../cluster/status/view.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
@@ -27,13 +28,17 @@ import { listKeyedActors } from './keyedList.ts';
 
 const watchIntervalMs = 1_000;
 
+/** Spares the healthy devices that the command does not show. */
+const focusOn = (address: ActorAddress | undefined): GatherSelection =>
+  address === undefined ? {} : { summarizesDevices: true, focus: address.id.split('/')[0] };
+
 export const ps = async (context: Context, args: Arguments<'ps'>): Promise<undefined> => {
   const { output } = context;
   const { keyed } = args;
   if (keyed !== undefined) return listKeyedActors(context, keyed, args);
   const { connection, gatherer } = await connectObserver(context);
-  const fetchView = () => gatherer.gather({ trees: true, usage: true });
   const address = args.id === undefined ? undefined : await resolveAddress(connection, args.id);
+  const fetchView = () => gatherer.gather({ trees: true, usage: true, pacesDevices: args.watch, ...focusOn(address) });
   const selectRows = (view: ClusterView) => {
     if (address === undefined) return args.all ? allRows(view) : nodeRows(view);
     const ids = new Set([
@@ -45,7 +50,7 @@ export const ps = async (context: Context, args: Arguments<'ps'>): Promise<undef
     return allRows(view).filter((row) => ids.has(row.id));
   };
   const toLines = (view: ClusterView) => [
-    ...tableLines(args.watch ? liveChildColumns : childColumns, selectRows(view), output),
+    ...tableLines(args.watch ? liveChildColumns(selectRows(view)) : childColumns, selectRows(view), output),
     ...(args.watch ? explainUnresponsiveNodes(view) : []),
   ];
   const toJson = (view: ClusterView) => ({ cluster: view.cluster, units: selectRows(view) });
@@ -84,9 +89,9 @@ const findSubtrees = (view: ClusterView, { id, to: nodeName }: ActorAddress): re
 export const tree = async (context: Context, args: Arguments<'tree'>): Promise<undefined> => {
   const { output } = context;
   const { connection, gatherer } = await connectObserver(context);
-  const view = await gatherer.gather({ trees: true });
-  const { id } = args;
-  const trees = id === undefined ? mergedTrees(view) : findSubtrees(view, await resolveAddress(connection, id));
+  const address = args.id === undefined ? undefined : await resolveAddress(connection, args.id);
+  const view = await gatherer.gather({ trees: true, ...focusOn(address) });
+  const trees = address === undefined ? mergedTrees(view) : findSubtrees(view, address);
   output.result({ cluster: view.cluster, trees }, (paint) =>
     trees
       .flatMap((tree) => renderTree(toTreeItem(tree, paint), (branch) => paint('dim', branch), output.width))

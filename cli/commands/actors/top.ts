@@ -59,7 +59,7 @@ const applicationLine = (view: ClusterView, paint: Paint): string => {
 };
 
 const rowLines = ({ output }: Context, rows: ReturnType<typeof allRows>, width?: number): readonly string[] =>
-  tableLines(liveChildColumns, rows, { paint: output.paint, width });
+  tableLines(liveChildColumns(rows), rows, { paint: output.paint, width });
 
 const createTopScreen =
   (context: Context, { connection, gatherer }: ClusterObserver) =>
@@ -117,7 +117,7 @@ const createTopScreen =
       every(clock, drawIntervalMs, draw, quitController.signal);
       while (!quitController.signal.aborted) {
         try {
-          view = await gatherer.gather({ trees: true, usage: true });
+          view = await gatherer.gather({ trees: true, usage: true, pacesDevices: true });
           errorMessage = undefined;
         } catch (error) {
           errorMessage = messageOf(error);

@@ -210,6 +210,7 @@ const createActors = async (
   serveCounters(world);
   registerHealthResponder(world, system, checks);
   if (health !== undefined) onExit((await serveNodeHealth(world, system, health, checks)).close);
+  nodeRuntime.followClusterTime(system);
   // Register the certificate listener first, so that the nats-server always starts with the newest certificates.
   followCertificates(files, world, system);
   server?.follow(system);
@@ -226,6 +227,7 @@ const createActors = async (
       reconnect,
       servers: urls,
       system,
+      wasCongestedSince: nodeRuntime.wasCongestedSince,
       world,
     },
     signal,

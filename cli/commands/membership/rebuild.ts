@@ -106,7 +106,7 @@ const replaceValidators = async (
     if (rival !== undefined)
       throw new UsageError(`--server: ${rival.keys.name} and ${name} would have the same address`);
     const entry = { ...toPublicMember(keys), addresses: relocation?.server.addresses ?? member.addresses };
-    next = { ...next, ...withUpdatedMember(next, entry, true) };
+    next = { ...next, ...withUpdatedMember(next, entry) };
     nodes.push({ keys, relocation });
   }
   const change = { members: next.members, revoked: [...new Set(next.revoked)], rankMax: highestAssignedRank(next) };

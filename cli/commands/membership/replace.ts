@@ -59,15 +59,15 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
   const { addresses, mac, name, role } = member;
   if (role === 'client') throw new UsageError(`${name} is a client application, not a node`);
   if (args.wait && role !== 'validator') throw new UsageError('--wait applies only when you replace a validator');
-  const isRevoked = args.revoke;
-  const nodeKeys = loadOrGenerateKeys(files, snapshot, { name, role, mac, hasNewKeys: isRevoked }, context.random);
+  const nodeKeys = loadOrGenerateKeys(files, snapshot, { name, role, mac, hasNewKeys: args.revoke }, context.random);
   const relocation = await relocateServer(context, membership, member, args.server);
   if (relocation === undefined && args.server !== undefined)
     context.output.warn(`--server has no effect: ${explainMissingServer(member, files.config)}`);
   const departure = role === 'validator' ? await observeDeparture(context, membership, 'replace', name) : undefined;
   if (departure !== undefined) assertKeepsData(context, departure, args.acceptLoss);
   const updatedMember = { ...toPublicMember(nodeKeys), addresses: relocation?.server.addresses ?? addresses };
-  const change = withUpdatedMember(snapshot, updatedMember, isRevoked);
+  const change = withUpdatedMember(snapshot, updatedMember);
+  const isRevoked = updatedMember.peerId !== member.peerId;
   if (role === 'validator') await rejectIfOutdated(membership, isRevoked ? 'routes' : 'token_shares');
   const { plan, tokenKey } = role === 'validator' ? await planValidatorChange(context, membership, change) : {};
   const isRebuild = departure !== undefined && completesRebuild(context, membership, departure);

@@ -34,6 +34,7 @@ export interface Authority extends TlsCertificate {
 interface AddedNames {
   /** The hosts of all servers, for `certificateHosts`. */
   readonly allHosts?: readonly string[];
+  /** Replaces the certificate's URIs, unless it is empty. */
   readonly uris?: readonly string[];
 }
 
@@ -314,7 +315,7 @@ export const openAuthority = (ca: TlsCertificate, validFrom = validFromDefault):
         alternativeNamesOf(server).flatMap((name) => pattern.exec(name)?.[1] ?? []);
       const hosts = namesLike(/^(?:DNS|IP Address):(.*)/);
       const requiredHosts = new Set([...hosts, ...certificateHosts(hosts[0] ?? '', allHosts)]);
-      return certify(server.publicKey, [...requiredHosts], [...namesLike(/^URI:(.*)/), ...uris]);
+      return certify(server.publicKey, [...requiredHosts], uris.length > 0 ? uris : namesLike(/^URI:(.*)/));
     },
   };
 };

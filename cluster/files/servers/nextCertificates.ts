@@ -26,10 +26,10 @@ import {
   prepareServerKeyFiles,
 } from './certificateFiles.ts';
 import {
-  type Authority,
   certificateHosts,
   certificatesIn,
   coversHost,
+  creationTimeOf,
   hasClusterIssuer,
   isIssuedBy,
   isSameKey,
@@ -63,6 +63,7 @@ interface CertificateRequest extends CertificateOptions {
   readonly admin: Nkey;
   readonly system: Nkey | undefined;
   readonly isCaExposed: boolean;
+  readonly isRebuild?: boolean;
   /** A stolen certificate may have obtained the current route secret, so a new CA is useless without a new secret. */
   readonly hasNewRouteSecret: boolean;
 }
@@ -110,13 +111,14 @@ const issueCertificates = (
   ca: CurrentCa & { readonly key: string; readonly links: readonly string[] },
   currentChains: Chains,
 ): NextCertificates => {
-  const { admin, files, next, renewal, servers = [] } = request;
+  const { admin, files, isRebuild, renewal, servers = [], system } = request;
   const { cluster, nats, systemKey } = files.config;
   const isDue = request.isCaExposed && request.hasNewRouteSecret;
   const obstacle = isDue || renewal ? describeUnknownServers(request, currentChains) : undefined;
   // The other servers dial a replacement's address, where the revoked machine may still be listening.
   if (obstacle !== undefined && servers.length > 0) throw new UsageError(`${obstacle}, and run this command again`);
-  const succession = { createdAtNs: next.issuedAtNs, systemKey: toHex(decodeNkeyPublic(systemKey)) };
+  const createdAtNs = certificationDate(request, ca.cert, isDue && obstacle === undefined);
+  const succession = { createdAtNs, systemKey: toHex(decodeNkeyPublic(systemKey)) };
   const replacement = isDue && obstacle === undefined ? replaceAuthority(cluster, ca, succession) : undefined;
   const authority = replacement?.authority ?? (renewal ? renewAuthority(ca) : openAuthority(ca));
   const allLinks = replacement === undefined ? ca.links : [replacement.link, ...ca.links];
@@ -124,13 +126,16 @@ const issueCertificates = (
 
   const allHosts = (nats.servers ?? []).map((url) => hostAndPort(url).host);
   const chains = new Map(currentChains);
+  const endorsementsOf = (cert: string) =>
+    system === undefined ? [] : [endorsementUri(cert, createdAtNs, nkeySigner(system.seed).sign)];
   for (const [name, chain] of currentChains)
     if (hasClusterIssuer(chain) && (renewal || !isIssuedBy(chain, authority.cert)))
-      chains.set(name, authority.recertify(chain, { allHosts }) + links);
+      chains.set(name, authority.recertify(chain, { allHosts, uris: isRebuild ? endorsementsOf(chain) : [] }) + links);
   const drafts = servers.flatMap(({ name, url }) => {
-    const { cert, key } = issueServerKey(request, authority, certificateHosts(hostAndPort(url).host, allHosts));
-    chains.set(name, cert + links);
-    return prepareServerKeyFiles(files.dir, name, { cert: cert + links, key });
+    const { cert, key } = authority.issue(...certificateHosts(hostAndPort(url).host, allHosts));
+    const chain = authority.recertify(cert, { uris: endorsementsOf(cert) }) + links;
+    chains.set(name, chain);
+    return prepareServerKeyFiles(files.dir, name, { cert: chain, key });
   });
 
   const caKeys = replacement === undefined ? { ...ca.sealedKeys } : {};
@@ -150,11 +155,17 @@ const issueCertificates = (
   };
 };
 
-const issueServerKey = ({ next, system }: CertificateRequest, authority: Authority, hosts: readonly string[]) => {
-  const { cert, key } = authority.issue(...hosts);
-  if (system === undefined) return { cert, key };
-  const uri = endorsementUri(cert, next.issuedAtNs, nkeySigner(system.seed).sign);
-  return { cert: authority.recertify(cert, { uris: [uri] }), key };
+/** How far the lost cluster's time may have been ahead of the workstation's. A day covers a wrong time zone. */
+const rebuildLeadNs = 86_400n * 1_000_000_000n;
+
+/**
+ * Returns the date of a new CA and of new server keys, which orders them (bus/nats/clusterTrust.ts). A rebuild must
+ * also come after the CAs and keys that its backup lacks, which were dated in the lost cluster's time.
+ */
+const certificationDate = ({ isRebuild, next }: CertificateRequest, currentCa: string, isNewCa: boolean): bigint => {
+  const dateNs = next.issuedAtNs + (isRebuild ? rebuildLeadNs : 0n);
+  const earliestNs = creationTimeOf(currentCa) + BigInt(isNewCa);
+  return dateNs > earliestNs ? dateNs : earliestNs;
 };
 
 /** A new CA would lock out a server whose public key is unknown. */

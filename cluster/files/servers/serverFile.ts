@@ -19,7 +19,7 @@ import { isLoopback } from '../../../bus/nats/servers.ts';
 import { utf8 } from '../../../protocol/bytes.ts';
 import { sha256 } from '../../../protocol/crypto.ts';
 import { type Nkey, nkeyOf } from '../../../protocol/identity/identity.ts';
-import { keepAliveIntervalMs } from '../../../protocol/intervals.ts';
+import { keepAliveIntervalMs, supportsSlowLinks } from '../../../protocol/intervals.ts';
 import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
 import type { Logins, Snapshot } from '../../../protocol/membership/types.ts';
 import { decodeNkeySeed } from '../../../protocol/nkeys.ts';
@@ -234,7 +234,8 @@ const parameterSettings = (
     storeMemoryMb,
     storeFileMb,
   }: Pick<Parameters, 'beaconIntervalMs' | 'storeMemoryMb' | 'storeFileMb'>,
-): Pick<ServerConfig, 'keepAliveMs' | 'storeDirectory' | 'storeMemoryMb' | 'storeFileMb'> => ({
+): Pick<ServerConfig, 'allowsSlowTransfers' | 'keepAliveMs' | 'storeDirectory' | 'storeMemoryMb' | 'storeFileMb'> => ({
+  allowsSlowTransfers: supportsSlowLinks({ beaconIntervalMs }),
   keepAliveMs: keepAliveIntervalMs({ beaconIntervalMs }),
   storeDirectory: join(dir, 'jetstream'),
   storeMemoryMb,

@@ -11,6 +11,7 @@ import type { Readable } from 'node:stream';
 import { BusOptionError, NatsServerFailedError, PortInUseError } from '../../../bus/errors.ts';
 import type { ServerConfig } from '../../../bus/nats/serverConfig.ts';
 import { storeAccount } from '../../../bus/nats/servers.ts';
+import { isAtLeast, routePingLimitVersionMin } from '../../../bus/nats/versions.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import { describeExit, type ExitReason } from '../../../runtime/core/child/exitReason.ts';
 import { processExitReason, sendSignal } from '../../../runtime/isolation/childProcess.ts';
@@ -18,7 +19,7 @@ import { withoutSecrets } from '../../../runtime/observability/log/redact.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { systemCodeOf } from '../../errors.ts';
 import { secretFile, writeFileAtomic } from '../../files/write.ts';
-import { findNatsServer } from '../../install/findNatsServer.ts';
+import { findNatsServer, readNatsServerVersion } from '../../install/findNatsServer.ts';
 import { DiskRecovery } from './diskRecovery.ts';
 import { RouteRepair } from './routeRepair.ts';
 import { type ReloadStatus, renderNatsConf, ServerReloader } from './serverReloader.ts';
@@ -68,7 +69,9 @@ export interface ManagedServer {
  * created
  */
 export const startNatsServer = async (options: ManagedServerOptions): Promise<ManagedServer> => {
-  const { directory, config, binary = findNatsServer() } = options;
+  const { directory, binary = findNatsServer() } = options;
+  const overrides = typeof options.config === 'string' ? {} : overridesFor(binary, options.config);
+  const config = typeof options.config === 'string' ? options.config : { ...options.config, ...overrides };
   makeDirectory(directory);
   const configFile = join(directory, 'nats.conf');
   const writeConfig = (content: string | Uint8Array): void => writeFileAtomic(secretFile(configFile, content));
@@ -115,7 +118,7 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
     const reload = (newConfig: ServerConfig): void => {
       // Skip the reload after an exit: a new server may be using the configuration file, and the PID may be reused.
       if (hasExited) return;
-      if (describeFixedSettings(newConfig) === fixedSettings) reloader?.scheduleReload(newConfig);
+      if (describeFixedSettings(newConfig) === fixedSettings) reloader?.scheduleReload({ ...newConfig, ...overrides });
       else void serverProcess.stop();
     };
     return {
@@ -132,6 +135,12 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
     if (previousContent !== undefined) writeConfig(previousContent);
     throw error;
   }
+};
+
+/** An old server would give a dead route as much time as a slow client, and a failover matters more. */
+const overridesFor = (binary: string, { allowsSlowTransfers, routes }: ServerConfig): Partial<ServerConfig> => {
+  if (!allowsSlowTransfers || routes === undefined) return {};
+  return { allowsSlowTransfers: isAtLeast(readNatsServerVersion(binary) ?? '0', routePingLimitVersionMin) };
 };
 
 /**

@@ -32,7 +32,8 @@ const otherKey = createSigner(filled(32, 9)).publicKey;
 const otherKexKey = createKeyAgreement(filled(32, 9)).publicKey;
 const withNewKeys = (name: string, isRevoked: boolean): Change => {
   const member = { ...getMemberByName(firstSnapshot, name), peerId: encodeNkeyPublic(otherKey), kexKey: otherKexKey };
-  return withUpdatedMember(firstSnapshot, member, isRevoked);
+  // Releases up to 0.9 could replace keys without revoking them.
+  return { ...withUpdatedMember(firstSnapshot, member), ...(!isRevoked && { revoked: [] }) };
 };
 const handOver: Change = { adminProof: { ...firstSnapshot.adminProof, generation: 1 } };
 

@@ -4,8 +4,10 @@ import { currentSnapshot, loadSnapshot } from '../../../actors/membership/curren
 import { offerEvidence } from '../../../actors/membership/evidenceExchange.ts';
 import { inheritedRevocations } from '../../../actors/membership/inheritedRevocations.ts';
 import { membership } from '../../../actors/membership/membership.ts';
+import { validatorPresenceReport } from '../../../actors/membership/presenceReport.ts';
 import type { Bus } from '../../../bus/bus.ts';
 import { MemoryHub } from '../../../bus/memory.ts';
+import { FleetReport } from '../../../cluster/status/fleetReport.ts';
 import type { Envelope } from '../../../protocol/membership/envelope.ts';
 import { signAdminProof, signSnapshot } from '../../../protocol/membership/sign.ts';
 import { nextSnapshot, snapshotSummaryOf, withRevokedMember } from '../../../protocol/membership/successor.ts';
@@ -72,6 +74,13 @@ test('the revocation outlasts other changes, and is reported until an administra
   expect(inheritedRevocations.of(node.world).members).toMatchObject([{ name: 'device-2' }]);
   await push(node, signedIn(50, { ...later(4), ...revocation }), 'operator');
   expect(inheritedRevocations.of(node.world)).toEqual({ members: [], evidence: [] });
+});
+
+test('a locked-out device is reported as gone, and not omitted like a healthy one', async () => {
+  const node = validatorWith(rebuilt);
+  await offer(node, lost);
+  const report = new FleetReport('validator-2', validatorPresenceReport(node.world, true));
+  expect([report.isHealthy('device-2'), report.isGone('device-2')]).toEqual([false, true]);
 });
 
 test('a validator with revoked keys is reported, but stays a member', async () => {

@@ -6,6 +6,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
 import { chainsToTrustedCa, splitPemCertificates } from '../../../bus/nats/certificateChain.ts';
+import { createAuthority } from '../../../cluster/files/servers/certificates.ts';
 import { sharedDirectory } from '../../support/temporary.ts';
 
 const dir = sharedDirectory();
@@ -112,6 +113,23 @@ test.each([
   expect(chainsToTrustedCa(chainOf(pem), [root])).toBe(isTrusted);
   expect(chainsToTrustedCa(chainOf(server, pem), [root])).toBe(isTrusted);
   expect(chainsToTrustedCa(chainOf(server), [pem])).toBe(isTrusted);
+});
+
+test.each([
+  [1970, false, true],
+  [1970, true, false],
+  [2105, true, true],
+  [2111, false, false],
+  [2111, true, false],
+])('in the year %i (synchronised: %s), a chain for 2100 to 2110 is valid: %s', (year, isSynchronized, isValid) => {
+  const time = { atMs: Date.UTC(year, 0), isSynchronized };
+  expect(chainsToTrustedCa(chainOf(server, intermediate), [root], time)).toBe(isValid);
+});
+
+test("a cluster's own certificates do not expire, because a wrong clock can put the cluster time after 2049", () => {
+  const authority = createAuthority('site');
+  const time = { atMs: Date.UTC(2066, 0), isSynchronized: true };
+  expect(chainsToTrustedCa(chainOf(authority.issue('localhost').cert), [authority.cert], time)).toBe(true);
 });
 
 test('a chain has at most eight certificates below its CA', () => {

@@ -1,17 +1,67 @@
-/** The keep-alive sends nothing while data is arriving, and replaces a silent connection. */
+/** The keep-alive replaces a silent connection, and keeps one whose pings wait behind a large message. */
 import { expect, test } from 'vitest';
-import { keepAlive } from '../../../bus/nats/keepAlive.ts';
+import { KeepAlive } from '../../../bus/nats/keepAlive.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
+import { delay } from '../../../timing/waiting.ts';
 
-test('a connection is pinged after one silent interval, and replaced after three', async () => {
+interface Traffic {
+  readonly received: (atMs: number) => number;
+  readonly sent?: (atMs: number) => number;
+  /** The time from which the server's answers arrive. Default: never. */
+  readonly answersFromMs?: number;
+}
+
+const watch = ({ answersFromMs = 1e9, received, sent = () => 0 }: Traffic) => {
   const clock = createVirtualClock();
-  const actions: string[] = [];
+  const times = { ping: [] as number[], pong: [] as number[], reconnect: [] as number[] };
   const connection = {
-    receivedBytes: () => Math.min(clock.elapsed(), 30_000),
-    ping: () => actions.push(`ping at ${clock.elapsed()}`),
-    reconnect: () => actions.push(`reconnect at ${clock.elapsed()}`),
+    byteCounts: () => ({ received: received(clock.elapsed()), sent: sent(clock.elapsed()) }),
+    ping: () => {
+      times.ping.push(clock.elapsed());
+      return delay(clock, Math.max(10, answersFromMs - clock.elapsed())).then(() => true);
+    },
+    pong: () => void times.pong.push(clock.elapsed()),
+    reconnect: () => void times.reconnect.push(clock.elapsed()),
   };
-  keepAlive(clock, 3_000, connection, new AbortController().signal);
+  return { clock, times, keepAlive: new KeepAlive(clock, 3_000, connection, new AbortController().signal) };
+};
+
+test('an idle connection gets nothing until it falls silent, and is replaced after three silent intervals', async () => {
+  const { clock, times } = watch({ received: (atMs) => Math.min(atMs, 30_000) / 10, sent: (atMs) => atMs / 10 });
   await clock.advance(40_000);
-  expect(actions).toEqual(['ping at 33000', 'reconnect at 39000']);
+  expect(times).toEqual({ ping: [33_000], pong: [36_000, 39_000], reconnect: [39_000] });
+});
+
+test("the server's pings are answered in advance during a download, even while it stalls", async () => {
+  const received = (atMs: number): number => (atMs < 6_000 ? 0 : 2_000 + Math.floor(atMs / 6_000));
+  const { clock, keepAlive, times } = watch({ received, answersFromMs: 20_000 });
+  await clock.advance(19_000);
+  expect(keepAlive.wasCongestedSince(19_000)).toBe(true);
+  await clock.advance(3_000);
+  expect(times).toMatchObject({ pong: [6_000, 9_000, 12_000, 15_000, 18_000], reconnect: [] });
+  expect([19_000, 20_001].map((sinceMs) => keepAlive.wasCongestedSince(sinceMs))).toEqual([true, false]);
+});
+
+test.each([
+  [30_000, 48_000],
+  [10_000_000, 72_000],
+])('after an upload of %i bytes, a silent connection is replaced at %i ms', async (bytes, expectedMs) => {
+  const { clock, times } = watch({ received: () => 0, sent: (atMs) => (atMs > 3_000 ? bytes : 0) });
+  await clock.advance(expectedMs);
+  expect(times.reconnect).toEqual([expectedMs]);
+});
+
+test('after a ping has waited for 15 s, a silence may last 30 s longer, because TCP resends late', async () => {
+  const { clock, times } = watch({ received: (atMs) => Math.min(atMs, 21_000) });
+  await clock.advance(60_000);
+  expect(times.reconnect).toEqual([60_000]);
+});
+
+test('a busy but fast link is not congested, and its answered uploads earn it no more time', async () => {
+  const untilOutage = (atMs: number): number => 1_000 * Math.min(atMs, 30_000);
+  const { clock, keepAlive, times } = watch({ received: untilOutage, sent: untilOutage, answersFromMs: 0 });
+  await clock.advance(29_000);
+  expect(keepAlive.wasCongestedSince(0)).toBe(false);
+  await clock.advance(10_000);
+  expect(times.reconnect).toEqual([39_000]);
 });

@@ -1,10 +1,14 @@
 /** Tests connections with wrong clocks, slow links and silent network loss. */
 // @module-tag nats
+import { execFileSync } from 'node:child_process';
+import { generateKeyPairSync } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { connect as connectAlone, type NatsConnection } from 'nats';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Bus } from '../../../bus/bus.ts';
 import type { ServerConfig } from '../../../bus/nats/serverConfig.ts';
-import { connectNats, type NatsOptions } from '../../../bus/nats/transport.ts';
+import { connectNats, type NatsBus, type NatsOptions } from '../../../bus/nats/transport.ts';
 import { createClock } from '../../../index.ts';
 import { verbs } from '../../../protocol/verbs.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
@@ -93,6 +97,48 @@ describe('a clock that is years behind the server certificate', () => {
     const server = await startServer({ tls: certificate() });
     const others = { tls: { caFile: certificate().caFile } };
     await expect(connect(server, others)).rejects.toThrow('not signed by a certificate authority');
+  });
+});
+
+describe("a node checks a certificate's expiry against the cluster time", { tags: 'openssl' }, () => {
+  /** Starts a server whose self-signed certificate ends with this year. */
+  const startExpiring = async (year: number) => {
+    const cwd = temporaryDirectory();
+    const openssl = (args: string) => execFileSync('openssl', args.split(' '), { cwd, stdio: 'pipe' });
+    const authority = 'database = index\nserial = serial\nnew_certs_dir = .\ndefault_md = sha256\npolicy = names';
+    const names = '[req]\ndistinguished_name = names\n[names]\ncommonName = supplied';
+    const extensions = '[extensions]\nbasicConstraints=CA:TRUE\nsubjectAltName=DNS:localhost';
+    const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+    const files = {
+      config: `${names}\n[authority]\n${authority}\n${extensions}\n`,
+      index: '',
+      serial: '01\n',
+      key: privateKey.export({ type: 'pkcs8', format: 'pem' }),
+    };
+    for (const [name, text] of Object.entries(files)) writeFileSync(join(cwd, name), text);
+    openssl('req -new -config config -key key -subj /CN=localhost -out request');
+    const signer = '-config config -name authority -extensions extensions -keyfile key -in request -selfsign';
+    openssl(`ca -batch -notext ${signer} -startdate 20000101000000Z -enddate ${year}1231000000Z -out cert`);
+    const caFile = join(cwd, 'cert');
+    return { server: await startServer({ tls: { certFile: caFile, keyFile: join(cwd, 'key') } }), tls: { caFile } };
+  };
+
+  it.each([
+    ['ahead', 2010],
+    ['behind', 2500],
+  ])('if its system clock is %s, and again once it is synchronised', async (_, year) => {
+    const { server, tls } = await startExpiring(year);
+    let time = { atMs: Date.UTC(year + 1, 0), isSynchronized: false };
+    const options = { tls, knownTime: () => time };
+    await expect(connect(server, options)).rejects.toThrow(/expired/i);
+    time = { atMs: Date.UTC(year, 0), isSynchronized: false };
+    const bus = (await connect(server, options)) as NatsBus;
+    bus.recheckCertificate();
+    await bus.flush();
+    time = { atMs: Date.UTC(year + 1, 0), isSynchronized: true };
+    const disconnected = waitForStatus(bus, 'reconnecting');
+    bus.recheckCertificate();
+    await disconnected;
   });
 });
 

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { sendSignal } from '../../../runtime/isolation/childProcess.ts';
 import type { Host } from '../../support/cluster/hosts.ts';
+import { wrongClockArgs } from '../../support/faults/clocks.ts';
 import { until } from '../../support/until.ts';
 
 export type LogLine = Readonly<Record<string, unknown>>;
@@ -46,6 +47,8 @@ export class Machine {
   /** The log lines of all starts. */
   readonly lines: LogLine[] = [];
   mainFile: string;
+  /** How far the node's system clock is ahead from its next start. OpenSSL and nats-server keep the real time. */
+  clockAheadMs = 0;
   /** Whether the node is restarted after it exits, as systemd does. */
   protected readonly restarts: boolean = true;
   readonly #root: string;
@@ -86,7 +89,8 @@ export class Machine {
     const { env = {}, nodeArgs = [] } = options;
     this.host.run(`ip link set ${this.link} up`);
     const variables = Object.entries({ HOME: this.#root, ...env }).map(([name, value]) => `${name}=${value}`);
-    const command = this.wrap([process.execPath, ...nodeArgs, this.mainFile, 'node', this.dir]);
+    const clockArgs = this.clockAheadMs === 0 ? [] : wrongClockArgs(this.clockAheadMs);
+    const command = this.wrap([process.execPath, ...clockArgs, ...nodeArgs, this.mainFile, 'node', this.dir]);
     const child = this.host.start('env', [...variables, ...command]);
     this.#process = child;
     if (child.stdout !== null)

@@ -2,6 +2,7 @@
 import { appendFileSync, copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import type { HealthReport } from '../../../protocol/health.ts';
+import { ownValue } from '../../../protocol/ownValue.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { pollUntil } from '../../../timing/waiting.ts';
 import { until } from '../../support/until.ts';
@@ -11,6 +12,7 @@ import { serverUrlsIn } from './storyFiles.ts';
 import type { StoryStep } from './storyPlan.ts';
 import { assertCertificateRevoked, assertLockedOut } from './storyTheft.ts';
 
+const dayMs = 86_400_000;
 const patience = { intervalMs: 2_000, timeoutMs: 150_000 };
 /** An old node needs less time than this to restart with its successor's rank. */
 const oldNodePolling = { intervalMs: 500, timeoutMs: 20_000 };
@@ -63,7 +65,7 @@ export class Operator {
 
   async run(line: string, interruption?: AbortSignal): Promise<CommandResult> {
     const { site } = this;
-    const command = [process.execPath, site.mainFile, ...line.split(' '), '--dir', 'site', '--yes'];
+    const command = site.adminCommand([...line.split(' '), '--dir', 'site', '--yes']);
     const result = await site.run(site.workstation, command, interruption ?? this.#signal);
     this.#signal?.throwIfAborted();
     const entry = `${new Date(this.#clock.now()).toISOString()} $ ${line} (exit ${result.code})\n${result.text}`;
@@ -83,7 +85,7 @@ export class Operator {
     return result.stdout.trim();
   }
 
-  /** Waits until `status` reports no problem but the absent devices, and finishes a change if `status` advises that. */
+  /** Waits until `status` reports no problem but absent devices and wrong clocks, and finishes a change if `status` advises that. */
   async settle(): Promise<HealthReport> {
     let lastText = '';
     const readHealthyReport = async (): Promise<HealthReport | undefined> => {
@@ -114,7 +116,8 @@ export class Operator {
   }
 
   #lacksOnlyAbsentDevices({ problems = [] }: Partial<HealthReport>): boolean {
-    const isExpected = (problem: string): boolean => this.absentDevices.has(problem.split(' ')[0] ?? '');
+    const isExpected = (problem: string): boolean =>
+      this.absentDevices.has(problem.split(' ')[0] ?? '') || /'s clock is .* the others$/.test(problem);
     return problems.length > 0 && problems.every(isExpected);
   }
 
@@ -148,7 +151,8 @@ export class Operator {
     if (flags.has('dead')) await this.destroy(this.site.machine(name));
     if (action === 'add') await this.#add(step);
     else if (action === 'away') await this.#sendAway(step);
-    else if (action === 'return') await this.#bringBack(name);
+    else if (action === 'return') await this.#bringBack(step);
+    else if (action === 'off') await this.#switchOff(name);
     else if (action === 'hand-over') await this.#change('membership hand-over', step).then(() => this.confirmHolders());
     else if (this.absentDevices.delete(name)) await this.#change(`membership ${action} ${name}`, step);
     else if (action === 'replace' && flags.has('inplace')) await this.#replaceInPlace(step);
@@ -181,8 +185,16 @@ export class Operator {
     this.absentDevices.add(step.name);
   }
 
-  async #bringBack(name: string): Promise<void> {
+  async #switchOff(name: string): Promise<void> {
+    await this.cutPower(this.site.machine(name));
+    this.members.delete(name);
+    this.absentDevices.add(name);
+  }
+
+  async #bringBack({ flags, name }: StoryStep): Promise<void> {
     const machine = this.site.machine(name);
+    const bootErrorsMs = { 1970: 30_000 - Math.floor(this.#clock.now()), build: -200 * dayMs, future: 15_000 * dayMs };
+    machine.clockAheadMs = ownValue(bootErrorsMs, flags.get('boot') ?? '') ?? this.site.machinesAheadMs;
     await this.redirect(machine);
     if (machine.pid === undefined) machine.start();
     this.absentDevices.delete(name);

@@ -6,6 +6,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { type Host, makeHost } from '../../support/cluster/hosts.ts';
+import { wrongClockArgs } from '../../support/faults/clocks.ts';
 import type { EndFault } from '../../support/faults/lift.ts';
 import type { Machine, MachineOptions } from './machine.ts';
 
@@ -25,6 +26,10 @@ export class Site<M extends Machine = Machine> {
   readonly machines: M[] = [];
   /** The CLI of the release that is installed on the workstation and on new machines. */
   mainFile: string;
+  /** How far the system clock of the workstation is ahead. */
+  workstationAheadMs = 0;
+  /** The same for the machines that are added from now on. */
+  machinesAheadMs = 0;
   readonly #machineClass: new (
     options: MachineOptions,
   ) => M;
@@ -69,6 +74,7 @@ export class Site<M extends Machine = Machine> {
       name,
       root,
     });
+    machine.clockAheadMs = this.machinesAheadMs;
     this.machines.push(machine);
     machine.host.connect(this.workstation, machine.link, `${address}/24`);
     this.plug('near', name);
@@ -117,7 +123,12 @@ export class Site<M extends Machine = Machine> {
 
   /** Runs an `isochron` command on the admin workstation. */
   admin(...args: readonly string[]): Promise<CommandResult> {
-    return this.run(this.workstation, [process.execPath, this.mainFile, ...args]);
+    return this.run(this.workstation, this.adminCommand(args));
+  }
+
+  adminCommand(args: readonly string[]): readonly string[] {
+    const clockArgs = this.workstationAheadMs === 0 ? [] : wrongClockArgs(this.workstationAheadMs);
+    return [process.execPath, ...clockArgs, this.mainFile, ...args];
   }
 
   /** @param interruption ends the command as Ctrl-C does */

@@ -6,9 +6,11 @@ import { type KeyObject, X509Certificate } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { askService } from '../../../client/service.ts';
 import { equalBytes } from '../../../protocol/crypto.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { HealthReport } from '../../../protocol/health.ts';
+import { macText } from '../../../protocol/identity/identity.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { until } from '../../support/until.ts';
@@ -32,6 +34,7 @@ interface StoryOptions {
 }
 
 const secret = 'the secret of this story';
+const clusterOffsetMs = 2 * 3_600_000;
 
 /** Applications find the validators through their node's file, so every node must have saved the membership. */
 const checkSavedMemberships = async ({ dir, isUpgraded, members, site }: Operator): Promise<void> => {
@@ -46,7 +49,20 @@ const checkSavedMemberships = async ({ dir, isUpgraded, members, site }: Operato
 const readCaKey = ({ dir }: Operator): KeyObject => new X509Certificate(readFileSync(join(dir, 'ca.pem'))).publicKey;
 
 const checkTokens = async (operator: Operator): Promise<void> => {
-  await operator.insist('mat grant device-1');
+  await operator.insist(`mat grant ${operator.members.has('device-1') ? 'device-1' : '00112233445566778899aabb'}`);
+};
+
+/** Every running device must get a token in the way in which its application does. */
+const checkDeviceTokens = async ({ dir, members, site }: Operator): Promise<void> => {
+  for (const { mac, name, role } of membershipIn(dir).members) {
+    if (role !== 'device' || !members.has(name)) continue;
+    const nodeDir = site.machine(name).dir;
+    await until(`a token for ${name}`, async () => {
+      const { epoch } = await askService(nodeDir, 'get_current_epoch', {});
+      const keys = await askService(nodeDir, 'generate_or_get_key_material', { deviceMac: macText(mac), epoch });
+      return askService(nodeDir, 'issue_mat_token', keys);
+    });
+  }
 };
 
 const checkSecret = async (operator: Operator, backup: string): Promise<void> => {
@@ -79,12 +95,21 @@ const checkClaim = async (
   await operator.settle();
 };
 
+/** The cluster takes its time from the machines. It is created in the past, because that time must follow its genesis. */
+const openSite = async (site: Site, { steps, validatorCount }: Story): Promise<void> => {
+  const hasStep = (wanted: string): number => Number(steps.some(({ action }) => action === wanted));
+  site.machinesAheadMs = (hasStep('ahead') - hasStep('behind')) * clusterOffsetMs;
+  site.workstationAheadMs = -2 * clusterOffsetMs;
+  await site.open(validatorCount, '--preset', 'field', '--epoch-duration', '10s');
+  site.workstationAheadMs = 0;
+};
+
 const play = async (operator: Operator, story: Story, { onProgress, seed = 1 }: StoryOptions): Promise<number> => {
   const { site } = operator;
   const random = createSeededRandom(seed).fork('disks');
   const meters = new Meters(operator);
   const disaster = new Disaster(operator, meters);
-  await site.open(story.validatorCount, '--preset', 'field', '--epoch-duration', '10s');
+  await openSite(site, story);
   for (const machine of site.machines) operator.deploy(machine);
   await meters.check();
   await operator.settle();
@@ -99,7 +124,8 @@ const play = async (operator: Operator, story: Story, { onProgress, seed = 1 }: 
   for (const step of story.steps) {
     onProgress?.(step.text);
     operator.followUps.length = 0;
-    if (step.action === 'backup' || step.action === 'away') {
+    if (step.action === 'ahead' || step.action === 'behind') continue;
+    if (step.action === 'backup' || step.action === 'away' || step.action === 'off') {
       await (step.action === 'backup' ? disaster.backUp() : operator.perform(step));
       continue;
     }
@@ -118,6 +144,7 @@ const play = async (operator: Operator, story: Story, { onProgress, seed = 1 }: 
     await Promise.all([
       meters.check(),
       checkTokens(operator),
+      checkDeviceTokens(operator),
       checkSecret(operator, backup),
       checkSavedMemberships(operator),
     ]);

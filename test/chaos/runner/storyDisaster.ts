@@ -42,6 +42,7 @@ export class Disaster {
     const operator = this.#operator;
     if (this.#backedUpCounts === undefined) throw new Error('a rebuild needs an earlier backup step');
     const device = operator.site.machine('device-1');
+    const isDeviceOn = operator.members.has(device.name);
     const { revoked = [] } = membershipIn(operator.dir);
     for (const machine of operator.validators) {
       await operator.destroy(machine);
@@ -51,9 +52,15 @@ export class Disaster {
     this.#meters.rewindTo(this.#backedUpCounts);
     const liftLimit = step.flags.has('slow') ? operator.site.limitRate(device, 9_600) : undefined;
     await this.#run('restore site.backup');
-    for (const machine of await this.#replaceValidators(step, device)) operator.deploy(machine);
-    await operator.redirect(device);
+    operator.site.machinesAheadMs = 0;
+    for (const machine of await this.#replaceValidators(step, device)) {
+      machine.clockAheadMs = 0;
+      operator.deploy(machine);
+    }
+    if (isDeviceOn) await operator.redirect(device);
     await this.#restoreActors();
+    // Only this device can tell the validators about the revocations that the backup lacks.
+    if (!isDeviceOn) await operator.perform({ ...step, action: 'return', name: device.name });
     const listRevokedMembers = () =>
       membershipIn(operator.dir).members.filter(({ peerId }) => revoked.includes(peerId));
     for (const { name, natsKey, role } of listRevokedMembers()) {

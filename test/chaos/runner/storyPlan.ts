@@ -4,10 +4,11 @@
  */
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 
-const nodeActions = ['add', 'remove', 'revoke', 'replace', 'move', 'away', 'return'] as const;
-const siteActions = ['reboot', 'upgrade', 'rollback', 'hand-over', 'backup', 'rebuild'] as const;
+const nodeActions = ['add', 'remove', 'revoke', 'replace', 'move', 'away', 'off', 'return'] as const;
+const siteActions = ['reboot', 'upgrade', 'rollback', 'hand-over', 'backup', 'rebuild', 'ahead', 'behind'] as const;
 const actions = [...nodeActions, ...siteActions];
-const flagPattern = /^(dead|stolen|inplace|blind|singly|slow|hasty|interrupt|unchecked|(off|kill)=\S+)$/;
+const flagPattern =
+  /^(dead|stolen|inplace|blind|singly|slow|hasty|interrupt|unchecked|(off|kill)=\S+|boot=(1970|build|future))$/;
 
 export interface StoryStep {
   readonly text: string;
@@ -42,12 +43,13 @@ const validatorsMax = 5;
 
 /** Whether a disk is destroyed after this step. Steps that change no validator have no new claim to test. */
 export const testsClaim = ({ action, flags, name }: StoryStep): boolean =>
-  !flags.has('unchecked') && action !== 'backup' && !name.startsWith('device');
+  !flags.has('unchecked') && !['backup', 'ahead', 'behind'].includes(action) && !name.startsWith('device');
 
 /**
  * Generates a story in which one step is the loss of every validator and the workstation, some time after a backup. In
  * the others, at most one validator fails, so that they must lose nothing. One device is off throughout, and another is
- * revoked after the backup. The backup and the devices' steps come in addition to `stepCount`.
+ * revoked after the backup. The backup and the devices' steps come in addition to `stepCount`. The cluster time may be
+ * hours from the workstation's, the remaining device may be off during any step, and devices boot with any clock.
  */
 export const generateStory = (seed: number, stepCount: number): string => {
   const random = createSeededRandom(seed).fork('story');
@@ -109,5 +111,19 @@ export const generateStory = (seed: number, stepCount: number): string => {
   ]);
   // `init` gives a sole validator no server of its own, so such a story starts by shrinking a pair.
   const opening = initialCount === 1 ? ['remove validator-2'] : [];
-  return `${Math.max(2, initialCount)}: ${['away device-2', 'away device-3', ...opening, ...steps, 'return device-2'].join('; ')}`;
+  const boot = (): string => pick(['', ' boot=1970', ' boot=build', ' boot=future']);
+  // The device must witness the revocation, and returns within a rebuild to report it.
+  const withOutage = (step: string): readonly string[] => {
+    if (step === 'backup' || step.includes('device') || pick([true, false])) return [step];
+    return ['off device-1', ...(step.startsWith('rebuild') ? [step + boot()] : [step, `return device-1${boot()}`])];
+  };
+  const story = [
+    ...pick([[], ['ahead'], ['behind']]),
+    'away device-2',
+    'away device-3',
+    ...opening,
+    ...steps.flatMap(withOutage),
+    `return device-2${boot()}`,
+  ];
+  return `${Math.max(2, initialCount)}: ${story.join('; ')}`;
 };

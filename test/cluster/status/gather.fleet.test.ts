@@ -5,6 +5,7 @@ import { runNodeChecks } from '../../../cluster/host/nodeHealth.ts';
 import { watchingDevices } from '../../../cluster/status/deviceViews.ts';
 import { Gatherer, type GatherSelection } from '../../../cluster/status/gather.ts';
 import { healthReportOf } from '../../../cluster/status/health.ts';
+import { SimulatedOperator } from '../../../simulation/operator.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
@@ -25,7 +26,7 @@ const startFleet = async () => {
     });
     await clock.runUntil(() => isDone, 60_000, 'a view');
     stopListening();
-    return { ...healthReportOf(await view), queried: [...addressees], downloads };
+    return { ...healthReportOf(await view), view: await view, queried: [...addressees], downloads };
   };
   return { cluster, look };
 };
@@ -69,6 +70,48 @@ test('a slow device is named as slow, and replies to a query in time', async () 
   const { components, health } = await look({});
   expect(health).toBe('healthy');
   expect(components[0]?.warnings).toEqual([expect.stringContaining('slow link to device-1 (round trip')]);
+});
+
+test.each<GatherSelection>([{ pacesDevices: true }, { ...watchingDevices, focus: 'device-1' }])(
+  'polling every second with %j takes under a tenth of a slow link, and reports the age of the figures',
+  async (selection) => {
+    const { cluster, look } = await startFleet();
+    cluster.network.throttle('device-1', 9.6);
+    await cluster.clock.advance(20_000);
+    let bytes = 0;
+    cluster.listen(({ data, from, to }) => {
+      if (from === 'device-1' && to === 'desk') bytes += data.length;
+    });
+    const agesMs: number[] = [];
+    for (let round = 0; round < 90; round++) {
+      const { health, view } = await look(selection);
+      expect(health).toBe('healthy');
+      agesMs.push(view.nodes.find(({ name }) => name === 'device-1')!.ageMs!);
+      await cluster.clock.advance(1_000);
+    }
+    expect(bytes).toBeLessThan(0.1 * 1_200 * 90);
+    expect(agesMs.filter((ageMs) => ageMs === 0).length).toBeGreaterThan(1);
+    expect(Math.max(...agesMs)).toBeGreaterThan(20_000);
+  },
+);
+
+test('a device that restarts with a wrong clock and cannot get the membership is named with the reason', async () => {
+  const { cluster, look } = await startFleet();
+  cluster.crash('device-1');
+  const operator = new SimulatedOperator(cluster);
+  for (const name of operator.validators) {
+    cluster.crash(name);
+    operator.replaceKeys(name);
+    cluster.start(name);
+  }
+  await cluster.clock.advance(60_000);
+  cluster.removeClockBattery('device-1');
+  for (const name of operator.validators) cluster.network.cut(['device-1'], [name]);
+  cluster.start('device-1');
+  await cluster.clock.advance(5_000);
+  const { problems, synchronized } = await look();
+  expect(synchronized).toBe(4);
+  expect(problems[0]).toMatch(/^device-1 .* stranded .* it has version 1, and its clock is \d+ days behind/);
 });
 
 test("the observer's own slow link is named, and is not blamed on the nodes", async () => {

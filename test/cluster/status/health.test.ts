@@ -10,7 +10,7 @@ import type { NodeView } from '../../../cluster/status/view.ts';
 import type { ComponentName, HealthCheck } from '../../../protocol/health.ts';
 import type { SimulatedCluster } from '../../../simulation/index.ts';
 import { StoreError } from '../../../storage/errors.ts';
-import { childOf, nodeOf, silentNode, viewOf } from '../../support/cluster/clusterViews.ts';
+import { childOf, epochOf, nodeOf, silentNode, viewOf } from '../../support/cluster/clusterViews.ts';
 import { ask, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const fine = ['signing', 'ledger', 'deliveries', 'routes'].map((name): HealthCheck => ({ name, ready: true }));
@@ -21,6 +21,14 @@ const validator = (number: number, ...checks: readonly HealthCheck[]): NodeView 
 };
 const componentOf = (name: ComponentName, nodes: readonly NodeView[]) =>
   healthReportOf(viewOf(nodes)).components.find((one) => one.name === name);
+
+it.each([
+  [9, 3, 'device-1 is in epoch 9'],
+  [1_448, 2, 'device-1 is stranded: its epoch is 2 hours ahead of the cluster time, so it gets no keys or tokens'],
+])('a device in epoch %i leaves %i nodes synchronised with validators in epoch 7', (epoch, synchronized, problem) => {
+  const view = viewOf([validator(1), validator(2), nodeOf('device-1', { epoch: epochOf({ epoch }) })]);
+  expect(healthReportOf(view)).toMatchObject({ synchronized, problems: [problem] });
+});
 
 describe('a component', () => {
   it('is ok if every validator reports it as ok', () => {

@@ -121,7 +121,7 @@ describe('a cluster', () => {
     ['device-1 follows no leader', { epoch: epochOf({ clusterHead: null }) }],
     ['device-1 is in term 257', { epoch: epochOf({ term: 257 }) }],
     ['device-1 is in epoch 8', { epoch: epochOf({ epoch: 8 }) }],
-    ['device-1 is in epoch 12', { epoch: epochOf({ epoch: 12, epochStartMs: epochOf().epochStartMs + 25_000 }) }],
+    ['device-1 is in epoch 9', { epoch: epochOf({ epoch: 9, epochStartMs: epochOf().epochStartMs + 10_000 }) }],
     ['device-1 is -900 ms off', { epoch: epochOf({ offsetMs: -899.9 }) }],
   ])('does not agree when %s', (problem, more) => {
     const view = viewOf(nodesWith(2, more));

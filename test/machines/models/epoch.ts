@@ -114,6 +114,39 @@ const proves = (step: EpochStep): boolean => {
   return step.event.type !== 'beacon.accepted' || isSynchronized(step.before);
 };
 
+interface EpochInvariant {
+  readonly description: string;
+  readonly holds: (step: EpochStep) => boolean;
+}
+
+const isNewerRebuild = ({ before, event }: EpochStep): boolean =>
+  event.type === 'cluster.rebuilt' && (event.generation as number) > (before.context.record.rebuild ?? 0);
+
+/** A newer rebuild is the sole exception to the other invariants, and has one of its own. */
+const withRebuildException = (invariants: readonly EpochInvariant[]): EpochInvariant[] => [
+  ...invariants.map(({ description, holds }) => ({
+    description,
+    holds: (step: EpochStep) => isNewerRebuild(step) || holds(step),
+  })),
+  {
+    description: 'a newer rebuild discards everything but the term, persists that, and asks all validators',
+    holds: (step) => {
+      const { before, event, after } = step;
+      if (!isNewerRebuild(step)) return after.context.record.rebuild === before.context.record.rebuild;
+      const { epoch: formerEpoch, term } = before.context.record;
+      const record = { epoch: 0, term, seq: 0, rebuild: event.generation };
+      const { beacon, everSynchronized, leader, samples } = after.context;
+      const states = ['clock.unsynchronized', 'counter.waiting', 'calibration.askingAll', 'configuration.current'];
+      return (
+        states.every((state) => isIn(after, state)) &&
+        same([beacon, everSynchronized, leader, samples], [null, false, null, []]) &&
+        same(callsTo(step, 'reportReset'), [{ epoch: formerEpoch }]) &&
+        same(callsTo(step, 'storeRecord'), [{ record, timeMs: timing.genesisMs }])
+      );
+    },
+  },
+];
+
 export const epoch = model<typeof epochMachine>({
   machine: epochMachine,
   // The stored epoch is above zero, so that a beacon can carry an earlier one.
@@ -137,6 +170,8 @@ export const epoch = model<typeof epochMachine>({
     { type: 'epoch.began', epoch: context.record.epoch, atMs: context.correctedAtMs + 5_000 },
     { type: 'epoch.began', epoch: context.record.epoch + 1, atMs: context.correctedAtMs + 5_000 },
     { type: 'operator.calibrate' },
+    { type: 'cluster.rebuilt', generation: context.record.rebuild ?? 0 },
+    { type: 'cluster.rebuilt', generation: 1 },
     { type: 'resync.requested', leader: leaders[1] },
     corruptConfig(context),
     { type: 'config.fetched', config: newConfig },
@@ -154,7 +189,7 @@ export const epoch = model<typeof epochMachine>({
       'Taken at the start of a restarted incarnation, before the first event.',
   },
   tags: { 'clock.synchronized': ['synchronized'], 'clock.progressing': ['alone'] },
-  invariants: [
+  invariants: withRebuildException([
     {
       description: 'the epoch, term and beacon sequence number never decrease',
       holds: ({ before: { context: was }, after: { context: is } }) =>
@@ -428,5 +463,5 @@ export const epoch = model<typeof epochMachine>({
       description: 'a resync changes the time source, even while a request is pending',
       holds: ({ event, after }) => event.type !== 'resync.requested' || after.context.timeSource === event.leader,
     },
-  ],
+  ]),
 });

@@ -44,7 +44,14 @@ test('a new generation of administrators may undo revocations', () => {
 test('revoking or rekeying a member bans both of its keys and retains earlier revocations', () => {
   const expected = [...revoked, device.peerId, device.natsKey];
   expect(withRevokedMember(current, device.name)).toMatchObject({ members: members.slice(0, 2), revoked: expected });
-  expect(withUpdatedMember(current, { ...device, peerId: otherKey }, true).revoked).toEqual(expected);
+  const rekeyed = withUpdatedMember(current, {
+    ...device,
+    peerId: otherKey,
+    natsKey: memberOf('other', 'device', 9).natsKey,
+  });
+  expect(rekeyed.revoked).toEqual(expected);
+  // A removal and an addition under the same name, as the web UI can sign them together.
+  expect(nextSnapshot(current, 0, { members: rekeyed.members }).revoked).toEqual(expected);
   expect(withUpdatedMember(current, device).revoked).toBeUndefined();
 });
 

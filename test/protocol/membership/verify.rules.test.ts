@@ -87,8 +87,9 @@ test('an admin proof that is verified on its own expires too', () => {
 test('a successor may be dated in the future only if the current snapshot is', () => {
   const issuedAtNs = nowNs + 2n * skewNs;
   const envelope = envelopeOf({ issuedAtNs });
-  expect(verifySuccessor(envelope, { systemKey, nowMs }, { issuedAtNs }).seq).toBe(1);
-  expect(refusal(() => verifySuccessor(envelope, { systemKey, nowMs }, fields)).code).toBe('MEMBERSHIP_FROM_FUTURE');
+  const time = { atMs: nowMs, isSynchronized: true };
+  expect(verifySuccessor(envelope, { systemKey, time }, { issuedAtNs }).seq).toBe(1);
+  expect(refusal(() => verifySuccessor(envelope, { systemKey, time }, fields)).code).toBe('MEMBERSHIP_FROM_FUTURE');
 });
 
 test.each([

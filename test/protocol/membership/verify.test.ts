@@ -8,11 +8,7 @@ import {
   type MembershipErrorCode,
   membershipPayloadType,
 } from '../../../protocol/membership/types.ts';
-import {
-  issuerClockSkewMs,
-  type SnapshotExpectations,
-  verifyAllowingSlowClock,
-} from '../../../protocol/membership/verify.ts';
+import { issuerClockSkewMs, type SnapshotExpectations, verifySuccessor } from '../../../protocol/membership/verify.ts';
 import {
   admin,
   adminId,
@@ -118,9 +114,10 @@ it.each(Object.entries(faults))('a snapshot is rejected with %s and the invalid 
 });
 
 it('a machine whose clock is years behind uses the issue time, and still rejects an expired snapshot', () => {
-  expect(verifyAllowingSlowClock(envelope, { systemKey, nowMs: 0 }).members).toHaveLength(members.length);
+  const atLeast = (atMs: number) => ({ systemKey, time: { atMs, isSynchronized: false } });
+  expect(verifySuccessor(envelope, atLeast(0)).members).toHaveLength(members.length);
   const expired = envelopeOf({ expiresAtNs: ns(nowMs) });
-  expect(refusal(() => verifyAllowingSlowClock(expired, { systemKey, nowMs }))).toMatchObject({
+  expect(refusal(() => verifySuccessor(expired, atLeast(nowMs)))).toMatchObject({
     code: 'MEMBERSHIP_EXPIRED',
   });
 });

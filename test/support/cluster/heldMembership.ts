@@ -1,4 +1,5 @@
 /** Runs a node's membership logic without its actors, to test what it accepts, rejects and persists. */
+import { clockFact } from '../../../actors/facts.ts';
 import { adoptSnapshot, loadSnapshot } from '../../../actors/membership/currentSnapshot.ts';
 import { createVirtualWorld } from '../../../index.ts';
 import type { Envelope } from '../../../protocol/membership/envelope.ts';
@@ -32,6 +33,8 @@ export const holder = (membership: unknown = envelopeOf(), store = createMemoryS
     facts: new FactBoard(),
     memory: new MemoStore(),
   };
+  const baseMs = nowMs - world.clock.elapsed();
+  nodeWorld.facts.state(clockFact, { baseMs, epoch: 0, synchronized: true, term: 258, head: 'validator-2', rttMs: 0 });
   loadSnapshot(nodeWorld);
   return {
     store,

@@ -16,6 +16,7 @@ type Effect = 'delayMs' | 'msPerByte' | 'isHeld' | 'isUnanswered' | 'isCut' | 'm
 /** The active faults. If several have the same effect, the strongest applies. */
 class ActiveFaults extends Set<readonly [effect: Effect, strength: number]> {
   shouldDropReply: ((reply: string) => boolean) | undefined;
+  packetBytes: number | undefined;
 
   of(effect: Effect): number {
     return Math.max(0, ...[...this].map(([activeEffect, strength]) => (activeEffect === effect ? strength : 0)));
@@ -67,7 +68,9 @@ class Pipe {
       if (isFromServer && faults.of('isUnanswered') > 0) return;
       for (const part of messages?.take(data) ?? [data]) {
         const isDropped = messages !== undefined && isReply(part) && faults.shouldDropReply?.(String(part));
-        if (!isDropped) this.#push(part);
+        const { packetBytes = part.length } = faults;
+        for (let at = 0; !isDropped && at < part.length; at += packetBytes)
+          this.#push(part.subarray(at, at + packetBytes));
       }
     });
     // `close` follows every error.
@@ -138,8 +141,9 @@ export class Relay {
     return this.#begin('delayMs', delayMs);
   }
 
-  /** Limits the bandwidth. */
-  narrow(bytesPerMs: number): EndFault {
+  /** Limits the bandwidth. With `packetBytes`, large data arrives gradually instead of all at its end. */
+  narrow(bytesPerMs: number, packetBytes?: number): EndFault {
+    this.#faults.packetBytes = packetBytes;
     return this.#begin('msPerByte', 1 / bytesPerMs);
   }
 

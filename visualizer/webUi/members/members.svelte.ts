@@ -224,7 +224,8 @@ export const signEdits = (
     settings,
   };
   const envelope = signSnapshot(nextSnapshot(snapshot, nowMs, change), proof, signer);
-  const next = verifySuccessor(envelope, { clusterId: cluster, systemKey, nowMs }, snapshot);
+  const time = { atMs: nowMs, isSynchronized: true };
+  const next = verifySuccessor(envelope, { clusterId: cluster, systemKey, time }, snapshot);
   // This is called only for its checks: it throws if the new version may not replace the current one.
   isSuccessor(next, snapshot);
   return { envelope, snapshot: next };

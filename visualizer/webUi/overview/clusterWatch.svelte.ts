@@ -1,11 +1,19 @@
 /** Polls the cluster state, once per second while the tab is visible. */
 import { Gatherer, type GatherSelection } from '../../../cluster/status/gather.ts';
 import { Timeline, type TimelineHistory } from '../../../cluster/status/timeline.ts';
-import { type ClusterView, describeAbsence, isResponding, nodeStatusOf } from '../../../cluster/status/view.ts';
+import {
+  type ClusterView,
+  describeAbsence,
+  formatNameList,
+  isOnSlowLink,
+  isResponding,
+  nodeStatusOf,
+} from '../../../cluster/status/view.ts';
 import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import type { BrowserBus } from '../bus.ts';
 import { ConnectionMonitor } from '../connectionMonitor.svelte.ts';
 import type { ActorLiveness } from '../source.ts';
+import { durationSummary } from '../text.ts';
 
 const intervalMs = 1_000;
 /** The polling interval in a background tab. */
@@ -24,6 +32,8 @@ export class ClusterWatch {
   readonly connection = new ConnectionMonitor(silenceMsMax);
   /** What the current page shows of the devices. The validators' report is enough for the others. */
   devices: Pick<GatherSelection, 'focus' | 'summarizesDevices'> = { summarizesDevices: true };
+  /** Resolves after the first poll, which shows which devices are on slow links. */
+  readonly firstPoll: Promise<void>;
   readonly #bus: BrowserBus;
   readonly #gatherer: Gatherer;
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -36,7 +46,7 @@ export class ClusterWatch {
     this.#gatherer = new Gatherer({ bus, clock: Date, find });
     // Load the timeline from before this page was opened. It is available only if `isochron up` serves the UI.
     const whenLoaded = hasMembers ? bus.fetchHistory('timeline') : Promise.resolve(undefined);
-    void whenLoaded.then((history) => {
+    this.firstPoll = whenLoaded.then((history) => {
       if (history !== undefined) this.timeline.prependHistory(history as TimelineHistory);
       return this.#poll();
     });
@@ -62,11 +72,26 @@ export class ClusterWatch {
         isFailure: nodeStatusOf(node) !== 'stopped',
       };
     const actor = findTreeNode([node?.tree, node?.process, host], id);
-    if (actor === undefined || actor.status === 'running') return { kind: 'live' };
+    if (actor === undefined || actor.status === 'running')
+      return { kind: 'live', isPolled: node !== undefined && isOnSlowLink(node) };
     const { lastExit, status } = actor;
     const reason = lastExit?.detail ?? lastExit?.type;
     const text = reason === undefined || status === 'stopped' ? `is ${status}` : `is ${status}: ${reason}`;
     return { kind: 'down', text, isFailure: status !== 'stopped', subject: id };
+  }
+
+  /** Says how old the figures of the devices are that the last poll has not queried. It is empty if there are none. */
+  get ageNotice(): string {
+    const nodes = (this.view?.nodes ?? []).filter(
+      (node) => node.ageMs !== undefined || (isOnSlowLink(node) && node.tree !== undefined),
+    );
+    if (nodes.length === 0) return '';
+    const ageMs = Math.max(
+      ...nodes.map(({ ageMs = 0, name }) => Math.max(ageMs, this.#bus.slowDevices.shownAgeMs(name))),
+    );
+    const reason = nodes.some(isOnSlowLink) ? ' Devices on slow links are polled less often.' : '';
+    const names = formatNameList(nodes.map(({ name }) => name));
+    return `The figures of ${names} are up to ${durationSummary(ageMs)} old.${reason}`;
   }
 
   #onVisibilityChange = (): void => {
@@ -94,6 +119,7 @@ export class ClusterWatch {
     if (this.#closed) return;
     if (isReliable) this.connection.markAlive();
     if (view !== undefined) {
+      this.#bus.slowDevices.names = new Set(view.nodes.filter(isOnSlowLink).map(({ name }) => name));
       this.timeline.add(view);
       this.view = view;
       this.revision++;

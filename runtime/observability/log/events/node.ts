@@ -43,6 +43,9 @@ export const timeEvents = {
     'the leader moved the cluster time forward to <to>, because the clocks of <witnesses> showed that it was behind',
     { help: 'See [after a power cut](time-reference.md#after-a-power-cut).' },
   ),
+  cluster_time_reset: warn('the cluster was rebuilt, so this device has discarded its epoch <epoch> and its keys', {
+    help: 'See [after a rebuild](time-reference.md#after-a-rebuild).',
+  }),
   clock_behind: warn(
     "the system clock shows <now>, but the server's certificate is valid only from <certificateFrom>; <advice>",
     { help: 'See [devices without a real-time clock](time-reference.md#devices-without-a-real-time-clock).' },
@@ -56,6 +59,9 @@ export const identityEvents = {
   membership_confirmed: info('the membership <seq> with <members> members is confirmed'),
   membership_changed: info('the membership <seq> has <members> members, and removes <removed>'),
   membership_refused: error('the membership failed verification, so this node trusts no other node: <reason>'),
+  membership_expired: warn('the membership <seq>, adopted before this node knew the time, has expired: <code>', {
+    help: 'Run `isochron membership renew`.',
+  }),
   membership_ignored: warn('a stored membership is ignored: <reason>'),
   membership_not_stored: error('membership.json could not be updated; fix the cause and restart the node: <reason>'),
   revocations_inherited: warn('the membership <seq>, which a rebuild has superseded, revokes current members'),

@@ -2,7 +2,7 @@
 // @module-tag slow
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, rmSync } from 'node:fs';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { directoryChecks } from '../../../../cli/doctor/directory.ts';
 import { readNodeFiles } from '../../../../cluster/files/nodeFiles.ts';
 import { installCertificates, linksOf } from '../../../../cluster/files/servers/certificateFiles.ts';
@@ -27,6 +27,32 @@ test('routine changes keep the CA', async () => {
   for (const line of ['membership revoke device-1', 'mat redeal', 'membership new-logins']) await change(line);
   await change('replace validator-1 --accept-loss');
   expect(read('site/ca.pem')).toBe(ca);
+});
+
+test('a replacement whose keys are not in the cluster directory revokes the old keys and the old certificate', async () => {
+  const { change, membership, path, read } = await createTlsSite();
+  const [oldCertificate, { peerId }] = [read(secondServer), membership().snapshot.members[1]!];
+  rmSync(path('site/nodes/validator-2/member.nk'));
+  expect(await change('replace validator-2 --accept-loss')).toContain('the route secret');
+  expect(membership().snapshot.revoked).toContain(peerId);
+  expect(nodeAccepts(read('site/ca.pem'), oldCertificate)).toBe(false);
+});
+
+test('a rebuild from an older backup supersedes the certificates of a cluster whose time was hours ahead', async () => {
+  const { change, copy, read } = await createTlsSite();
+  copy('site', 'backup');
+  const { now } = Date;
+  const fastClock = vi.spyOn(Date, 'now').mockImplementation(() => now() + 7_200_000);
+  await change(replaceSecond).finally(() => fastClock.mockRestore());
+  await change('membership hand-over');
+  const [devicesCa, lostCertificate] = [read('site/ca.pem'), read(secondServer)];
+  copy('backup', 'site');
+  await change('rebuild --accept-loss');
+  expect(nodeAccepts(devicesCa, read(secondServer))).toBe(true);
+  expect(nodeAccepts(read('site/ca.pem'), lostCertificate)).toBe(false);
+  const rebuiltCertificate = read(secondServer);
+  await change(replaceSecond);
+  expect(nodeAccepts(read('site/ca.pem'), rebuiltCertificate)).toBe(false);
 });
 
 test.each(['site/keys/ca.key', firstServer])(

@@ -110,7 +110,9 @@ const breakpointTone = $derived.by(() => {
   {#if recorder.isLive}
     <button class="live" onclick={() => recorder.selectStep(lastIndex)} title="Pause">
       <i class:over={liveness.kind === 'down'} class:lost={liveness.kind === 'lost'} aria-hidden="true"></i>
-      {livenessLabels[liveness.kind]}<span class="unseen">: pause</span>
+      {liveness.kind === 'live' && liveness.isPolled ? 'Polled' : livenessLabels[liveness.kind]}<span class="unseen"
+        >: pause</span
+      >
     </button>
   {:else}
     {#if oncontinue !== undefined}

@@ -1,0 +1,19 @@
+/**
+ * The rule for checking the validity period of a membership or a certificate on a machine that may not know the time.
+ *
+ * A node needs both documents before it can obtain the time, so an unsynchronised node waives the check for "not yet
+ * valid". It never waives expiry. A document's start date is evidence for that one check only, and sets no clock.
+ */
+
+export interface KnownTime {
+  /** The current time in Unix ms. If `isSynchronized` is false, it is only a lower bound. */
+  readonly atMs: number;
+  readonly isSynchronized: boolean;
+}
+
+/** The time of a machine that has never been synchronised. */
+export const unknownTime: KnownTime = { atMs: 0, isSynchronized: false };
+
+/** Returns the time at which to check a document that is valid from `validFromMs`. */
+export const validationTimeMs = ({ atMs, isSynchronized }: KnownTime, validFromMs: number): number =>
+  isSynchronized ? atMs : Math.max(atMs, validFromMs);
