@@ -58,7 +58,8 @@ export class SimulatedOperator {
   /** @internal How far the administrator's clock is ahead of the simulation's, in ms. */
   clockAheadMs = 0;
   readonly #cluster: SimulatedCluster;
-  #adminProof: Envelope;
+  /** The authorisation that the last rebuild has issued. */
+  #rebuildProof: Envelope | undefined;
   readonly #random = createSeededRandom(operatorSeed);
   #bus: Bus | undefined;
   #lastSignedMembership: Snapshot | undefined;
@@ -69,7 +70,6 @@ export class SimulatedOperator {
 
   constructor(cluster: SimulatedCluster) {
     this.#cluster = cluster;
-    this.#adminProof = cluster.material.adminProof;
     this.validators = cluster.nodes.filter((node) => cluster.member(node).role === 'validator');
     this.devices = cluster.nodes.filter((node) => cluster.member(node).role === 'device');
   }
@@ -160,7 +160,7 @@ export class SimulatedOperator {
     const rebuild = nextRebuild(current, nowMs);
     const { validFromNs, validToNs } = current.adminProof;
     const proof = { clusterId: current.clusterId, peerId: admin.publicKey, validFromNs, validToNs };
-    this.#adminProof = signAdminProof({ ...proof, generation: rebuild.generation }, nkeySigner(system.seed));
+    this.#rebuildProof = signAdminProof({ ...proof, generation: rebuild.generation }, nkeySigner(system.seed));
     const { envelope } = this.#sign({ members, rankMax, revoked, rebuild, ...this.#dealTokenKey(next) }, nowMs);
     this.#spareMember = undefined;
     this.#hasLostKeys = true;
@@ -191,6 +191,10 @@ export class SimulatedOperator {
   get #connection(): Bus {
     this.#bus ??= this.#cluster.connect(operatorName, 'operator');
     return this.#bus;
+  }
+
+  get #adminProof(): Envelope {
+    return this.#rebuildProof ?? this.#cluster.material.adminProof;
   }
 
   get #membership(): Snapshot {
