@@ -447,10 +447,11 @@ export const epoch = model<typeof epochMachine>({
         after.context.pendingRequest === null,
     },
     {
-      description: 'a new leader discards its measurements and pending request only if it steps its clock',
+      description: 'a new leader keeps its measurements and pending request only if it keeps a synchronised clock',
       holds: ({ before: { context: was }, event, after: { context: is } }) => {
         if (event.type !== 'leadership.won') return true;
-        if (is.baseMs === was.baseMs) return same([is.samples, is.pendingRequest], [was.samples, was.pendingRequest]);
+        if (was.everSynchronized && is.baseMs === was.baseMs)
+          return same([is.samples, is.pendingRequest], [was.samples, was.pendingRequest]);
         return is.samples.length === 0 && is.pendingRequest === null;
       },
     },

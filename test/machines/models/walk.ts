@@ -34,7 +34,7 @@ export interface Walk {
 }
 
 /** Exceeding this limit means that the model's equivalence class includes an unbounded value. */
-const stepsMax = 20_000;
+const stepsMax = 40_000;
 
 const moments = new WeakMap<AnyMachineSnapshot, ModelState<unknown>>();
 
