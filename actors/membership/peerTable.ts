@@ -82,9 +82,13 @@ class PeerTable {
     return lateMs;
   }
 
-  /** Returns the next heartbeat's sequence number. It follows the clock, so that it also increases across restarts. */
-  nextSequenceNumber(clusterMs: number): number {
-    this.#heartbeatSeq = Math.max(this.#heartbeatSeq + 1, Math.floor(clusterMs));
+  /**
+   * Returns the next heartbeat's sequence number. It follows the clock, so that it also increases across restarts. It
+   * returns with a clock that was more than `toleranceMs` ahead, because no peer has accepted that clock's heartbeats.
+   */
+  nextSequenceNumber(clusterMs: number, toleranceMs: number): number {
+    const lastSeq = this.#heartbeatSeq > clusterMs + toleranceMs ? 0 : this.#heartbeatSeq;
+    this.#heartbeatSeq = Math.max(lastSeq + 1, Math.floor(clusterMs));
     return this.#heartbeatSeq;
   }
 

@@ -15,7 +15,6 @@ import { every, everyAligned, sleepUnlessAborted } from '../../timing/waiting.ts
 import type { AnswersOf } from '../answers.ts';
 import { clusterNow, membersFact, presenceFact } from '../facts.ts';
 import { verifyBusMessage } from '../signedMessages.ts';
-import { knownTime } from '../time/epochRecord.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { conditionReporter } from './deviceCondition.ts';
@@ -44,7 +43,7 @@ const createHeartbeatSender = (world: NodeActorWorld) => {
     const heartbeat = {
       type: 'presence',
       from: identity.mac,
-      count: peers.nextSequenceNumber(knownTime(world).atMs),
+      count: peers.nextSequenceNumber(clusterNow(world), clockToleranceMs),
       timestampMs: Math.floor(clusterNow(world)),
       lateMs: peers.takeMaxLagMs(),
       missing: macs.slice(0, missingMembersMax),

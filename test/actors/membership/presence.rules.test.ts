@@ -39,3 +39,12 @@ test('a heartbeat cannot be replayed, even after a restart', () => {
   for (const receiver of [node, node.restart()])
     expect([4, 5, 6].map((count) => receive(receiver, count))).toEqual(['replayed', 'replayed', 'heartbeat.received']);
 });
+
+test.each([
+  [300_000, startMs + 300_001],
+  [300_001, startMs],
+])('after a clock that was %i ms ahead is corrected, the next sequence number is %i', (aheadMs, expected) => {
+  const peers = peerTable.of(new TestNode().world);
+  peers.nextSequenceNumber(startMs + aheadMs, 300_000);
+  expect(peers.nextSequenceNumber(startMs, 300_000)).toBe(expected);
+});
