@@ -18,8 +18,8 @@ const silentIntervalsMax = 3;
 const slowestBytesPerMs = 0.8;
 /** Traffic at this rate may fill the slowest link. */
 const busyBytesPerMs = slowestBytesPerMs / 2;
-/** A round trip that takes this long has waited behind other data. */
-const congestedRoundTripMs = 1_500;
+/** A round trip that exceeds the idle link's by this much has waited behind other data. */
+const congestedDelayMs = 1_500;
 const noCongestion = { atMs: Number.NEGATIVE_INFINITY, delayMs: 0 };
 
 interface ByteCounts {
@@ -48,6 +48,8 @@ export class KeepAlive {
   #pendingPing: { readonly sentAtMs: number } | undefined;
   /** When a ping last waited behind other data, and for how long. */
   #congestion = noCongestion;
+  /** The shortest round trip without other traffic, so that a satellite link does not count as always congested. */
+  #idleRoundTripMs: number | undefined;
 
   constructor(clock: Clock, intervalMs: number, connection: WatchedConnection, signal: AbortSignal) {
     this.#clock = clock;
@@ -58,7 +60,9 @@ export class KeepAlive {
 
   /** Whether messages have waited behind other data since this monotonic time, so that a timeout proves nothing. */
   wasCongestedSince(sinceMs: number): boolean {
-    return this.#pendingPing !== undefined || this.#congestion.atMs >= sinceMs;
+    return (
+      (this.#pendingPing !== undefined && this.#isLate(this.#pendingPing.sentAtMs)) || this.#congestion.atMs >= sinceMs
+    );
   }
 
   #check(): void {
@@ -70,6 +74,7 @@ export class KeepAlive {
       this.#settledBytes = 0;
       this.#pendingPing = undefined;
       this.#congestion = noCongestion;
+      this.#idleRoundTripMs = undefined;
       return;
     }
     this.#silentIntervals = counts.received === last.received ? this.#silentIntervals + 1 : 0;
@@ -77,7 +82,7 @@ export class KeepAlive {
     const isBusy = Math.max(counts.received - last.received, unsettledBytes) >= busyBytesPerMs * this.#intervalMs;
     if (this.#pendingPing !== undefined && this.#silentIntervals === 0) this.#recordDelay(this.#pendingPing.sentAtMs);
     if (isBusy || this.#pendingPing !== undefined) this.#connection.pong();
-    if (this.#pendingPing === undefined && (isBusy || this.#silentIntervals > 0)) void this.#ping(counts.sent);
+    if (this.#pendingPing === undefined && (isBusy || this.#silentIntervals > 0)) void this.#ping(counts.sent, isBusy);
     if (this.#pendingPing === undefined) this.#settledBytes = counts.sent;
     const extraIntervals = Math.floor(this.#extraSilenceMs(unsettledBytes) / this.#intervalMs);
     if (this.#silentIntervals >= silentIntervalsMax + extraIntervals) this.#connection.reconnect();
@@ -89,21 +94,28 @@ export class KeepAlive {
     return Math.min(transferMaxMs, unsettledBytes / slowestBytesPerMs + retransmissionMs);
   }
 
+  #isLate(sentAtMs: number): boolean {
+    return this.#clock.elapsed() - sentAtMs >= (this.#idleRoundTripMs ?? 0) + congestedDelayMs;
+  }
+
   #recordDelay(sentAtMs: number): void {
+    if (!this.#isLate(sentAtMs)) return;
     const atMs = this.#clock.elapsed();
-    if (atMs - sentAtMs < congestedRoundTripMs) return;
     // TCP's estimate of the round trip falls only slowly.
     const earlierMs = atMs - this.#congestion.atMs < transferMaxMs ? this.#congestion.delayMs / 2 : 0;
     this.#congestion = { atMs, delayMs: Math.max(atMs - sentAtMs, earlierMs) };
   }
 
-  async #ping(sentBytes: number): Promise<void> {
+  async #ping(sentBytes: number, isBusy: boolean): Promise<void> {
     const ping = { sentAtMs: this.#clock.elapsed() };
     this.#pendingPing = ping;
     const isAnswered = await this.#connection.ping();
     if (this.#pendingPing !== ping) return;
     this.#pendingPing = undefined;
     this.#settledBytes = sentBytes;
-    if (isAnswered) this.#recordDelay(ping.sentAtMs);
+    if (!isAnswered) return;
+    this.#recordDelay(ping.sentAtMs);
+    const roundTripMs = this.#clock.elapsed() - ping.sentAtMs;
+    if (!isBusy) this.#idleRoundTripMs = Math.min(this.#idleRoundTripMs ?? roundTripMs, roundTripMs);
   }
 }

@@ -9,16 +9,17 @@ interface Traffic {
   readonly sent?: (atMs: number) => number;
   /** The time from which the server's answers arrive. Default: never. */
   readonly answersFromMs?: number;
+  readonly roundTripMs?: number;
 }
 
-const watch = ({ answersFromMs = 1e9, received, sent = () => 0 }: Traffic) => {
+const watch = ({ answersFromMs = 1e9, received, roundTripMs = 10, sent = () => 0 }: Traffic) => {
   const clock = createVirtualClock();
   const times = { ping: [] as number[], pong: [] as number[], reconnect: [] as number[] };
   const connection = {
     byteCounts: () => ({ received: received(clock.elapsed()), sent: sent(clock.elapsed()) }),
     ping: () => {
       times.ping.push(clock.elapsed());
-      return delay(clock, Math.max(10, answersFromMs - clock.elapsed())).then(() => true);
+      return delay(clock, Math.max(roundTripMs, answersFromMs - clock.elapsed())).then(() => true);
     },
     pong: () => void times.pong.push(clock.elapsed()),
     reconnect: () => void times.reconnect.push(clock.elapsed()),
@@ -64,4 +65,15 @@ test('a busy but fast link is not congested, and its answered uploads earn it no
   expect(keepAlive.wasCongestedSince(0)).toBe(false);
   await clock.advance(10_000);
   expect(times.reconnect).toEqual([39_000]);
+});
+
+test('an idle link with a long round trip is not congested, so its device can leave a server without beacons', async () => {
+  const received = (atMs: number): number => Math.floor((atMs + 4_200) / 6_000);
+  const { clock, keepAlive, times } = watch({ received, answersFromMs: 0, roundTripMs: 1_800 });
+  await clock.advance(15_000);
+  for (let check = 0; check < 30; check++) {
+    await clock.advance(500);
+    expect(keepAlive.wasCongestedSince(15_000)).toBe(false);
+  }
+  expect(times.ping).toEqual([6_000, 12_000, 18_000, 24_000, 30_000]);
 });
