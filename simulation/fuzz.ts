@@ -134,24 +134,41 @@ export const drawScenario = (seed: number, options: FuzzOptions = {}): Scenario 
 };
 
 /**
- * Adds the events that can strand a device. One device is off until the faults end, and boots with any clock. The
- * cluster may also be rebuilt after the other faults, by an administrator whose clock is hours from the cluster time.
+ * Adds the events that can strand a device. One device is off until the faults end, and boots with any clock. In the
+ * meantime, it may miss the only membership that lets it verify the leader's beacons. The administrator's clock may be
+ * hours from the cluster time.
  */
 const withFieldStory = (random: RandomPicker, scenario: Scenario, endMs: number): Scenario => {
-  const lastFaultEndMs = Math.max(0, ...scenario.faults.map(endOf));
-  const rebuildMs = Math.min(random.faultDurationMs(), endMs - lastFaultEndMs - 1);
-  const isRebuilt = rebuildMs > 0 && random.chance(0.6);
-  const rebuild: Fault = { type: 'rebuild', atMs: lastFaultEndMs + 1, forMs: rebuildMs };
-  const atMs = Math.floor(random.upTo(endMs));
+  // Early outages are more likely, because a membership is future-dated only if the device's time is over a minute old.
+  const atMs = Math.floor(random.upTo(random.upTo(endMs)));
   const nodes = [`device-${random.integer(1, scenario.devices)}`];
   const clocks = random.pick(['keep', 'lose', 'buildDate', 'future'] as const);
   const outage: Fault = { type: 'powerCut', atMs, forMs: endMs - atMs, nodes, clocks };
-  const faults = [...scenario.faults, ...(isRebuilt ? [rebuild] : []), ...(random.chance(0.8) ? [outage] : [])];
+  const faults = [
+    ...scenario.faults,
+    ...drawNewLeader(random, scenario, endMs),
+    ...(random.chance(0.8) ? [outage] : []),
+  ];
   return {
     ...scenario,
     clocks: { ...scenario.clocks, clusterAheadMs: random.pick(clusterOffsetsMs) },
     faults: faults.sort((a, b) => a.atMs - b.atMs),
   };
+};
+
+/**
+ * Gives the cluster a leader with new keys, unless the other faults rule that out. A rebuild must follow all of them. A
+ * replaced validator gets the highest rank, and is subject to the limits of `withoutUnrecoverableFaults`.
+ */
+const drawNewLeader = (random: RandomPicker, { faults, validators }: Scenario, endMs: number): readonly Fault[] => {
+  const rebuildAtMs = Math.max(0, ...faults.map(endOf)) + 1;
+  const forMs = random.faultDurationMs();
+  if (rebuildAtMs < endMs && random.chance(0.8))
+    return [{ type: 'rebuild', atMs: rebuildAtMs, forMs: Math.min(forMs, endMs - rebuildAtMs) }];
+  if (faults.some(({ type }) => type === 'diskLoss' || type === 'keyRestore')) return [];
+  const atMs = Math.floor(endMs - 1 - random.upTo(endMs / 3));
+  const node = `validator-${random.integer(1, validators)}`;
+  return [{ type: 'keyLoss', atMs, forMs: Math.min(forMs, endMs - atMs), node, disk: 'keep' }];
 };
 
 /** A clock whose error exceeds this may show the wrong epoch. */

@@ -2,13 +2,15 @@
 import { appendFileSync, copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import type { HealthReport } from '../../../protocol/health.ts';
+import { issuerClockSkewMs } from '../../../protocol/membership/verify.ts';
 import { ownValue } from '../../../protocol/ownValue.ts';
+import { validatorsOf } from '../../../protocol/tokens/groupKey.ts';
 import type { Clock } from '../../../timing/clock.ts';
-import { pollUntil } from '../../../timing/waiting.ts';
+import { delay, pollUntil } from '../../../timing/waiting.ts';
 import { until } from '../../support/until.ts';
 import { type Machine, updateNodeConfig } from './machine.ts';
 import type { CommandResult, Site } from './site.ts';
-import { serverUrlsIn } from './storyFiles.ts';
+import { membershipIn, serverUrlsIn } from './storyFiles.ts';
 import type { StoryStep } from './storyPlan.ts';
 import { assertCertificateRevoked, assertLockedOut } from './storyTheft.ts';
 
@@ -85,7 +87,10 @@ export class Operator {
     return result.stdout.trim();
   }
 
-  /** Waits until `status` reports no problem but absent devices and wrong clocks, and finishes a change if `status` advises that. */
+  /**
+   * Waits until `status` reports no problem but absent devices and wrong clocks, and finishes a change if `status`
+   * advises that.
+   */
   async settle(): Promise<HealthReport> {
     let lastText = '';
     const readHealthyReport = async (): Promise<HealthReport | undefined> => {
@@ -152,7 +157,7 @@ export class Operator {
     if (action === 'add') await this.#add(step);
     else if (action === 'away') await this.#sendAway(step);
     else if (action === 'return') await this.#bringBack(step);
-    else if (action === 'off') await this.#switchOff(name);
+    else if (action === 'off') await this.#switchOff(step);
     else if (action === 'hand-over') await this.#change('membership hand-over', step).then(() => this.confirmHolders());
     else if (this.absentDevices.delete(name)) await this.#change(`membership ${action} ${name}`, step);
     else if (action === 'replace' && flags.has('inplace')) await this.#replaceInPlace(step);
@@ -185,16 +190,24 @@ export class Operator {
     this.absentDevices.add(step.name);
   }
 
-  async #switchOff(name: string): Promise<void> {
+  async #switchOff({ flags, name }: StoryStep): Promise<void> {
     await this.cutPower(this.site.machine(name));
     this.members.delete(name);
     this.absentDevices.add(name);
+    if (flags.has('long')) await delay(this.#clock, issuerClockSkewMs);
+  }
+
+  /** An earlier leader would give a returning device the time before the device needs the newer membership. */
+  async #awaitPreferredLeader(): Promise<void> {
+    const [preferred] = validatorsOf(membershipIn(this.dir).members).toSorted((a, b) => (b.rank ?? 0) - (a.rank ?? 0));
+    await this.insist('status --json', ({ stdout }) => JSON.parse(stdout || '{}').head === preferred?.name);
   }
 
   async #bringBack({ flags, name }: StoryStep): Promise<void> {
     const machine = this.site.machine(name);
     const bootErrorsMs = { 1970: 30_000 - Math.floor(this.#clock.now()), build: -200 * dayMs, future: 15_000 * dayMs };
     machine.clockAheadMs = ownValue(bootErrorsMs, flags.get('boot') ?? '') ?? this.site.machinesAheadMs;
+    if (flags.has('boot')) await this.#awaitPreferredLeader();
     await this.redirect(machine);
     if (machine.pid === undefined) machine.start();
     this.absentDevices.delete(name);

@@ -8,7 +8,7 @@ const nodeActions = ['add', 'remove', 'revoke', 'replace', 'move', 'away', 'off'
 const siteActions = ['reboot', 'upgrade', 'rollback', 'hand-over', 'backup', 'rebuild', 'ahead', 'behind'] as const;
 const actions = [...nodeActions, ...siteActions];
 const flagPattern =
-  /^(dead|stolen|inplace|blind|singly|slow|hasty|interrupt|unchecked|(off|kill)=\S+|boot=(1970|build|future))$/;
+  /^(dead|stolen|inplace|blind|singly|slow|long|hasty|interrupt|unchecked|(off|kill)=\S+|boot=(1970|build|future))$/;
 
 export interface StoryStep {
   readonly text: string;
@@ -115,7 +115,8 @@ export const generateStory = (seed: number, stepCount: number): string => {
   // The device must witness the revocation, and returns within a rebuild to report it.
   const withOutage = (step: string): readonly string[] => {
     if (step === 'backup' || step.includes('device') || pick([true, false])) return [step];
-    return ['off device-1', ...(step.startsWith('rebuild') ? [step + boot()] : [step, `return device-1${boot()}`])];
+    const outage = pick(['off device-1', 'off device-1 long']);
+    return [outage, ...(step.startsWith('rebuild') ? [step + boot()] : [step, `return device-1${boot()}`])];
   };
   const story = [
     ...pick([[], ['ahead'], ['behind']]),
