@@ -2,9 +2,9 @@
  * The time at which a node may resume after a restart. Cluster time is never reused, because tokens, keys and
  * revocations expire by it.
  *
- * Each epoch record holds the cluster time and the system clock at the moment of its write. If the system clock has run on
- * since then, it measures the downtime. Otherwise the downtime is unknown, and the node assumes that it was long enough
- * for every token and key to expire.
+ * Each epoch record holds the cluster time and the system clock at the moment of its write. If the system clock has run
+ * on since then, it measures the downtime. Otherwise the downtime is unknown, and the node assumes that it was long
+ * enough for every token and key to expire.
  */
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';
 import { epochAt, epochStart } from '../../protocol/time/epochs.ts';

@@ -241,11 +241,12 @@ class ClockTolerantTransport extends NodeTransport {
   override async startTLS(): Promise<TLSSocket> {
     const { tls } = this.options;
     if (!tls) return super.startTLS();
-    const { ca, caFile, fingerprints } = tls as ServerTlsOptions;
+    const { ca, caFile, fingerprints, knownTime } = tls as ServerTlsOptions;
     // nats.js reports an unreadable file when it reads it again.
     const pem = caFile === undefined ? ca : await this.loadFile(caFile).catch(() => '');
     const trust = 'onClockBehind' in tls ? readClusterTrust(pem) : undefined;
     const verifiesItself = this.#dateError !== undefined || fingerprints !== undefined || trust !== undefined;
+    if (!verifiesItself && knownTime === undefined) return super.startTLS();
     if (verifiesItself) this.options = { ...this.options, tls: { ...tls, ...{ rejectUnauthorized: false } } };
     const socket = await super.startTLS();
     try {

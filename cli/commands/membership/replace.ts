@@ -67,7 +67,7 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
   if (departure !== undefined) assertKeepsData(context, departure, args.acceptLoss);
   const updatedMember = { ...toPublicMember(nodeKeys), addresses: relocation?.server.addresses ?? addresses };
   const change = withUpdatedMember(snapshot, updatedMember);
-  const isRevoked = updatedMember.peerId !== member.peerId;
+  const isRevoked = change.revoked !== undefined;
   if (role === 'validator') await rejectIfOutdated(membership, isRevoked ? 'routes' : 'token_shares');
   const { plan, tokenKey } = role === 'validator' ? await planValidatorChange(context, membership, change) : {};
   const isRebuild = departure !== undefined && completesRebuild(context, membership, departure);
@@ -82,8 +82,7 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
     nowMs: context.clock.now(),
   });
   const isRunning = departure?.checks.some(({ reporter }) => reporter === name) === true;
-  const hasTwin =
-    isRunning && !departure.isLocal && updatedMember.peerId === member.peerId && !relocation?.moves.length;
+  const hasTwin = isRunning && !departure.isLocal && !isRevoked && !relocation?.moves.length;
   const replacement = { name, rank: nodeKeys.rank ?? 0, hasTwin };
   const dir = clusterPaths(files.dir).node(name);
   if (role === 'validator' && validatorNamesOf(snapshot).length === 1)
@@ -101,7 +100,7 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
     // `up` restarts only the nodes whose membership entry has changed. A validator always gets a new rank.
     ...(membership.connection?.record !== undefined &&
       role !== 'validator' &&
-      updatedMember.peerId === member.peerId && {
+      !isRevoked && {
         closingLine: `${name} keeps its keys. To restart it, run: ${commandText(['restart', name])}`,
       }),
   });

@@ -117,9 +117,10 @@ const issueCertificates = (
   const obstacle = isDue || renewal ? describeUnknownServers(request, currentChains) : undefined;
   // The other servers dial a replacement's address, where the revoked machine may still be listening.
   if (obstacle !== undefined && servers.length > 0) throw new UsageError(`${obstacle}, and run this command again`);
-  const createdAtNs = certificationDate(request, ca.cert, isDue && obstacle === undefined);
+  const isNewCa = isDue && obstacle === undefined;
+  const createdAtNs = certificationDate(request, ca.cert, isNewCa);
   const succession = { createdAtNs, systemKey: toHex(decodeNkeyPublic(systemKey)) };
-  const replacement = isDue && obstacle === undefined ? replaceAuthority(cluster, ca, succession) : undefined;
+  const replacement = isNewCa ? replaceAuthority(cluster, ca, succession) : undefined;
   const authority = replacement?.authority ?? (renewal ? renewAuthority(ca) : openAuthority(ca));
   const allLinks = replacement === undefined ? ca.links : [replacement.link, ...ca.links];
   const links = allLinks.slice(0, renewal?.keptLinks ?? caLinksMax).join('');
@@ -160,10 +161,11 @@ const rebuildLeadNs = 86_400n * 1_000_000_000n;
 
 /**
  * Returns the date of a new CA and of new server keys, which orders them (bus/nats/clusterTrust.ts). A rebuild must
- * also come after the CAs and keys that its backup lacks, which were dated in the lost cluster's time.
+ * also come after the CAs and keys that its backup lacks, which were dated in the lost cluster's time. A key is
+ * dated ahead only together with its CA, because the next CA must come after it in order to revoke it.
  */
 const certificationDate = ({ isRebuild, next }: CertificateRequest, currentCa: string, isNewCa: boolean): bigint => {
-  const dateNs = next.issuedAtNs + (isRebuild ? rebuildLeadNs : 0n);
+  const dateNs = next.issuedAtNs + (isRebuild && isNewCa ? rebuildLeadNs : 0n);
   const earliestNs = creationTimeOf(currentCa) + BigInt(isNewCa);
   return dateNs > earliestNs ? dateNs : earliestNs;
 };
