@@ -103,12 +103,13 @@ describe('replace', () => {
     }
   });
 
-  it('recreates a lost directory with new keys, the same MAC and the same server', async () => {
+  it('recreates a lost directory with the same MAC and server, and with new keys that end the old ones', async () => {
     const before = await memberOf('validator-3');
     rmSync(clusterPaths(dir).node('validator-3'), { recursive: true });
     await run(replaceNode, argumentsOf('replace', { node: 'validator-3' }));
     const after = await memberOf('validator-3');
-    expect(after).toMatchObject({ mac: before.mac, addresses: before.addresses, revoked: [], rank: 4 });
+    const revoked = [before.peerId, before.natsKey];
+    expect(after).toMatchObject({ mac: before.mac, addresses: before.addresses, revoked, rank: 4 });
     expect(after.peerId).not.toBe(before.peerId);
     expect(certificateOf('validator-3').checkHost('v3.example.com')).toBe('v3.example.com');
   });
