@@ -8,7 +8,7 @@
  * - The server's pings queue behind a download, so they are answered in advance until a round trip has completed.
  */
 import type { Clock } from '../../timing/clock.ts';
-import { everyAligned } from '../../timing/waiting.ts';
+import { everyAligned, sleepUnlessAborted } from '../../timing/waiting.ts';
 
 /** The longest time for which one message may occupy a device's link. It exceeds the longest request timeout. */
 export const transferMaxMs = 60_000;
@@ -16,8 +16,10 @@ export const transferMaxMs = 60_000;
 const silentIntervalsMax = 3;
 /** The payload rate of a 9.6 kbit/s link, less a margin for retransmissions. */
 const slowestBytesPerMs = 0.8;
-/** Traffic at this rate may fill the slowest link. */
+/** A download at this rate may fill the slowest link. */
 const busyBytesPerMs = slowestBytesPerMs / 2;
+/** The slowest link delivers at least one full packet in this time. */
+const packetIntervalMaxMs = 1_500;
 /** A round trip that exceeds the idle link's by this much has waited behind other data. */
 const congestedDelayMs = 1_500;
 const noCongestion = { atMs: Number.NEGATIVE_INFINITY, delayMs: 0 };
@@ -40,6 +42,7 @@ export class KeepAlive {
   readonly #clock: Clock;
   readonly #intervalMs: number;
   readonly #connection: WatchedConnection;
+  readonly #signal: AbortSignal;
   #lastCounts: ByteCounts | undefined;
   /** Counting intervals instead of time keeps a blocked event loop from looking like a dead connection. */
   #silentIntervals = 0;
@@ -55,6 +58,7 @@ export class KeepAlive {
     this.#clock = clock;
     this.#intervalMs = intervalMs;
     this.#connection = connection;
+    this.#signal = signal;
     everyAligned(clock, intervalMs, () => this.#check(), signal);
   }
 
@@ -79,13 +83,26 @@ export class KeepAlive {
     }
     this.#silentIntervals = counts.received === last.received ? this.#silentIntervals + 1 : 0;
     const unsettledBytes = counts.sent - this.#settledBytes;
-    const isBusy = Math.max(counts.received - last.received, unsettledBytes) >= busyBytesPerMs * this.#intervalMs;
+    const isUploading = unsettledBytes >= slowestBytesPerMs * this.#intervalMs;
     if (this.#pendingPing !== undefined && this.#silentIntervals === 0) this.#recordDelay(this.#pendingPing.sentAtMs);
-    if (isBusy || this.#pendingPing !== undefined) this.#connection.pong();
-    if (this.#pendingPing === undefined && (isBusy || this.#silentIntervals > 0)) void this.#ping(counts.sent, isBusy);
-    if (this.#pendingPing === undefined) this.#settledBytes = counts.sent;
+    if (this.#pendingPing !== undefined) this.#connection.pong();
+    else if (isUploading || this.#silentIntervals > 0) void this.#ping(counts.sent, isUploading);
+    else {
+      this.#settledBytes = counts.sent;
+      if (counts.received - last.received >= busyBytesPerMs * this.#intervalMs) void this.#checkDownload(counts);
+    }
     const extraIntervals = Math.floor(this.#extraSilenceMs(unsettledBytes) / this.#intervalMs);
     if (this.#silentIntervals >= silentIntervalsMax + extraIntervals) this.#connection.reconnect();
+  }
+
+  /** Acts only if data keeps arriving, because even an idle device receives a short burst in every epoch. */
+  async #checkDownload(before: ByteCounts): Promise<void> {
+    await sleepUnlessAborted(this.#clock, packetIntervalMaxMs, this.#signal);
+    const counts = this.#connection.byteCounts();
+    if (this.#signal.aborted || counts === undefined || this.#pendingPing !== undefined) return;
+    if (counts.received - before.received < busyBytesPerMs * packetIntervalMaxMs) return;
+    this.#connection.pong();
+    await this.#ping(counts.sent, true);
   }
 
   #extraSilenceMs(unsettledBytes: number): number {

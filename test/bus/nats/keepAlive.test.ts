@@ -33,13 +33,21 @@ test('an idle connection gets nothing until it falls silent, and is replaced aft
   expect(times).toEqual({ ping: [33_000], pong: [36_000, 39_000], reconnect: [39_000] });
 });
 
+test("an epoch's burst of keys causes no ping and no pong", async () => {
+  const bursts = (atMs: number): number => Math.floor((atMs + 100) / 30_000);
+  const received = (atMs: number): number => atMs / 10 + 4_000 * bursts(atMs);
+  const { clock, times } = watch({ received, sent: (atMs) => 2_000 * bursts(atMs) });
+  await clock.advance(100_000);
+  expect(times).toEqual({ ping: [], pong: [], reconnect: [] });
+});
+
 test("the server's pings are answered in advance during a download, even while it stalls", async () => {
-  const received = (atMs: number): number => (atMs < 6_000 ? 0 : 2_000 + Math.floor(atMs / 6_000));
+  const received = (atMs: number): number => Math.min(atMs, 7_500) + Math.floor(atMs / 6_000);
   const { clock, keepAlive, times } = watch({ received, answersFromMs: 20_000 });
   await clock.advance(19_000);
   expect(keepAlive.wasCongestedSince(19_000)).toBe(true);
   await clock.advance(3_000);
-  expect(times).toMatchObject({ pong: [6_000, 9_000, 12_000, 15_000, 18_000], reconnect: [] });
+  expect(times).toMatchObject({ pong: [7_500, 9_000, 12_000, 15_000, 18_000], reconnect: [] });
   expect([19_000, 20_001].map((sinceMs) => keepAlive.wasCongestedSince(sinceMs))).toEqual([true, false]);
 });
 
@@ -52,10 +60,10 @@ test.each([
   expect(times.reconnect).toEqual([expectedMs]);
 });
 
-test('after a ping has waited for 15 s, a silence may last 30 s longer, because TCP resends late', async () => {
-  const { clock, times } = watch({ received: (atMs) => Math.min(atMs, 21_000) });
-  await clock.advance(60_000);
-  expect(times.reconnect).toEqual([60_000]);
+test('after a ping has waited for 16.5 s, a silence may last 33 s longer, because TCP resends late', async () => {
+  const { clock, times } = watch({ received: (atMs) => Math.min(atMs, 24_000) });
+  await clock.advance(66_000);
+  expect(times.reconnect).toEqual([66_000]);
 });
 
 test('a busy but fast link is not congested, and its answered uploads earn it no more time', async () => {
