@@ -44,7 +44,7 @@ const createHeartbeatSender = (world: NodeActorWorld) => {
       type: 'presence',
       from: identity.mac,
       count: peers.nextSequenceNumber(clusterNow(world), clockToleranceMs),
-      timestampMs: Math.floor(clusterNow(world)),
+      timestampMs: Math.max(0, Math.floor(clusterNow(world))),
       lateMs: peers.takeMaxLagMs(),
       missing: macs.slice(0, missingMembersMax),
     } as const;

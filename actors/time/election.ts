@@ -133,7 +133,7 @@ const electionEffects = (world: NodeActorWorld): EffectsOf<typeof electionMachin
       let seq = 0;
       const sendHeartbeat = () => {
         seq += 1;
-        const timestampMs = Math.floor(clusterNow(world));
+        const timestampMs = Math.max(0, Math.floor(clusterNow(world)));
         bus.say('election.heartbeat', sign({ type: 'heartbeat', from: identity.mac, term, seq, timestampMs }));
       };
       every(clock, config.parameters.heartbeatIntervalMs, sendHeartbeat, signal);

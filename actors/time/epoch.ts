@@ -135,7 +135,8 @@ const epochEffects = (world: NodeActorWorld): EffectsOf<typeof epochMachine> => 
     requestTime: ({ validator, epoch }, _signal, send) => {
       if (validator === null || validator === identity.name) return;
       const nonce = random.bytes(nonceBytes);
-      const timestampMs = Math.floor(clock.now());
+      // A clock that boots in 1970 can be set back before it, and the wire format has no negative times.
+      const timestampMs = Math.max(0, Math.floor(clock.now()));
       const request = { type: 'sync_request', from: identity.mac, epoch, nonce, timestampMs } as const;
       const bytes = signMessage(request, identity.cluster, identity.sign);
       send({ type: 'timeRequest.sent', pendingRequest: { nonce, sentAtMs: clock.elapsed() } });

@@ -45,12 +45,14 @@ const outage = (clocks: string, forMs = 20_000) => ({
   atMs: 8_000,
   forMs,
 });
+const clockBefore1970 = { type: 'stepClock', node: 'device-1', atMs: 28_001, byMs: -3_600_000 };
 const rebuildAt = (atMs: number) => ({ type: 'rebuild', atMs, forMs: 4_000 });
 /** It is dated more than the tolerated minute after the device's stored time. */
 const newLeaderKeys = { type: 'keyLoss', node: 'validator-2', disk: 'keep', atMs: 75_000, forMs: 2_000 };
 
 test.each([
   ['it boots in 1970 after the leader got new keys', 2 * hourMs, [outage('lose', 85_000), newLeaderKeys]],
+  ['its clock is set back before 1970', 0, [outage('lose'), clockBefore1970]],
   ['it boots in the future after a rebuild with an earlier time', 2 * hourMs, [outage('future'), rebuildAt(12_000)]],
   ['it keeps running through two rebuilds with an earlier time', 2 * hourMs, [rebuildAt(12_000), rebuildAt(30_000)]],
   ['it keeps running through a rebuild with a later time', -2 * hourMs, [rebuildAt(12_000)]],
