@@ -209,6 +209,8 @@ export type WatchdogReportSettings =
   | { readonly kind: 'local'; readonly verdictFile: string }
   | {
       readonly kind: 'shared';
+      /** The bundled source code of the watchdog's NATS client (storage/jetstream/standIn.ts). */
+      readonly clientSource: string;
       readonly credentials: object;
       readonly cluster: string;
       readonly name: string;

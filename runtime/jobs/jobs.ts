@@ -1,21 +1,15 @@
-/** `jobs` adds a worker pool to a supervision tree, and `createPoolHandle` creates the handle for submitting jobs to it. */
+/** `jobs` adds a worker pool to a supervision tree. */
 import { availableParallelism } from 'node:os';
-import { LeaseLostError } from '../../bus/errors.ts';
-import { isBrokerFailure } from '../../storage/broker.ts';
 import { missingModuleMessage, moduleOf } from '../base/builtModule.ts';
 import type { ChildHandle, ChildHooks, Isolation, ProgramContext } from '../core/child/child.ts';
-import type { JobDefinition, JobStatus, Pool } from '../core/definition/job.ts';
-import { poolNotDurableError, UnitStateError } from '../core/errors.ts';
+import type { JobDefinition } from '../core/definition/job.ts';
 import { type MailboxOptions, resolveMailboxOptions } from '../core/messaging/mailbox.ts';
-import { tokenOf } from '../durable/record.ts';
 import { withBackoffDefaults } from '../options/backoff.ts';
-import { checkOptions, findOptionFaults } from '../options/check.ts';
+import { findOptionFaults } from '../options/check.ts';
 import { DefinitionError } from '../options/definitionError.ts';
 import { optionTable } from '../options/table.ts';
 import { type ChildDefinition, type ChildOptions, program, workerShutdownMs } from '../supervisor/tree.ts';
 import { workerDefinition } from './defineJob.ts';
-import { PoolStoppedError } from './jobCall.ts';
-import { JobClient, type JobRef } from './jobClient.ts';
 import { JobPool } from './pool.ts';
 
 export interface JobsOptions
@@ -96,60 +90,4 @@ export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: 
     { name: job.name, start, isPool: true, implicitOptions, hasKeys: keepMs !== undefined },
     backoff === undefined ? childOptions : { ...childOptions, backoff },
   );
-};
-
-const isLifecycleError = (error: unknown): boolean =>
-  error instanceof UnitStateError || error instanceof LeaseLostError || isBrokerFailure(error, 'unavailable');
-
-/** @param getJobActor returns the actor of the durable job with that id */
-export const createPoolHandle = <Input, Output>(
-  id: string,
-  findPoolChild: () => ChildHandle | undefined,
-  getJobActor: (job: string) => JobRef,
-): Pool<Input, Output> => {
-  const requireRunningPool = (): JobPool => {
-    const unit = findPoolChild();
-    if (unit instanceof JobPool) return unit;
-    throw unit === undefined ? new PoolStoppedError(id) : new UnitStateError(id, 'is not a pool of jobs');
-  };
-  const withJob = async <T>(key: string, use: (job: JobClient) => Promise<T>): Promise<T> => {
-    const pool = requireRunningPool();
-    const { byKey: actors, clock, submissions, localJobs } = pool;
-    if (actors === undefined) throw poolNotDurableError(id);
-    const token = tokenOf(actors.definition.name, key);
-    const getRef = () => getJobActor(key);
-    try {
-      return await use(
-        new JobClient({ id: `${id}/${token}`, actors, token, key, clock, submissions, localJobs, getRef }),
-      );
-    } catch (error) {
-      // This throws a more specific error if the pool has stopped in the meantime.
-      if (!(error instanceof PoolStoppedError)) requireRunningPool();
-      throw isLifecycleError(error) && !pool.acceptsCalls ? new PoolStoppedError(id) : error;
-    }
-  };
-  const cancel = async (key: string) => requireRunningPool().byKey !== undefined && withJob(key, (job) => job.cancel());
-  return {
-    id,
-    run: async (input, options = {}) => {
-      checkOptions('run', options, optionTable.run);
-      const { id: key } = options;
-      const result =
-        key === undefined ? requireRunningPool().run(input, options) : withJob(key, (job) => job.run(input, options));
-      return (await result) as Output;
-    },
-    submit: async (input, options) => {
-      checkOptions('submit', options, optionTable.submit);
-      return withJob(options?.id, (job) => job.submit(input, options));
-    },
-    statusOf: (key) => withJob(key, (job) => job.status()) as Promise<JobStatus<Output>>,
-    resultOf: async (key, options = {}) => {
-      checkOptions('resultOf', options, optionTable.resultOf);
-      return (await withJob(key, (job) => job.result(options))) as Output;
-    },
-    cancel,
-    forget: async (key) => requireRunningPool().byKey !== undefined && withJob(key, (job) => job.forget()),
-    room: async () => requireRunningPool().room(),
-    status: () => requireRunningPool().status(),
-  };
 };

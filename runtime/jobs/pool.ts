@@ -71,6 +71,8 @@ type PoolState =
   | { readonly phase: 'ending' | 'exited'; readonly exit: ExitReason };
 
 export class JobPool implements ChildHandle, WorkerHooks {
+  /** Lets poolHandle.ts recognise a pool without loading this class. */
+  readonly isJobPool = true;
   readonly id: string;
   readonly #options: PoolOptions;
   readonly #context: ProgramContext;

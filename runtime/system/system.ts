@@ -6,7 +6,7 @@ import type { ExitReason } from '../core/child/exitReason.ts';
 import type { JobDefinition, Pool } from '../core/definition/job.ts';
 import { StartFailedError } from '../core/errors.ts';
 import { idPartOf } from '../durable/record.ts';
-import { createPoolHandle } from '../jobs/jobs.ts';
+import { createPoolHandle } from '../jobs/poolHandle.ts';
 import { type ChildMetrics, registerChildGauges } from '../observability/metrics/metricsActor.ts';
 import { childStatusOf } from '../supervisor/views.ts';
 import { createDurableRouter } from './durableRouter.ts';

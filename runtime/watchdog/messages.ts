@@ -30,8 +30,6 @@ export interface DispatchWatch {
    * storage.
    */
   readonly standIn: WatchdogReportSettings | undefined;
-  /** The bundled source code of the watchdog's NATS client (storage/jetstream/standIn.ts). Empty for other storages. */
-  readonly standInSource: string;
 }
 
 /** Starts the monitoring job in `watch`. If `watch` is missing, it stops the job with the given number. */

@@ -10,7 +10,6 @@
  */
 import type { AnyEventObject } from 'xstate';
 import type { WatchdogReportSettings } from '../../../storage/actorStorage.ts';
-import { source } from '../../../storage/jetstream/standIn.embedded.ts';
 import { enterWatchedDispatch, leaveWatchedDispatch } from '../../core/instance/watchedDispatch.ts';
 import type { RuntimeWorld } from '../../core/runtimeWorld.ts';
 import { DispatchBoard } from '../../watchdog/dispatchBoard.ts';
@@ -31,8 +30,7 @@ export class HangWatchdog {
   }
 
   start(hungAfterMs: number, standIn: WatchdogReportSettings | undefined, log: Log): void {
-    const heartbeatScriptSource = standIn?.kind === 'shared' ? source : '';
-    const settings = { unit: this.#childId, hungAfterMs, standIn, standInSource: heartbeatScriptSource };
+    const settings = { unit: this.#childId, hungAfterMs, standIn };
     this.#watch = startWatch({ kind: 'dispatch', shared: sharedDispatchState.shared, ...settings }, log);
   }
 

@@ -47,12 +47,12 @@ export class DispatchMonitor {
   }
 
   /** Runs a watch until the signal aborts. */
-  add(watchId: number, { unit, hungAfterMs, standIn, standInSource }: DispatchWatch, signal: AbortSignal): void {
+  add(watchId: number, { unit, hungAfterMs, standIn }: DispatchWatch, signal: AbortSignal): void {
     if (this.#watches.size === 0) {
       this.#tickController = new AbortController();
       every(this.#clock, tickMs, () => this.#tick(), this.#tickController.signal);
     }
-    const link = standIn?.kind === 'shared' ? this.#getOrOpenLink(standIn, standInSource) : undefined;
+    const link = standIn?.kind === 'shared' ? this.#getOrOpenLink(standIn) : undefined;
     const detector = new HangDetector(hungAfterMs, this.#board.count, this.#clock.elapsed(), tickMs);
     this.#watches.set(watchId, { unit, hungAfterMs, standIn, detector, link });
     signal.addEventListener('abort', () => this.#remove(watchId));
@@ -72,7 +72,7 @@ export class DispatchMonitor {
     return [...this.#watches].find(([, watch]) => watch.link === link)?.[0];
   }
 
-  #getOrOpenLink({ credentials }: BrokerWatchdogSettings, source: string): WatchdogNatsLink {
+  #getOrOpenLink({ clientSource: source, credentials }: BrokerWatchdogSettings): WatchdogNatsLink {
     const credentialsKey = JSON.stringify(credentials);
     // The report is deferred, because the first failure may occur before `add` has registered the watch.
     const onFailure = (error: string): void =>

@@ -28,6 +28,7 @@ import type {
   WatchdogReportSettings,
 } from '../../actorStorage.ts';
 import { type Broker, type IncomingMessage, isBrokerFailure, type Subscription } from '../../broker.ts';
+import { source } from '../../jetstream/standIn.embedded.ts';
 import { AckReceiver } from '../acks.ts';
 import { type ActorAddress, baseSubject, requestSubject, shardCountOf, shardOf } from '../layout.ts';
 import type { LayoutContext } from '../layoutContext.ts';
@@ -157,7 +158,8 @@ export class Shards implements Placement {
     const { broker, address, version } = this.#options;
     const { credentials } = broker;
     const { hungSubjects } = this.#layout;
-    return credentials && { kind: 'shared', credentials, ...address, processId: this.processId, version, hungSubjects };
+    const settings = { ...address, processId: this.processId, version, hungSubjects };
+    return credentials && { kind: 'shared', clientSource: source, credentials, ...settings };
   }
 
   /** Whether all actors in the owned shards follow this process's schedules and migration. */

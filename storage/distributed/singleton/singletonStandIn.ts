@@ -9,6 +9,7 @@
 import { fromUtf8 } from '../../../protocol/bytes.ts';
 import type { HungDispatch, WatchdogReportSettings } from '../../actorStorage.ts';
 import type { Broker } from '../../broker.ts';
+import { source } from '../../jetstream/standIn.embedded.ts';
 import { Bucket, escapeKeyPart } from '../bucket.ts';
 import { type ActorAddress, actorsBucket, hashSlots } from '../layout.ts';
 import { leaseAddress } from './singletonHeartbeats.ts';
@@ -26,6 +27,7 @@ export class SingletonStandIn {
     const hungSubjects = hashSlots.map(() => this.#bucket.subjectOf(this.#hangReportKey));
     this.settings = credentials && {
       kind: 'shared',
+      clientSource: source,
       credentials,
       ...leaseAddress({ cluster, name }),
       processId: leaseId,

@@ -72,6 +72,7 @@ test("a watchdog's heartbeat is also relayed by the stream's leader", async () =
   onTestFinished(() => watchdog.close());
   watchdog.sendHeartbeat({
     kind: 'shared',
+    clientSource: '',
     credentials,
     ...address,
     processId: 'one',
