@@ -2,7 +2,7 @@
  * Types and shared fields for declaring RPC methods (verbs), one-way messages (topics) and JSON events. A member is a
  * node of the cluster: either a validator, which can become the leader, or a device, which only follows.
  */
-import { z } from 'zod';
+import * as z from './lazyZod.ts';
 import type { Role } from './roles.ts';
 
 /** The declaration of an RPC method. */

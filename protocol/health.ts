@@ -1,5 +1,5 @@
 /** Schemas of the health model (docs/health.md): the checks that a process reports, and the cluster health report. */
-import { z } from 'zod';
+import * as z from './lazyZod.ts';
 
 /** The components that every cluster has. */
 export const coreComponentNames = ['nodes', 'time', 'routes', 'tokens', 'ledger', 'deliveries', 'clocks'] as const;

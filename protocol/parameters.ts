@@ -9,7 +9,7 @@
 import { z } from 'zod';
 import { IsochronError } from './errors.ts';
 import { ledgerParametersSchema } from './ledger/config.ts';
-import { fieldPreset, labPreset } from './presets.ts';
+import { createFieldPreset, createLabPreset } from './presets.ts';
 
 const durationSchema = (description: string) => z.int().min(1).max(durationMsMax).describe(description);
 const countSchema = (max: number, description: string) => z.int().nonnegative().max(max).describe(description);
@@ -158,8 +158,8 @@ export const parametersSchema = z.strictObject({
 /** The cluster's parameters. All members must use the same values. */
 export type Parameters = z.infer<typeof parametersSchema>;
 
-export const fieldParameters: Parameters = fieldPreset;
-export const labParameters: Parameters = labPreset;
+export const fieldParameters: Parameters = createFieldPreset();
+export const labParameters: Parameters = createLabPreset();
 
 export const presets = { lab: labParameters, field: fieldParameters } as const;
 export type Preset = keyof typeof presets;

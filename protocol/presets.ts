@@ -2,11 +2,13 @@
  * The preset values of the cluster parameters, which `parameters.ts` describes one by one. They are separate so that
  * applications without a cluster need not load its schema. An epoch is a numbered interval of cluster time, a beacon is
  * the leader's broadcast of that time, and `mat` stands for an admission token.
+ *
+ * The presets are functions, because the ledger's defaults come from a schema that most applications never build.
  */
 import { ledgerParametersSchema } from './ledger/config.ts';
 
 /** Preset for devices in the field: slow radios, long epochs. */
-export const fieldPreset = {
+export const createFieldPreset = () => ({
   epochDurationMs: 30_000,
   beaconIntervalMs: 5_000,
   beaconTimeoutMs: 15_000,
@@ -36,11 +38,11 @@ export const fieldPreset = {
   onlySealedSecrets: false,
   storeMemoryMb: 64,
   storeFileMb: 1_024,
-};
+});
 
 /** Preset for demos on one machine: failover in less than two seconds. */
-export const labPreset = {
-  ...fieldPreset,
+export const createLabPreset = () => ({
+  ...createFieldPreset(),
   epochDurationMs: 5_000,
   beaconIntervalMs: 1_000,
   beaconTimeoutMs: 3_000,
@@ -53,4 +55,4 @@ export const labPreset = {
   calibrationIntervalMs: 2_000,
   gossipIntervalMs: 200,
   matTtlMs: 5_000,
-};
+});

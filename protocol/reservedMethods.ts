@@ -2,8 +2,9 @@
  * Compatibility shim. Up to version 0.6, the library contained the cluster's RPC methods, so released applications may
  * serve them with `answers`. The library keeps their names, without their schemas. These lists never grow.
  */
-import { z } from 'zod';
+
 import { nodeRoles, type RpcMethodSpec } from './declaration.ts';
+import * as z from './lazyZod.ts';
 
 const loadBalancedNames = [
   'config.get',

@@ -2,8 +2,9 @@
  * A restore stores a marker before it changes anything, and removes it when it has finished. In between, the store
  * holds a mixture of two points in time, so nothing may start from it or back it up.
  */
-import { z } from 'zod';
+
 import { IsochronError } from '../protocol/errors.ts';
+import * as z from '../protocol/lazyZod.ts';
 import type { Store } from './store.ts';
 
 export const restoreMarkerSchema = z.object({

@@ -1,6 +1,6 @@
 /** Commands for monitoring and debugging a running cluster. */
 
-import { strategies } from '../../protocol/ledger/config.ts';
+import { strategies } from '../../protocol/ledger/syncStrategies.ts';
 import { captureMsMax } from '../../protocol/radio/limits.ts';
 import { deadLettersMax } from '../../protocol/supervisor/withoutSchemas.ts';
 import { logLinesDefault } from './defaults.ts';

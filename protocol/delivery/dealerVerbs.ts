@@ -6,8 +6,9 @@
  * Validators are the nodes that store the sealed shares and deliver them. Resharing gives new holders their own shares
  * without reconstructing the secret.
  */
-import { z } from 'zod';
+
 import { base64, callerSchema, hex, operatorRoles, type RpcMethodTable } from '../declaration.ts';
+import * as z from '../lazyZod.ts';
 import { envelopeSchema } from '../membership/envelope.ts';
 import {
   backupId,

@@ -6,8 +6,9 @@
  * transfer of that share. Sealed means encrypted for one recipient. Resharing gives new holders their own shares
  * without reconstructing the secret.
  */
-import { z } from 'zod';
+
 import { allRoles, base64, callerSchema, hex, observerRoles, type RpcMethodTable } from '../declaration.ts';
+import * as z from '../lazyZod.ts';
 import { envelopeSchema } from '../membership/envelope.ts';
 import { dealerMethods } from './dealerVerbs.ts';
 import {

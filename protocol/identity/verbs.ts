@@ -7,7 +7,7 @@
  * device. K is the feature key, and Ks the session key. Sealed means encrypted for one recipient. A validator's fleet
  * is the devices that are enrolled with it without being members of the cluster.
  */
-import { z } from 'zod';
+
 import {
   base64,
   callerSchema,
@@ -18,6 +18,7 @@ import {
   operatorRoles,
   type RpcMethodTable,
 } from '../declaration.ts';
+import * as z from '../lazyZod.ts';
 import { agreeReplySchema, agreeRequestSchema, confirmRequestSchema } from '../radio/agreement.ts';
 import { subcarriersMax } from '../time/featureConfig.ts';
 

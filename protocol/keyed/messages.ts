@@ -3,7 +3,7 @@
  * from them. A view is the part of an actor's state that clients can read. An event is operable if the actor's
  * definition lets external clients send it.
  */
-import { z } from 'zod';
+import * as z from '../lazyZod.ts';
 import { subscriptionsPerStreamMax } from './sharedStream.ts';
 
 const requestIdLengthMax = 1_000;

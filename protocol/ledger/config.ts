@@ -2,10 +2,11 @@
  * Settings for ledger synchronisation, in which a lagging node downloads missing blocks from its peers
  * (docs/ledger.md). Each description explains the effect of changing the value.
  */
-import { z } from 'zod';
-import { IsochronError } from '../errors.ts';
 
-export const strategies = ['fast', 'incremental', 'parallel'] as const;
+import { IsochronError } from '../errors.ts';
+import * as z from '../lazyZod.ts';
+import { strategies } from './syncStrategies.ts';
+
 export type StrategyName = (typeof strategies)[number];
 
 const integerSetting = (defaultValue: number, min: number, max: number, description: string) =>

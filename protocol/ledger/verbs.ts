@@ -4,7 +4,7 @@
  * Consensus follows HotStuff-2, in numbered rounds called views. Snapshots of the state are fetched in chunks, each of
  * which is a range of hash buckets (`state.ts`).
  */
-import { z } from 'zod';
+
 import {
   allRoles,
   callerSchema,
@@ -14,8 +14,9 @@ import {
   operatorRoles,
   type RpcMethodTable,
 } from '../declaration.ts';
+import * as z from '../lazyZod.ts';
 import { envelopeSchema } from '../membership/envelope.ts';
-import { strategies } from './config.ts';
+import { strategies } from './syncStrategies.ts';
 
 const heightSchema = z.int().min(0);
 /** Declares a byte field. Its content is validated when it is decoded. */

@@ -2,7 +2,7 @@
  * The RPC methods for the membership (the signed list of a cluster's nodes) and for failure detection between members.
  * A snapshot is one version of that list, and an envelope holds a snapshot with its signatures.
  */
-import { z } from 'zod';
+
 import {
   allRoles,
   callerSchema,
@@ -13,6 +13,7 @@ import {
   type RpcMethodTable,
   supervisingRoles,
 } from '../declaration.ts';
+import * as z from '../lazyZod.ts';
 
 const summaryFields = {
   seq: z.int().describe('Sequence number of the snapshot.'),

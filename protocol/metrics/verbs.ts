@@ -1,6 +1,7 @@
 /** The RPC method with which `isochron up` reads the counters of its nodes (docs/health.md). */
-import { z } from 'zod';
+
 import { emptySchema, nodeRoles, type RpcMethodTable } from '../declaration.ts';
+import * as z from '../lazyZod.ts';
 
 const labelsSchema = z.record(z.string(), z.string());
 const familySchema = z.object({ name: z.string(), help: z.string() });

@@ -2,8 +2,9 @@
  * The RPC methods that report how well a node's radio measures the channel to its peers (docs/hardware.md). The sampler
  * is the actor that measures. It does so in short windows, which are numbered within each epoch of cluster time.
  */
-import { z } from 'zod';
+
 import { emptySchema, epochSchema, nodeName, nodeRoles, observerRoles, type RpcMethodTable } from '../declaration.ts';
+import * as z from '../lazyZod.ts';
 import { captureMsMax } from './limits.ts';
 
 const captureMsDefault = 1_000;

@@ -6,11 +6,12 @@
  * identifies them. `mat` stands for a token that admits a device to the cluster. It is unrelated to the bearer token
  * with which applications call these methods.
  */
-import { z } from 'zod';
+
 import { base64, emptySchema, epochSchema, hex } from '../declaration.ts';
 import { localHealthReportSchema } from '../health.ts';
 import { mapKeySecrets } from '../identity/keySecrets.ts';
 import { keyMaterialReplySchema, requireKeySelector } from '../identity/verbs.ts';
+import * as z from '../lazyZod.ts';
 import { verbs } from '../verbs.ts';
 
 export interface ServiceMethod {

@@ -1,6 +1,7 @@
 /** The JSON events about supervised actors, which applications publish too. protocol/events.ts lists all events. */
-import { z } from 'zod';
+
 import { type EventTable, eventFieldsSchema, observerRoles, supervisingRoles } from '../declaration.ts';
+import * as z from '../lazyZod.ts';
 import { exitReasonSchema } from './verbs.ts';
 
 const actorFieldsSchema = eventFieldsSchema.extend({

@@ -1,5 +1,5 @@
 /** The RPC methods for inspecting and controlling a node's actors (docs/supervision.md). */
-import { z } from 'zod';
+
 import {
   callerSchema,
   emptySchema,
@@ -11,6 +11,7 @@ import {
   supervisingRoles,
 } from '../declaration.ts';
 import { healthCheckSchema } from '../health.ts';
+import * as z from '../lazyZod.ts';
 import { actorsWithWorkMax, deadLettersMax } from './withoutSchemas.ts';
 
 const actorIdSchema = z

@@ -5,8 +5,9 @@
  * validator is a node that can become the leader. The feature configuration tells nodes how to measure the radio
  * channel.
  */
-import { z } from 'zod';
+
 import { emptySchema, epochSchema, hex, nodeName, publicQueryOptions, type RpcMethodTable } from '../declaration.ts';
+import * as z from '../lazyZod.ts';
 
 export const epochReplySchema = z.object({
   epoch: epochSchema,

@@ -5,7 +5,7 @@
  * which is derived from the device's keys for one epoch (a numbered interval of cluster time). Several validators may
  * have to sign it together, each with its share of the group key (`groupKey.ts`).
  */
-import { z } from 'zod';
+
 import {
   base64,
   callerSchema,
@@ -16,6 +16,7 @@ import {
   publicQueryOptions,
   type RpcMethodTable,
 } from '../declaration.ts';
+import * as z from '../lazyZod.ts';
 import { matReasons } from './mats.ts';
 import { verifierStateMethod } from './verifierState.ts';
 

@@ -6,11 +6,12 @@
  * Successive replies can come from different validators, one of which may lag. Revocations are therefore merged instead
  * of replaced. Group keys are tracked per validator, because a new validator lacks the previous key.
  */
-import { z } from 'zod';
+
 import { fromHex, toHex } from '../bytes.ts';
 import { epochSchema, hex, nodeName, publicQueryOptions, type RpcMethodSpec } from '../declaration.ts';
 import { IsochronError } from '../errors.ts';
 import type { RandomBytes } from '../identity/identity.ts';
+import * as z from '../lazyZod.ts';
 import type { Mat } from '../messages.ts';
 import { epochAt, epochsAround } from '../time/epochs.ts';
 import { hasClusterPrefix, type MatReason, Revocations, validateToken } from './mats.ts';

@@ -6,7 +6,7 @@ import type { DatagramTransport } from '../../bus/udp.ts';
 import type { DeriveKeys } from '../../protocol/identity/featureKeys.ts';
 import { generateMac } from '../../protocol/identity/identity.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
-import { labPreset } from '../../protocol/presets.ts';
+import { createLabPreset } from '../../protocol/presets.ts';
 import type { Role } from '../../protocol/roles.ts';
 import type { Backups } from '../../storage/sqlite/backups.ts';
 import type { OpenTables } from '../../storage/store.ts';
@@ -47,6 +47,8 @@ export interface LegacyFields {
   readonly deriveKeys?: DeriveKeys | undefined;
 }
 
+let labParameters: Parameters | undefined;
+
 /**
  * Creates a World and adds placeholder values for the deprecated fields. The MAC address is built only if it is read,
  * but its bytes are always drawn first, so that a seed yields the same random sequence as in versions 0.1 to 0.4.
@@ -68,7 +70,10 @@ export const withLegacyFields = (random: Random, create: () => World): World & L
       },
     },
     config: {
-      parameters: labPreset,
+      get parameters() {
+        labParameters ??= createLabPreset();
+        return labParameters;
+      },
       startedAtMs: world.clock.elapsed(),
       genesisMs: 0,
       systemKey: '',

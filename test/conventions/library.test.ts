@@ -11,7 +11,7 @@ const libraryFolders = ['bus', 'client/remote', 'runtime', 'storage', 'timing'];
 /** The parts of `protocol/` that belong to the library. */
 const libraryProtocol = [
   ...['bytes', 'crypto', 'cryptoTypes', 'errors', 'exactNumbers', 'nkeys', 'ownValue', 'text'],
-  ...['commonJsBundle', 'validity', 'valueTypes'],
+  ...['commonJsBundle', 'lazyZod', 'validity', 'valueTypes'],
   ...['declaration', 'health', 'libraryMethods', 'libraryOptions', 'optionNames', 'roles'],
   ...['identity/identity', 'identity/inverseSecret', 'identity/keySecrets', 'keyed', 'programs', 'supervisor'],
 ];
@@ -23,7 +23,7 @@ const releasedProtocol = [
   // The exported types `FeatureKeys` and `KeyEngine`.
   ...['identity/featureKeys', 'identity/keyEngine'],
   // The deprecated field `world.config.parameters`.
-  ...['parameters', 'presets', 'ledger/config'],
+  ...['parameters', 'presets', 'ledger/config', 'ledger/syncStrategies'],
 ];
 
 const allowedPaths = [

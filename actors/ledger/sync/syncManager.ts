@@ -5,7 +5,8 @@
 import type { syncMachine } from '../../../machines/sync.ts';
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
 import type { Block } from '../../../protocol/ledger/block.ts';
-import { type StrategyName, strategies } from '../../../protocol/ledger/config.ts';
+import type { StrategyName } from '../../../protocol/ledger/config.ts';
+import { strategies } from '../../../protocol/ledger/syncStrategies.ts';
 import { questionSchema, type SyncPeerReply, type SyncPeerRequest } from '../../../protocol/ledger/verbs.ts';
 import { syncManagerOptions } from '../../../protocol/libraryOptions.ts';
 import { warnAboutUnknownOptions } from '../../../protocol/optionNames.ts';

@@ -1,8 +1,8 @@
 /** The failure paths of each sync strategy, with its real effects. test/machines/models/ covers the statecharts alone. */
 import { describe, expect, test } from 'vitest';
 import { createTestSyncManager, honest, liar, TestChain, type TestPeer } from '../../../../ledger.ts';
-import { strategies } from '../../../../protocol/ledger/config.ts';
 import { KeyValueState } from '../../../../protocol/ledger/state.ts';
+import { strategies } from '../../../../protocol/ledger/syncStrategies.ts';
 import type { SyncPeerReply } from '../../../../protocol/ledger/verbs.ts';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
 

@@ -5,7 +5,8 @@ import { currentSnapshot } from '../../../../actors/membership/currentSnapshot.t
 import { revocations } from '../../../../actors/tokens/revocations.ts';
 import { toHex } from '../../../../protocol/bytes.ts';
 import { ignoreIsochronError } from '../../../../protocol/errors.ts';
-import { ledgerParametersSchema, strategies } from '../../../../protocol/ledger/config.ts';
+import { ledgerParametersSchema } from '../../../../protocol/ledger/config.ts';
+import { strategies } from '../../../../protocol/ledger/syncStrategies.ts';
 import type { EndFault, SimulationOptions } from '../../../../simulation/index.ts';
 import { forgeConflictingTip, sendCorruptConfig } from './forgeries.ts';
 import { device, follower, leader, type Stage } from './stage.ts';
