@@ -11,12 +11,12 @@ import { basename, dirname, join } from 'node:path';
 import { toHex, utf8 } from '../protocol/bytes.ts';
 import { sha256 } from '../protocol/crypto.ts';
 import { IsochronError } from '../protocol/errors.ts';
+import { type Env, userStateDirectory } from '../runtime/base/userDirectories.ts';
 import { type FileLock, probeLock, tryAcquireLock } from '../storage/sqlite/fileLock.ts';
 import { commandText } from './commandText.ts';
 import { isAccessDenied } from './errors.ts';
 import { makeDirectory } from './files/write.ts';
 import { findRecordedProcess, type RecordedProcess } from './processIdentity.ts';
-import { type Env, userStateDirectory } from './userDirectories.ts';
 
 /** The record of one cluster, and of the `up` process that runs it. */
 export interface ClusterRecord extends RecordedProcess {

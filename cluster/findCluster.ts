@@ -7,6 +7,7 @@ import { dirname, join, resolve } from 'node:path';
 import { splitServerUrls, withoutCredentials } from '../bus/nats/servers.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import type { Nkey } from '../protocol/identity/identity.ts';
+import type { Env } from '../runtime/base/userDirectories.ts';
 import type { Random } from '../runtime/world/world.ts';
 import type { Clock } from '../timing/clock.ts';
 import { type ClusterRecord, ClusterRecords } from './clusterRecords.ts';
@@ -14,7 +15,6 @@ import { commandText, shellQuote } from './commandText.ts';
 import { ClusterUnavailableError, UsageError } from './errors.ts';
 import { isClusterDir, readClusterFiles, readClusterName, resolveRealDir } from './files/clusterFiles.ts';
 import { readCurrentServers } from './files/servers/currentServers.ts';
-import type { Env } from './userDirectories.ts';
 
 export interface GlobalOptions {
   /** The value of `--dir`, as typed. */

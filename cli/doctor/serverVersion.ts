@@ -14,7 +14,7 @@ import {
 import { messageOf } from '../../cluster/errors.ts';
 import { hostAndPort } from '../../cluster/files/servers/addresses.ts';
 import { findNatsServer } from '../../cluster/install/findNatsServer.ts';
-import type { Env } from '../../cluster/userDirectories.ts';
+import type { Env } from '../../runtime/base/userDirectories.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 
 /** With this many servers or more, JetStream data is replicated by quorum. */

@@ -6,9 +6,9 @@
 import { mkdtempSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { NatsServerMissingError } from '../../bus/errors.ts';
+import { type Env, userCacheDirectory } from '../../runtime/base/userDirectories.ts';
 import { messageOf } from '../errors.ts';
 import { makeDirectory } from '../files/write.ts';
-import { type Env, userCacheDirectory } from '../userDirectories.ts';
 import { unpackAptExecutable } from './aptPackage.ts';
 import { findExecutable, isExecutable, runTool, searchPath, type ToolOptions } from './executables.ts';
 import { cachedNatsServer, findNatsServer, hasApt, installCommand, isWorkingNatsServer } from './findNatsServer.ts';

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { accessSync, constants, statSync } from 'node:fs';
 import { basename, delimiter, resolve } from 'node:path';
-import type { Env } from '../userDirectories.ts';
+import type { Env } from '../../runtime/base/userDirectories.ts';
 
 /** Directories in which package managers install executables. They may be missing from PATH, as sbin is on Debian. */
 const installDirectories = [

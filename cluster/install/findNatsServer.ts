@@ -5,8 +5,8 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { BusOptionError, NatsServerMissingError } from '../../bus/errors.ts';
 import { suggestedServerVersion } from '../../bus/nats/versions.ts';
+import { type Env, userCacheDirectory } from '../../runtime/base/userDirectories.ts';
 import { commandText, shellQuote } from '../commandText.ts';
-import { type Env, userCacheDirectory } from '../userDirectories.ts';
 import { findExecutable, isExecutable, searchPath } from './executables.ts';
 
 const versionTimeoutMs = 30_000;

@@ -8,6 +8,7 @@ import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import { every } from '../../timing/waiting.ts';
 import { guestChild, guestMarkerArgument } from '../base/builtModule.ts';
+import { removeGuestCacheVariables, saveCompileCache } from '../base/compileCache.ts';
 import type { ChildHooks } from '../core/child/child.ts';
 import { type ExitReason, stackOf } from '../core/child/exitReason.ts';
 import { StartDeclinedError, toExitReason, UnitStateError } from '../core/errors.ts';
@@ -44,6 +45,7 @@ const gaugeRefreshMs = 5_000;
 /** Waits for the host's start message, and then starts the incarnation. */
 export const runGuest = (port: GuestPort): void => {
   process.argv = process.argv.filter((argument) => argument !== guestMarkerArgument);
+  removeGuestCacheVariables();
   let guest: Guest | undefined;
   port.onMessage((message) => {
     if (message.type === 'start') {
@@ -104,6 +106,7 @@ class Guest {
       const loadedDefinition = await loadDefinition(this.#spec, (problem) =>
         this.#port.send({ type: 'unverified', problem }),
       );
+      saveCompileCache();
       // The module itself may register the SDK. The host creates the spans, so no tracer version is needed here.
       if (isTraced) this.#tracing = await openTracing('');
       const definition = input === undefined ? loadedDefinition : { ...loadedDefinition, input: () => input.value };

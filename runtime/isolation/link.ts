@@ -10,6 +10,7 @@ import { isMap, isSet } from '../../protocol/valueTypes.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import { guestMarkerArgument, isGuest, markModuleLoading, resolveCompiledModule } from '../base/builtModule.ts';
+import { guestCacheOptions } from '../base/compileCache.ts';
 import type { ExitReason } from '../core/child/exitReason.ts';
 import { type Activity, ActivityBoard } from '../watchdog/activityBoard.ts';
 import { monitorBoard } from '../watchdog/boardMonitor.ts';
@@ -124,6 +125,7 @@ export class ThreadLink implements GuestLink {
       // then.
       trackUnmanagedFds: false,
       resourceLimits: options.heap === undefined ? {} : { maxOldGenerationSizeMb: options.heap },
+      ...guestCacheOptions(),
     });
     this.#listen(hooks);
     this.#monitorHeartbeat(options, hooks);
@@ -199,6 +201,7 @@ export class ProcessLink implements GuestLink {
       // Windows has no process groups. There, Node kills the children of an exiting process unless they are detached.
       detached: process.platform !== 'win32',
       stdio: ['ignore', 'inherit', 'pipe', 'ipc', 'pipe', 'pipe'],
+      ...guestCacheOptions(),
     });
     const timeoutMs = startTimeoutMs + (Number.isFinite(hungAfterMs) ? hungAfterMs : 0);
     this.#startupTimer = new Timeout(clock);

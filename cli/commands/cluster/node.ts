@@ -44,6 +44,7 @@ import { maintainConnection } from '../../../cluster/reconnect.ts';
 import { inheritedFds, serveNode } from '../../../cluster/service/serve.ts';
 import { openNodeWorld } from '../../../cluster/world.ts';
 import type { HealthCheck } from '../../../protocol/health.ts';
+import { saveCompileCache } from '../../../runtime/base/compileCache.ts';
 import { measureLagOnDemand } from '../../../runtime/clock/eventLoopLag.ts';
 import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { installCrashHandlers } from '../../../runtime/core/instance/strayErrors.ts';
@@ -127,6 +128,7 @@ const runNode = async (context: Context, args: Arguments<'node'>, restart: () =>
     async () => {
       log.info('started', { name });
       releaseYoungGeneration();
+      saveCompileCache();
       // The parent expects heartbeats from now on, so the watchdog must already be sending them.
       await watchdog.watching;
       parent.ready();
