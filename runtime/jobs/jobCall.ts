@@ -195,6 +195,11 @@ export class JobCallQueue {
     return this.#waitingCount + this.#retries.size;
   }
 
+  /** The number of calls that a free worker could take now, which excludes the jobs that are only in the store. */
+  get readyCount(): number {
+    return this.#waitingCalls.size + this.#retries.size;
+  }
+
   get #waitingCount(): number {
     return this.#waitingCalls.size + this.#countStoredJobs();
   }

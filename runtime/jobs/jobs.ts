@@ -14,7 +14,10 @@ import { JobPool } from './pool.ts';
 
 export interface JobsOptions
   extends Pick<ChildOptions, 'name' | 'restart' | 'shutdown' | 'backoff' | 'heapMb' | 'hungAfterMs'> {
-  /** How many jobs run at once. The default is the number of CPU cores. */
+  /**
+   * How many jobs run at once. That many workers start with the pool, and keep running. By default, a pool starts one
+   * worker, adds more while jobs are waiting, up to the number of CPU cores, and stops those after ten idle seconds.
+   */
   readonly workers?: number;
   /** Where the workers run. The default is `thread`. */
   readonly isolation?: Isolation;
@@ -76,6 +79,8 @@ export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: 
     implicitOptions,
     job: job as JobDefinition,
     workers,
+    // An inline worker costs nothing while it is idle.
+    permanentWorkers: options.workers === undefined && isolation !== 'inline' ? 1 : workers,
     isolation,
     queue: resolveMailboxOptions(queue),
     backoff: withBackoffDefaults(backoff),

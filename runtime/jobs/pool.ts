@@ -2,6 +2,9 @@
  * A worker pool, as one supervised child. If a job kills its worker, the pool replaces the worker at once. If workers
  * fail to start, the pool exits and its supervisor decides what happens.
  *
+ * At least one worker is permanent, so a module that cannot load fails the pool's start. The others may start on demand.
+ * A job goes to the first idle worker, which lets the last ones retire when the load drops.
+ *
  * Trade-off: `restart` and `kill` apply to the whole pool, and not to a single worker.
  *
  * Each call of `run` is a `JobCall`. A durable job is a job with an `id`, which is stored as a keyed actor
@@ -56,6 +59,8 @@ const failuresMax = 5;
 
 interface PoolOptions extends Omit<WorkerOptions, 'context'> {
   readonly workers: number;
+  /** How many of the workers start with the pool and never retire. */
+  readonly permanentWorkers: number;
   readonly queue: MailboxOptions;
   /** The backoff for retrying a job, and for restarting a worker that failed without a job. */
   readonly backoff: Backoff;
@@ -123,7 +128,9 @@ export class JobPool implements ChildHandle, WorkerHooks {
     const workerCount =
       options.storage !== undefined && !options.storage.runsHere && hasBroker(context.world) ? 0 : options.workers;
     const workerIds = Array.from({ length: workerCount }, (_, index) => `${context.id}-${index + 1}`);
-    this.#workers = workerIds.map((id) => new Worker(id, { ...options, context }, this));
+    this.#workers = workerIds.map(
+      (id, index) => new Worker(id, { ...options, context }, this, /* isPermanent */ index < options.permanentWorkers),
+    );
     if (options.storage !== undefined) this.#durableJobs = this.#createDurableJobs(options.storage);
   }
 
@@ -156,7 +163,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
 
   start(): void {
     this.#durableJobs?.start?.();
-    for (const worker of this.#workers) if (this.#isOpen) worker.start();
+    for (const worker of this.#workers) if (this.#isOpen && worker.isPermanent) worker.start();
   }
 
   get #isOpen(): boolean {
@@ -178,8 +185,8 @@ export class JobPool implements ChildHandle, WorkerHooks {
   }
 
   status(): PoolStatus {
-    const workers = this.#workers.map(({ id, isUp, call, incarnation, pid }) => {
-      const idleState = isUp ? ('idle' as const) : ('starting' as const);
+    const workers = this.#workers.map(({ id, isUp, isDormant, call, incarnation, pid }) => {
+      const idleState = isUp || isDormant ? ('idle' as const) : ('starting' as const);
       const state = call === undefined ? idleState : ('busy' as const);
       return { id, state, incarnation, pid };
     });
@@ -247,6 +254,16 @@ export class JobPool implements ChildHandle, WorkerHooks {
         this.#startCall(worker, call);
       }
     }
+    this.#startWorkersOnDemand();
+  }
+
+  /** Starts a worker for each waiting call that no starting worker will take. */
+  #startWorkersOnDemand(): void {
+    let unservedCount = this.#queue.readyCount;
+    for (const { isUp, isDormant, call } of this.#workers)
+      if (!isUp && !isDormant && call === undefined) unservedCount--;
+    for (const worker of this.#workers)
+      if (this.#isOpen && worker.isDormant && worker.hasExited && unservedCount-- > 0) worker.start();
   }
 
   #startCall(worker: Worker, call: JobCall): void {
@@ -315,7 +332,11 @@ export class JobPool implements ChildHandle, WorkerHooks {
   /** Called when a worker or the storage of durable jobs is up. The pool has started once all of them are. */
   onWorkerUp(): void {
     const isStorageReady = this.#durableJobs === undefined || this.#areDurableJobsUp;
-    if (this.#state.phase === 'starting' && isStorageReady && this.#workers.every(({ isUp }) => isUp)) {
+    if (
+      this.#state.phase === 'starting' &&
+      isStorageReady &&
+      this.#workers.every(({ isUp, isDormant }) => isUp || isDormant)
+    ) {
       this.#state = { phase: 'running' };
       this.#hooks.started();
     }
@@ -354,6 +375,8 @@ export class JobPool implements ChildHandle, WorkerHooks {
   onWorkerExited(worker: Worker, reason: ExitReason, call: JobCall | undefined): void {
     if (call !== undefined) this.#onCallInterrupted(call, reason);
     if (this.#state.phase === 'starting') this.#beginExit(reason);
+    // A job may have arrived while this worker was retiring.
+    else if (worker.isDormant) this.#assignCalls();
     else if (this.#state.phase === 'running') this.#restartWorker(worker, reason, call !== undefined);
     this.#reportExitIfComplete();
   }
@@ -406,7 +429,10 @@ export class JobPool implements ChildHandle, WorkerHooks {
     }
     worker.failures++;
     if (worker.failures >= failuresMax && !this.#workers.some(({ isUp }) => isUp)) this.#beginExit(reason);
-    else this.#backOff(worker.failures, undefined, () => worker.start());
+    else
+      this.#backOff(worker.failures, undefined, () =>
+        worker.isPermanent || this.#queue.readyCount > 0 ? worker.start() : worker.retire(),
+      );
   }
 
   #backoffMs(failures: number): number {

@@ -17,6 +17,11 @@ import type { CallMessage } from './guestCalls.ts';
 import { type CallRouter, HostCalls } from './hostCalls.ts';
 import type { JobCall } from './jobCall.ts';
 
+/** A worker that was started on demand retires after this time without a job. */
+const retireAfterMs = 10_000;
+/** A retiring worker is killed after this time, because code that a job left running may block it. */
+const retireTimeoutMs = 5_000;
+
 export interface WorkerOptions {
   readonly job: JobDefinition;
   readonly context: ProgramContext;
@@ -35,19 +40,22 @@ export interface WorkerHooks {
 
 export class Worker implements ChildHooks {
   readonly id: string;
+  /** Whether the worker keeps running without jobs. */
+  readonly isPermanent: boolean;
   readonly #options: WorkerOptions;
   readonly #hooks: WorkerHooks;
   readonly #router: ActorRouter;
   readonly #hostCalls: HostCalls;
   /** Enforces the time limit of the current attempt, and then the time that an aborted job has left. */
   readonly attemptTimer: Timeout;
+  readonly #retirementTimer: Timeout;
   /** The actor that currently runs the jobs, inline or in a thread or process. */
   #unit: ChildHandle | undefined;
   #isUp = false;
+  #isDormant: boolean;
   /** The span of the current attempt, if there is tracing. */
   #span: { readonly traceparent: string | undefined; readonly end: (error: string | undefined) => void } | undefined;
-  /** The call that the worker is running, or is about to run. */
-  call: JobCall | undefined;
+  #call: JobCall | undefined;
   /** How many times the worker has been started. */
   incarnation = 0;
   /**
@@ -55,11 +63,14 @@ export class Worker implements ChildHooks {
    */
   failures = 0;
 
-  constructor(id: string, options: WorkerOptions, hooks: WorkerHooks) {
+  constructor(id: string, options: WorkerOptions, hooks: WorkerHooks, isPermanent: boolean) {
     this.id = id;
+    this.isPermanent = isPermanent;
+    this.#isDormant = !isPermanent;
     this.#options = options;
     this.#hooks = hooks;
     this.attemptTimer = new Timeout(options.context.world.clock);
+    this.#retirementTimer = new Timeout(options.context.world.clock);
     const { reach: router } = options.context;
     const calls: CallRouter = {
       pool: (job, name) => (this.#callTarget as CallRouter).pool(job, name),
@@ -105,6 +116,42 @@ export class Worker implements ChildHooks {
     return this.#isUp;
   }
 
+  /** Whether the worker starts on demand, and has not been needed yet or has retired. */
+  get isDormant(): boolean {
+    return this.#isDormant;
+  }
+
+  /** The call that the worker is running, or is about to run. */
+  get call(): JobCall | undefined {
+    return this.#call;
+  }
+
+  set call(call: JobCall | undefined) {
+    this.#call = call;
+    this.#scheduleRetirement();
+  }
+
+  #scheduleRetirement(): void {
+    if (this.isPermanent) return;
+    if (!this.isIdle) this.#retirementTimer.cancel();
+    // A subprocess that a job has left running would end with the worker.
+    else
+      this.#startRetirementTimer(retireAfterMs, () =>
+        this.hasSubprocesses() ? this.#scheduleRetirement() : this.retire(),
+      );
+  }
+
+  #startRetirementTimer(delayMs: number, run: () => void): void {
+    runInEmptyContext(() => this.#retirementTimer.start(delayMs, run));
+  }
+
+  /** Stops the worker until the pool needs it again. */
+  retire(): void {
+    this.#isDormant = true;
+    this.stop();
+    if (!this.hasExited) this.#startRetirementTimer(retireTimeoutMs, () => this.kill());
+  }
+
   get isIdle(): boolean {
     return this.#isUp && this.call === undefined;
   }
@@ -125,6 +172,7 @@ export class Worker implements ChildHooks {
 
   start(): void {
     this.incarnation++;
+    this.#isDormant = false;
     try {
       this.#unit = runInEmptyContext(() => this.#createIncarnation());
       this.#unit.start?.();
@@ -181,6 +229,7 @@ export class Worker implements ChildHooks {
 
   started(): void {
     this.#isUp = true;
+    this.#scheduleRetirement();
     this.#hooks.onWorkerUp(this);
   }
 

@@ -106,7 +106,10 @@ export interface PoolStatus {
   readonly failed: number;
   /** The number of retries. */
   readonly retried: number;
-  /** The status of each worker. `pid` is null unless the worker is a process. */
+  /**
+   * The status of each worker. One that starts on demand is `idle` while it is not running. `pid` is null unless the
+   * worker is a running process.
+   */
   readonly workers: readonly {
     readonly id: string;
     readonly state: 'idle' | 'busy' | 'starting';

@@ -1,6 +1,7 @@
 /** Pools with real threads and processes, in which a job that kills its worker affects no other job. */
 // @module-tag slow
 import { once } from 'node:events';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { AnyStateMachine } from 'xstate';
@@ -14,7 +15,7 @@ import {
   jobs,
   transfer,
 } from '../../../index.ts';
-import { isolations } from '../../support/runtime/isolated.ts';
+import { isAlive, isolations } from '../../support/runtime/isolated.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 interface Order {
@@ -105,4 +106,30 @@ test('stored jobs that exit their workers do not prevent a start', async () => {
   const second = await createSystem({ children: [jobs(deed, { keepMs, workers: 8 })], store });
   for (const id of ids) await expect(second.pool(deed).resultOf(id)).rejects.toMatchObject({ code: 'WORKER_DIED' });
   await second.stop();
+});
+
+test('by default, a pool adds a process for a waiting job, and stops it when it is idle', async () => {
+  const children = [
+    jobs(deed, { isolation: 'process' }),
+    jobs(deed, { name: 'fixed', isolation: 'process', workers: 2 }),
+  ];
+  const system = await createSystem({ children });
+  const pidsOf = (name: string) =>
+    system
+      .pool(deed, name)
+      .status()
+      .workers.flatMap(({ pid }) => pid ?? []);
+  const [firstPids, fixedPids] = [pidsOf('deed'), pidsOf('fixed')];
+  expect([firstPids.length, fixedPids.length]).toEqual([1, 2]);
+  expect(await Promise.all([system.pool(deed).run({}), system.pool(deed).run({})])).toEqual(['done', 'done']);
+  const pids = pidsOf('deed');
+  expect(pids).toHaveLength(Math.min(2, availableParallelism()));
+  await expect.poll(() => pids.filter(isAlive)).toEqual(firstPids);
+  expect(pidsOf('fixed')).toEqual(fixedPids);
+  await system.stop();
+});
+
+test('a pool that starts its workers on demand still fails to start if its module cannot load', async () => {
+  const job = defineJob({ name: 'lost', module: new URL('./missing.mjs', file).href, run: () => 1 });
+  await expect(createSystem({ children: [jobs(job)] })).rejects.toThrow('missing.mjs');
 });
