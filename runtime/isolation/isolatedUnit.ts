@@ -65,6 +65,7 @@ import { warnOnce } from '../options/warnings.ts';
 import { type Activity, hungAfterMsDefault } from '../watchdog/activityBoard.ts';
 import { InFlightEvents, SubprocessTracker } from './guestResources.ts';
 import { GuestTasks } from './guestTasks.ts';
+import { findHeapOverride } from './heapLimit.ts';
 import { HostWorld } from './hostWorld.ts';
 import { type GuestLink, type LinkHooks, ProcessLink, ThreadLink } from './link.ts';
 import type {
@@ -270,6 +271,8 @@ export class IsolatedChild implements ChildHandle {
       heap: Math.floor(Number(heap)) || undefined,
       hungAfterMs: Number(hungAfterMs),
     };
+    const option = linkOptions.heap && findHeapOverride(isolation, linkOptions.heap);
+    if (option) world.log.warn('heap_limit_overridden', { unit: id, option });
     this.#link = new (isolation === 'thread' ? ThreadLink : ProcessLink)(linkOptions, this.#linkHooks());
     this.#processes = new SubprocessTracker((pid) => world.log.warn('process_reaped', { unit: id, pid }));
     if (this.#link.pid !== null) this.#processes.guest = { pid: this.#link.pid };

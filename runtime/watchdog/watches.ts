@@ -17,12 +17,15 @@ export interface Watch {
   stop(): void;
 }
 
+/** The address space for the thread's compiled code. The default is so large that it aborts a process under `ulimit -v`. */
+const codeRangeSizeMb = 16;
+
 const watches = new Map<number, { readonly started: Deferred<boolean>; readonly onFailure: (error: string) => void }>();
 let thread: Worker | undefined;
 let lastWatchId = 0;
 
 const startThread = (): Worker => {
-  const worker = new Worker(source, { eval: true, execArgv: [] });
+  const worker = new Worker(source, { eval: true, execArgv: [], resourceLimits: { codeRangeSizeMb } });
   let cause = 'no error';
   worker.on('message', ({ number: watchId, error }: MessageFromWatchdog) => {
     if (error === undefined) watches.get(watchId)?.started.resolve(true);

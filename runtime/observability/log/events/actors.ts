@@ -42,6 +42,10 @@ export const actorEvents = {
     fields: ['actor', 'state'],
   }),
   unit_not_killed: error('<unit> is still running <waitedMs> ms after it was killed'),
+  heap_limit_overridden: warn('the heapMb of <unit> has no effect, because Node.js runs with <option>', {
+    repeats: true,
+    help: 'See [Limit the heap](isolation.md#limit-the-heap).',
+  }),
   process_reaped: warn('the process <pid> was killed, because <unit> started it and has exited'),
   metric_refused: warn('the metric <metric> of <unit> was dropped: <error>', { repeats: true }),
   bus_order_failed: warn("the bus operation '<order>' of <unit> failed: <error>", { fields: ['code'] }),
