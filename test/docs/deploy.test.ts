@@ -1,6 +1,9 @@
 /** Checks that the files in deploy/ use existing metrics and commands, and that Prometheus accepts the rules. */
-import { spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
@@ -79,4 +82,20 @@ it.each(['compose.yaml', 'nats.compose.yaml'])('the log of every container in %s
 
 it('the image has a numeric user other than root', () => {
   expect(read('Containerfile').match(/^USER .*/gm)).toEqual(['USER 1000:1000']);
+});
+
+it("the image's health check passes only if /livez returns 200, and starts no Node.js", async () => {
+  const [program, ...args] = JSON.parse(/^ +CMD (\[.*\])$/m.exec(read('Containerfile'))?.[1] ?? '');
+  expect([program, ...args].join(' ')).not.toContain('node');
+  let status: number | undefined;
+  const server = createServer(({ url }, response) =>
+    status === undefined ? response.destroy() : response.writeHead(url === '/livez' ? status : 404).end('text'),
+  );
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const env = { PATH: process.env.PATH, HEALTH_PORT: String((server.address() as AddressInfo).port) };
+  const exitCodes: unknown[] = [];
+  for (status of [200, 503, undefined, 200])
+    exitCodes.push((await once(spawn(program, args, { env, stdio: 'ignore' }), 'exit'))[0]);
+  server.close();
+  expect(exitCodes).toEqual([0, 1, 1, 0]);
 });
