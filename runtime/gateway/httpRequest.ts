@@ -4,10 +4,11 @@ import { BadRequestError } from '../../bus/errors.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { requestIdSchema } from '../../protocol/keyed/messages.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { deadline } from '../../timing/waiting.ts';
+import { DeadlineError, settlesWithin } from '../../timing/waiting.ts';
 
 /** The time allowed for receiving a request body, so that a slow client cannot hold memory indefinitely. */
 const bodyTimeoutMs = 10_000;
+const encodingHeaders = ['transfer-encoding', 'content-encoding'];
 const bodyAlreadyReadMessage =
   'a middleware such as express.json() has already read the request body: exclude this route from it, or pass the body on';
 
@@ -61,7 +62,11 @@ export const readJson = async (request: Request, bytesMax: number, clock: Clock)
     throw new IsochronError('FORMAT_UNSUPPORTED', 415, 'send the body with `Content-Type: application/json`');
   const declaredBytes = Number(request.headers.get('content-length'));
   if (declaredBytes > bytesMax) throw payloadTooLargeError(bytesMax);
-  const data = await readBody(request, bytesMax, clock);
+  if (request.bodyUsed) throw new TypeError(bodyAlreadyReadMessage);
+  // A server passes on no more than the declared length, unless it has to decode the body first.
+  const isBounded = declaredBytes > 0 && !encodingHeaders.some((name) => request.headers.has(name));
+  const data = await (isBounded ? readAtOnce(request, clock) : readCounting(request, bytesMax, clock));
+  if (data.length > bytesMax) throw payloadTooLargeError(bytesMax);
   if (data.length > 0) return decodeFrameExactly({ data }, 'json');
   // The body is empty although `Content-Length` is not 0, so a middleware has already consumed the underlying Node
   // stream. `bodyUsed` does not detect that case.
@@ -72,29 +77,38 @@ export const readJson = async (request: Request, bytesMax: number, clock: Clock)
 const payloadTooLargeError = (limit: number): IsochronError =>
   new IsochronError('PAYLOAD_TOO_LARGE', 413, `the body exceeds the limit of ${limit} bytes`, { details: { limit } });
 
-/** Counts the bytes as they arrive, because a chunked body declares no length. */
-const readBody = async ({ body, bodyUsed }: Request, bytesMax: number, clock: Clock): Promise<Uint8Array> => {
-  if (bodyUsed) throw new TypeError(bodyAlreadyReadMessage);
+/** Avoids `request.body`, for which adapters such as Hono's build a web stream at the cost of a fifth of the request. */
+const readAtOnce = async (request: Request, clock: Clock): Promise<Uint8Array> =>
+  new Uint8Array(await awaitBody(request.arrayBuffer(), clock));
+
+/** Stops reading as soon as the body has exceeded the limit. */
+const readCounting = async ({ body }: Request, bytesMax: number, clock: Clock): Promise<Uint8Array> => {
   if (body === null) return new Uint8Array();
   const reader = body.getReader();
   const readAll = async (): Promise<Uint8Array> => {
     const chunks: Uint8Array[] = [];
     let bytes = 0;
     for (let readResult = await reader.read(); !readResult.done; readResult = await reader.read()) {
-      bytes += readResult.value.length;
-      if (bytes > bytesMax) throw payloadTooLargeError(bytesMax);
       chunks.push(readResult.value);
+      bytes += readResult.value.length;
+      if (bytes > bytesMax) break;
     }
     return Buffer.concat(chunks);
   };
   try {
-    return await deadline(clock, bodyTimeoutMs, readAll);
-  } catch (cause) {
-    if (cause instanceof IsochronError && cause.status === 413) throw cause;
-    throw new IsochronError('BODY_INCOMPLETE', 408, `the body did not arrive within ${bodyTimeoutMs} ms`, { cause });
+    return await awaitBody(readAll(), clock);
   } finally {
     // Only release the body. Cancelling it would make some servers close the connection before the error response is
     // sent.
     reader.releaseLock();
+  }
+};
+
+const awaitBody = async <T>(body: Promise<T>, clock: Clock): Promise<T> => {
+  try {
+    if (await settlesWithin(clock, bodyTimeoutMs, body)) return await body;
+    throw new DeadlineError('reading the body', bodyTimeoutMs);
+  } catch (cause) {
+    throw new IsochronError('BODY_INCOMPLETE', 408, `the body did not arrive within ${bodyTimeoutMs} ms`, { cause });
   }
 };
