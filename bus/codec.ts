@@ -7,10 +7,11 @@
  * hex, or base64 for bulk data whose schema specifies it.
  */
 
-import { Decoder, Encoder } from 'cbor-x';
+import type { Decoder, Encoder } from 'cbor-x';
 import { concatBytes, toHex } from '../protocol/bytes.ts';
 import { errorText, IsochronError } from '../protocol/errors.ts';
 import { checkForRoundedInteger } from '../protocol/exactNumbers.ts';
+import { loadCbor } from '../protocol/loadCbor.cjs';
 import { isBytes } from '../protocol/valueTypes.ts';
 import type { Format, Frame, FrameHeaders, HeaderList, Transport } from './bus.ts';
 import { BadRequestError, PayloadTooLargeError } from './errors.ts';
@@ -221,14 +222,18 @@ const headerBytes = (headers: HeaderList | undefined): number => {
 const depthMax = 64;
 
 const cborOptions = { useRecords: false, mapsAsObjects: true, tagUint8Array: false, variableMapSize: true } as const;
-const encoder = new Encoder(cborOptions);
-const decoder = new Decoder(cborOptions);
+let coders: { readonly encoder: Encoder; readonly decoder: Decoder } | undefined;
+
+const cbor = (): NonNullable<typeof coders> => {
+  coders ??= { encoder: new (loadCbor().Encoder)(cborOptions), decoder: new (loadCbor().Decoder)(cborOptions) };
+  return coders;
+};
 
 /**
  * Encodes a value as CBOR. The result is copied, because cbor-x returns a view that would retain its large internal
  * buffer.
  */
-export const encodeCbor = (value: unknown): Uint8Array => new Uint8Array(encoder.encode(value));
+export const encodeCbor = (value: unknown): Uint8Array => new Uint8Array(cbor().encoder.encode(value));
 
 /** Larger CBOR messages are sent without being copied. */
 export const copiedMessageBytesMax = 65_536;
@@ -238,13 +243,13 @@ export const copiedMessageBytesMax = 65_536;
  * is sent, and copies of large messages cause frequent full garbage collections.
  */
 const encodeCborMessage = (value: unknown): Uint8Array => {
-  const encoded = encoder.encode(value);
+  const encoded = cbor().encoder.encode(value);
   if (encoded.length <= copiedMessageBytesMax) return new Uint8Array(encoded);
   return new Uint8Array(encoded.buffer, encoded.byteOffset, encoded.length);
 };
 
 export const encodeCborArray = (values: readonly Uint8Array[]): Uint8Array => {
-  const header = encoder.encode(values.length);
+  const header = cbor().encoder.encode(values.length);
   // An array header is encoded like its length as an integer, but with major type 4.
   header[0] = (header[0] ?? 0) | 0x80;
   return concatBytes(header, ...values);
@@ -278,6 +283,7 @@ const validateAndDecodeCbor = (bytes: Uint8Array, allowsBignums: boolean): unkno
   if (firstBignumOffset !== undefined && !allowsBignums)
     throw unsupportedTagError((plainBytes[firstBignumOffset] ?? 0) & 0x1f, firstBignumOffset);
   if (end !== plainBytes.length) throw invalidCborError('unexpected bytes after the value', end);
+  const { decoder } = cbor();
   try {
     return decoder.decode(plainBytes);
   } catch (cause) {

@@ -1,11 +1,11 @@
 /**
  * Bundles the project's modules into a few chunks, because loading hundreds of modules dominated a node's startup time.
  * Every module keeps its own file and exports in `dist/`, so it can still be imported by path. Its code is in
- * `dist/chunks/`, grouped by the entry points that load it.
+ * `dist/chunks/`, grouped by the roles that load it.
  *
  * One bundle per entry point would not work: an isolated actor is located by its module URL, and error classes and
- * facts must keep their identity however they are imported. Node's compile cache is unavailable in Node 20, and does
- * not speed up module resolution.
+ * facts must keep their identity however they are imported. Node's compile cache does not replace bundling: it is
+ * unavailable in Node 20 and in an application's own thread, and does not speed up module resolution.
  *
  * Trade-off: stack traces refer to chunks, and need the source maps to find the original line.
  */
@@ -27,14 +27,30 @@ const entryPattern =
 /** Entry points that are published under another path than their source, by their name in `dist/`. */
 const sourceByPublishedName = { actor: 'runtime/actor' };
 
-/** Matches the entry module of actor threads (guests), and the module that actor definitions import. */
-const guestPattern = /(runtime\/isolation\/guestThread|\/actor)\.ts$/;
+/**
+ * Node.js pays for every file that it loads, so the modules that the same roles need share a chunk. These are the entries
+ * of the roles whose start must be fast. test/scripts/loadedFiles.integration.test.ts counts their files.
+ */
+const fastRoles = {
+  main: /^cli\/main\.ts$/,
+  commandLine: /^cli\/runProcess\.ts$/,
+  query: /^cli\/(commandTarget|commands\/actors\/ps)\.ts$/,
+  node: /^cli\/commands\/cluster\/node\.ts$/,
+  library: /^index\.ts$/,
+  guest: /^runtime\/(actor|isolation\/guest(Thread|Process))\.ts$/,
+};
 
-/** Entries that do not load the runtime. All other entries share the runtime's chunks with isolated actors. */
-const lightEntryPattern = /(cli\/main|client\/.*|hardware\/index)\.ts$/;
+/** Browsers cannot load code for Node.js, and the parts that the library loads on demand must not load the cluster. */
+const roles = { ...fastRoles, browser: /^client\/remote\//, libraryPart: /^(bus|runtime|storage)\// };
 
-/** The entry whose chunks browsers load, so that they must not contain modules that need Node.js. */
-const browserEntryPattern = /client\/remote\/index\.ts$/;
+/** A guest reloads its code after each crash, so its modules are split only for the smallest other roles. */
+const rolesThatSplitGuests = ['guest', 'main', 'commandLine', 'browser'];
+
+/** Large dependencies. An entry that does not import one of them never loads it through a shared chunk. */
+const heavyPatterns = [/^xstate$/, /node_modules\/zod\//, /node_modules\/nats\//, /^runtime\/system\/system\.ts$/];
+
+/** Entries that run when they are loaded, so that they must not share a chunk. */
+const programPattern = /^(cli\/main|runtime\/isolation\/guest(Thread|Process))\.ts$/;
 
 /** Folders that are not published, so their code needs separate chunks. */
 const unpublishedPattern = /^(bench|scripts|test)\//;
@@ -44,8 +60,13 @@ const unpublishedPattern = /^(bench|scripts|test)\//;
  * copy of its core (docs/contributing/dependencies.md). All other packages stay external.
  */
 const bundledPackagePattern = /^(zod|nats|@nats-io|tweetnacl)($|\/)/;
-const isExternal = (id) =>
-  !isAbsolute(id) && !/^(\.|builtin:)/.test(id) && !isBuiltin(id) && !bundledPackagePattern.test(id);
+const isPackage = (id) => !isAbsolute(id) && !/^(\.|builtin:)/.test(id) && !isBuiltin(id);
+
+/** These files are copied next to the chunks. Compiling them in would hide their `require` from other bundlers. */
+const packageLoaders = ['protocol/loadCbor.cjs', 'runtime/observability/log/loadPino.cjs'];
+const isPackageLoader = (id) => packageLoaders.some((path) => basename(path) === basename(id));
+
+const isExternal = (id) => (isPackage(id) ? !bundledPackagePattern.test(id) : isPackageLoader(id));
 
 /**
  * Turns the `require` calls of nats.js into imports. Otherwise, the helper chunk that every entry loads would import
@@ -90,6 +111,9 @@ export const bundle = async (root) => {
     platform: 'neutral',
     resolve: { mainFields: ['main'] },
     external: isExternal,
+    makeAbsoluteExternalsRelative: false,
+    // A module may be imported lazily by one role, and share a chunk because another role always needs it.
+    checks: { ineffectiveDynamicImport: false },
     // Lets entries export additional names that other chunks need.
     preserveEntrySignatures: 'allow-extension',
     // tweetnacl tests for `require` before it loads node:crypto, which `importBuiltins` turns into an import.
@@ -107,19 +131,23 @@ export const bundle = async (root) => {
       moduleIds.every((id) => unpublishedPattern.test(withSlashes(relative(root, id))))
         ? 'test/chunks/[name].js'
         : 'chunks/[name].js',
+    paths: (id) => (isPackageLoader(id) ? `./${basename(id)}` : id),
     sourcemap: true,
+    // V8 keeps the text of each file, and needs twice the memory if it contains a character such as `…`.
+    charset: 'ascii',
     // Doc comments remain in the declarations. Dropping them here speeds up thread restarts, which parse all code
     // again.
     comments: { jsdoc: false },
     banner: ({ fileName }) => (fileName === 'cli/main.js' ? '#!/usr/bin/env node' : ''),
     codeSplitting: {
       includeDependenciesRecursively: false,
-      groups: [{ debugName: 'reached together', name: createChunkNamer(entryFiles) }],
+      groups: [{ debugName: 'reached together', name: createChunkNamer(root, entryFiles) }],
     },
   });
   await build.close();
   const files = [
     ...output,
+    ...packageLoaders.map((path) => ({ fileName: `chunks/${basename(path)}`, source: readFileSync(join(root, path)) })),
     ...(await bundleForBrowsers(root, 'client/inspect')),
     ...(await bundleForBrowsers(root, 'client/wire', '.web')),
   ];
@@ -199,44 +227,51 @@ const findMetaUrlRanges = (node) => {
   return Object.values(node).flatMap(findMetaUrlRanges);
 };
 
-/** Groups modules by the entries that reach them, so that no entry loads modules that it does not need. */
-const createChunkNamer = (entryFiles) => {
-  let importers;
+/**
+ * Groups modules by the roles that load them, and by the heavy dependencies that all their entries import. A module that
+ * no fast role needs is grouped by its entries instead.
+ */
+const createChunkNamer = (root, entryFiles) => {
+  const pathOf = (id) => withSlashes(isAbsolute(id) ? relative(root, id) : id);
+  const describeEntry = ([id, modules]) => ({
+    id,
+    modules,
+    role: Object.keys(roles).find((role) => roles[role].test(pathOf(id))),
+    heavy: heavyPatterns.filter((pattern) => [...modules].some((module) => pattern.test(pathOf(module)))),
+  });
+  let allEntries;
   const names = new Map();
   return (id, graph) => {
-    importers ??= findImportingEntries(entryFiles, graph);
-    const { importingEntries, isEntry } = importers.get(id) ?? {};
-    const isLoadedByGuest =
-      importingEntries?.some((entryId) => guestPattern.test(withSlashes(entryId))) && !id.endsWith('guestThread.ts');
-    // Leave an entry out of the shared chunks, because its code must run only when that entry is loaded.
-    if (importingEntries === undefined || (isEntry && !isLoadedByGuest)) return null;
-    // The modules of actor threads are merged into very few chunks. A thread reloads its code after each crash, and an
-    // extra file costs it more time than some unused code.
-    const isLight = importingEntries.some(
-      (entryId) => entryFiles.includes(entryId) && lightEntryPattern.test(withSlashes(entryId)),
-    );
-    const isForBrowser = importingEntries.some((entryId) => browserEntryPattern.test(withSlashes(entryId)));
-    const groupKey = isLoadedByGuest ? `guest, ${isLight}, ${isForBrowser}` : importingEntries.join('|');
+    allEntries ??= [...findModulesByEntry(entryFiles, graph)].map(describeEntry);
+    const entries = allEntries.filter(({ modules }) => modules.has(id));
+    if (entries.length === 0 || programPattern.test(pathOf(id))) return null;
+    const roleKey = groupByRoles(entries);
+    // Any other entry stays in its own file, so that its code runs only when it is imported.
+    if (roleKey === undefined && entries.some((entry) => entry.id === id)) return null;
+    const groupKey = roleKey ?? entries.map((entry) => entry.id).join();
     if (!names.has(groupKey)) names.set(groupKey, `${names.size}-${basename(id).replace(/^builtin:.*-|\..*/, '')}`);
     return names.get(groupKey);
   };
 };
 
-/** The entries from which each module is reached. */
-const findImportingEntries = (entryFiles, graph) => {
-  const entryIds = new Set(entryFiles);
-  const importers = new Map();
-  for (const entryId of entryIds) {
-    const reachableIds = new Set([entryId]);
-    for (const id of reachableIds) {
+/** Returns the group of a module that these entries load, or undefined if none of them has a fast role. */
+const groupByRoles = (entries) => {
+  const isLoadedBy = (role) => entries.some((entry) => entry.role === role);
+  if (!Object.keys(fastRoles).some(isLoadedBy)) return undefined;
+  const ownRoles = (isLoadedBy('guest') ? rolesThatSplitGuests : Object.keys(roles)).filter(isLoadedBy);
+  const sharedHeavy = heavyPatterns.filter((pattern) => entries.every(({ heavy }) => heavy.includes(pattern)));
+  return [...ownRoles, ...sharedHeavy].join();
+};
+
+/** The modules that each entry imports statically, including the entry itself. */
+const findModulesByEntry = (entryFiles, graph) => {
+  const modulesByEntry = new Map(entryFiles.map((id) => [id, new Set([id])]));
+  for (const modules of modulesByEntry.values())
+    for (const id of modules) {
       const { importedIds = [], dynamicallyImportedIds = [] } = graph.getModuleInfo(id) ?? {};
-      importers.set(id, {
-        importingEntries: [...(importers.get(id)?.importingEntries ?? []), entryId],
-        isEntry: entryIds.has(id),
-      });
-      for (const importedId of importedIds) reachableIds.add(importedId);
-      for (const dynamicImport of dynamicallyImportedIds) entryIds.add(dynamicImport);
+      for (const importedId of importedIds) modules.add(importedId);
+      for (const entryId of dynamicallyImportedIds)
+        if (!modulesByEntry.has(entryId)) modulesByEntry.set(entryId, new Set([entryId]));
     }
-  }
-  return importers;
+  return modulesByEntry;
 };

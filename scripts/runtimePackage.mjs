@@ -50,6 +50,7 @@ const bundleRuntime = async () => {
     comments: { jsdoc: false },
     codeSplitting: { includeDependenciesRecursively: false, groups: [{ debugName: 'as in dist', name: chunkNameFor }] },
     sourcemap: true,
+    charset: 'ascii',
     // The output directory takes the place of the repository root, so that no source path leaves the package.
     dir: root,
   });

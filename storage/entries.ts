@@ -4,7 +4,8 @@
  * wrong key. It protects against corruption, not against an attacker who can write the file.
  */
 import { crc32 } from 'node:zlib';
-import { Decoder } from 'cbor-x';
+import type { Decoder } from 'cbor-x';
+import { loadCbor } from '../protocol/loadCbor.cjs';
 import { isBytes, isPlainObject } from '../protocol/valueTypes.ts';
 import { encodeIfPlain, encodePlain } from './cborWriter.ts';
 import { StoreError } from './errors.ts';
@@ -26,7 +27,7 @@ const keyPattern = /^[\x21-\x7e]{1,200}$/;
 /** Called each time a corrupt entry is read. */
 export type CorruptionHandler = (key: string, reason: string) => void;
 
-const cbor = new Decoder({ useRecords: false, mapsAsObjects: true });
+let decoder: Decoder | undefined;
 
 /** @throws StoreError `STORE_INVALID` unless `key` is 1 to 200 printable ASCII characters without spaces */
 export const checkKey = (file: string, key: string): void => {
@@ -154,7 +155,8 @@ export const decodeEntryInPlace = (
   onDamage: CorruptionHandler,
 ): StoreValue | undefined => {
   const reason = findCorruption(key, entry);
-  if (reason === undefined) return cbor.decode(entry.subarray(checksumBytes));
+  decoder ??= new (loadCbor().Decoder)({ useRecords: false, mapsAsObjects: true });
+  if (reason === undefined) return decoder.decode(entry.subarray(checksumBytes));
   onDamage(key, reason);
   return undefined;
 };

@@ -12,6 +12,7 @@ import { tracedBus } from '../../bus/traced.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { generateKexKey, generateNkey } from '../../protocol/identity/identity.ts';
 import { libraryMethods } from '../../protocol/libraryMethods.ts';
+import { loadCbor } from '../../protocol/loadCbor.cjs';
 import type { JetStreamAccess, JetStreamOptions, StreamOptions } from '../../storage/jetstream/connection.ts';
 import { createMemoryStore, type MemoryStore } from '../../storage/memory/store.ts';
 import { checkStoreIsRestored } from '../../storage/restoreMarker.ts';
@@ -105,6 +106,8 @@ export const openWorld = async (options: LibraryWorldOptions): Promise<WorldHand
   const random = createRandom();
   const busOptions = { cluster: 'local', node: name, clock, random, metrics, verbs: libraryMethods };
   const effectiveLog = log ?? createDefaultLog(clock);
+  // If the decoder failed to load later, for example without a free file descriptor, stored data would seem unreadable.
+  if (store !== undefined || nats !== undefined) loadCbor();
   // SQLite and NATS are loaded only if the application uses them.
   const jetStream = nats && (await createJetStream({ ...nats, node: name }, clock, effectiveLog));
   const openedStore =

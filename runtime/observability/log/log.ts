@@ -3,11 +3,12 @@
  * Timestamps come from the injected clock, so two runs of a simulation write identical lines. Logging never throws: a
  * full disk or a closed pipe only loses lines. An application without a logger gets the one in defaultLog.ts.
  */
-import pino from 'pino';
+import type pino from 'pino';
 import type { Clock } from '../../../timing/clock.ts';
 import { checkOptions } from '../../options/check.ts';
 import { optionTable } from '../../options/table.ts';
 import type { Log, LogFields } from '../../world/world.ts';
+import { loadPino } from './loadPino.cjs';
 import { type LogDestination, type LogErrorHandler, openLogSink } from './logSinks.ts';
 import { toLogField, withoutSecrets } from './redact.ts';
 
@@ -93,8 +94,9 @@ export const createLog = (options: LogOptions): NodeLog => {
   const { node, clock, level = 'info', destination = process.stdout, onError = noop, onLine = noop } = options;
   if (!logThresholds.includes(level))
     throw new RangeError(`log level must be one of ${logThresholds.join(', ')}; got ${String(level)}`);
+  const createLogger = loadPino();
   const sink = openLogSink(destination, clock, onError);
-  const logger = pino(
+  const logger = createLogger(
     {
       level,
       base: { node },

@@ -1,0 +1,3 @@
+import type pino from 'pino';
+
+export declare const loadPino: () => typeof pino;
