@@ -27,7 +27,8 @@ export const variables: Readonly<Record<string, string>> = {
     'Set it to `1` to stop `isochron up`, `isochron tour` and the npm scripts from downloading `nats-server` or Chromium.',
   ISOCHRON_DEBUG: 'If set, CLI errors include a stack trace.',
   CHROMIUM_BIN: 'The path to the Chromium binary that the web UI tests use.',
-  XDG_CACHE_HOME: 'The directory under which a downloaded `nats-server` is stored. The default is `~/.cache`.',
+  XDG_CACHE_HOME:
+    'The directory under which a downloaded `nats-server` and the [compile cache](install.md#the-compile-cache) are stored. The default is `~/.cache`.',
   XDG_STATE_HOME: 'The directory in which `isochron up` registers running clusters. The default is `~/.local/state`.',
   XDG_CONFIG_HOME:
     'The directory under which `isochron replicate --systemd` writes its unit file. The default is `~/.config`.',
