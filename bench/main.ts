@@ -1,8 +1,9 @@
 /**
  * `npm run -s bench -- <name> [--json]` runs a benchmark and prints its report. It exits with 0 even if a limit is
- * missed.
+ * missed. `--against <checkout> [--pairs <count>]` also compares it with a release.
  */
-import { type Bench, BenchError, renderReport } from './report.ts';
+import { runPairs, withReleaseLimits } from './release.ts';
+import { type Bench, BenchError, parseCountOption, renderReport } from './report.ts';
 
 const benchLoaders: Readonly<Record<string, () => Promise<Bench>>> = {
   actors: async () => (await import('./actors/bench.ts')).actorsBench,
@@ -31,6 +32,12 @@ const benchLoaders: Readonly<Record<string, () => Promise<Bench>>> = {
 const usageExitCode = 2;
 const failureExitCode = 1;
 
+const pairCountDefault = 3;
+
+/** Removes an option and its value from the arguments, and returns both. */
+const takeOption = (args: string[], option: string): readonly string[] =>
+  args.includes(option) ? args.splice(args.indexOf(option), 2) : [];
+
 const main = async (argv: readonly string[]): Promise<number> => {
   const [name = '', ...benchArgs] = argv.filter((arg) => arg !== '--json');
   const load = Object.hasOwn(benchLoaders, name) ? benchLoaders[name] : undefined;
@@ -40,7 +47,12 @@ const main = async (argv: readonly string[]): Promise<number> => {
   }
   try {
     const bench = await load();
-    const report = await bench.run(benchArgs, (line) => process.stderr.write(`${line}\n`));
+    const [against, checkout = ''] = takeOption(benchArgs, '--against');
+    if (against !== undefined && checkout === '') throw new BenchError('--against: expected a directory');
+    const pairCount = parseCountOption(takeOption(benchArgs, '--pairs'), '--pairs', pairCountDefault);
+    const run = () => bench.run(benchArgs, (line) => process.stderr.write(`${line}\n`));
+    const pairs = against === undefined ? [] : await runPairs(checkout, [name, ...benchArgs], pairCount, run);
+    const report = withReleaseLimits(pairs.at(-1)?.current ?? (await run()), pairs);
     process.stdout.write(argv.includes('--json') ? `${JSON.stringify(report)}\n` : renderReport(report));
     return 0;
   } catch (error) {

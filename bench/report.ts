@@ -22,7 +22,8 @@ export interface ThresholdCheck {
   readonly value: number;
   readonly unit: string;
   readonly op: '>=' | '<=';
-  readonly limit: number;
+  /** `release` stands for the value of the previous release, which release.ts measures and fills in. */
+  readonly limit: number | 'release';
   readonly ok: boolean;
 }
 
@@ -84,14 +85,14 @@ export const checkThreshold = (
   value: number,
   unit: string,
   op: ThresholdCheck['op'],
-  limit: number,
+  limit: ThresholdCheck['limit'],
 ): ThresholdCheck => ({
   name,
   value,
   unit,
   op,
   limit,
-  ok: op === '>=' ? value >= limit : value <= limit,
+  ok: limit !== 'release' && (op === '>=' ? value >= limit : value <= limit),
 });
 
 export const describeMachine = (details: Readonly<Record<string, string>> = {}): BenchReport['machine'] => ({

@@ -68,7 +68,7 @@ export const throughput = async ({ logProgress, ...scale }: ComparisonOptions): 
       kinds.map((kind) => [`messages, ${throughputLabels[kind]}`, figure('/s', samples[kind])]),
     ),
     bars: [
-      checkThreshold('messages, supervised / raw XState', pairedRatio(isochron, xstate), '×', '>=', 0.95),
+      checkThreshold('messages, supervised / raw XState', pairedRatio(isochron, xstate), '×', '>=', 'release'),
       checkThreshold(
         'messages, metrics and attribution on / raw XState',
         pairedRatio(isochronMeasured, xstate),
@@ -167,7 +167,7 @@ export const measureSpawnCosts = async ({ logProgress, ...scale }: ComparisonOpt
         '<=',
         1.5,
       ),
-      checkThreshold(`start + stop of one of ${largeActorCount} / raw XState`, ratioToXState, '×', '<=', 3),
+      checkThreshold(`start + stop of one of ${largeActorCount} / raw XState`, ratioToXState, '×', '<=', 'release'),
       checkThreshold(
         `heap of one of ${largeActorCount}`,
         median(largeSamples.map((sample) => sample.bytes)),
@@ -189,9 +189,9 @@ interface RestartCase {
   readonly crashesPerRound: number;
   readonly warmUp: number;
   /** Maximum ratio of the median restart time to that of the baseline. */
-  readonly ratioMax?: number;
+  readonly ratioMax?: ThresholdCheck['limit'];
   /** Maximum p99 restart time, in ms. */
-  readonly p99MsMax: number;
+  readonly p99MsMax: ThresholdCheck['limit'];
 }
 
 const restartCases: readonly RestartCase[] = [
@@ -201,16 +201,16 @@ const restartCases: readonly RestartCase[] = [
     kinds: ['isochronThread', 'rawThread'],
     crashesPerRound: 5,
     warmUp: 5,
-    ratioMax: 1.2,
-    p99MsMax: 150,
+    ratioMax: 'release',
+    p99MsMax: 'release',
   },
   {
     name: 'process',
     kinds: ['isochronProcess', 'rawProcess'],
     crashesPerRound: 5,
     warmUp: 3,
-    ratioMax: 1.5,
-    p99MsMax: 400,
+    ratioMax: 'release',
+    p99MsMax: 'release',
   },
 ];
 

@@ -35,7 +35,7 @@ const measureScriptMs = (script: string): number => {
 const measureLoading = (): PartResult => {
   const url = pathToFileURL(join(dirname(cliMainPath), 'commands', 'cluster', 'node.js'));
   const ratios = Array.from({ length: loadRounds }, () => measureScriptMs(`import('${url}')`) / measureScriptMs('0'));
-  return { figures: {}, bars: [checkThreshold('loading a node / node -e 0', median(ratios), '×', '<=', 4.5)] };
+  return { figures: {}, bars: [checkThreshold('loading a node / node -e 0', median(ratios), '×', '<=', 'release')] };
 };
 
 type Start = (command: string, args: readonly string[]) => ChildProcess;
@@ -106,10 +106,10 @@ const measureIdle = async (dir: string, start: Start, seconds: number): Promise<
   return {
     figures: Object.fromEntries(figures),
     bars: [
-      checkThreshold('wake-ups of a device', worst(devices, 'wakeUps'), '/s', '<=', 6),
-      checkThreshold('wake-ups of a validator', worst(validators, 'wakeUps'), '/s', '<=', 12),
-      checkThreshold('memory of a device / Node.js', worst(devices, 'memoryMb') / emptyMb, '×', '<=', 1.7),
-      checkThreshold('memory of a validator / Node.js', worst(validators, 'memoryMb') / emptyMb, '×', '<=', 2.1),
+      checkThreshold('wake-ups of a device', worst(devices, 'wakeUps'), '/s', '<=', 'release'),
+      checkThreshold('wake-ups of a validator', worst(validators, 'wakeUps'), '/s', '<=', 'release'),
+      checkThreshold('memory of a device / Node.js', worst(devices, 'memoryMb') / emptyMb, '×', '<=', 'release'),
+      checkThreshold('memory of a validator / Node.js', worst(validators, 'memoryMb') / emptyMb, '×', '<=', 'release'),
       ...(serf ? [checkThreshold(serfBar, worst(devices, 'cpuPercent') / serf.cpuPercent, '×', '<=', 2)] : []),
     ],
     ...(serf === undefined && { notMeasured: { [serfBar]: 'serf is not on the PATH' } }),

@@ -88,7 +88,7 @@ interface Target {
   readonly name: string;
   readonly baselines: readonly string[];
   readonly op: ThresholdCheck['op'];
-  readonly limit: number;
+  readonly limit: ThresholdCheck['limit'];
 }
 
 const competitorMetricNames = (measurement: string): readonly string[] => [
@@ -96,20 +96,20 @@ const competitorMetricNames = (measurement: string): readonly string[] => [
   `Restate: ${measurement}`,
 ];
 
-const commonTargets = (system: string, warmKeysRatioMin: number): readonly Target[] => [
-  { name: `${system}: warm keys`, baselines: competitorMetricNames('warm keys'), op: '>=', limit: warmKeysRatioMin },
+const commonTargets = (system: string): readonly Target[] => [
+  { name: `${system}: warm keys`, baselines: competitorMetricNames('warm keys'), op: '>=', limit: 'release' },
   { name: `${system}: hot key`, baselines: competitorMetricNames('hot key'), op: '>=', limit: 12 },
   { name: `${system}: new keys`, baselines: competitorMetricNames('new keys'), op: '>=', limit: 6 },
-  { name: `${system}: warm keys with IDs`, baselines: [`${system}: warm keys`], op: '>=', limit: 0.8 },
-  { name: `${system}: hot key with IDs`, baselines: [`${system}: hot key`], op: '>=', limit: 0.8 },
+  { name: `${system}: warm keys with IDs`, baselines: [`${system}: warm keys`], op: '>=', limit: 'release' },
+  { name: `${system}: hot key with IDs`, baselines: [`${system}: hot key`], op: '>=', limit: 'release' },
   { name: `${system}: passivated timers p99`, baselines: [`${system}: active timers p99`], op: '<=', limit: 1.5 },
 ];
 
 const targets: readonly Target[] = [
   { name: 'Isochron SQLite: sequential p50', baselines: ['workerd: sequential p50'], op: '<=', limit: 0.7 },
-  { name: 'Isochron SQLite: warm keys', baselines: ['hand-written: warm keys'], op: '>=', limit: 0.33 },
-  ...commonTargets('Isochron SQLite', 10),
-  ...commonTargets('Isochron NATS', 8),
+  { name: 'Isochron SQLite: warm keys', baselines: ['hand-written: warm keys'], op: '>=', limit: 'release' },
+  ...commonTargets('Isochron SQLite'),
+  ...commonTargets('Isochron NATS'),
   { name: 'Isochron NATS: recovery', baselines: ['Restate: recovery'], op: '<=', limit: 1 },
   { name: 'Isochron SQLite pool: jobs', baselines: ['BullMQ: jobs'], op: '>=', limit: 2 },
   { name: 'Isochron NATS pool: jobs', baselines: ['BullMQ: jobs'], op: '>=', limit: 1.2 },
