@@ -9,6 +9,11 @@ import { Timeout } from '../../timing/timeout.ts';
 
 /** A checkpoint starts at once when the tail has reached this fraction of its size limit. */
 const checkpointFillThreshold = 1 / 4;
+/**
+ * A checkpoint costs several writes and reads even for one record. So while a tail below this fraction of its limit keeps
+ * changing, its checkpoint is postponed, for at most this many times the usual delay in all.
+ */
+const trickle = { fillMax: 1 / 16, delaysMax: 6 };
 const retryMs = 500;
 
 /**
@@ -20,9 +25,9 @@ export type CheckpointScope = 'all' | 'olderHalf';
 
 interface CheckpointerOptions {
   readonly clock: Clock;
-  /** The time after which even a short tail is checkpointed. */
+  /** The time after which even a short tail is checkpointed, unless it is still changing. */
   readonly delayMs: number;
-  readonly log: { readonly fill: number };
+  readonly log: { readonly fill: number; readonly newestEntry: { readonly changedIndex: number } };
   /** Performs one checkpoint. */
   readonly save: (scope: CheckpointScope) => Promise<void>;
   readonly onFailure: (error: unknown) => void;
@@ -37,6 +42,9 @@ export class Checkpointer {
   #lastRun: Promise<void> = Promise.resolve();
   /** When the next complete checkpoint is due. Undefined if nothing has been appended since the last one began. */
   #completeDueMs: number | undefined;
+  /** The last entry that changed a record. Other entries, such as ownership probes, postpone nothing. */
+  #lastChange = { index: -1, atMs: 0 };
+  #scheduledMs = 0;
 
   constructor(options: CheckpointerOptions) {
     this.#options = options;
@@ -51,10 +59,17 @@ export class Checkpointer {
   schedule(): void {
     const { clock, log, delayMs } = this.#options;
     if ((this.#state !== 'idle' && this.#state !== 'scheduled') || log.fill === 0) return;
-    this.#completeDueMs ??= clock.elapsed() + delayMs;
-    const remainingMs = Math.max(this.#completeDueMs - clock.elapsed(), 0);
-    if (log.fill >= checkpointFillThreshold) void this.run(remainingMs === 0 ? 'all' : 'olderHalf');
-    else if (this.#state === 'idle') this.#enter('scheduled', remainingMs);
+    const nowMs = clock.elapsed();
+    const { changedIndex } = log.newestEntry;
+    if (changedIndex !== this.#lastChange.index || this.#completeDueMs === undefined)
+      this.#lastChange = { index: changedIndex, atMs: nowMs };
+    this.#completeDueMs ??= nowMs + delayMs;
+    const delaysMax = log.fill < trickle.fillMax ? trickle.delaysMax : 1;
+    const dueMs = Math.min(this.#lastChange.atMs + delayMs, this.#completeDueMs + (delaysMax - 1) * delayMs);
+    if (log.fill >= checkpointFillThreshold) void this.run(dueMs <= nowMs ? 'all' : 'olderHalf');
+    else if (this.#state === 'idle' || dueMs !== this.#scheduledMs)
+      this.#enter('scheduled', Math.max(dueMs - nowMs, 0));
+    this.#scheduledMs = dueMs;
   }
 
   /** Runs a checkpoint after those in progress. A failure is also passed to `onFailure`, and is retried. */
