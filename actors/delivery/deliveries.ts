@@ -39,8 +39,12 @@ interface LoadedService {
 /** The loaded service, cached until the actor restarts and gets a new World. */
 const loadedServices = new WeakMap<NodeActorWorld, LoadedService>();
 
+/** Even a module that is already loaded takes real time to import, which would make simulations unrepeatable. */
+let importedService: Service | undefined;
+
 const loadService = async (world: NodeActorWorld): Promise<LoadedService> => {
-  const service = await import('./service.ts');
+  importedService ??= await import('./service.ts');
+  const service = importedService;
   const markDeliveryUsed = (): void => {
     if (world.store.get(deliveryUsedStoreKey) !== true) world.store.put(deliveryUsedStoreKey, true);
     world.self.send({ type: 'delivery.used' });
