@@ -3,7 +3,7 @@
  * epochs and rarer beacons make a device cheaper.
  */
 import type { Parameters } from './parameters.ts';
-import { labPreset } from './presets.ts';
+import { labBeaconIntervalMs } from './presets.ts';
 
 const clamp = (value: number, min: number, max: number): number => Math.min(max, Math.max(min, value));
 
@@ -32,7 +32,7 @@ export const keepAliveIntervalMs = ({ beaconIntervalMs }: Pick<Parameters, 'beac
 
 /** Timings that are as fast as those of the `lab` preset cannot work on a slow link anyway. */
 export const supportsSlowLinks = ({ beaconIntervalMs }: Pick<Parameters, 'beaconIntervalMs'>): boolean =>
-  beaconIntervalMs > labPreset.beaconIntervalMs;
+  beaconIntervalMs > labBeaconIntervalMs;
 
 /** A link with a round trip of at least this length is reported as slow. */
 export const slowRoundTripMs = 500;

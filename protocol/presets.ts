@@ -40,11 +40,13 @@ export const createFieldPreset = () => ({
   storeFileMb: 1_024,
 });
 
+export const labBeaconIntervalMs = 1_000;
+
 /** Preset for demos on one machine: failover in less than two seconds. */
 export const createLabPreset = () => ({
   ...createFieldPreset(),
   epochDurationMs: 5_000,
-  beaconIntervalMs: 1_000,
+  beaconIntervalMs: labBeaconIntervalMs,
   beaconTimeoutMs: 3_000,
   beaconFreshnessMs: 1_000,
   electionTimeoutMs: 1_200,
