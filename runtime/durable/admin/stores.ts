@@ -10,6 +10,7 @@ import type { Broker } from '../../../storage/broker.ts';
 import { RestoreMarkers } from '../../../storage/distributed/restoreMarkers.ts';
 import { type ReadItemsOptions, readShardCounts, readSharedItems } from '../../../storage/distributed/storedItems.ts';
 import { readApplicationEntries, readLocalItems } from '../../../storage/embedded/storedItems.ts';
+import { StoreError } from '../../../storage/errors.ts';
 import { JetStreamBroker, openBroker } from '../../../storage/jetstream/broker.ts';
 import {
   connectJetStream,
@@ -25,6 +26,22 @@ import { createClock } from '../../clock/clock.ts';
 import { withInlinePages } from '../activation/requests/inlinePages.ts';
 import { isBackup, readBackup } from './backup.ts';
 import { openFileSpool } from './fileSpool.ts';
+
+/** The wording with which SQLite's integrity check reports an index that disagrees with its table. */
+const indexDamagePattern = /(missing from|entries in|entry in) index/;
+const indexAdvice =
+  'Stop the application, copy the file, and rebuild its indexes by running REINDEX in the sqlite3 shell. If that fails, restore a backup';
+
+/** Reports a failure under the name of the user's file, because the temporary copy no longer exists. */
+const openDatabaseCopy = (file: string): ReturnType<typeof openStoreCopy> => {
+  try {
+    return openStoreCopy(file);
+  } catch (error) {
+    if (!(error instanceof StoreError) || error.code !== 'STORE_UNREADABLE') throw error;
+    const { code, reason } = error;
+    throw new StoreError(code, file, indexDamagePattern.test(reason) ? `${reason}. ${indexAdvice}` : reason, error);
+  }
+};
 
 export interface ItemSource {
   readonly items: () => AsyncIterable<StoredItem>;
@@ -98,7 +115,7 @@ export const openItemSource = async (
     return { items, close: () => connection.close() };
   }
   if (existsSync(location) && (await isBackup(location))) return { items: () => readBackup(location), close: () => {} };
-  const store = openStoreCopy(location);
+  const store = openDatabaseCopy(location);
   checkStoreIsRestored(store, location);
   return { items: () => readDatabaseItems(store), close: () => store.close() };
 };

@@ -2,6 +2,7 @@
 // @module-tag slow
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import Database from 'libsql';
 import { beforeEach, expect, test } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import type { Arguments } from '../../../../cli/arguments.ts';
@@ -111,5 +112,26 @@ test('an actor whose state is stored under a damaged key is unreadable', async (
   expect((await system.keys(account)).actors).toMatchObject([{ key: 'A-17', status: 'unreadable' }]);
   // Starting the actor from scratch would hide the loss.
   expect(await system.actor(account, 'A-17').send({ type: 'pay' })).toBe(false);
+  await system.stop();
+});
+
+test('a damaged index of keys is reported under the name of the store, and REINDEX repairs it', async () => {
+  // This process may still hold the original file open.
+  const store = join(cwd, 'damaged.db');
+  const bytes = readFileSync(join(cwd, 'bank.db'));
+  const pageBytes = bytes.readUInt16BE(16);
+  const indexLeafType = 0x0a;
+  for (const { index } of bytes.toString('latin1').matchAll(/keyed\.account\.A/g))
+    if (bytes[index - (index % pageBytes)] === indexLeafType) bytes.write('B', index + 'keyed.account.'.length);
+  writeFileSync(store, bytes);
+  const backUp = () => backup(commandContext({ cwd }).context, argumentsOf('backup', { file, from: store }));
+  await expect(backUp()).rejects.toThrow(/damaged\.db: damaged .* REINDEX/);
+  const db = new Database(store);
+  db.exec('REINDEX');
+  db.close();
+  await backUp();
+  expect(await replaceStore()).toBe('');
+  const system = await open();
+  expect(await system.peek(account, 'A-17')).toMatchObject({ context: { balance: '1000000.00' } });
   await system.stop();
 });
