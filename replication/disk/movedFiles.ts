@@ -28,6 +28,13 @@ interface SearchRules {
   readonly isIgnored: (path: string, isFolder: boolean) => boolean;
 }
 
+/**
+ * Whether a file existed at some time, and has been changed or moved since. Where creation times are not recorded,
+ * Node.js reports 0 or the time of the last change, so the answer is no.
+ */
+const existedAt = ({ birthtimeNs, ctimeNs }: BigIntStats, timeNs: bigint): boolean =>
+  birthtimeNs > 0n && birthtimeNs <= timeNs && ctimeNs > timeNs;
+
 const addToGroup = <Key>(groups: Map<Key, WantedFile[]>, key: Key, file: WantedFile): void => {
   const group = groups.get(key) ?? [];
   groups.set(key, group);
@@ -89,9 +96,12 @@ export class MovedFileSearch {
   #checkFile(path: string, absolutePath: string): void {
     const stats = tryLstat(absolutePath);
     if (stats === undefined) return;
-    // A new file may reuse the inode of a deleted one, so the modification time or the name must match too.
+    // A new file may reuse the inode of a deleted one, so its age, modification time or name must match too.
     const renamedFiles = (this.#byInode.get(String(stats.ino)) ?? []).filter(
-      (file) => file.mtimeNs === String(stats.mtimeNs) || basename(file.path) === basename(path),
+      (file) =>
+        existedAt(stats, file.ctimeNs) ||
+        file.mtimeNs === String(stats.mtimeNs) ||
+        basename(file.path) === basename(path),
     );
     for (const file of renamedFiles) this.#renamed.set(file.path, path);
     if (renamedFiles.length === 0 && stats.isFile() && this.#bySize.has(Number(stats.size)))

@@ -632,3 +632,23 @@ it('a scan of changed paths notices that the parent of a selected subfolder was 
     { code: 'LEFT_SELECTION', path: 'clients/north' },
   ]);
 });
+
+it('a file that is edited and moved out of the selection under a new name is reported, unlike a deleted one', async () => {
+  const { here, eu } = createPair();
+  const { signal } = new AbortController();
+  for (const name of ['report', 'scratch']) write(here, `docs/${name}`);
+  restrictToSubfolders(here, ['docs']);
+  const context = { ...eu.site, disk: new NodeDisk(here) };
+  await scanAll(eu.world, context, signal);
+  const changedAtMs = (path: string): number => statSync(join(here, path)).ctimeMs;
+  // The file system's clock advances in ticks of several milliseconds.
+  do appendFileSync(join(here, 'docs/report'), '+');
+  while (changedAtMs('docs/report') <= changedAtMs('docs/scratch'));
+  renameSync(join(here, 'docs/report'), join(here, 'final'));
+  rmSync(join(here, 'docs/scratch'));
+  write(here, 'may-reuse-the-inode');
+  await scanAll(eu.world, context, signal);
+  expect(buildReplicaStatus(context, eu.world.clock.now()).troubles).toMatchObject([
+    { code: 'LEFT_SELECTION', path: 'docs/report' },
+  ]);
+});
