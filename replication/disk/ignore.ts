@@ -12,6 +12,7 @@ import { splitLines, stripInvisibleCharacters } from '../../protocol/text.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { ignoreFile, parentOf, privateDirName, serverFolder } from '../messages/paths.ts';
 import { matchesPattern, type Pattern, parsePattern, toByteString } from './glob.ts';
+import { readSelectionRules, selectionFile } from './selectionFile.ts';
 import { parseSelectionRules } from './selectionRules.ts';
 
 export const localIgnoreFile = `${privateDirName}/ignore`;
@@ -138,19 +139,41 @@ export const parseIgnore = (files: IgnoreFileTexts): IgnoreRules => {
   return { isIgnored: isIgnored ?? createIgnoreMatcher(patterns), problems };
 };
 
-/** Parses a replica's ignore files. The selection also applies on its own, so that no `!` rule can reach beyond it. */
+/** Returns the saved selection, and then its copy in the ignore file. A folder of an earlier release has only the copy. */
+const selectionsOf = (files: IgnoreFileTexts) =>
+  [selectionFile, localIgnoreFile]
+    .map((file) => parseSelectionRules(String(files[file])))
+    .filter(({ selection }) => selection !== undefined);
+
+const differingCopyProblem = {
+  path: localIgnoreFile,
+  reason:
+    'its --only block differs from the saved selection, so only the paths in both are synced; choose again with --only',
+};
+
+/**
+ * Parses a replica's rules. The selection applies on its own, so that no `!` rule can reach beyond it. So does a copy
+ * that differs, because an earlier release may have narrowed it after a rollback.
+ */
 const parseReplicaRules = (files: IgnoreFileTexts): IgnoreRules => {
-  const rules = parseIgnore(files);
-  const { selection, selectionRules } = parseSelectionRules(String(files[localIgnoreFile]));
-  if (selection === undefined) return rules;
-  const { isIgnored: isUnselected } = parseIgnore({ [localIgnoreFile]: selectionRules });
-  return { ...rules, isIgnored: (path, isFolder) => isUnselected(path, isFolder) || rules.isIgnored(path, isFolder) };
+  const rules = parseIgnore(files[selectionFile] instanceof FileError ? files : { ...files, [selectionFile]: '' });
+  const selections = selectionsOf(files);
+  if (selections.length === 0) return rules;
+  const blocks = new Set(selections.map(({ selectionRules }) => selectionRules));
+  const ruleSets = [...[...blocks].map((block) => parseIgnore({ [selectionFile]: block })), rules];
+  const doesCopyDiffer = new Set(selections.map(({ selection }) => String(selection))).size > 1;
+  return {
+    isIgnored: (path, isFolder) => ruleSets.some(({ isIgnored }) => isIgnored(path, isFolder)),
+    problems: doesCopyDiffer ? [...rules.problems, differingCopyProblem] : rules.problems,
+  };
 };
 
 type IgnoreFileTexts = Readonly<Record<string, string | FileError>>;
 
-const readIgnoreFiles = (root: string): IgnoreFileTexts =>
-  Object.fromEntries([ignoreFile, localIgnoreFile].map((file) => [file, readIgnoreFile(join(root, file))]));
+const readIgnoreFiles = (root: string): IgnoreFileTexts => ({
+  ...Object.fromEntries([ignoreFile, localIgnoreFile].map((file) => [file, readIgnoreFile(join(root, file))])),
+  [selectionFile]: readSelectionRules(root),
+});
 
 /** Returns the file's text, an empty string if it does not exist, or the read error. */
 export const readIgnoreFile = (file: string): string | FileError => {
@@ -213,13 +236,13 @@ export class EffectiveRules {
 
   /** The selected subfolders, or undefined if everything is synced. */
   get selection(): readonly string[] | undefined {
-    return parseSelectionRules(String(this.#texts[localIgnoreFile])).selection;
+    return selectionsOf(this.#texts)[0]?.selection;
   }
 
   /** Returns a matcher for all rules except those of the selection. */
   withoutSelection(): IgnoreMatcher {
     const { userRules } = parseSelectionRules(String(this.#texts[localIgnoreFile]));
-    return parseIgnore({ ...this.#texts, [localIgnoreFile]: userRules }).isIgnored;
+    return parseIgnore({ ...this.#texts, [localIgnoreFile]: userRules, [selectionFile]: '' }).isIgnored;
   }
 
   /** Reloads the ignore files. Returns whether the effective rules have changed. */

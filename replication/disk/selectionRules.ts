@@ -1,4 +1,4 @@
-/** The block of ignore rules that stores a replica's selection (`--only`) in its own ignore file. */
+/** A replica's selection (`--only`) as a block of ignore rules, which releases up to 0.9 read from its ignore file. */
 import { splitLines } from '../../protocol/text.ts';
 import { ignoreFile, isWithin, parentOf } from '../messages/paths.ts';
 

@@ -1,11 +1,15 @@
-/** Implements `--only`, which syncs selected subfolders, as a generated block in this replica's ignore file. */
+/**
+ * Implements `--only`, which syncs selected subfolders. The selection has its own file. A copy of it is kept in this
+ * replica's ignore file, so that a rollback to release 0.9 does not publish the whole folder.
+ */
 import { mkdirSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { UsageError } from '../../cluster/errors.ts';
 import { readableFile, writeFileAtomic } from '../../cluster/files/write.ts';
 import { pathProblem } from '../messages/paths.ts';
 import { toReplicatedPath } from '../process/regionFile.ts';
-import { localIgnoreFile, readIgnoreFile } from './ignore.ts';
+import { EffectiveRules, localIgnoreFile, readIgnoreFile } from './ignore.ts';
+import { readSelectionRules, writeSelection } from './selectionFile.ts';
 import { formatSelectionRules, parseSelectionRules } from './selectionRules.ts';
 
 /**
@@ -31,11 +35,27 @@ export const restrictToSubfolders = (root: string, subfolders: readonly string[]
   const file = join(root, localIgnoreFile);
   const text = readIgnoreFile(file);
   if (typeof text !== 'string') throw text;
-  const selectionRules = paths.includes('') ? '' : formatSelectionRules(paths);
+  const isEverything = paths.includes('');
   mkdirSync(dirname(file), { recursive: true });
+  writeSelection(root, isEverything ? undefined : paths);
+  const selectionRules = isEverything ? '' : formatSelectionRules(paths);
   writeFileAtomic(readableFile(file, selectionRules + parseSelectionRules(text).userRules));
+};
+
+/**
+ * Saves the selection of a folder that an earlier release has set up, or puts back the copy that such a release needs.
+ * Unreadable files are left to the scan, which reports them.
+ */
+export const repairSelection = (root: string): void => {
+  const file = join(root, localIgnoreFile);
+  const text = readIgnoreFile(file);
+  const savedRules = readSelectionRules(root);
+  if (typeof text !== 'string' || typeof savedRules !== 'string') return;
+  const { selection: copy } = parseSelectionRules(text);
+  if (savedRules === '' && copy !== undefined) writeSelection(root, copy);
+  if (savedRules !== '' && copy === undefined) writeFileAtomic(readableFile(file, savedRules + text));
 };
 
 /** Returns the subfolders selected by `--only`, or undefined if everything is synced. */
 export const selectedSubfolders = (root: string): readonly string[] | undefined =>
-  parseSelectionRules(String(readIgnoreFile(join(root, localIgnoreFile)))).selection;
+  new EffectiveRules(root, undefined).selection;

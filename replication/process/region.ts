@@ -25,6 +25,7 @@ import { NodeTables } from '../../storage/sqlite/tables.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { deadline } from '../../timing/waiting.ts';
 import { NodeDisk } from '../disk/nodeDisk.ts';
+import { repairSelection } from '../disk/selectiveSync.ts';
 import { withLoopbackIfLocal } from '../host/addresses.ts';
 import { isHostDirectory } from '../host/hostFile.ts';
 import type { HostState } from '../messages/hosting.ts';
@@ -99,6 +100,7 @@ export const startReplica = async (options: ReplicaOptions): Promise<RunningRepl
   const { key, region, share } = replicaConfig;
   const tables = new NodeTables(databasePathIn(folder), clock, options.log);
   const replica = openExclusive(folder, () => openReplica(region, tables.open, clock));
+  tryRepairSelection(folder, options.log);
   const onGroupRefused = (path: string): void => options.log?.warn('group_not_kept', { path });
   const disk = new NodeDisk(folder, { clock, history: replica.history, onGroupRefused });
   const coordinator = await options.coordinator(replicaConfig);
@@ -152,6 +154,7 @@ export const startReplica = async (options: ReplicaOptions): Promise<RunningRepl
     if (isOnline) await announceStop(world, context);
     await mirrorLocks({ disk, replica }, []);
     await coordinator.close();
+    tryRepairSelection(folder, options.log);
     tables.close();
   };
   return {
@@ -163,6 +166,18 @@ export const startReplica = async (options: ReplicaOptions): Promise<RunningRepl
     healthUrl: health?.url,
     stop,
   };
+};
+
+/**
+ * Runs only when a replica starts or stops, because a repair in between could overwrite an editor's unfinished save. A
+ * full disk must not prevent either.
+ */
+const tryRepairSelection = (folder: string, log: Log | undefined): void => {
+  try {
+    repairSelection(folder);
+  } catch (error) {
+    log?.warn('selection_not_saved', { error: errorText(error) });
+  }
 };
 
 /** Timeout for publishing the stopped state, so that an unresponsive server does not delay the exit. */

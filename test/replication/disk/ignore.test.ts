@@ -4,6 +4,7 @@ import { appendFileSync, mkdirSync, readFileSync, renameSync, symlinkSync, write
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { EffectiveRules, parseIgnore } from '../../../replication/disk/ignore.ts';
+import { formatSelectionRules } from '../../../replication/disk/selectionRules.ts';
 import { restrictToSubfolders, selectedSubfolders } from '../../../replication/disk/selectiveSync.ts';
 import { scanChanged } from '../../../replication/replica/scanning.ts';
 import { createSeededRandom, integerBelow } from '../../../runtime/world/random.ts';
@@ -209,6 +210,22 @@ describe('selective sync with --only', () => {
     expect(selectedSubfolders(root)).toEqual(['photos']);
     restrictToSubfolders(root, ['letters']);
     expect(taken(root, ['photos/a', 'letters/b', 'letters/secret'])).toEqual(['letters/b']);
+  });
+
+  it('syncs only the common paths if an earlier release has changed its copy of the selection', () => {
+    const root = folder();
+    restrictToSubfolders(root, ['photos', 'letters']);
+    writeFileSync(join(root, '.isochron/ignore'), formatSelectionRules(['letters', 'e']));
+    expect(taken(root, ['photos/a', 'letters/d', 'e'])).toEqual(['letters/d']);
+    expect(new EffectiveRules(root, undefined).problems).toMatchObject([{ path: '.isochron/ignore' }]);
+  });
+
+  it('syncs nothing while the saved selection is damaged', () => {
+    const root = folder();
+    writeFileSync(join(root, '.isochron/selection.json'), '');
+    expect(taken(root, paths)).toEqual(['.isochronignore']);
+    restrictToSubfolders(root, ['e']);
+    expect(taken(root, paths)).toEqual(['e', '.isochronignore']);
   });
 
   it('treats folder names literally, including special characters', () => {

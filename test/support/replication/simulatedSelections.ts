@@ -1,7 +1,7 @@
 /**
  * A simulation of a laptop that syncs part of an office's folder (`--only`). Its user edits files on both sides of the
- * selection, moves files and directories across the boundary, and changes the selection, also while the laptop is
- * stopped or offline or loses power. Every file has its own content, by which the model follows it.
+ * selection, moves files and directories across the boundary, changes the selection and replaces the ignore file, also
+ * while the laptop is stopped or offline or loses power. Every file has its own content, by which the model follows it.
  *
  * Nothing that has never been selected may reach the office. A file that leaves the selection but stays in the folder
  * must be named in the status, with a restore that brings it back. Nothing else may be reported.
@@ -95,6 +95,14 @@ class SelectionSimulation {
     this.#laptop.notify('');
   }
 
+  #replaceIgnoreFile(): void {
+    const file = join(this.#laptop.folder, localIgnoreFile);
+    const rules = this.#group.pick([undefined, ...localRules]);
+    if (rules === undefined) rmSync(file, { force: true });
+    else writeFileSync(file, rules);
+    this.#laptop.notify('');
+  }
+
   #createFile(replica: SimulatedReplica, directory: string): string {
     const name = `file-${++this.#nameCount}`;
     mkdirSync(join(replica.folder, directory), { recursive: true });
@@ -155,6 +163,7 @@ class SelectionSimulation {
     const before = treeOf(laptop.folder);
     const selection = this.#selection;
     laptop.logLines.length = 0;
+    if (group.below(4) === 0) this.#replaceIgnoreFile();
     this.#act(before);
     const moves = selection === this.#selection ? this.#findMovesOut(before) : [];
     await group.clock.advance(group.pick([0, 100, 2_000]));
