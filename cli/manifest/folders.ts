@@ -36,6 +36,10 @@ const syncGroupOption = {
   summary: 'name of the sync group, if the server hosts several (default: files)',
   value: text('name'),
 } as const satisfies OptionSpec;
+const hostedGroupOption = {
+  ...syncGroupOption,
+  summary: "name of the sync group (default: the server's only group, or else files)",
+} as const satisfies OptionSpec;
 const encryptOption = {
   name: 'encrypt',
   summary: 'create an end-to-end encrypted sync group, which can be joined only by invitation',
@@ -84,7 +88,7 @@ const syncOptions = [
 ] as const satisfies readonly OptionSpec[];
 
 const syncJsonHelp =
-  '{region, files, queued, due, unstored, conflicts, refused, lagSeconds} whenever these numbers change; with --dry-run, {would, type, path, region} for each change';
+  '{region, files, queued, due, unstored, conflicts, refused, lagSeconds} whenever these numbers change; with --dry-run, {would, type, path, region} for each change; with --systemd, {unit, folder, only}';
 
 const replicateSubcommands = [
   {
@@ -95,7 +99,7 @@ const replicateSubcommands = [
     json: '{share, line, command, untilMs, addresses}',
     args: [{ name: 'directory', summary: "the server's data directory (default: ~/isochron-server)" }],
     options: [
-      syncGroupOption,
+      hostedGroupOption,
       encryptOption,
       {
         name: 'address',
@@ -125,7 +129,7 @@ const replicateSubcommands = [
     options: [
       replicaNameOption('name for the new replica'),
       { name: 'read-only', summary: 'make the new replica read-only: it receives changes but cannot upload' },
-      syncGroupOption,
+      hostedGroupOption,
     ],
     examples: { 'isochron replicate invite ~/work': 'invite another computer' },
   },

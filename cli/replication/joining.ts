@@ -26,12 +26,13 @@ import {
 } from '../../replication/process/invitation.ts';
 import { type PreparedJoin, prepareJoin } from '../../replication/process/joining.ts';
 import { checkFolder } from '../../replication/process/region.ts';
-import { checkNameOption, readReplicaConfig, syncGroupNameDefault } from '../../replication/process/regionFile.ts';
+import { checkNameOption, readReplicaConfig } from '../../replication/process/regionFile.ts';
 import type { ConflictStrategy } from '../../replication/replica/context.ts';
 import { askHost } from '../../replication/server/hostLink.ts';
 import type { Arguments } from '../arguments.ts';
 import type { Context } from '../context.ts';
 import { dateMinuteText } from '../times.ts';
+import { defaultHostedGroup } from './hostedGroup.ts';
 
 /** Prints an invitation with which another folder can join. */
 export const printInvitation = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
@@ -89,7 +90,7 @@ const validityText = (expiresAtMs: number): string => `valid for one folder, unt
  */
 const inviteFromServer = async (context: Context, args: Arguments<'replicate'>, dir: string): Promise<undefined> => {
   const { output, random } = context;
-  const syncGroup = args.share ?? syncGroupNameDefault;
+  const syncGroup = args.share ?? defaultHostedGroup(context, dir);
   const { isEncrypted } = ownValue(readHostFile(dir).shares, syncGroup) ?? {};
   if (isEncrypted)
     throw new UsageError(

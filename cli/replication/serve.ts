@@ -22,7 +22,7 @@ import {
 import { invitationCredentials } from '../../replication/messages/hosting.ts';
 import { serverFolder } from '../../replication/messages/paths.ts';
 import { encodeInvitation, joinCommand, secretBytes } from '../../replication/process/invitation.ts';
-import { checkNameOption, findReplicatedFolder, syncGroupNameDefault } from '../../replication/process/regionFile.ts';
+import { checkNameOption, findReplicatedFolder } from '../../replication/process/regionFile.ts';
 import type { Clock } from '../../timing/clock.ts';
 import type { Arguments } from '../arguments.ts';
 import type { Context } from '../context.ts';
@@ -33,6 +33,7 @@ import { connectionArguments, isService, outputArguments } from '../systemd/serv
 import { UserService } from '../systemd/userService.ts';
 import { waitForAbort } from '../terminal.ts';
 import { dateMinuteText } from '../times.ts';
+import { defaultHostedGroup } from './hostedGroup.ts';
 
 const portDefault = 4222;
 const portAttemptsMax = 20;
@@ -83,12 +84,12 @@ const warnAboutGlobalOptions = ({ cwd, globals, output }: Context, dir: string):
 export const serve = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode> => {
   const { clock, cwd, output, random, signal } = context;
   const dir = resolve(cwd, args.paths[0] ?? serverDirectory());
-  const syncGroup = args.share ?? syncGroupNameDefault;
+  const service = args.systemd ? new UserService(context, { kind: 'server', directory: dir }) : undefined;
+  const syncGroup = args.share ?? service?.installedValueOf('share') ?? defaultHostedGroup(context, dir, args.encrypt);
   checkNameOption('share', syncGroup);
   warnAboutGlobalOptions(context, dir);
   if (!isHostDirectory(dir)) checkServerDirectory(dir);
   else if (args.encrypt) checkCanEncrypt(readHostFile(dir), syncGroup);
-  const service = args.systemd ? new UserService(context, { kind: 'server', directory: dir }) : undefined;
   // The running server would overwrite the changes to its file.
   await service?.stop();
   const hostFile = isHostDirectory(dir)
@@ -104,7 +105,7 @@ export const serve = async (context: Context, args: Arguments<'replicate'>): Pro
   const notify = (text: string, isWarning: boolean): void => (isWarning ? output.warn(text) : output.message(text));
   if (service !== undefined) {
     // The other options have been saved in the directory.
-    await service.install(['replicate', 'serve', dir, '--share', syncGroup, ...outputArguments(context)]);
+    await service.install(['replicate', 'serve', service.directory, '--share', syncGroup, ...outputArguments(context)]);
     output.message(`systemd is now running the server; check it with: systemctl --user status ${service.name}`);
     printServerInfo(context, unstartedServer, syncGroup, initialInvitation);
     return exitCodes.ok;

@@ -36,6 +36,7 @@ import { checkMode } from '../modes.ts';
 import { formatCount, plain } from '../render/text.ts';
 import { connectionArguments, outputArguments } from '../systemd/serviceCommand.ts';
 import { UserService } from '../systemd/userService.ts';
+import { checkAccepted, warnAboutLastingOptions } from './folderService.ts';
 import { createReplicaInspector } from './inspector.ts';
 import { SyncReporter } from './reporter.ts';
 import { keyRotationWarning } from './statusText.ts';
@@ -109,16 +110,48 @@ const sync = async (
   // The selection comes first, so that an interrupted command cannot leave a member that would publish everything.
   if (args.only.length > 0) restrictToSubfolders(folder, args.only);
   await prepared.save();
+  if (service !== undefined) {
+    // A folder can read a hosted sync group only once it has joined.
+    const savedConfig = readReplicaConfig(folder);
+    const coordinator = await createCoordinator(context, { ...args, dryRun: true }, savedConfig);
+    await checkAccepted(context, coordinator, savedConfig, strategy);
+  }
   if (args.keep !== undefined) {
     await service?.stop();
     await saveRetention(folder, clock, args.keep);
   }
-  if (service === undefined) return syncInForeground(context, args, folder, strategy);
+  if (service !== undefined) return installService(context, args, service, strategy);
+  if (!args.once) warnAboutMissingSubfolders(context, args, folder);
+  const exitCode = await syncInForeground(context, args, folder, strategy);
+  // A single pass has also received the subfolders that only other replicas had.
+  if (args.once && exitCode === exitCodes.ok) warnAboutMissingSubfolders(context, args, folder);
+  return exitCode;
+};
+
+const installService = async (
+  context: Context,
+  args: Arguments<'replicate'>,
+  service: UserService,
+  strategy: ConflictStrategy,
+): Promise<ExitCode> => {
+  const { output } = context;
+  const { directory: folder, name } = service;
   await service.install(serviceArguments(context, args, folder, strategy), [...savedOptionNames, 'nats']);
-  context.output.message(
-    `systemd is now syncing ${plain(folder + selectionNote(folder))}; check it with: systemctl --user status ${service.name}`,
+  warnAboutLastingOptions(context, args, folder);
+  warnAboutMissingSubfolders(context, args, folder);
+  const activity = args.once ? 'has started a single sync of' : 'is now syncing';
+  output.message(
+    `systemd ${activity} ${plain(folder + selectionNote(folder))}; check it with: systemctl --user status ${name}`,
   );
+  if (output.json) output.result({ unit: name, folder, only: selectedSubfolders(folder) }, () => '');
   return exitCodes.ok;
+};
+
+const warnAboutMissingSubfolders = ({ output }: Context, { only }: Arguments<'replicate'>, folder: string): void => {
+  for (const path of only.filter((subfolder) => !existsSync(resolve(folder, subfolder))))
+    output.warn(
+      `--only ${plain(path)} matches nothing in this folder so far${path.includes(',') ? '; to select several subfolders, repeat --only' : ''}`,
+    );
 };
 
 const replicaSettings = ({ globals }: Context, args: Arguments<'replicate'>): ReplicaSettings => ({

@@ -81,8 +81,10 @@ export class UserService {
   /** The unit's name, without `.service`. */
   readonly name: string;
   readonly isInstalled: boolean;
+  /** The directory with its symbolic links resolved. The unit must use this path, because a link may be removed. */
+  readonly directory: string;
   readonly #context: Context;
-  readonly #subject: ServiceSubject;
+  readonly #kind: ServiceSubject['kind'];
   readonly #file: string;
 
   /**
@@ -105,12 +107,18 @@ export class UserService {
     this.name = installedName ?? unitNameOf(subject);
     this.isInstalled = installedName !== undefined;
     this.#context = context;
-    this.#subject = subject;
+    this.directory = subject.directory;
+    this.#kind = kind;
     this.#file = join(unitDir, this.name + unitSuffix);
     if (!this.isInstalled && lstatSync(this.#file, { throwIfNoEntry: false }) !== undefined)
       throw new UsageError(
         `--systemd: ${this.#file} is masked, or is not a unit that isochron wrote for ${directory}; remove or rename it first`,
       );
+  }
+
+  /** Returns the value that an option has in the installed unit. */
+  installedValueOf(option: string): string | undefined {
+    return readUnit(this.#file)?.words.find((_, index, words) => words[index - 1] === `--${option}`);
   }
 
   /** Stops the service if it is installed, which releases its directory. @throws UsageError */
@@ -126,8 +134,7 @@ export class UserService {
    * @throws UsageError if systemd rejects it
    */
   async install(words: readonly string[], savedOptionNames: readonly string[] = []): Promise<void> {
-    const { kind, directory } = this.#subject;
-    const description = `Isochron ${kind === 'server' ? 'sync server in' : 'sync of'} ${directory}`;
+    const description = `Isochron ${this.#kind === 'server' ? 'sync server in' : 'sync of'} ${this.directory}`;
     const text = renderUnitFile({ description, ...serviceCommandOf(this.#context), words });
     const keptNames = [...settingNamesOf(parseUnitFile(text)), ...savedOptionNames.map((name) => `--${name}`)];
     const lostNames = new Set(settingNamesOf(readUnit(this.#file)).filter((name) => !keptNames.includes(name)));

@@ -4,7 +4,7 @@
  */
 // @module-tag slow
 import childProcess from 'node:child_process';
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test, vi } from 'vitest';
@@ -12,6 +12,7 @@ import { toCamelCase, type UntypedArguments } from '../../cli/arguments.ts';
 import { parseCommandLine } from '../../cli/commandLine.ts';
 import { globalOptions } from '../../cli/manifest/globalOptions.ts';
 import type { OptionSpec } from '../../cli/manifest/spec.ts';
+import { selectedSubfolders } from '../../replication/disk/selectiveSync.ts';
 import { readHostFile } from '../../replication/host/hostFile.ts';
 import { readReplicaConfig } from '../../replication/process/regionFile.ts';
 import { linesOf } from '../support/cli.ts';
@@ -94,7 +95,7 @@ describe('a service', () => {
     encrypt: (work) => expect(readReplicaConfig(work).shareKey).toBeDefined(),
     keep: async (work) => expect(await readStatus(work)).toMatchObject({ versions: { keptMs: 77_000 } }),
     nats: (work) => expect(JSON.stringify(readReplicaConfig(work))).toContain(server.url),
-    only: (work) => expect(readFileSync(join(work, '.isochron/ignore'), 'utf8')).toContain('!/docs\n'),
+    only: (work) => expect(selectedSubfolders(work)).toEqual(['docs']),
     region: (work) => expect(readReplicaConfig(work).region).toBe('laptop'),
     share: (work) => expect(readReplicaConfig(work).share).toBe('files'),
   };
@@ -116,7 +117,9 @@ describe('a service', () => {
 
   test.each(situations)('of $form.name receives $option.name', async ({ form, option }) => {
     const { cli, line, systemd, work } = createHome(form);
-    const argv = [...line, ...optionWords(form, option, texts), '--systemd'];
+    // The default sync group already exists without encryption.
+    const newGroup = form.name === 'replicate' && option.name === 'encrypt' ? ['--share', 'sealed'] : [];
+    const argv = [...line, ...optionWords(form, option, texts), ...newGroup, '--systemd'];
     const { code, stderr } = await cli.call(...argv);
     if (form.name === 'replicate join' && option.name === 'encrypt') {
       expect([code, stderr, systemd.units()]).toEqual([2, expect.stringContaining('--encrypt'), []]);
@@ -131,6 +134,30 @@ describe('a service', () => {
     const checkSaved = (form.name === 'replicate serve' ? savedInServer : savedInFolder)[option.name];
     if (checkSaved !== undefined) await checkSaved(work);
     else expect(systemd.units().map(({ words }) => optionValue(option, words))).toEqual([optionValue(option, argv)]);
+  });
+
+  test('is not installed if its sync group would refuse it', async () => {
+    const { cli, systemd } = createHome({ name: 'replicate', options: [], acceptedOptions: [] });
+    const install = (folder: string, ...words: readonly string[]) =>
+      cli.call('replicate', folder, '--nats', server.url, '--systemd', ...words);
+    expect(await install('a', '--region', 'laptop')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('--strategy fork'),
+    });
+    expect(await install('b', '--region', 'office', '--strategy', 'fork')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("named 'office'"),
+    });
+    expect(systemd.units()).toEqual([]);
+    for (const words of [
+      ['a', '--strategy', 'fork'],
+      [folderOf('office'), '--strategy', 'fork'],
+      ['c', '--region', 'laptop', '--share', 'unused'],
+    ] as const)
+      expect(await install(words[0], ...words.slice(1))).toMatchObject({
+        code: 0,
+        stderr: expect.not.stringContaining('could not be checked'),
+      });
   });
 
   test('of an encrypted server accepts the invitation that --systemd has printed', async () => {
@@ -202,6 +229,39 @@ describe('a dry run', () => {
     expect(treeOf(home)).toEqual(before);
     if (!hasDryRun) expect(stderr).toContain('--dry-run');
   });
+});
+
+test('the selection of an earlier release outlives the ignore file, which regains its copy', async () => {
+  const folder = folderOf('partial');
+  const ignoreFile = join(folderOf('partial/.isochron'), 'ignore');
+  const block = '# --only docs\n/*\n!/.isochronignore\n!/docs\n# end of --only\n';
+  writeFileSync(ignoreFile, block);
+  for (const name of ['docs', 'secret']) writeFileSync(join(folder, name), name);
+  const syncOnce = (name: string, ...words: readonly string[]) =>
+    sharedCli.call(
+      'replicate',
+      folderOf(name),
+      '--region',
+      name,
+      '--share',
+      'partial',
+      '--nats',
+      server.url,
+      '--once',
+      ...words,
+    );
+  await syncOnce('partial');
+  writeFileSync(ignoreFile, 'big\n');
+  await syncOnce('partial');
+  expect(readFileSync(ignoreFile, 'utf8')).toBe(`${block}big\n`);
+  rmSync(ignoreFile);
+  await syncOnce('partial');
+  const { stderr } = await syncOnce('other', '--only', 'docs', '--only', 'secret');
+  expect(Object.keys(treeOf(folderOf('other')))).toEqual(['docs']);
+  expect(stderr.match(/\w+ matches nothing/g)).toEqual(['secret matches nothing']);
+  await syncOnce('partial', '--only', '.');
+  await syncOnce('other');
+  expect(Object.keys(treeOf(folderOf('other')))).toEqual(['docs', 'secret']);
 });
 
 test('a dry run creates no sync group on the server', async () => {

@@ -4,15 +4,19 @@ import { mkdirSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSy
 import { delimiter, dirname, join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { serviceCommandOf } from '../../../cli/systemd/serviceCommand.ts';
+import { readHostFile } from '../../../replication/host/hostFile.ts';
 import { type Cli, createCli } from '../../support/cli.ts';
+import { reservePort } from '../../support/servers/ports.ts';
 import { standInSystemd } from '../../support/systemd.ts';
+
+const absentServer = `nats://127.0.0.1:${await reservePort()}`;
 
 let cli: Cli;
 let systemd: ReturnType<typeof standInSystemd>;
 beforeEach(() => {
   const plainCli = createCli();
   systemd = standInSystemd(plainCli.root);
-  cli = plainCli.with({ env: systemd.env });
+  cli = plainCli.with({ env: { ...systemd.env, NATS_URL: absentServer } });
 });
 
 const install = (folder: string, ...more: readonly string[]) =>
@@ -99,4 +103,47 @@ test('Node.js is found through its link on the PATH, and otherwise in its own di
     serviceCommandOf({ cwd: '/', env: { PATH: directories.join(delimiter) } }).env.PATH?.split(delimiter);
   expect(searchPath(linked, 'relative', other)).toEqual([linked, other, dirname(process.execPath)]);
   expect(searchPath(other, linked)).toEqual([dirname(process.execPath), other, linked]);
+});
+
+test.each([[['--region', 'laptop']], [['serve']]])(
+  'a unit outlives the link that it was installed through: %j',
+  async (words) => {
+    mkdirSync(join(cli.root, 'real'));
+    symlinkSync('real', join(cli.root, 'link'));
+    await cli.call('replicate', ...words, 'link', '--systemd');
+    expect(systemd.units()[0]?.words).toContain(join(cli.root, 'real'));
+    rmSync(join(cli.root, 'link'));
+    expect((await cli.call('replicate', ...words, 'real', '--systemd')).code).toBe(0);
+    expect(systemd.units()).toHaveLength(1);
+  },
+);
+
+test('a server that is installed again keeps its sync group, and adds none silently', async () => {
+  const serve = (...words: readonly string[]) => cli.call('replicate', 'serve', 'srv', '--systemd', ...words);
+  const groups = () => readHostFile(join(cli.root, 'srv')).shares;
+  const removeUnit = () => rmSync(systemd.unitDir, { recursive: true });
+  await serve('--encrypt', '--share', 'secret');
+  removeUnit();
+  expect((await serve()).stdout).toContain('secret');
+  expect(groups()).toEqual({ secret: expect.objectContaining({ isEncrypted: true }) });
+  expect((await cli.call('replicate', 'invite', 'srv')).stderr).toContain("encrypted sync group 'secret'");
+  await serve('--share', 'second');
+  await serve();
+  expect(systemd.units()[0]?.words).toContain('second');
+  expect(Object.keys(groups())).toEqual(['secret', 'second']);
+  removeUnit();
+  expect((await serve()).stderr).toContain("adding the unencrypted sync group 'files'");
+});
+
+test('the command says what the service will do', async () => {
+  const { stderr } = await install('work', '--once');
+  expect(stderr).toContain('the service exits after each sync');
+  expect(stderr).not.toContain('now syncing');
+  expect(stderr).toContain('could not be checked with the server');
+  expect((await install('work', '--allow-deletions')).stderr).toContain('never holds back a mass deletion');
+  const result = await install('work', '--only', 'docs,notes', '--json');
+  expect(result.stderr).toMatch(/docs,notes matches nothing.*repeat --only/);
+  const { unit, ...settings } = JSON.parse(result.stdout);
+  expect(systemd.units()).toMatchObject([{ name: `${unit}.service` }]);
+  expect(settings).toEqual({ folder: join(cli.root, 'work'), only: ['docs,notes'] });
 });
