@@ -28,7 +28,7 @@ import type { VisibleState } from '../machine/view.ts';
 import { finishedKey, versionOf } from './finished.ts';
 import { type DurableOptions, findInvalidStateField } from './restore.ts';
 import { isRecoverable, readSetAside, type SetAsideState, setAsideEntries } from './setAside.ts';
-import { copyStateReusingTimers } from './timerCopies.ts';
+import { copyStateReusingTimers, type Measure } from './timerCopies.ts';
 import { copyState, type StateCopy, UnstorableError } from './values.ts';
 
 /** An actor's stored state is unusable, and its definition forbids starting from scratch. */
@@ -56,6 +56,8 @@ export interface StagingStore extends Store {
   stage(key: string, value: StoreValue, bytesMax: number): void;
   /** Validates and serialises the machine's state in one pass. If it returns false, the caller must copy and `stage` it. */
   putPlainState(entry: StateEntry): boolean;
+  /** The store supplies this, so that an actor in a thread or process need not load the encoder. */
+  readonly measure: Measure;
 }
 
 const isStaging = (store: Store): store is StagingStore => 'stage' in store;
@@ -238,7 +240,8 @@ export class DurableState {
       isStaging(store) &&
       store.putPlainState({ version, state: retainedState, ...this.#nameField });
     if (isStored) return;
-    const { value, bytesMax } = this.#copyState(retainedState, copyStateReusingTimers);
+    const measure = isStaging(store) ? store.measure : undefined;
+    const { value, bytesMax } = this.#copyState(retainedState, (copied) => copyStateReusingTimers(copied, measure));
     this.#put(this.#key, { version, state: value, ...this.#nameField }, bytesMax + envelopeBytesMax);
   }
 

@@ -7,6 +7,7 @@
  * Most commits cover one event, so the first state after a commit is serialised immediately. Further states are only
  * copied, and the commit serialises the last copy.
  */
+import { encodePlain } from '../../../storage/cborWriter.ts';
 import {
   checkKey,
   decodeEntry,
@@ -75,6 +76,10 @@ export class ActorStore implements StagingStore {
 
   get encodedState(): Uint8Array | undefined {
     return this.#encodeEntry(this.#recordKey);
+  }
+
+  measure(value: StoreValue): number {
+    return encodePlain(value).length;
   }
 
   has(key: string): boolean {

@@ -81,6 +81,7 @@ export class StoredMachine {
       put: (key, value) => this.#put(key, value, undefined),
       stage: (key, value, bytesMax) => this.#put(key, value, bytesMax),
       putPlainState: (entry) => this.#putPlainState(entry),
+      measure: store.measure,
       putAll: (entries) => this.#putAll(entries),
       delete: (key) => store.delete(key),
       keys: (prefix) => store.keys(prefix),
