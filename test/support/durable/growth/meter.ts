@@ -37,7 +37,6 @@ const intercept = <T extends object>(
   });
 
 const noCosts = () => ({ bytesRead: 0, bytesWritten: 0, flushes: 0, workPerTurn: 0 });
-export type Costs = ReturnType<typeof noCosts>;
 
 export class Meter {
   costs = noCosts();
