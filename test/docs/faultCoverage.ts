@@ -56,7 +56,7 @@ Membership | A server stalls | actors/membership/membership | a node that is sta
 Membership | Replies are lost | protocol/membership/successor | accepts the current snapshot again without a change
 Membership | A node is killed | protocol/membership/successor | persists a snapshot before using it, so a restart does not bring back the previous one
 Membership | A disk is full or failing | actors/membership/membership | a node that is stalled or has a full disk during a change adopts the new membership afterwards
-Membership | A disk is lost | cli/commands/membership/replace | recreates a lost directory with new keys, the same MAC and the same server
+Membership | A disk is lost | cli/commands/membership/replace | recreates a lost directory with the same MAC and server, and with new keys that end the old ones
 Membership | A disk is lost | cluster/files/backup | a restore recreates the cluster files but not the node stores or logs
 Membership | A clock is wrong or jumps | protocol/membership/verify | a machine whose clock is years behind uses the issue time, and still rejects an expired snapshot
 Membership | A stale process or old data returns | cluster/files/backup | a restored directory adopts the newest membership, so revoked members do not return
