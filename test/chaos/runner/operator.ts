@@ -1,6 +1,8 @@
 /** The operator of a story, who does only what the commands and `status` print. */
+
 import { appendFileSync, copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
+import { compareBytes } from '../../../protocol/bytes.ts';
 import type { HealthReport } from '../../../protocol/health.ts';
 import { issuerClockSkewMs } from '../../../protocol/membership/verify.ts';
 import { ownValue } from '../../../protocol/ownValue.ts';
@@ -199,7 +201,7 @@ export class Operator {
 
   /** An earlier leader would give a returning device the time before the device needs the newer membership. */
   async #awaitPreferredLeader(): Promise<void> {
-    const [preferred] = validatorsOf(membershipIn(this.dir).members).toSorted((a, b) => (b.rank ?? 0) - (a.rank ?? 0));
+    const [preferred] = validatorsOf(membershipIn(this.dir).members).toSorted((a, b) => compareBytes(b.mac, a.mac));
     await this.insist('status --json', ({ stdout }) => JSON.parse(stdout || '{}').head === preferred?.name);
   }
 
