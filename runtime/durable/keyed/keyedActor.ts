@@ -313,7 +313,7 @@ export class KeyedActor implements DrainableActor, ResidentActor {
     const loadResult = await loader.load(token, checkActive).catch((error: unknown) => this.#throwReadError(error));
     const { data, aheadMs = 0 } = loadResult ?? {};
     const storedRecord = data && tryDecodeRecord(data);
-    this.#residency.storedBytes = data?.length ?? 0;
+    this.#residency.noteRecord(data);
     this.#committedVersion = storedRecord?.remnant === undefined ? storedRecord?.version : undefined;
     const { openHistory, definition } = host;
     const options = {
@@ -425,7 +425,7 @@ export class KeyedActor implements DrainableActor, ResidentActor {
     const data = record && encodeRecord(record, commitLimitOf(this.#host.world) - pagedBytes, clock);
     const storedDueMs = dueMs === 0 && !machine?.record.hasUndelivered ? (machine?.stored.queuePosition ?? 0) : dueMs;
     this.#residency.markUsed();
-    this.#residency.storedBytes = data?.length ?? 0;
+    this.#residency.noteRecord(data);
     // A failed write may still be stored, so the earlier of the two due times counts until the outcome is known.
     if (dueMs !== undefined) this.#committedDueMs = Math.min(dueMs, this.#committedDueMs ?? dueMs);
     const [committed] = partition.commit([{ token, data, pages, dueMs: storedDueMs, erases, waiter }]);

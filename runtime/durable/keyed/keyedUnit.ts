@@ -66,6 +66,7 @@ import { withDeadLettersForIgnoredEvents } from './ignoredEvents.ts';
 import { KeyedStop } from './keyedStop.ts';
 import { openKeyedStorage } from './keyedStorage.ts';
 import { LocalActors } from './localActors.ts';
+import { getMemoryBudget } from './memoryBudget.ts';
 import type { KeyedSettings } from './options.ts';
 import { deploymentSignatureOf } from './outdatedActors.ts';
 import { encodeError } from './pendingReply.ts';
@@ -146,12 +147,15 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
       reportFailedEvent(hooks, externalEnvelope(decodeValue(event) as AnyEventObject), { reason, key, isStored });
     const deliver: DeliverBatch = (batch, attempts) => this.#route(batch, attempts) as Promise<BatchResult>;
     const onLongWait = settings.capacity === undefined ? () => warnAboutLongWait(settings.definition.name) : undefined;
-    this.#router = new KeyedRouter(randomId(random), clock, deliver, undelivered, settings.capacity, onLongWait);
+    const budgetBytes = getMemoryBudget(context.world).bytesMax;
+    const limits = { capacity: settings.capacity, onLongWait, budgetBytes };
+    this.#router = new KeyedRouter(randomId(random), clock, deliver, undelivered, limits);
     this.#outboxRouter = new KeyedRouter(
       randomId(random),
       clock,
       withDeadLettersForIgnoredEvents(deliver, this),
       undelivered,
+      { budgetBytes },
     );
   }
 

@@ -53,7 +53,7 @@ export class LocalActors implements PlacementListener {
   readonly #host: KeyedHost;
   readonly #reporter: FailureReporter;
   readonly #partitions = new Map<Partition, OwnedActors>();
-  readonly #wakeQueue = new WakeQueue();
+  readonly #wakeQueue: WakeQueue;
   #passes: BackgroundPasses | undefined;
   /** When each partition was acquired, on the monotonic clock, because the wall clock may be corrected later. */
   readonly #acquiredElapsedMs = new WeakMap<Partition, number>();
@@ -72,6 +72,7 @@ export class LocalActors implements PlacementListener {
         Math.min(this.#acquiredAtMsOf(partition), partition.resumedRolloutMs ?? Number.POSITIVE_INFINITY),
     };
     this.#reporter = reporter;
+    this.#wakeQueue = new WakeQueue(host.world.clock, this.#host.budget);
     this.drains = new PartitionDrains(this.#host, this.#partitions);
   }
 

@@ -15,6 +15,7 @@ const containerShare = 1 / 10;
 /** An eviction frees this much more than necessary, so that it does not run after every event. */
 const marginBytesMax = 1_000_000;
 const marginShareMax = 1 / 10;
+const overrunFactor = 2;
 
 export interface Evictable {
   /** Passivates the actor, unless it is busy. */
@@ -23,7 +24,7 @@ export interface Evictable {
 
 export class MemoryBudget {
   readonly #clock: Pick<Clock, 'soon'>;
-  readonly #bytesMax: number;
+  readonly bytesMax: number;
   /** The actors that were idle after their last use, least recently used first. */
   readonly #candidates = new Set<Evictable>();
   #bytes = 0;
@@ -31,7 +32,12 @@ export class MemoryBudget {
 
   constructor(clock: Pick<Clock, 'soon'>, bytesMax: number) {
     this.#clock = clock;
-    this.#bytesMax = bytesMax;
+    this.bytesMax = bytesMax;
+  }
+
+  /** Whether busy actors, which cannot be evicted, take so much memory that the heap is in danger. */
+  get isOverrun(): boolean {
+    return this.#bytes > overrunFactor * this.bytesMax;
   }
 
   /** Makes an actor the most recently used one. @param addedBytes the change of its size since the previous call */
@@ -44,7 +50,7 @@ export class MemoryBudget {
   /** Makes an actor a candidate again if it was busy at its last turn. */
   offer(actor: Evictable): void {
     this.#candidates.add(actor);
-    if (this.#bytes <= this.#bytesMax || this.#isEvictionScheduled) return;
+    if (this.#bytes <= this.bytesMax || this.#isEvictionScheduled) return;
     this.#isEvictionScheduled = true;
     // The eviction is deferred, because the caller may be inside another actor's dispatch.
     this.#clock.soon(() => this.#evict());
@@ -58,7 +64,7 @@ export class MemoryBudget {
   /** A busy actor stops being a candidate, so that thousands of running tasks are not visited again and again. */
   #evict(): void {
     this.#isEvictionScheduled = false;
-    const targetBytes = this.#bytesMax - Math.min(marginBytesMax, this.#bytesMax * marginShareMax);
+    const targetBytes = this.bytesMax - Math.min(marginBytesMax, this.bytesMax * marginShareMax);
     for (const actor of this.#candidates) {
       if (this.#bytes <= targetBytes) return;
       this.#candidates.delete(actor);

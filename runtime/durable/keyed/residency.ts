@@ -7,6 +7,7 @@ import { Timeout } from '../../../timing/timeout.ts';
 import type { Activation } from '../activation/activation.ts';
 import type { KeyedMachine } from './keyedMachine.ts';
 import type { Evictable, MemoryBudget } from './memoryBudget.ts';
+import { estimateObjectBytes } from './objectBytes.ts';
 import type { KeyedSettings } from './options.ts';
 
 /** The services that the actors of one definition share. */
@@ -33,12 +34,12 @@ const finishedActorIdleMaxMs = 30_000;
 const uncalledActorIdleMaxMs = 1_000;
 /** The heap that a running machine with a small context takes, together with its activation. */
 const actorBytes = 16_000;
-/** A record is in memory both encoded and as objects, and small objects take several times their encoded size. */
-const heapBytesPerStoredByte = 6;
+/** A record is in memory both encoded and decoded, and decoded text can take two bytes for a character. */
+const heapBytesPerStoredByte = 3;
+/** A record's objects are counted again once its size has changed by this much, and by this fraction. */
+const recountAfter = { bytes: 500, fraction: 1 / 8 };
 
 export class Residency implements Evictable {
-  /** The size of the record when it was last read or written. */
-  storedBytes = 0;
   readonly #host: ResidencyHost;
   readonly #actor: ResidentActor;
   readonly #clock: Clock;
@@ -46,6 +47,10 @@ export class Residency implements Evictable {
   #lastUsedMs: number;
   #hasCaller = false;
   #countedBytes = 0;
+  /** The size of the record when it was last read or written. */
+  #storedBytes = 0;
+  #objectBytes = 0;
+  #storedBytesAtLastCount = 0;
 
   constructor(host: ResidencyHost, actor: ResidentActor, clock: Clock) {
     this.#host = host;
@@ -66,11 +71,20 @@ export class Residency implements Evictable {
     this.#lastUsedMs = this.#clock.elapsed();
   }
 
+  /** Notes the record that has been read or is being written. */
+  noteRecord(data: Uint8Array | undefined): void {
+    this.#storedBytes = data?.length ?? 0;
+    const changeBytes = Math.abs(this.#storedBytes - this.#storedBytesAtLastCount);
+    if (changeBytes < Math.max(recountAfter.bytes, recountAfter.fraction * this.#storedBytesAtLastCount)) return;
+    this.#storedBytesAtLastCount = this.#storedBytes;
+    this.#objectBytes = data === undefined ? 0 : estimateObjectBytes(data);
+  }
+
   /** Called whenever the activation has finished its queued work. */
   onSettled(): void {
     const { budget, settings } = this.#host;
     const pagedBytes = this.#actor.activation.runner?.record.requests.pagedBytes ?? 0;
-    const bytes = actorBytes + heapBytesPerStoredByte * (this.storedBytes + pagedBytes);
+    const bytes = actorBytes + this.#objectBytes + heapBytesPerStoredByte * (this.#storedBytes + pagedBytes);
     budget.use(this, bytes - this.#countedBytes);
     this.#countedBytes = bytes;
     if (!this.#hasCaller && settings.idleMs > uncalledActorIdleMaxMs) this.#checkIdleAfter(uncalledActorIdleMaxMs);

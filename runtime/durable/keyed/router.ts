@@ -72,7 +72,9 @@ interface Call extends Pick<Batch, 'fingerprint' | 'input'> {
  * Limits how many actors can have their first batch in flight, because a queued event needs only a fifth of the memory
  * of a sent one. A batch that is being retried frees its slot, so that an unreachable partition blocks no others.
  */
-const firstBatchesInFlightMax = 2_048;
+const firstBatchesInFlight = { min: 256, max: 2_048 };
+/** With a small memory budget, the limit is lower. Each of those actors is in memory, and may be sending events itself. */
+const budgetBytesPerFirstBatch = 64_000;
 /**
  * The maximum number of events in a batch. A batch is dispatched without yielding, so a larger one would delay other
  * actors.
@@ -98,6 +100,13 @@ const fastRetryActorsMax = 32;
  */
 const trackedReceiversMax = 10_000;
 
+interface RouterLimits {
+  readonly capacity?: number | undefined;
+  readonly onLongWait?: (() => void) | undefined;
+  /** The memory budget of this process's actors. */
+  readonly budgetBytes?: number;
+}
+
 export class KeyedRouter {
   /** The sender id of this router's batches. */
   readonly id: string;
@@ -109,7 +118,7 @@ export class KeyedRouter {
   readonly #onLongWait: (() => void) | undefined;
   /** The queued events, by the token of their receiver. */
   readonly #queues = new Map<string, Fifo<QueuedEvent>>();
-  /** The tokens of the actors that count towards `firstBatchesInFlightMax`. */
+  /** The tokens of the actors that count towards `#firstBatchesMax`. */
   readonly #tokensSendingFirstBatch = new Set<string>();
   /** The actors whose first batch is waiting for a free slot. */
   readonly #waitingActors = new Fifo<{ token: string; key: string; queue: Fifo<QueuedEvent> }>();
@@ -121,6 +130,7 @@ export class KeyedRouter {
   /** Functions that cut short the current backoff delays. */
   readonly #backoffCancellers = new Set<() => void>();
   readonly #admission: AdmissionControl;
+  readonly #firstBatchesMax: number;
   /** Counts down the events that were pending when `whenDrained` was called. */
   #pendingDrain: (Deferred<void> & { remainingCount: number }) | undefined;
   #batchNumber = 0;
@@ -132,9 +142,10 @@ export class KeyedRouter {
     clock: Clock,
     deliver: DeliverBatch,
     undelivered: (event: AnyEventObject, reason: DeadLetterReason, key: string, isStored: boolean) => void,
-    capacity?: number,
-    onLongWait?: () => void,
+    { capacity, onLongWait, budgetBytes = Number.POSITIVE_INFINITY }: RouterLimits = {},
   ) {
+    const { min, max } = firstBatchesInFlight;
+    this.#firstBatchesMax = Math.min(max, Math.max(min, budgetBytes / budgetBytesPerFirstBatch));
     this.#admission = new AdmissionControl(clock, capacity);
     this.id = id;
     this.#clock = clock;
@@ -188,7 +199,7 @@ export class KeyedRouter {
       });
       if (existingQueue !== undefined) return;
       this.#queues.set(token, queue);
-      if (this.#tokensSendingFirstBatch.size < firstBatchesInFlightMax || this.#isClosed)
+      if (this.#tokensSendingFirstBatch.size < this.#firstBatchesMax || this.#isClosed)
         void this.#sendAll(token, key, queue);
       else this.#waitingActors.put({ token, key, queue });
     });
@@ -235,7 +246,7 @@ export class KeyedRouter {
   }
 
   /**
-   * Frees this actor's slot under `firstBatchesInFlightMax`, if it holds one, and gives it to the next waiting actor.
+   * Frees this actor's slot under `#firstBatchesMax`, if it holds one, and gives it to the next waiting actor.
    */
   #releaseFirstBatchSlot(token: string): void {
     const next = this.#tokensSendingFirstBatch.delete(token) ? this.#waitingActors.take() : undefined;

@@ -89,21 +89,24 @@ describe.each(storageKinds.flatMap((storage) => seeds.map((seed) => [storage, se
       const size = 2 * (60 + Math.floor(10 * createSeededRandom(seed).fraction()));
       const small = await measureWork(size);
       const large = await measureWork(growthFactor * size);
-      const linear = [1.5 * growthFactor, 0] as const;
+      // On a broker, only the longer run may include a checkpoint, which writes each record again.
+      const linear = [(storage === 'a broker' ? 2.5 : 1.5) * growthFactor, 0] as const;
       const limits = { bytesRead: linear, bytesWritten: linear, workPerTurn: [2, 0], residents: [2, 200] } as const;
       expect(findGrowth(name, small, large, limits)).toEqual([]);
     });
 
     test('large states count for more, and the most recently used actors stay in memory', async () => {
       const shop = await openShop(storage, seed, residentBytesMax);
-      const countResidentsAfter = async (prefix: string, noteBytes: number): Promise<number> => {
-        await shop.sendToAll(shop.invoice, keysOf(prefix, 100), { type: 'add', note: 'n'.repeat(noteBytes) });
+      const countResidentsAfter = async (prefix: string, note: unknown): Promise<number> => {
+        await shop.sendToAll(shop.invoice, keysOf(prefix, 100), { type: 'add', note });
         await shop.clock.advance(10);
         return shop.metric('actors_resident');
       };
-      expect(await countResidentsAfter('small', 0)).toBeGreaterThan(50);
-      expect(await countResidentsAfter('large', 50_000)).toBeLessThan(5);
-      expect(shop.metric('actors_evicted_total')).toBe(200 - shop.metric('actors_resident'));
+      expect(await countResidentsAfter('small', '')).toBeGreaterThan(50);
+      expect(await countResidentsAfter('long', 'n'.repeat(100_000))).toBeLessThan(5);
+      const manyObjects = Array.from({ length: 5_000 }, () => []);
+      expect(await countResidentsAfter('nested', manyObjects)).toBeLessThan(5);
+      expect(shop.metric('actors_evicted_total')).toBe(300 - shop.metric('actors_resident'));
 
       await shop.sendToAll(shop.invoice, ['hot'], { type: 'add' });
       shop.meter.reset();

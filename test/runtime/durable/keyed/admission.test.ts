@@ -38,7 +38,7 @@ const open = (capacity?: number) => {
   const forwarder = new Forwarder({ id: 'one/order', placement, clock });
   const deliver: DeliverBatch = async (batch, queueing) =>
     decodeCbor(await forwarder.forward(batch.token, encodeCbor(batch), queueing)) as BatchResult;
-  const router = new KeyedRouter('sender', clock, deliver, () => {}, capacity);
+  const router = new KeyedRouter('sender', clock, deliver, () => {}, { capacity });
   let sent = 0;
   let outcomes = new Map<unknown, { count: number; slowestMs: number }>();
   /** Offers events at a fixed rate, each to a new actor, and returns the outcomes that arrived in that time. */

@@ -112,6 +112,10 @@ export const bulkWork: Readonly<Record<string, BulkWork>> = {
     await fireAfterDowntime(shop, size);
     expect(shop.countResidents()).toBe(0);
   },
+  'the overdue timers of many actors, which start tasks': async (shop, size) => {
+    await shop.sendToAll(shop.invoice, keysOf('due', size), { type: 'snooze' });
+    await fireAfterDowntime(shop, size);
+  },
   'the overdue timers of one actor': async (shop, size) => {
     await shop.sendToAll(shop.invoice, ['due'], { type: 'remind', delayMs: dayMs, count: size });
     await fireAfterDowntime(shop, size);

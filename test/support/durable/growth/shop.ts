@@ -8,9 +8,11 @@ import {
   createVirtualWorld,
   defineActor,
   defineJob,
+  delay,
   jobs,
   keyed,
   singleton,
+  task,
 } from '../../../../index.ts';
 import type { NodeClock } from '../../../../runtime/clock/virtualClock.ts';
 import { openApplicationStore } from '../../../../storage/sqlite/store.ts';
@@ -38,8 +40,11 @@ const defineOrder = (name: string, { onHandled, now }: Hooks, reader?: AnyDefini
   defineActor({
     name,
     durable: { version: 1 },
-    restore: { delays: { '*': 'deadline' } },
-    machine: setup({ actions: { print: action<string>(), tell: action<readonly string[]>() } }).createMachine({
+    restore: { delays: { '*': 'deadline' }, idempotent: true, concurrency: 20 },
+    machine: setup({
+      actors: { mail: task() },
+      actions: { print: action<string>(), tell: action<readonly string[]>() },
+    }).createMachine({
       context: { count: 0, note: '' },
       initial: 'open',
       on: {
@@ -63,12 +68,20 @@ const defineOrder = (name: string, { onHandled, now }: Hooks, reader?: AnyDefini
         },
         print: { actions: { type: 'print', params: ({ event }) => event.id } },
         tell: { actions: { type: 'tell', params: ({ event }) => event.keys } },
+        snooze: '.snoozing',
         flag: '.flagged',
         close: '.closed',
       },
-      states: { open: {}, flagged: {}, closed: { type: 'final' } },
+      states: {
+        open: {},
+        snoozing: { after: { [dayMs]: 'mailing' } },
+        mailing: { invoke: { src: 'mail', onDone: 'open' } },
+        flagged: {},
+        closed: { type: 'final' },
+      },
     }),
     effects: (world) => ({
+      mail: () => delay(world.clock, 200).then(() => onHandled('ring')),
       print: (id) => void world.pool(receipt).submit({}, { id }),
       tell: (keys) => {
         if (reader !== undefined) for (const key of keys) void world.actor(reader, key).send({ type: 'add' });
