@@ -45,6 +45,8 @@ const currentEpoch = (nodes: readonly NodeView[]): TimedEpoch | undefined =>
 interface Reply {
   readonly view: NodeView;
   readonly atMs: number;
+  /** When the device last replied. A failed query does not make the figures on screen any newer. */
+  readonly repliedAtMs: number | undefined;
   readonly wasHealthy: boolean;
   readonly wasOnline: boolean;
   /** The time before which another query would take too much of the link. */
@@ -61,6 +63,9 @@ const isResting = (reply: Reply, { clock, report }: DeviceRound): boolean => {
     report !== undefined && (reply.wasHealthy !== report.isHealthy(name) || reply.wasOnline !== report.isOnline(name));
   return !hasChanged || reply.wasEarly;
 };
+
+const ageOf = (repliedAtMs: number | undefined, nowMs: number): number | undefined =>
+  repliedAtMs === undefined ? undefined : Math.max(0, nowMs - repliedAtMs);
 
 export class DeviceViews {
   readonly #replies = new Map<string, Reply>();
@@ -97,7 +102,7 @@ export class DeviceViews {
     // A synchronised device has moved on with the validators, unless it was ahead of them.
     const ownEpoch = reply.view.epoch;
     const hasCurrentEpoch = epoch !== undefined && ownEpoch?.synchronized && ownEpoch.epoch <= epoch.epoch + 1;
-    return { ...reply.view, ...(hasCurrentEpoch && { epoch }), ageMs: Math.max(0, clock.now() - reply.atMs) };
+    return { ...reply.view, ...(hasCurrentEpoch && { epoch }), ageMs: ageOf(reply.repliedAtMs, clock.now()) };
   }
 
   async #query(device: ListedNode, round: DeviceRound): Promise<NodeView> {
@@ -109,18 +114,21 @@ export class DeviceViews {
     const atMs = clock.now();
     const durationMs = atMs - startMs - ownRoundTripMs;
     const view = { ...result, hasSlowLink: result.trouble === undefined && durationMs >= slowQueryMs };
-    const debtMs = Math.max(0, (this.#replies.get(name)?.dueAtMs ?? 0) - startMs);
+    const lastReply = this.#replies.get(name);
+    const debtMs = Math.max(0, (lastReply?.dueAtMs ?? 0) - startMs);
+    const repliedAtMs = result.trouble === undefined ? atMs : lastReply?.repliedAtMs;
     // The server replies for a device without a connection.
     const isFree = result.trouble?.code === 'NO_RESPONDERS';
     const pauseMs = isFree ? 0 : pauseAfterMs(durationMs, linkShares.overview);
     this.#replies.set(name, {
       view,
       atMs,
+      repliedAtMs,
       wasHealthy: report?.isHealthy(name) === true,
       wasOnline: report?.isOnline(name) === true,
       dueAtMs: pauseMs === 0 ? 0 : atMs + Math.min(debtMs, pauseMs) + pauseMs,
       wasEarly: debtMs > 0,
     });
-    return pauseMs === 0 ? view : { ...view, ageMs: 0 };
+    return pauseMs === 0 ? view : { ...view, ageMs: ageOf(repliedAtMs, atMs) };
   }
 }

@@ -95,6 +95,20 @@ test.each<GatherSelection>([{ pacesDevices: true }, { ...watchingDevices, focus:
   },
 );
 
+test('the figures of a device that has stopped responding grow older with every failed query', async () => {
+  const { cluster, look } = await startFleet();
+  const selection = { ...watchingDevices, focus: 'device-1' };
+  await look(selection);
+  const silentFromMs = cluster.clock.now();
+  cluster.clockOf('device-1')!.stall(60_000);
+  for (let query = 0; query < 2; query++) {
+    const { ageMs, trouble } = (await look(selection)).view.nodes.find(({ name }) => name === 'device-1')!;
+    expect(trouble?.code).toBe('ASK_TIMEOUT');
+    expect(ageMs).toBeGreaterThan(cluster.clock.now() - silentFromMs - 1_000);
+    expect(ageMs).toBeGreaterThan(1_000);
+  }
+});
+
 test('a device that restarts with a wrong clock and cannot get the membership is named with the reason', async () => {
   const { cluster, look } = await startFleet();
   cluster.crash('device-1');
