@@ -48,7 +48,7 @@ const rejectionReason = ({ event }: { event: { readonly error: unknown } }): Rej
 });
 
 const removalReason = ({ event }: { event: SnapshotParams }): RejectionParams => ({
-  reason: `members: snapshot ${event.snapshot.seq} does not list this node`,
+  reason: `members: snapshot ${event.snapshot.seq} does not list this node with these keys`,
 });
 
 const rejectionActions = [

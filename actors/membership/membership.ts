@@ -64,7 +64,11 @@ import {
 const assertMember = (world: NodeActorWorld, localSnapshot: SignedSnapshot): void => {
   if (isListed(world, localSnapshot)) return;
   const { seq } = localSnapshot.snapshot;
-  throw new MembershipError('MEMBERSHIP_UNKNOWN_MEMBER', 'members', `snapshot ${seq} does not list this node`);
+  throw new MembershipError(
+    'MEMBERSHIP_UNKNOWN_MEMBER',
+    'members',
+    `snapshot ${seq} does not list this node with these keys`,
+  );
 };
 
 /** @throws MembershipError if another machine has taken over this node's name */

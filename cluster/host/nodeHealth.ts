@@ -267,7 +267,7 @@ const checkMember = ({ memory }: NodeSystem, members: Members | null | undefined
   if (reason !== undefined) return checkResult('member', reason);
   const seq = currentSnapshot({ memory })?.snapshot.seq;
   if (members === undefined || seq === undefined) return checkResult('member', 'unconfigured: no valid membership yet');
-  return checkResult('member', `unconfigured: membership snapshot ${seq} does not list this node`);
+  return checkResult('member', `unconfigured: membership snapshot ${seq} does not list this node with these keys`);
 };
 
 /** The consequence of stopping each of these actors. They are checked here because no other check covers them. */

@@ -54,7 +54,7 @@ test('a removed member reports its removal, but not the failures that follow fro
   await cluster.clock.advance(settledMs);
   await answer;
   expect(unready(cluster, 'device-1')).toEqual({
-    member: `unconfigured: membership snapshot ${fields.seq} does not list this node`,
+    member: `unconfigured: membership snapshot ${fields.seq} does not list this node with these keys`,
   });
 });
 

@@ -93,7 +93,7 @@ test('a node is healthy while it reaches most members, degraded otherwise, and u
   cluster.start('device-1');
   expect(await statusOf('validator-1')).toMatchObject({ state: 'healthy', online: 2 });
   await push('validator-1', (present) => withoutMember(present, 'device-1'));
-  const outside = { state: 'unconfigured', reason: 'members: snapshot 2 does not list this node' };
+  const outside = { state: 'unconfigured', reason: 'members: snapshot 2 does not list this node with these keys' };
   expect(await statusOf('device-1')).toMatchObject(outside);
   expect(await statusOf('validator-1')).toMatchObject({ state: 'degraded', online: 1, members: 2 });
 });

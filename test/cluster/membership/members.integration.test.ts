@@ -65,7 +65,7 @@ test('members can be added, joined, removed and revoked while the cluster is run
   expect((await membership('add', request)).stderr).toContain('device-9 is already a member');
 
   expect((await membership('revoke', 'device-9')).code).toBe(0);
-  const gone = 'members: snapshot 4 does not list this node';
+  const gone = 'members: snapshot 4 does not list this node with these keys';
   await until('the reason in its log', () => node.lines().some(({ reason }) => reason === gone) || undefined);
   await until('its end on the bus', () => node.lines().some(({ action }) => action === 'bus_away') || undefined);
   expect((await membership('add', request)).stderr).toContain('was revoked; generate new keys');
