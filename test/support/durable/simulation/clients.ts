@@ -202,10 +202,14 @@ export class Clients {
 
   /** Confirms a new account's hold once early, which must succeed, and once after its deadline, which must not. */
   async #confirmLate(): Promise<void> {
-    const { clock, server, violated } = this.#environment;
+    const { clock, onTakeover, server, violated } = this.#environment;
     const key = `h${++this.#count}`;
-    const serverOffsetMs = server.now() - clock.elapsed();
-    const hasServerClockJumped = () => Math.abs(server.now() - clock.elapsed() - serverOffsetMs) > 1;
+    let serverOffsetMs = server.now() - clock.now();
+    // An owner notices a jump only after minutes, so for its successor an earlier jump also falls within the hold.
+    onTakeover.push(() => {
+      if (!hasServerClockJumped()) serverOffsetMs = 0;
+    });
+    const hasServerClockJumped = () => Math.abs(server.now() - clock.now() - serverOffsetMs) > 1;
     const request = async (type: 'hold' | 'confirm', id: string): Promise<string> => {
       let outcome = '';
       await this.#untilDone(async (system) => {
