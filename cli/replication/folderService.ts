@@ -20,7 +20,7 @@ const lastingRefusals: readonly string[] = ['STRATEGY_DIFFERS', 'KEY_DIFFERS', '
 
 /**
  * Asks the sync group whether it accepts this replica, and closes the coordinator. A service can be installed while its
- * server is away, so that is only a warning.
+ * server is unreachable, so that is only a warning.
  * @throws ReplicationError if the service could never sync
  */
 export const checkAccepted = async (

@@ -31,7 +31,7 @@ const isProtected = (directory: string, userId: number): boolean => {
 const openProtected = (directory: string, userId: number, levelsMax: number): string | undefined => {
   if (!existsSync(directory)) {
     if (levelsMax === 0 || openProtected(dirname(directory), userId, levelsMax - 1) === undefined) return undefined;
-    // With `recursive`, it is no error that another process has just created the directory.
+    // With `recursive`, this succeeds even if another process has just created the directory.
     mkdirSync(directory, { mode: 0o700, recursive: true });
   }
   const realPath = realpathSync.native(directory);
