@@ -34,6 +34,11 @@ import { BankProcess, type Environment } from './process.ts';
 
 /** The longest wait is that of a starting process whose request to create a stream was lost, which takes 30 s. */
 const recoveryMs = 60_000;
+/**
+ * Under `streamBytesMax`, nearly every commit waits for a checkpoint, which allows only a few commits per second on a
+ * slow network. The clients' retries of many deletions use most of those, so their backlog shrinks slowly.
+ */
+const congestedRecoveryMs = 180_000;
 const workloadMs = 15_000;
 const operationCount = 50;
 const faultsMax = 8;
@@ -145,9 +150,11 @@ class Simulation {
     if (this.#endsWithOutage) await this.#longOutage();
     if (this.#endsWithResharding) await this.#reshard();
     const healedMs = clock.elapsed();
-    const obstacle = await settled(this.#recover(healedMs + recoveryMs), 2 * recoveryMs);
+    const isCongested = this.#busyKeys.length > 0 && this.#environment.baseline.streamBytesMax === streamBytesMax;
+    const limitMs = isCongested ? congestedRecoveryMs : recoveryMs;
+    const obstacle = await settled(this.#recover(healedMs + limitMs), 2 * limitMs);
     const recoveredMs = clock.elapsed() - healedMs;
-    if (obstacle !== undefined) violated(`no recovery within ${recoveryMs} ms: ${obstacle}`);
+    if (obstacle !== undefined) violated(`no recovery within ${limitMs} ms: ${obstacle}`);
     const quarantined = obstacle === undefined ? await settled(this.#checkFinalState()) : 0;
     if (this.#outlivesRemnants) await this.#checkRemnantsExpire();
     await this.#shutDown();
