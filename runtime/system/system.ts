@@ -129,7 +129,9 @@ export class System extends RunningTree {
     const id = poolName.includes('/') ? poolName : this.idOf(poolName);
     // If the pool's child is removed later, callers should see that it has stopped rather than that it is unknown.
     const wasPresent = this.has(id);
-    const findPool = () => (wasPresent && !this.has(id) ? undefined : this.child(id).current?.unit);
+    // A durable caller may get its handle while the pool's supervisor is down, and must wait for each restart.
+    const isKnown = (): boolean => wasPresent || (isCallerDurable && this.directory.awaitableIds.has(id));
+    const findPool = () => (!this.has(id) && isKnown() ? undefined : this.child(id).current?.unit);
     const pool = createPoolHandle<Input, Output>(id, findPool, (job) =>
       createActorRef(this, `${id}/${idPartOf(name, job)}`),
     );

@@ -102,7 +102,9 @@ export class OutgoingCalls {
       },
       statusOf: async (id) => {
         const status = await this.#notePending(pool.id, pool.statusOf(id));
-        this.#polledJob = status.state === 'waiting' ? this.#createBlockedCall(actorIdOf(id)) : undefined;
+        // Even a running job may be blocked, by a held task or job that it has called.
+        const isUnfinished = status.state === 'waiting' || status.state === 'running';
+        this.#polledJob = isUnfinished ? this.#createBlockedCall(actorIdOf(id)) : undefined;
         return status;
       },
       resultOf: (id, options) => track(id, () => pool.resultOf(id, options)),

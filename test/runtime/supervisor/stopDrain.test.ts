@@ -2,12 +2,14 @@
 import { expect, test } from 'vitest';
 import { setup } from 'xstate';
 import {
+  type ActorWorld,
   actor,
   defineActor,
   defineJob,
   defineSupervisor,
   delay,
   fromJob,
+  type JobDefinition,
   jobs,
   keyed,
   supervisor,
@@ -128,4 +130,65 @@ test('a task that times out while it is held is logged', async () => {
   const { logged } = await start([keyed(twoSteps)]);
   await clock.advance(1_000);
   expect(logged('held_task_timed_out')).toMatchObject([{ fields: { work: 'step' } }]);
+});
+
+/** An actor whose event `go` starts one task, and which then is `done` or `failed`. */
+const defineOrder = (step: (world: ActorWorld, signal: AbortSignal) => Promise<unknown>) =>
+  defineActor({
+    name: 'order',
+    durable: { version: 1 },
+    machine: setup({ actors: { step: task() } }).createMachine({
+      initial: 'new',
+      states: {
+        new: { on: { go: 'working' } },
+        working: { invoke: { src: 'step', onDone: 'done', onError: 'failed' } },
+        done: {},
+        failed: {},
+      },
+    }),
+    effects: (world) => ({ step: (_input, signal) => step(world, signal) }),
+  });
+
+test("a task that first calls a pool while that pool's supervisor is down outlasts a second restart", async () => {
+  const { clock, settle, start } = createDeployment('a local store');
+  const work = defineJob({ name: 'work', run: () => 'shipped' });
+  const order = defineOrder((world, signal) => world.pool(work).run(undefined, { id: 'A', signal }));
+  const pool = jobs(work, { isolation: 'inline', keepMs: 60_000 });
+  const inner = defineSupervisor({ name: 'inner', strategy: 'one_for_one', children: [pool] });
+  const { system } = await start([keyed(order), supervisor(inner)]);
+  await settle(system.pool(work).submit(undefined, { id: 'A', delayMs: 5_000 }));
+  await settle(system.terminateChild('inner'));
+  await settle(system.actor(order, 'A').send({ type: 'go' }));
+  await settle(system.restartChild('inner'));
+  await clock.advance(100);
+  await settle(system.terminateChild('inner'));
+  await settle(system.restartChild('inner'));
+  await clock.advance(5_000);
+  expect((await settle(system.actor(order, 'A').snapshot())).value).toBe('done');
+});
+
+test('a drain starts the held task on which a running job depends, if another task polls that job', async () => {
+  const { clock, settle, start } = createDeployment('a local store');
+  let startCount = 0;
+  const order = defineOrder(async (world, signal) => {
+    if (++startCount > 1) return;
+    await world.pool(work).submit(undefined, { id: 'A' });
+    while ((await world.pool(work).statusOf('A')).state !== 'done') await delay(world.clock, 300, signal);
+  });
+  const work: JobDefinition<undefined, void> = defineJob({
+    name: 'work',
+    run: async (_input: undefined, signal, world) => {
+      await delay(world.clock, 4_000, signal);
+      await world.actor(order, 'B').send({ type: 'go' });
+      while (startCount < 2) await delay(world.clock, 100, signal);
+    },
+  });
+  const children = [keyed(order, { shutdown: 10_000 }), jobs(work, { isolation: 'inline', keepMs: 60_000 })];
+  const { system, logged } = await start(children);
+  await settle(system.actor(order, 'A').send({ type: 'go' }));
+  await clock.advance(1_000);
+  await settle(system.terminateChild('order'));
+  await settle(system.restartChild('order'));
+  expect(logged('task_interrupted')).toEqual([]);
+  expect((await settle(system.actor(order, 'A').snapshot())).value).toBe('done');
 });
