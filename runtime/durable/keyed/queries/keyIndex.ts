@@ -97,16 +97,17 @@ export class KeyIndex implements RecordVisitor {
   /**
    * @param keysWithLetter the actors that have a dead letter from their own timer, schedule or task. Only the filter
    * `abandoned` uses them, so the caller must mark them in the page.
-   * @throws DefinitionError if a field is not indexed, or if neither the machine nor any stored actor has the state
+   * @throws DefinitionError if a field is not indexed, if neither the machine nor any stored actor has the state, or if
+   * the cursor belongs to the opposite order
    */
   async find(query: KeysQuery, keysWithLetter: Iterable<string> = []): Promise<KeysPage> {
-    const { after, limit = defaultLimit } = query;
+    const { limit = defaultLimit } = query;
     const table = this.#table;
     const matches = await this.#match(query, keysWithLetter);
-    const order: Order = query.order === undefined ? 'key' : query.order === 'oldest' ? 'oldest' : 'newest';
+    const { order, start } = this.#locatePage(query);
     const pageSize = limit < 0 ? matches.total : Math.trunc(limit) || 0;
     // One more row shows whether there is a next page.
-    const rows = await this.#listRows(matches, order, this.#positionOf(order, after), pageSize + 1);
+    const rows = await this.#listRows(matches, order, start, pageSize + 1);
     const actors: KeyedActorSummary[] = [];
     await forEachItem(this.#turns, rows.slice(0, pageSize), (row) =>
       actors.push({ ...table.summaryAt(row), ...(table.states.get(row).hasAbandonedTask && { abandoned: true }) }),
@@ -118,13 +119,22 @@ export class KeyIndex implements RecordVisitor {
     return { total: matches.total, actors, ...(rows.length > pageSize && { next: encodeCursor(order, end) }) };
   }
 
-  /** Returns the position that a cursor or a key stands for. In an order by time, an unknown key has none. */
-  #positionOf(order: Order, after: string | undefined): Position | undefined {
-    if (after === undefined || after === null) return undefined;
-    const text = String(after);
-    if (order === 'key') return { key: text, atMs: 0 };
-    const position = decodeTimeCursor(text) ?? this.#pageEnds.find(order, text);
-    const row = position === undefined ? this.#rowOfKey(text) : undefined;
+  /** Returns a page's order, and the position after which it starts. A query without an order takes its cursor's. */
+  #locatePage({ order: requested, after }: KeysQuery): { readonly order: Order; readonly start: Position | undefined } {
+    const order: Order = requested === undefined ? 'key' : requested === 'oldest' ? 'oldest' : 'newest';
+    if (after === undefined || after === null) return { order, start: undefined };
+    const cursor = decodeTimeCursor(String(after));
+    if (cursor === undefined) return { order, start: this.#positionOfKey(order, String(after)) };
+    if (order === 'key' || order === cursor.order) return { order: cursor.order, start: cursor.position };
+    const problem = `is a cursor of the order '${cursor.order}', so it cannot continue a list in the order '${order}'`;
+    throw new DefinitionError(this.#definition.name, 'after', problem);
+  }
+
+  /** In an order by time, an unknown key has no position. */
+  #positionOfKey(order: Order, key: string): Position | undefined {
+    if (order === 'key') return { key, atMs: 0 };
+    const position = this.#pageEnds.find(order, key);
+    const row = position === undefined ? this.#rowOfKey(key) : undefined;
     return row === undefined ? position : this.#table.positionAt(row);
   }
 

@@ -56,6 +56,7 @@ const step = fc.record({
   stored: fc.array(fc.record({ key, value, tag, atMs: optional(fc.integer({ min: 1, max: 3 })) })),
   // These deletions arrive while the query is running.
   deleted: fc.array(key, { maxLength: 3 }),
+  repeatsOrder: fc.boolean(),
   query: fc.record({
     state: optional(value),
     where: optional(tag.map((expected) => ({ tag: expected }))),
@@ -83,7 +84,7 @@ test('all pages of any query equal a filtered and sorted list', async () => {
     const model = new Map<string, Stored>();
     let onPause = (): void => {};
     const index = new KeyIndex(order, { enter: async () => onPause() });
-    for (const { stored, deleted, query } of steps) {
+    for (const { stored, deleted, repeatsOrder, query } of steps) {
       for (const actor of stored) store(index, actor);
       for (const actor of stored) model.set(actor.key, actor);
       const expected = expectedActors(model.values(), query);
@@ -94,7 +95,8 @@ test('all pages of any query equal a filtered and sorted list', async () => {
       await index.withStableRows(async () => {
         let after: string | undefined;
         do {
-          const page = await index.find({ ...query, after });
+          const sort = after === undefined || repeatsOrder ? query.order : undefined;
+          const page = await index.find({ ...query, order: sort, after });
           expect([page.total, page.actors.length > 0]).toEqual([expected.length, expected.length > 0]);
           listed.push(...page.actors);
           after = page.next;
@@ -105,6 +107,15 @@ test('all pages of any query equal a filtered and sorted list', async () => {
     }
   });
   await fc.assert(property, { numRuns: 300 });
+});
+
+test('a cursor is refused in the opposite order', async () => {
+  const index = new KeyIndex(order, withoutPauses);
+  for (const atMs of [1, 2]) store(index, { key: `k${atMs}`, value: 'open', tag: undefined, atMs });
+  const { next } = await index.find({ order: 'oldest', limit: 1 });
+  await expect(index.find({ order: 'newest', after: next })).rejects.toThrow(
+    "order: after is a cursor of the order 'oldest', so it cannot continue a list in the order 'newest'",
+  );
 });
 
 const actorCount = 30_000;
