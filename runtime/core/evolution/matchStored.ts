@@ -12,7 +12,7 @@ import { decodeState } from '../state/values.ts';
 import { type ContextOptions, matchContext } from './contextFields.ts';
 import { type Finding, findBlockingFinding, type ReportFinding } from './findings.ts';
 import { matchMachine } from './matchMachine.ts';
-import { migrateState, validateState } from './migration.ts';
+import { migrateState, reportMisplacedInputs, validateState } from './migration.ts';
 import { StateResolver } from './stateNames.ts';
 import { attachIdempotencyKeys, migrateKeepingIdempotencyKeys, type TaskKeys } from './taskKeys.ts';
 
@@ -77,6 +77,7 @@ const match = (
       keys === undefined
         ? migrate(decodedState)
         : migrateKeepingIdempotencyKeys(attachIdempotencyKeys(decodedState, keys), migrate, report);
+    if (version !== durable.version) reportMisplacedInputs(migratedState, report);
     const state = matchMachine(machine, migratedState, {
       ...contextOptionsOf(definition),
       isCheck,

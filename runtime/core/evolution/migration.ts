@@ -4,6 +4,7 @@ import { runInEmptyContext } from '../../base/asyncContext.ts';
 import type { DelayedEvent, PersistedChild, PersistedState } from '../machine/persistedState.ts';
 import { type DurableOptions, findInvalidStateField } from '../state/restore.ts';
 import { collectChildren, collectTimers, mapDescendants, mapTimers } from '../state/storedTree.ts';
+import type { ReportFinding } from './findings.ts';
 
 /** @throws an Error that explains why the value is not a state */
 export const validateState = (state: unknown): PersistedState => {
@@ -43,4 +44,14 @@ export const migrateState = (options: DurableOptions, version: number, state: Pe
     throw new Error(`the stored state is ${versionText}, and its migration failed: ${errorText(error)}`);
   }
   return mapTimers(mapDescendants(validateState(migrated), dropOriginIfChanged), dropOriginIfChanged);
+};
+
+/** Warns about each child to which a migration has added a field `input`, which nothing reads. */
+export const reportMisplacedInputs = (migrated: PersistedState, report: ReportFinding): void => {
+  for (const child of collectChildren(migrated).values())
+    if ('input' in child)
+      report(
+        'warning',
+        `the migration sets the field \`input\` of the child '${child.source}', where it is ignored: set \`snapshot.input\` instead`,
+      );
 };

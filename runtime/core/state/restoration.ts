@@ -335,8 +335,9 @@ const resolveRestorableChild = (
   const machineSnapshot = machineSnapshotOf(stored);
   // A new version may have replaced a promise with a machine, or the reverse.
   if (isMachine(logic) !== (machineSnapshot !== undefined)) return undefined;
+  // A migration may write a snapshot without a status, and XState would never start that task.
   if (!isMachine(logic) || machineSnapshot === undefined)
-    return { logic, snapshot: { ...(stored.snapshot as object) } };
+    return { logic, snapshot: { status: 'active', ...(stored.snapshot as object) } };
   const { value, historyValue: _history, children: _, ...rest } = machineSnapshot;
   if (hasFinished(stored) && !isCompleteStateValue(logic.root, value)) return undefined;
   const baseSnapshot = rootSnapshotOf(

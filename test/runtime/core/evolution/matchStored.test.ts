@@ -112,6 +112,35 @@ test('a migration starts one new timer and skips another', async () => {
   expect((await it.view()).value).toBe('renewed');
 });
 
+describe.each(kinds)("a migration of a task's input in a %s actor", (kind) => {
+  const migrateTask = async (change: (child: PersistedState['invoked'][number]) => object) => {
+    const inputs: unknown[] = [];
+    const watch = fromPromise(({ input }) => new Promise(() => inputs.push(input)));
+    const createPlan = () => plan({ invoke: { src: 'watch', input: 'euros' } }, { actors: { watch } });
+    const restore = { idempotent: true } as const;
+    const it = await restartable(kind, createPlan(), { restore });
+    await it.send('start');
+    const migrate = (old: PersistedState) => ({ ...old, invoked: old.invoked.map(change) }) as PersistedState;
+    await it.restart({ machine: createPlan(), changes: { restore, durable: { version: 2, migrate } } });
+    await it.run.clock.advance(5_000);
+    return { inputs, warnings: it.run.logged('state_mismatch').map(({ fields }) => fields?.why) };
+  };
+
+  test('logs a warning if the input is beside the snapshot', async () => {
+    expect(await migrateTask((child) => ({ ...child, input: 'cents' }))).toEqual({
+      inputs: ['euros', 'euros'],
+      warnings: [expect.stringMatching(/`input` of the child 'watch'.*`snapshot.input`/)],
+    });
+  });
+
+  test('takes effect in a snapshot that has no other field', async () => {
+    expect(await migrateTask((child) => ({ ...child, snapshot: { input: 'cents' } }))).toEqual({
+      inputs: ['euros', 'cents'],
+      warnings: [],
+    });
+  });
+});
+
 test('a rollback resumes from the state that a faulty version has set aside', async () => {
   const it = await restartable('durable', plan({ entry: assign({ isOriginal: true }) }));
   await it.send('start');
