@@ -93,10 +93,9 @@ export class StreamPairEraser implements ShardErasure {
   /** Finishes an erasure or a compaction that an earlier owner left unfinished. */
   resume(shard: number): void {
     this.compaction.scheduleCheck();
-    this.#records.last(this.#markerSubject(shard)).then(
-      (marker) => marker && this.#schedule(shard, marker.data),
-      (error: unknown) => this.#context.reporter.failed('erase', error),
-    );
+    void this.#eraser
+      .findMarker(() => this.#records.last(this.#markerSubject(shard)))
+      .then((marker) => marker && this.#schedule(shard, marker.data));
   }
 
   /** Waits briefly for a running erasure. */

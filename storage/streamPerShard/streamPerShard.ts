@@ -167,10 +167,9 @@ class StreamShard implements ShardStore {
 
   /** Resumes an erasure that an earlier owner left unfinished, without waiting for it. */
   async load(): Promise<void> {
-    this.stream.last(this.#erasureSubject).then(
-      (marker) => marker && this.#eraser.schedule(),
-      (error: unknown) => this.#context.reporter.failed('erase', error),
-    );
+    void this.#eraser
+      .findMarker(() => this.stream.last(this.#erasureSubject))
+      .then((marker) => marker && this.#eraser.schedule());
   }
 
   /** Throws if the stream has lost acknowledged writes. */

@@ -11,7 +11,7 @@ import type { Clock } from '../../../timing/clock.ts';
 import { Timeout } from '../../../timing/timeout.ts';
 import { settlesWithin } from '../../../timing/waiting.ts';
 import { type Broker, isBrokerFailure, type NewMessage, type StoredMessage, type Stream } from '../../broker.ts';
-import type { FailureReporter } from '../../retry.ts';
+import { type FailureReporter, retry } from '../../retry.ts';
 import { outdatedError } from '../provenRead.ts';
 import { inParallel } from '../readAll.ts';
 import { type BallastContext, getBallast } from './ballast.ts';
@@ -201,6 +201,19 @@ export class Eraser {
     this.#timeout.cancel();
     this.#isClosed = true;
     await this.#currentRun;
+  }
+
+  /**
+   * Looks for the marker of an erasure that an earlier owner left unfinished. Nothing else would notice that marker, so
+   * the read is retried until it succeeds or this eraser is closed.
+   */
+  async findMarker(read: () => Promise<StoredMessage | undefined>): Promise<StoredMessage | undefined> {
+    const { clock, reporter } = this.#options;
+    const isWanted = (): boolean => !this.#isClosed;
+    // An operation name of its own keeps this read from reporting the recovery of a run that is still failing.
+    const options = { clock, reporter, operation: 'resumeErasure', isWanted, isTransient: isWanted };
+    // Only closing ends the retries, and the marker then remains for the next owner.
+    return retry(read, options).catch(() => undefined);
   }
 
   /** Requests a run, which starts once the current run and the interval are over. A failed run is repeated. */

@@ -1,10 +1,13 @@
 /** Secure erasure on overloaded servers, and after release 0.5 has deleted records. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { BrokerError } from '../../../storage/broker.ts';
 import { decodeEntry, encodeEntry } from '../../../storage/commitLog/logEntry.ts';
 import { shardNames } from '../../../storage/commitLog/names.ts';
 import { delay } from '../../../timing/waiting.ts';
+import { MemoryStream } from '../../support/broker/stream.ts';
 import { checkpointedMs, numberedTokens, onMemoryBroker } from '../../support/durable/brokerScenario.ts';
-import { registerAsRelease05 } from '../../support/durable/layouts.ts';
+import { layouts, registerAsRelease05, selectLayout } from '../../support/durable/layouts.ts';
+import { unobserved } from '../../support/durable/memoryBroker.ts';
 import { joinStorage } from '../../support/durable/storageOwner.ts';
 
 const address = { cluster: 'local', name: 'order' };
@@ -21,6 +24,41 @@ test('an erasure finishes although some of its many requests time out', { tags: 
     server.faults.lostAckRate = 0.02;
     await delay(clock, 120_000);
     expect(server.log(names.records.name).last(names.erasure)).toBeUndefined();
+  }),
+);
+
+test.each(layouts)('a new owner finishes an erasure although its first reads of the marker fail, in %s', (layout) =>
+  onMemoryBroker(1, async (network) => {
+    const { server, clock, connect } = network;
+    server.fileBytes = 16_000;
+    await selectLayout(layout, connect(), address);
+    const isMarker = (subject: string): boolean => subject.endsWith('.forgotten');
+    const countMarkers = (): number =>
+      [...server.streams.values()].flatMap((log) => Object.keys(log.state('>').subjects)).filter(isMarker).length;
+    const old = await joinStorage(network);
+    await old.commit('a', 'secret');
+    await old.commit('a', undefined, { erases: true });
+    old.kill();
+    expect(countMarkers()).toBe(1);
+
+    let isOverloaded = true;
+    const { last } = MemoryStream.prototype;
+    const reads = vi.spyOn(MemoryStream.prototype, 'last').mockImplementation(function (this: MemoryStream, subject) {
+      return isOverloaded && isMarker(subject)
+        ? Promise.reject(new BrokerError('timeout', 'the server is overloaded'))
+        : last.call(this, subject);
+    });
+    onTestFinished(() => reads.mockRestore());
+    const failing = new Set<string>();
+    const failed = (operation: string): void => void failing.add(operation);
+    const succeeded = (operation: string): void => void failing.delete(operation);
+    const { partitionOf } = await joinStorage(network, { observer: { ...unobserved, failed, succeeded } });
+    await partitionOf('a');
+    await delay(clock, 1_000);
+    expect(failing.size).toBe(1);
+    isOverloaded = false;
+    await delay(clock, 5_000);
+    expect([countMarkers(), [...failing]]).toEqual([0, []]);
   }),
 );
 

@@ -11,13 +11,19 @@ const ignore = (): void => {};
 
 export const joinStorage = async (
   { clock: time, random, connect }: Pick<ReturnType<typeof memoryNetwork>, 'clock' | 'random' | 'connect'>,
-  { name = 'order', ownsPartitions = true, historyMs = 3_600_000, keepMs = Number.POSITIVE_INFINITY } = {},
+  {
+    name = 'order',
+    ownsPartitions = true,
+    historyMs = 3_600_000,
+    keepMs = Number.POSITIVE_INFINITY,
+    observer = unobserved,
+  } = {},
 ) => {
   const clock = time.clockOf();
   const broker = connect(clock);
   const history = { maxAgeMs: historyMs, updates: true };
   const address = { cluster: 'local', name };
-  const storage = await createSharedActorStorage({ broker, address, clock, random, history, observer: unobserved });
+  const storage = await createSharedActorStorage({ broker, address, clock, random, history, observer });
   const listener = { acquired: ignore, releasing: async () => {}, lost: ignore, paused: ignore, resumed: ignore };
   const placement = await storage.join({
     ownsPartitions,
