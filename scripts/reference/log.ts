@@ -51,7 +51,7 @@ export const logPage = (): string =>
     '',
     'An application without a logger, and `isochron replicate`, print each warning and error to standard error, unless it is marked as quiet here. Your own warnings and errors are printed too. After 20 lines in 10 seconds, only the first line of each listed event is printed. A line that every retry would repeat is printed once in 10 minutes.',
     '',
-    'Some events come in bursts, such as `message_refused`. The first one is logged in full, and a later line counts how often it was `repeated` within `durationMs`.',
+    'Some events come in bursts, such as `message_refused`. The first one is logged at once. A later line has the fields of the latest one, and counts how often the event was `repeated` within `durationMs`.',
     '',
     ...Object.entries(logEventSections).flatMap(section),
     '## Events of older nodes',

@@ -119,6 +119,10 @@ const listFields = (action: string, fields: LogFields): string => {
   return entries.length === 0 ? action : `${action} ${JSON.stringify(Object.fromEntries(entries))}`;
 };
 
+/** Returns the suffix for the summary of a burst (logBurst.ts). A single repeat reads like any other event. */
+const describeRepeats = ({ repeated, durationMs }: LogFields): string =>
+  Number(repeated) > 1 ? ` (the latest of ${repeated} similar events within ${durationMs} ms)` : '';
+
 /** Copies the other fields without reading `stack`, which may be a getter. */
 const withoutStack = (fields: LogFields = {}): LogFields =>
   Object.fromEntries(Object.keys(fields).flatMap((name) => (name === 'stack' ? [] : [[name, fields[name]]])));
@@ -145,9 +149,9 @@ class DefaultLog implements Log {
     const error = hasStack
       ? { text: String(fields.reason ?? fields.error), readStack: () => ownFields?.stack }
       : undefined;
-    const isBurstSummary = fields.repeated !== undefined;
-    const sentence = event === undefined || isBurstSummary ? undefined : formatSentence(event.sentence, fields);
-    this.#writer.add(action, sentence ?? listFields(action, fields), event?.repeats === true, error);
+    const sentence = event && formatSentence(event.sentence, fields);
+    const line = sentence === undefined ? listFields(action, fields) : sentence + describeRepeats(fields);
+    this.#writer.add(action, line, event?.repeats === true, error);
   }
 
   error(action: string, fields?: LogFields): void {

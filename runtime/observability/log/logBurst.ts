@@ -31,6 +31,8 @@ export interface BurstLog {
 class Burst {
   readonly action: string;
   readonly reason: string;
+  /** The fields of the latest repeat, from which the summary gets its sentence. */
+  lastFields: LogFields | undefined;
   /** The number of events since the last line. */
   repeated = 0;
   lastReportMs: number;
@@ -50,7 +52,7 @@ class Burst {
 const timerDelayMinMs = 1;
 
 class BurstLimitedLog implements BurstLog {
-  /** The summary of a burst has the same fields for every event, so the event table does not describe it. */
+  /** The summary of a burst adds the same fields to every event, so the event table does not describe it. */
   readonly #log: UncheckedLog;
   readonly #clock: Clock;
   readonly #windowMs: number;
@@ -66,7 +68,7 @@ class BurstLimitedLog implements BurstLog {
     const isFull = this.#bursts.size >= burstsMax;
     const overflowBurst = isFull ? this.#bursts.get(burstKey(action, overflowReason)) : undefined;
     const burst = this.#bursts.get(burstKey(action, fields.reason)) ?? overflowBurst;
-    if (burst) this.#extendBurst(burst);
+    if (burst) this.#extendBurst(burst, fields);
     else this.#startBurst(action, fields);
   }
 
@@ -86,7 +88,8 @@ class BurstLimitedLog implements BurstLog {
     this.#scheduleEndCheck(burst, this.#windowMs);
   }
 
-  #extendBurst(burst: Burst): void {
+  #extendBurst(burst: Burst, fields: BurstFields): void {
+    burst.lastFields = fields;
     burst.repeated++;
     burst.lastEventMs = this.#clock.elapsed();
     if (burst.lastEventMs - burst.lastReportMs >= windowsPerReport * this.#windowMs) this.#report(burst);
@@ -109,8 +112,9 @@ class BurstLimitedLog implements BurstLog {
   }
 
   #report(burst: Burst): void {
-    const { action, reason, repeated, lastReportMs, lastEventMs } = burst;
-    if (repeated > 0) this.#log.warn(action, { reason, repeated, durationMs: Math.round(lastEventMs - lastReportMs) });
+    const { action, reason, repeated, lastFields, lastReportMs, lastEventMs } = burst;
+    const durationMs = Math.round(lastEventMs - lastReportMs);
+    if (repeated > 0) this.#log.warn(action, { ...lastFields, reason, repeated, durationMs });
     burst.repeated = 0;
     burst.lastReportMs = lastEventMs;
   }
@@ -119,9 +123,9 @@ class BurstLimitedLog implements BurstLog {
 const burstKey = (action: string, reason: string): string => `${action}\n${reason}`;
 
 /**
- * Limits a log to two lines per burst: the first event in full, and then how often it `repeated` within `durationMs`. A
- * burst ends after `windowMs` without an event of the same action and reason. An ongoing burst is reported every 60
- * windows.
+ * Limits a log to two lines per burst: the first event, and then the latest one with how often it `repeated` within
+ * `durationMs`. A burst ends after `windowMs` without an event of the same action and reason. An ongoing burst is
+ * reported every 60 windows.
  * @throws RangeError unless `windowMs` is finite and above 0
  */
 export const createBurstLog = (log: Log, clock: Clock, windowMs: number): BurstLog => {

@@ -3,8 +3,9 @@ import { expect, it } from 'vitest';
 import { createVirtualClock } from '../../../../runtime/clock/virtualClock.ts';
 import { createDefaultLog } from '../../../../runtime/observability/log/defaultLog.ts';
 import { logEventSections } from '../../../../runtime/observability/log/events/index.ts';
+import { createBurstLog } from '../../../../runtime/observability/log/logBurst.ts';
 import { type LogEvent, placeholderPattern } from '../../../../runtime/world/logEvent.ts';
-import type { UncheckedLog } from '../../../../runtime/world/world.ts';
+import type { Log, UncheckedLog } from '../../../../runtime/world/world.ts';
 
 const events = Object.values(logEventSections).flatMap((section) => Object.entries<LogEvent>(section));
 
@@ -27,6 +28,22 @@ it('every warning and error is printed as its sentence, unless it is marked as q
   }
   const printedEvents = warnings.filter(([, { quiet }]) => quiet === undefined);
   expect(lines).toEqual(printedEvents.map(([, { sentence }]) => sentence.replace(/<.*?>/g, 'X').replace(/[[\]]/g, '')));
+});
+
+it('the summary of a burst of any event is printed as the sentence of the latest event', () => {
+  for (const [name, { sentence, quiet }] of events) {
+    if (quiet !== undefined) continue;
+    const { clock, lines, log } = collect();
+    const burst = createBurstLog(log as unknown as Log, clock, 1_000);
+    for (const value of ['A', 'B', 'X']) {
+      const fields = [...sentence.matchAll(placeholderPattern)].map(([, names = '']) => [names.split('|')[0], value]);
+      (burst as unknown as UncheckedLog).warn(name, { ...Object.fromEntries(fields), reason: 'X' });
+      clock.advanceSync(10);
+    }
+    burst.end();
+    const text = sentence.replace(/<.*?>/g, 'X').replace(/[[\]]/g, '');
+    expect(lines.slice(1)).toEqual([`${text} (the latest of 2 similar events within 20 ms)`]);
+  }
 });
 
 it('an optional part is omitted, and a field value is never read as a placeholder', () => {

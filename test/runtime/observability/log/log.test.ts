@@ -219,7 +219,7 @@ describe('a burst', () => {
     clock.advanceSync(996);
     expect(brief()).toHaveLength(1);
     clock.advanceSync(1);
-    expect(brief()[1]).toEqual({ reason: 'bad_signature', repeated: 499, durationMs: 499 * 3 });
+    expect(brief()[1]).toEqual({ reason: 'bad_signature', from: 'validator-2', repeated: 499, durationMs: 499 * 3 });
     expect(clock.pending()).toBe(0);
   });
 
