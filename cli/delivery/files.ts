@@ -1,12 +1,13 @@
 /** Reads and writes the keys, shares and secrets of `isochron delivery`. Only their owner may read these files. */
 import { existsSync, fstatSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import { FileError, messageOf, systemCodeOf, UsageError } from '../../cluster/errors.ts';
 import { moveIfAbsent } from '../../cluster/files/move.ts';
 import { readText } from '../../cluster/files/read.ts';
 import type { Share } from '../../protocol/delivery/limits.ts';
 import { parseFirstShare } from '../../protocol/delivery/share.ts';
 import { IsochronError } from '../../protocol/errors.ts';
+import { syncFolder } from '../../storage/sqlite/bulkFile.ts';
 import type { Arguments } from '../arguments.ts';
 import type { Context } from '../context.ts';
 
@@ -26,7 +27,7 @@ export const requireOutputPath = ({ cwd }: Context, args: Arguments<'delivery'>)
 };
 
 /**
- * Writes a file atomically. An existing file is never replaced.
+ * Writes a file atomically and durably. An existing file is never replaced.
  * @throws FileError
  */
 export const writeSecret = (file: string, bytes: string | Uint8Array): void => {
@@ -38,6 +39,7 @@ export const writeSecret = (file: string, bytes: string | Uint8Array): void => {
     }
     writeFileSync(temporaryFile, bytes, { mode: ownerOnlyMode, flag: 'wx', flush: true });
     if (!moveIfAbsent(temporaryFile, file)) throw alreadyExistsError(file);
+    syncFolder(dirname(file));
   } catch (error) {
     if (error instanceof FileError) throw error;
     if (systemCodeOf(error) === 'ENOENT') throw new FileError(file, '', 'its directory does not exist', error);

@@ -7,7 +7,7 @@
  */
 import { createReadStream, existsSync, mkdirSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { toHex } from '../../protocol/bytes.ts';
 import { createSha512 } from '../../protocol/crypto.ts';
 import type { Hasher } from '../../protocol/cryptoTypes.ts';
@@ -82,6 +82,8 @@ export const openBackups = (folder: string, clock: Pick<Clock, 'after'>): Backup
     await writeFile(`${file}${temporarySuffix}`, withChecksum(chunks), { mode: ownerOnlyFileMode, flush: true });
     renameSync(`${file}${temporarySuffix}`, file);
     syncFolder(folder);
+    // The folder itself may be new.
+    syncFolder(dirname(folder));
   },
   read: (name) => createReadStream(join(folder, name)),
   open: async (name, schema) => {

@@ -70,7 +70,8 @@ const openFile = (path: string): number => {
   }
 };
 
-const unsupportedCodes: ReadonlySet<unknown> = new Set(['EISDIR', 'EINVAL', 'EPERM', 'ENOTSUP']);
+/** `EACCES` comes from a folder that may be written but not read, such as a drop box for backups. */
+const unsupportedCodes: ReadonlySet<unknown> = new Set(['EACCES', 'EISDIR', 'EINVAL', 'EPERM', 'ENOTSUP']);
 
 /** Syncs a folder, so that new file names survive a power cut. Some systems and network drives do not support this. */
 export const syncFolder = (dir: string): void => {

@@ -4,7 +4,7 @@
  */
 
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
-import { basename, resolve } from 'node:path';
+import { basename, dirname, resolve } from 'node:path';
 import { commandText } from '../../../cluster/commandText.ts';
 import { systemCodeOf, UsageError } from '../../../cluster/errors.ts';
 import { unsealCustodianFiles } from '../../../cluster/files/backup.ts';
@@ -12,6 +12,7 @@ import { clusterPaths, readClusterFiles } from '../../../cluster/files/clusterFi
 import { createCustodianFiles, recoverSystemKey } from '../../../cluster/files/deputies.ts';
 import { loadSystemKey } from '../../../cluster/files/nextMembership.ts';
 import { findCluster } from '../../../cluster/findCluster.ts';
+import { syncFolder } from '../../../storage/sqlite/bulkFile.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { askNewPassphrase, askPassphrase } from '../../passphrase.ts';
@@ -79,6 +80,7 @@ const writeAllOrNone = (files: readonly string[], fileContents: readonly string[
   try {
     for (const [index, file] of files.entries()) {
       writeFileSync(file, fileContents[index] ?? '', { mode: 0o600, flag: 'wx', flush: true });
+      syncFolder(dirname(file));
       writtenFiles.push(file);
     }
   } catch (error) {

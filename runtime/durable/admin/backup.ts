@@ -14,12 +14,14 @@
  */
 import { createReadStream } from 'node:fs';
 import { open, rename, rm } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { createInterface } from 'node:readline';
 import { z } from 'zod';
 import { fromBase64, toBase64, toHex, utf8 } from '../../../protocol/bytes.ts';
 import { createSha512 } from '../../../protocol/crypto.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { StoredItem } from '../../../storage/actorStorage.ts';
+import { syncFolder } from '../../../storage/sqlite/bulkFile.ts';
 import { isRemnant } from '../record.ts';
 import { findDamage } from './itemDamage.ts';
 
@@ -63,7 +65,7 @@ export class BackupInvalidError extends IsochronError {
 export const isActorState = ({ kind, data }: StoredItem): boolean =>
   (kind === 'record' && !isRemnant(data)) || kind === 'singleton';
 
-/** Writes a backup and replaces the file atomically. Returns the number of actors in it. */
+/** Writes a backup and replaces the file atomically and durably. Returns the number of actors in it. */
 export const writeActorBackup = async (
   file: string,
   items: AsyncIterable<StoredItem>,
@@ -100,6 +102,7 @@ export const writeActorBackup = async (
     await handle.sync();
     await handle.close();
     await rename(temporaryFile, file);
+    syncFolder(dirname(file));
     return actorCount;
   } catch (error) {
     // The original error is the one to report, even if closing fails too.

@@ -25,6 +25,7 @@ import { withRevokedMember } from '../../../protocol/membership/successor.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
 import { withEachByteChanged } from '../../support/faults/changedBytes.ts';
+import { watchFolderFlushes } from '../../support/faults/flushedFolders.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const template = sharedCluster();
@@ -48,6 +49,12 @@ const save = (more: { readonly passphrase?: string; readonly isForDeputies?: boo
     random,
   );
 const filesIn = (folder: string) => readdirSync(folder, { recursive: true, encoding: 'utf8' }).sort();
+
+test.each([false, true])('a backup survives a power cut (for custodians: %s)', (isForDeputies) => {
+  const durableNames = watchFolderFlushes();
+  save({ isForDeputies });
+  expect(durableNames(root)).toEqual(['lab', 'lab.backup']);
+});
 
 test('a restore recreates the cluster files but not the node stores or logs', async () => {
   const before = filesIn(dir);

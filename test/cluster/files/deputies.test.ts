@@ -11,6 +11,7 @@ import {
 import { recoverSystemKey } from '../../../cluster/files/deputies.ts';
 import { type Cli, createCli } from '../../support/cli.ts';
 import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
+import { watchFolderFlushes } from '../../support/faults/flushedFolders.ts';
 
 const template = sharedCluster({ nats: { url: 'nats://127.0.0.1:1', websocketPort: 2 } });
 
@@ -37,6 +38,12 @@ test('any two of three custodians can renew the administrator proof without the 
   expect(await renewWith('carol', 'anna')).toMatchObject({ code: 0 });
   expect(snapshot().adminProof.validToNs).toBeGreaterThan(before.adminProof.validToNs);
   expect(existsSync(clusterPaths(dir).key('system'))).toBe(false);
+});
+
+test("the custodians' files survive a power cut", async () => {
+  const durableNames = watchFolderFlushes();
+  expect(await deputies('anna', 'ben')).toMatchObject({ code: 0 });
+  expect(durableNames(cli.root)).toEqual(expect.arrayContaining(['anna.deputy', 'ben.deputy']));
 });
 
 test('custodians can hand the cluster over to a new administrator without the system or admin key', async () => {

@@ -7,6 +7,7 @@ import { createClock } from '../../../index.ts';
 import { openBackups } from '../../../storage/sqlite/backups.ts';
 import { openTables } from '../../../storage/sqlite/tables.ts';
 import { withEachByteChanged } from '../../support/faults/changedBytes.ts';
+import { watchFolderFlushes } from '../../support/faults/flushedFolders.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const clock = createClock();
@@ -54,4 +55,16 @@ test('release 0.9 can open a backup, because SQLite ignores the checksum', async
   onTestFinished(() => copy.close());
   expect(await copy.findDamage()).toBeUndefined();
   expect(copy.rows('SELECT name FROM holder')).toEqual([['anna']]);
+});
+
+test('a backup survives a power cut, and so does the folder that the first backup creates', async () => {
+  const { tables } = await createBackup();
+  const parent = temporaryDirectory();
+  const folder = join(parent, 'backups');
+  const durableNames = watchFolderFlushes();
+  const backups = openBackups(folder, clock);
+  await backups.write('monday', tables.copy());
+  expect([durableNames(parent), durableNames(folder)]).toEqual([['backups'], ['monday']]);
+  await backups.write('tuesday', tables.copy());
+  expect(durableNames(folder)).toEqual(['monday', 'tuesday']);
 });

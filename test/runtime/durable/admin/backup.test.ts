@@ -1,13 +1,14 @@
 /** The backup file format, and the check of stored states. stores.integration.test.ts covers backup and restore. */
-import { writeFileSync } from 'node:fs';
+import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { setup } from 'xstate';
 import { defineActor } from '../../../../index.ts';
-import { isBackup, readBackup } from '../../../../runtime/durable/admin/backup.ts';
+import { isBackup, readBackup, writeActorBackup } from '../../../../runtime/durable/admin/backup.ts';
 import { checkStoredActors } from '../../../../runtime/durable/admin/checkStored.ts';
 import { encodeRecord } from '../../../../runtime/durable/record.ts';
 import { encodeEntry } from '../../../../storage/entries.ts';
+import { watchFolderFlushes } from '../../../support/faults/flushedFolders.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
 /** A backup in format version 1. */
@@ -48,6 +49,37 @@ test('a backup that is truncated, damaged or from a later version is rejected wi
     'later version',
   );
   await expect(itemsIn(written('{}'))).rejects.toThrow('not a backup of actors');
+});
+
+/** Yields history entries. A long name makes a large line, and is cheaper to encode than as much data. */
+async function* historyItems(count: number, nameLength = 0) {
+  for (let index = 0; index < count; index++)
+    yield { kind: 'past', actor: 'order', name: `key-${index}`.padEnd(nameLength), data: Uint8Array.of(1) } as const;
+}
+
+test('a backup survives a power cut once it has been written', async () => {
+  const folder = temporaryDirectory();
+  const durableNames = watchFolderFlushes();
+  await writeActorBackup(join(folder, 'monday'), historyItems(1), 0);
+  expect(durableNames(folder)).toEqual(['monday']);
+  await writeActorBackup(join(folder, 'tuesday'), historyItems(1), 0);
+  expect(durableNames(folder)).toEqual(['monday', 'tuesday']);
+});
+
+test('a backup can be written to a folder that its user may not read, and therefore cannot flush', async () => {
+  const folder = temporaryDirectory();
+  const file = join(folder, 'monday');
+  chmodSync(folder, 0o300);
+  await writeActorBackup(file, historyItems(1), 0).finally(() => chmodSync(folder, 0o700));
+  expect(await itemsIn(file)).toHaveLength(1);
+});
+
+test('the checksum covers a backup that is written in several parts', async () => {
+  const file = join(temporaryDirectory(), 'large');
+  await writeActorBackup(file, historyItems(5, 500_000), 0);
+  expect(await itemsIn(file)).toHaveLength(5);
+  writeFileSync(file, readFileSync(file, 'utf8').replace('key-0', 'key-9'));
+  await expect(itemsIn(file)).rejects.toThrow('its checksum does not match');
 });
 
 test('actors of another service with the same name do not count as incompatible', async () => {
