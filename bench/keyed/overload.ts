@@ -19,7 +19,7 @@ const goodputRatioMin = 0.8;
  * without becoming the bottleneck.
  */
 const workMs = 0.5;
-/** A queue capacity of about one second of work, as docs/retries.md recommends for a service. */
+/** A queue capacity of about one second of work, as docs/keyed.md recommends for a service. */
 export const serviceQueueCapacity = 2_000;
 /**
  * The minimum offered load, as a multiple of the peak. The generator shares its event loop with the runtime, so it

@@ -60,7 +60,7 @@ export const actorEvents = {
   }),
 };
 
-const poisonHelp = 'See [poison messages](guarantees.md#poison-messages).';
+const poisonHelp = 'See [poison messages](failed-work.md#poison-messages).';
 const shardingHelp = 'See [sharding](nats.md#sharding).';
 
 export const durableActorEvents = {
@@ -94,7 +94,7 @@ export const durableActorEvents = {
   letters_not_kept: warn('<count> dead letters of <actor> could not be stored: <error>'),
   dead_letters_evicted: warn(
     'the dead-letter queue of <actor> is full, and is discarding ignored events and events whose callers were told of the failure',
-    { fields: ['reason'], help: 'Resend or remove the [dead letters](keyed.md#dead-letters).' },
+    { fields: ['reason'], help: 'Resend or remove the [dead letters](failed-work.md#resend-a-dead-letter).' },
   ),
   job_unconfirmed: warn('the durable job <unit> may not have been stored, and no caller is waiting for it: <reason>', {
     help: 'Submit it again with the same id, which is safe even if it was stored.',
@@ -125,7 +125,7 @@ export const durableActorEvents = {
     '<unit> stopped with <count> unacknowledged events, which may be lost. Await each send, or give the child a longer shutdown time',
   ),
   events_waiting: warn('<unit> is keeping events that cannot be delivered yet: <reason>', {
-    help: 'The events have been [waiting](guarantees.md#waiting-events) for 10 seconds.',
+    help: 'The events have been [waiting](failed-work.md#waiting-events) for 10 seconds.',
   }),
   events_missed: warn(
     'a listener of <unit> fell behind and missed <count> emitted events. To process every event, send it to a durable actor instead',
