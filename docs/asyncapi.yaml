@@ -5444,7 +5444,7 @@ components:
             - durationMs
             - detail
         dataLoss:
-          description: Present while the child refuses events because acknowledged data is missing (docs/failures.md).
+          description: Present while the child refuses events because acknowledged data is missing (docs/disasters.md).
           type: string
         killedBy:
           description: Who requested the kill, if the last exit was a deliberate kill.

@@ -1,6 +1,6 @@
 /**
  * Accepts an administrator's authorisation to recover a ledger whose validator set has lost its quorum
- * (docs/ledger-recovery.md). The authorisation lets the current validators vote in place of that set. Every validator
+ * (docs/disasters.md). The authorisation lets the current validators vote in place of that set. Every validator
  * stores it, so that the recovery continues after a restart or under another leader.
  */
 

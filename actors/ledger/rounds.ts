@@ -7,7 +7,7 @@
  *
  * Safety. A quorum is locked on every committed block. Any later quorum contains an honest member of that quorum, which
  * votes for another block only if that block has a later prepare certificate. No other block can therefore get one.
- * docs/ledger-recovery.md has the full argument, which includes the quorums that an administrator authorises.
+ * docs/contributing/ledger-safety.md has the full argument, including the quorums that an administrator authorises.
  *
  * Liveness. The leader must re-propose the block with the latest certificate, however old it is. Its content (time,
  * leader, configuration) may be outdated by then, so a validator checks the content only of a block without a

@@ -1,7 +1,7 @@
 /**
  * Ledger recovery: an administrator's signed authorisation for named voters to act in place of a validator set that has
  * lost its quorum. It adds one quorum to that set, consisting of all the voters, and leaves every voting rule
- * unchanged. The safety argument is in docs/ledger-recovery.md.
+ * unchanged. The safety argument is in docs/contributing/ledger-safety.md.
  *
  * The system key is the cluster's root key, and an admin proof is its certificate for the administrator's key.
  */

@@ -111,7 +111,7 @@ const treeNodeFieldsSchema = z.object({
   dataLoss: z
     .string()
     .optional()
-    .describe('Present while the child refuses events because acknowledged data is missing (docs/failures.md).'),
+    .describe('Present while the child refuses events because acknowledged data is missing (docs/disasters.md).'),
   killedBy: z.string().optional().describe('Who requested the kill, if the last exit was a deliberate kill.'),
   lastState: z
     .string()

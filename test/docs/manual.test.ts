@@ -211,7 +211,7 @@ it("the README's performance figures are those of the benchmarks", () => {
 
 it('every address that a released version prints still resolves', () => {
   const printed =
-    'agreement captures client configuration delivery durable hardware health identity isolation#forgotten-promises keyed log#reasons-for-which-messages-are-refused machines membership production samples simulation time wire';
+    'agreement captures client configuration delivery durable hardware health identity isolation#forgotten-promises keyed log#reasons-for-which-messages-are-refused machines membership production rebuild samples simulation time wire';
   const broken = printed.split(' ').filter((address) => {
     const [name, anchor] = address.split('#');
     const page = `docs/${name}.md`;
@@ -225,4 +225,15 @@ it('standard search terms appear in headings', () => {
     'at-least-once, authentication, backoff, backpressure, cron, dead letter, deduplication, disaster recovery, docker, drift, environment variable, exactly-once, exit code, failover, fencing, graceful shutdown, heartbeat, holdover, idempotent, kubernetes, leader election, liveness probe, migration, network partition, outbox, passivation, persistence, prometheus, quorum, rate limit, readiness probe, retry, rolling upgrade, rotation, sharding, split brain, systemd, threshold signature, timeout, virtual actor';
   const headings = pages.flatMap(headingsOf).join('\n');
   expect(terms.split(', ').filter((term) => !headings.includes(term))).toEqual([]);
+});
+
+it('no guide mentions an earlier version', () => {
+  // The upgrade pages and the specifications describe compatibility, and the benchmarks date their figures.
+  const isGuide = (page: string): boolean => /^docs\/(?!upgrade|contributing\/|wire\.md|benchmarks\.md)/.test(page);
+  const mention = /\b(?:(?:versions?|releases?|Isochron)(?: up to| before)? 0\.\d+|0\.\d+ or (?:earlier|later))\b/gi;
+  const mentionsIn = (text: string): readonly string[] => text.match(mention) ?? [];
+  expect(mentionsIn('Releases up to 0.6, version 0.9 and 0.3 or earlier wait 0.5 s.')).toHaveLength(3);
+  expect(pages.filter(isGuide).flatMap((page) => mentionsIn(pageText(page)).map((text) => `${page}: ${text}`))).toEqual(
+    [],
+  );
 });

@@ -1,4 +1,4 @@
-/** Follows docs/new-cluster.md from one real cluster to another. */
+/** Follows "Move to a new cluster" in docs/disasters.md from one real cluster to another. */
 // @module-tag slow
 import { readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

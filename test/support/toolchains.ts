@@ -135,7 +135,7 @@ const banner = {
   js: "import { createRequire as bundleRequire } from 'node:module'; const require = bundleRequire(import.meta.url);",
 };
 
-/** Bundles an entry with its packages, as docs/isolation.md does, and returns the bundle's path. */
+/** Bundles an entry with its packages, as docs/embedding.md does, and returns the bundle's path. */
 const bundle = async (project: string, entry: string, format: 'esm' | 'cjs'): Promise<string> => {
   const outfile = join(project, 'bundles', entry.replace(/mjs$/, format === 'esm' ? 'mjs' : 'cjs'));
   await build({

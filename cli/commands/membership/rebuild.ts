@@ -147,7 +147,7 @@ export const recoverySteps = (context: Context, files: ClusterFiles, snapshot: S
       ]
     : []),
   'when isochron status reports lost actors, run isochron restore with their backup, or isochron accept-loss',
-  'restore the shared secrets, and enrol the enrolled devices again (docs/rebuild.md)',
+  'restore the shared secrets, and enrol the enrolled devices again (docs/disasters.md)',
   `back up this directory, which has new keys, and check the result with ${commandFor(context, files.dir, ['status'])}`,
 ];
 

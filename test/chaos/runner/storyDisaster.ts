@@ -1,4 +1,4 @@
-/** The steps `backup` and `rebuild` of a story, which follow docs/rebuild.md. */
+/** The steps `backup` and `rebuild` of a story, which follow docs/disasters.md. */
 import { copyFileSync, cpSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';

@@ -14,7 +14,7 @@ export const storageEvents = {
   storage_recovered: info("<unit>: the storage operation '<operation>' is working again"),
   storage_lost: error('<unit> refuses the events of the affected actors: <error>', {
     fields: ['stream'],
-    help: 'A stream was [deleted or rolled back](failures.md#lost-storage).',
+    help: 'A stream was [deleted or rolled back](disasters.md#lost-storage).',
   }),
   quorum_lost: warn(
     'JetStream cannot commit through the NATS server <server>, which may be cut off from its cluster. Trying the other servers',
@@ -43,7 +43,7 @@ export const storageEvents = {
     "JetStream's quorum was lowered to <quorum>, so that it can drop the servers of removed or replaced validators",
   ),
   jetstream_stand_in_started: warn('this validator runs an empty server in place of the lost server <server>', {
-    help: 'That lets JetStream [take in the replacement](membership-reference.md#jetstream-quorum).',
+    help: 'That lets JetStream [take in the replacement](disasters.md#jetstream-quorum).',
   }),
   jetstream_stream_lost: error(
     'the stream <stream> was deleted, because its only replica was on the old disk of a replaced validator. Run: isochron status',
