@@ -8,8 +8,10 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { isDeepStrictEqual } from 'node:util';
 import { publint } from 'publint';
 import { formatMessage } from 'publint/utils';
+import { typesVersionsFor } from './typesVersions.mjs';
 import { installValidators } from './validators/install.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -25,9 +27,20 @@ const manifestProblems = async (folder) => {
   return messages.map((message) => `publint: ${formatMessage(message, pkg)}`);
 };
 
+/** arethetypeswrong notices a missing subpath, but not one that leads to the types of another entry point. */
+const typesVersionsProblems = (folder) => {
+  const { exports, typesVersions } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
+  const expected = typesVersionsFor(exports);
+  return isDeepStrictEqual(typesVersions, expected)
+    ? []
+    : [`typesVersions does not match exports; set it to ${JSON.stringify(expected)}`];
+};
+
 const typeProblems = (archive) => {
   const attw = join(installValidators(), 'node_modules/@arethetypeswrong/cli/dist/index.js');
-  const options = ['--profile', 'esm-only', '--no-definitely-typed', '--format', 'ascii'];
+  // The types must resolve in every mode. The packages contain only ES modules, which all supported Node versions can
+  // `require`.
+  const options = ['--ignore-rules', 'cjs-resolves-to-esm', '--no-definitely-typed', '--format', 'ascii'];
   const { status, stdout, stderr } = spawnSync(process.execPath, [attw, archive, ...options], { encoding: 'utf8' });
   return status === 0 ? [] : [`arethetypeswrong:\n${stdout}${stderr}`];
 };
@@ -49,6 +62,7 @@ const checkArchive = async (archive) => {
     ...missingTargets(folder, '.js', /^\/\/# sourceMappingURL=(\S+)$/gm),
     ...missingTargets(folder, '.md', /\]\(([^\s):#]+)(?:#[^\s)]*)?\)/g),
     ...(await manifestProblems(folder)),
+    ...typesVersionsProblems(folder),
     ...typeProblems(archive),
   ];
 };

@@ -8,6 +8,7 @@ import { basename, dirname, join, posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { rolldown } from 'rolldown';
 import { collectLicences, findPackageFolder, licenceSeparator } from './licences.mjs';
+import { typesVersionsFor } from './typesVersions.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 const dist = join(root, 'dist');
@@ -82,12 +83,14 @@ const runtimeManifest = () => {
     path,
     { types: `./${name}.d.ts`, default: `./${name}.js` },
   ]);
+  const exports = { ...Object.fromEntries(entryPoints), './package.json': './package.json' };
   return {
     name: 'isochron-actors',
     description: 'Supervised, durable and distributed XState actors: the Isochron runtime without the cluster.',
     ...{ version, keywords, license, repository, homepage, bugs, type, engines },
     types: './index.d.ts',
-    exports: { ...Object.fromEntries(entryPoints), './package.json': './package.json' },
+    exports,
+    typesVersions: typesVersionsFor(exports),
     peerDependencies: Object.fromEntries(['xstate', ...optionalPeers].map((name) => [name, ranges[name]])),
     peerDependenciesMeta: Object.fromEntries(optionalPeers.map((name) => [name, { optional: true }])),
   };
