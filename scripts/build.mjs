@@ -24,6 +24,7 @@ import {
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { writeDeclarations } from './declarations.mjs';
+import { requireEntries } from './requireEntries.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 const dist = join(root, 'dist');
@@ -56,7 +57,8 @@ const pendingDeclarations = writeDeclarations(root, tsc).catch(({ message }) => 
 const { bundle, withSlashes } = await import('./bundle.mjs');
 const { webUi } = await import('./webUi.mjs');
 const { elk } = await import('./elk.mjs');
-const buildOutputs = await Promise.all([bundle(root), webUi(root), elk(root)]);
+const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+const buildOutputs = await Promise.all([bundle(root), webUi(root), elk(root), requireEntries(exports, 'dist')]);
 const files = new Map(
   buildOutputs.flat().map((file) => [withSlashes(file.fileName), 'code' in file ? file.code : file.source]),
 );

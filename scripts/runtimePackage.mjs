@@ -8,6 +8,7 @@ import { basename, dirname, join, posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { rolldown } from 'rolldown';
 import { collectLicences, findPackageFolder, licenceSeparator } from './licences.mjs';
+import { requireConditionFor, requireEntries } from './requireEntries.mjs';
 import { typesVersionsFor } from './typesVersions.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
@@ -33,7 +34,9 @@ export const writeRuntimePackage = async (folder) => {
   write(folder, 'README.md', readFileSync(join(root, 'scripts', 'runtimePackage.md')));
   const typeFiles = Object.values(moduleByExport).map((name) => `${name}.d.ts`);
   for (const [path, text] of collectDeclarations(typeFiles)) write(folder, path, text);
-  write(folder, 'package.json', `${JSON.stringify(runtimeManifest(), null, 2)}\n`);
+  const packageManifest = runtimeManifest();
+  for (const { fileName, source } of requireEntries(packageManifest.exports, '.')) write(folder, fileName, source);
+  write(folder, 'package.json', `${JSON.stringify(packageManifest, null, 2)}\n`);
 };
 
 /** Bundles `dist/` again with its dependencies. The source maps still lead to the TypeScript sources. */
@@ -81,7 +84,7 @@ const runtimeManifest = () => {
   const ranges = { ...manifest.dependencies, ...manifest.peerDependencies };
   const entryPoints = Object.entries(moduleByExport).map(([path, name]) => [
     path,
-    { types: `./${name}.d.ts`, default: `./${name}.js` },
+    { types: `./${name}.d.ts`, ...requireConditionFor(`./${name}.js`), default: `./${name}.js` },
   ]);
   const exports = { ...Object.fromEntries(entryPoints), './package.json': './package.json' };
   return {

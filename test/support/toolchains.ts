@@ -84,7 +84,23 @@ test.each([false, true])('runs with fake timers: %s', async (areFake) => {
 }, 200_000);
 `;
 
+/** tsx compiles these files to CommonJS, in which `import()` must find the same copy of Isochron as `require`. */
+const commonJsFiles = {
+  'commonJs/package.json': '{}',
+  'commonJs/definitions.ts': definitions.replace(
+    'import.meta.url',
+    "require('node:url').pathToFileURL(__filename).href",
+  ),
+  'commonJs/scenario.ts': scenario('definitions'),
+  'commonJs/main.ts': `import { IsochronError } from 'isochron';
+    import { runScenario } from './scenario';
+    import('isochron').then(async (imported) => {
+      console.log('RESULTS', imported.IsochronError === IsochronError ? await runScenario() : 'from two copies');
+    });`,
+};
+
 const applicationFiles = {
+  ...commonJsFiles,
   'package.json': '{ "type": "module" }',
   'definitions.mjs': definitions,
   'scenario.mjs': scenario('definitions.mjs'),
@@ -155,14 +171,20 @@ const bundle = async (project: string, entry: string, format: 'esm' | 'cjs'): Pr
 type Toolchain = (project: string) => readonly string[] | Promise<readonly string[]>;
 
 const node = process.execPath;
+/** Before Node.js 24, tsx may not reach threads. */
+const needsBuildForThreads = Number.parseInt(process.versions.node, 10) < 24;
 
 export const quickToolchains: Readonly<Record<string, Toolchain>> = {
   'Node.js': () => [node, 'main.mjs'],
   tsx: async (project) => {
-    // Before Node.js 24, tsx does not reach threads, which then need a build.
-    if (Number.parseInt(process.versions.node, 10) < 24)
+    if (needsBuildForThreads)
       await build({ entryPoints: [join(project, 'src/definitions.ts')], outdir: join(project, 'dist') });
     return [node, '--import', 'tsx', 'src/main.ts'];
+  },
+  'tsx in a CommonJS project': async (project) => {
+    const options = { outdir: join(project, 'commonJs/dist'), format: 'cjs' } as const;
+    if (needsBuildForThreads) await build({ entryPoints: [join(project, 'commonJs/definitions.ts')], ...options });
+    return [node, '--import', 'tsx', 'commonJs/main.ts'];
   },
   'esbuild as an ES module, under --watch': async (project) => [
     node,
