@@ -80,8 +80,11 @@ export const guestChild: { id?: string; module?: string } = {};
 /** The definitions created in this guest. They are the fallback when a bundler has removed the module's exports. */
 export const registeredDefinitions: unknown[] = [];
 
-export const registerDefinition = (definition: { readonly name: string; readonly module?: string }): void => {
-  recordOrigin(definition);
+export const registerDefinition = (
+  definition: { readonly name: string; readonly module?: string },
+  uptimeMs: number,
+): void => {
+  recordOrigin(definition, uptimeMs);
   if (isGuest) registeredDefinitions.push(definition);
 };
 

@@ -28,6 +28,8 @@ export interface Origin {
 export interface DefinitionRecord {
   readonly definition: Definition;
   readonly origin: Origin;
+  /** The process's uptime when the definition was created. */
+  readonly uptimeMs: number;
 }
 
 const framesMax = 24;
@@ -102,10 +104,10 @@ const latestRecords = new WeakMap<object, DefinitionRecord>();
 
 const keyOf = ({ name, module }: Definition): string => `${name} ${module}`;
 
-export const recordOrigin = (definition: Definition): void => {
+export const recordOrigin = (definition: Definition, uptimeMs: number): void => {
   const module = definition.module ?? commonJsBundleUrl;
   if (typeof module !== 'string') return;
-  const record = { definition, origin: captureOrigin(module) };
+  const record = { definition, origin: captureOrigin(module), uptimeMs };
   const records = firstRecords.get(keyOf(definition)) ?? [];
   if (records.length < recordsMax) firstRecords.set(keyOf(definition), [...records, record]);
   latestRecords.set(typeof definition.effects === 'function' ? definition.effects : definition, record);

@@ -15,6 +15,9 @@ const wasFakeAtLoad = isFake(setTimeout);
 /** Whether delays currently wait for a test to advance its fake timers. */
 export const areTimersFake = (): boolean => (setTimeout === loaded.setTimeout ? wasFakeAtLoad : isFake(setTimeout));
 
+/** The real time since this process started, which fake timers leave alone. */
+export const readUptimeMs = (): number => process.uptime() * 1_000;
+
 // These functions are captured when this module loads. If they are fake by then, others with a similar effect stand in.
 export const runInNextTurn: (run: () => void) => unknown = isFake(setImmediate)
   ? (run) => access('.', () => run())

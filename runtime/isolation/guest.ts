@@ -103,9 +103,7 @@ class Guest {
       // The watchdog must start before any of the actor's code, which may hang immediately.
       this.#startWatchdog();
       this.#identifySubprocesses();
-      const loadedDefinition = await loadDefinition(this.#spec, (problem) =>
-        this.#port.send({ type: 'unverified', problem }),
-      );
+      const loadedDefinition = await loadDefinition(this.#spec, this.#port, this.#guestWorld.world.clock);
       saveCompileCache();
       // The module itself may register the SDK. The host creates the spans, so no tracer version is needed here.
       if (isTraced) this.#tracing = await openTracing('');

@@ -2,20 +2,39 @@
 import { existsSync } from 'node:fs';
 import { errorText } from '../../protocol/errors.ts';
 import { isError } from '../../protocol/valueTypes.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { deadline } from '../../timing/waiting.ts';
 import { registeredDefinitions, withLoadingFlag } from '../base/builtModule.ts';
 import type { AnyDefinition } from '../core/definition/define.ts';
 import { DefinitionError } from '../options/definitionError.ts';
-import type { GuestSpec } from './messages.ts';
+import { isInspectorOpen } from '../watchdog/inspector.ts';
+import { describeFiles, listLoadedPaths } from './loadedFiles.ts';
+import type { GuestPort, GuestSpec } from './messages.ts';
 import { compareWithExport } from './sameCode.ts';
 
 const remedy = "Export the definition that you pass, or use isolation: 'inline'";
 
 /**
- * Returns the definition that the host was passed.
- * @param warn is called if the guest cannot tell whether the module's export is that definition
+ * Returns the definition that the host was passed, and tells the host which files it came from.
+ * @throws DeadlineError if the module's top-level `await` does not settle, which the watchdog cannot see because the
+ * event loop is free; the errors of `loadPassedDefinition`
+ */
+export const loadDefinition = async (spec: GuestSpec, port: GuestPort, clock: Clock): Promise<AnyDefinition> => {
+  const { module, load } = spec;
+  const startedAtMs = clock.elapsed();
+  const run = () => loadPassedDefinition(spec, (problem) => port.send({ type: 'unverified', problem }));
+  const hasTimeout = Number.isFinite(load.timeoutMs) && !isInspectorOpen();
+  const definition = await (hasTimeout ? deadline(clock, load.timeoutMs, run, { what: `loading ${module}` }) : run());
+  const loadMs = clock.elapsed() - startedAtMs;
+  port.send({ type: 'loaded', code: { files: describeFiles(load.paths ?? listLoadedPaths(module)), loadMs } });
+  return definition;
+};
+
+/**
+ * @param warn is called if the guest cannot tell whether the module's export is the definition that the host was passed
  * @throws DefinitionError if the module exports other code; the errors of `findDefinition`
  */
-export const loadDefinition = async (spec: GuestSpec, warn: (problem: string) => void): Promise<AnyDefinition> => {
+const loadPassedDefinition = async (spec: GuestSpec, warn: (problem: string) => void): Promise<AnyDefinition> => {
   const { module, name, passed, outdatedBuild } = spec;
   const definition = await findDefinition(module, name).catch((error: unknown) => {
     if (outdatedBuild === undefined) throw error;

@@ -63,6 +63,7 @@ import { runInTrace, withTrace } from '../observability/traceCarrier.ts';
 import { DefinitionError } from '../options/definitionError.ts';
 import { warnOnce } from '../options/warnings.ts';
 import { type Activity, hungAfterMsDefault } from '../watchdog/activityBoard.ts';
+import { planLoad, recordLoad } from './codeVersion.ts';
 import { InFlightEvents, SubprocessTracker } from './guestResources.ts';
 import { GuestTasks } from './guestTasks.ts';
 import { findHeapOverride } from './heapLimit.ts';
@@ -71,6 +72,7 @@ import { type GuestLink, type LinkHooks, ProcessLink, ThreadLink } from './link.
 import type {
   CallResult,
   GuestSpec,
+  LoadedCode,
   MessageToGuest,
   MessageToHost,
   OutboxSend,
@@ -189,6 +191,7 @@ const buildGuestSpec = (
     module: module.href,
     outdatedBuild: module.outdatedBuild,
     passed: describePassedDefinition(definition),
+    load: planLoad(definition, Number(hungAfterMs)),
     isTraced: world.tracing !== undefined,
     isolation,
     hungAfterMs,
@@ -254,6 +257,8 @@ export class IsolatedChild implements ChildHandle {
    * events are forwarded, so that a singleton's outbox commits them with that dispatch, and undefined otherwise.
    */
   effect: string | undefined;
+  /** Set once the guest has loaded its module. */
+  loadedCode: LoadedCode | undefined;
 
   // ── Startup ───────────────────────────────────────────────────────────────
 
@@ -452,6 +457,9 @@ export class IsolatedChild implements ChildHandle {
       case 'unverified':
         warnOnce('ISOCHRON_UNVERIFIED_CODE', this.definition.name, message.problem);
         break;
+      case 'loaded':
+        this.#onLoaded(message.code);
+        break;
       case 'tasks':
         this.tasks.onReport(message.running);
         break;
@@ -505,6 +513,13 @@ export class IsolatedChild implements ChildHandle {
           this.#hostWorld.handle(message),
         );
     }
+  }
+
+  #onLoaded(code: LoadedCode): void {
+    const { clock, log } = this.#options.world;
+    this.loadedCode = code;
+    const file = recordLoad(this.definition, code, clock.now());
+    if (file !== undefined) log.warn('code_changed', { unit: this.id, file });
   }
 
   #replyWhenCommitted(call: number): void {

@@ -29,6 +29,18 @@ export interface RemoteObject {
   readonly methods: readonly string[];
 }
 
+export interface LoadedFile {
+  readonly path: string;
+  readonly checksum: number;
+  readonly modifiedAtMs: number;
+}
+
+/** The code that a guest has loaded, and how long that took. */
+export interface LoadedCode {
+  readonly files: readonly LoadedFile[];
+  readonly loadMs: number;
+}
+
 /** Everything that a guest needs to start its incarnation. */
 export interface GuestSpec {
   readonly incarnation: number;
@@ -40,6 +52,8 @@ export interface GuestSpec {
   /** Set if `module` is a source whose build is outdated. */
   readonly outdatedBuild: string | undefined;
   readonly passed: PassedDefinition;
+  /** The files that the definition's first guest has loaded, if there was one, and the timeout for loading the module. */
+  readonly load: { readonly paths: readonly string[] | undefined; readonly timeoutMs: number };
   /** The environment variable by which the host recognises the guest's subprocesses. */
   readonly subprocessMarker: string;
   /** Whether the host has tracing. */
@@ -130,6 +144,7 @@ export type MessageToHost =
   | { readonly type: 'thread'; readonly threadId: number }
   /** The guest cannot tell whether it runs the code that the host was passed. */
   | { readonly type: 'unverified'; readonly problem: string }
+  | { readonly type: 'loaded'; readonly code: LoadedCode }
   | { readonly type: 'tasks'; readonly running: readonly GuestTask[] }
   /** The actor declined to start. */
   | { readonly type: 'ignored' }

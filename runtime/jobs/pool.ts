@@ -5,6 +5,8 @@
  * At least one worker is permanent, so a module that cannot load fails the pool's start. The others may start on demand.
  * A job goes to the first idle worker, which lets the last ones retire when the load drops.
  *
+ * All workers run the same code. Once the job's files have changed, no worker joins those that run the earlier version.
+ *
  * Trade-off: `restart` and `kill` apply to the whole pool, and not to a single worker.
  *
  * Each call of `run` is a `JobCall`. A durable job is a job with an `id`, which is stored as a keyed actor
@@ -93,6 +95,8 @@ export class JobPool implements ChildHandle, WorkerHooks {
   readonly submissions: Submissions;
   #isStopRequested = false;
   #areDurableJobsUp = false;
+  /** Whether the last worker to start had other code than the running ones. */
+  #hasCodeChanged = false;
   /** The backoff timers, each with the call to retry, or undefined if it restarts a worker. */
   readonly #backoffTimers = new Map<Timer, JobCall | undefined>();
   #state: PoolState = { phase: 'starting' };
@@ -147,7 +151,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
     const hooks: ChildHooks = {
       started: () => {
         this.#areDurableJobsUp = true;
-        this.onWorkerUp();
+        this.#onPartUp();
       },
       exited: (reason) => {
         this.#areDurableJobsUp = false;
@@ -180,7 +184,8 @@ export class JobPool implements ChildHandle, WorkerHooks {
 
   /** While jobs are waiting, a worker that finishes one gets the next, so the last assignment is the last progress. */
   get #stalledMs(): number | undefined {
-    const isSaturated = this.#workers.length > 0 && this.#workers.every(({ call }) => call !== undefined);
+    const isUnavailable = ({ call, isDormant }: Worker) => call !== undefined || (isDormant && !this.#canAddWorkers);
+    const isSaturated = this.#workers.length > 0 && this.#workers.every(isUnavailable);
     return isSaturated && this.#queue.size > 0 ? Math.round(this.clock.elapsed() - this.#lastAssignedMs) : undefined;
   }
 
@@ -254,7 +259,11 @@ export class JobPool implements ChildHandle, WorkerHooks {
         this.#startCall(worker, call);
       }
     }
-    this.#startWorkersOnDemand();
+    if (this.#canAddWorkers) this.#startWorkersOnDemand();
+  }
+
+  get #canAddWorkers(): boolean {
+    return !this.#hasCodeChanged || !this.#workers.some(({ isUp }) => isUp);
   }
 
   /** Starts a worker for each waiting call that no starting worker will take. */
@@ -329,8 +338,14 @@ export class JobPool implements ChildHandle, WorkerHooks {
     this.#retryOrFail(call, new JobTimeoutError(this.id, this.#options.attemptTimeoutMs), 'failed');
   }
 
+  onWorkerUp(worker: Worker): void {
+    this.#hasCodeChanged = this.#workers.some((other) => other.isUp && worker.hasOtherCodeThan(other));
+    if (this.#hasCodeChanged) worker.retire();
+    this.#onPartUp();
+  }
+
   /** Called when a worker or the storage of durable jobs is up. The pool has started once all of them are. */
-  onWorkerUp(): void {
+  #onPartUp(): void {
     const isStorageReady = this.#durableJobs === undefined || this.#areDurableJobsUp;
     if (
       this.#state.phase === 'starting' &&
@@ -374,7 +389,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
 
   onWorkerExited(worker: Worker, reason: ExitReason, call: JobCall | undefined): void {
     if (call !== undefined) this.#onCallInterrupted(call, reason);
-    if (this.#state.phase === 'starting') this.#beginExit(reason);
+    if (this.#state.phase === 'starting' && !worker.isDormant) this.#beginExit(reason);
     // A job may have arrived while this worker was retiring.
     else if (worker.isDormant) this.#assignCalls();
     else if (this.#state.phase === 'running') this.#restartWorker(worker, reason, call !== undefined);

@@ -9,6 +9,7 @@ import type { JobDefinition } from '../core/definition/job.ts';
 import { toExitReason } from '../core/errors.ts';
 import type { ActorRouter } from '../core/messaging/recipient.ts';
 import { decodeValue } from '../core/state/values.ts';
+import { findDifferentFile } from '../isolation/codeVersion.ts';
 import { createActorIncarnation, IsolatedChild } from '../isolation/isolatedUnit.ts';
 import { redactedErrorText } from '../observability/log/redact.ts';
 import { currentCarrier } from '../observability/traceCarrier.ts';
@@ -164,6 +165,12 @@ export class Worker implements ChildHooks {
   /** Whether a process that one of the worker's jobs has started is still running. */
   hasSubprocesses(): boolean {
     return this.#unit instanceof IsolatedChild && this.#unit.hasSubprocesses();
+  }
+
+  /** Whether the two workers have loaded different versions of a file. */
+  hasOtherCodeThan(other: Worker): boolean {
+    const codeOf = (unit: ChildHandle | undefined) => (unit instanceof IsolatedChild ? unit.loadedCode : undefined);
+    return findDifferentFile(codeOf(this.#unit), codeOf(other.#unit)) !== undefined;
   }
 
   get pid(): number | null {

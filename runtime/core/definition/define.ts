@@ -23,6 +23,7 @@ import type { Bus, BusMessage, BusRequest } from '../../../bus/bus.ts';
 import type { LibraryMethod } from '../../../protocol/libraryMethods.ts';
 import type { Topic } from '../../../protocol/topics.ts';
 import { registerDefinition } from '../../base/builtModule.ts';
+import { readUptimeMs } from '../../clock/realTimers.ts';
 import { checkOptions } from '../../options/check.ts';
 import { DefinitionError } from '../../options/definitionError.ts';
 import { optionTable } from '../../options/table.ts';
@@ -484,7 +485,7 @@ const checkDefinition = (definition: AnyDefinition): void => {
   if (typeof context !== 'function') warnAboutUnknownFields(definition.machine, definition.durable?.except, context);
   checkRenamedStates(definition.name, definition.machine, definition.durable?.renamed);
   checkRestoreOptions(definition.name, definition.machine, definition.restore as RestoreOptions);
-  registerDefinition(definition);
+  registerDefinition(definition, readUptimeMs());
 };
 
 const effectNameCache = new WeakMap<AnyStateMachine, ReadonlySet<string>>();

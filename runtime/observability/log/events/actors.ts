@@ -46,6 +46,13 @@ export const actorEvents = {
     repeats: true,
     help: 'See [Limit the heap](isolation.md#limit-the-heap).',
   }),
+  code_changed: warn(
+    '<file>, which <unit> loads, has changed. Until the application is restarted, restarted actors run the new code and pools add no workers',
+    {
+      repeats: true,
+      help: 'See [Changed files](isolation.md#changed-files).',
+    },
+  ),
   process_reaped: warn('the process <pid> was killed, because <unit> started it and has exited'),
   metric_refused: warn('the metric <metric> of <unit> was dropped: <error>', { repeats: true }),
   bus_order_failed: warn("the bus operation '<order>' of <unit> failed: <error>", { fields: ['code'] }),
