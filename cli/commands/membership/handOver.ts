@@ -2,15 +2,17 @@
 
 import { clusterPaths } from '../../../cluster/files/clusterFiles.ts';
 import type { Administrator, LoginKeys, SignedMembership } from '../../../cluster/files/nextMembership.ts';
+import type { DealtShares } from '../../../cluster/files/tokenKey.ts';
 import { secretFile } from '../../../cluster/files/write.ts';
 import type { Membership } from '../../../cluster/membership/members.ts';
 import { fetchChecks } from '../../../cluster/membership/placement.ts';
 import { generateNkey } from '../../../protocol/identity/identity.ts';
+import type { ChangePlan } from '../../../protocol/membership/plan.ts';
 import { effectiveRebuild } from '../../../protocol/membership/rebuild.ts';
 import { withRevokedMember } from '../../../protocol/membership/successor.ts';
 import type { ExtensionField, SnapshotFields } from '../../../protocol/membership/types.ts';
 import type { Context } from '../../context.ts';
-import { findOutdatedNodes, rejectIfOutdated, signChange } from './signing.ts';
+import { findOutdatedNodes, planValidatorChange, rejectIfOutdated, signChange } from './signing.ts';
 
 /**
  * Generates operator and viewer keys, and a host key unless a running node would ignore it.
@@ -55,16 +57,28 @@ export const withInheritedRevocations = async (
   return next;
 };
 
-/** Returns the signed membership with its new administrator. @throws FileError without the system key */
+interface SignedHandOver extends SignedMembership {
+  /** The new administrator. */
+  readonly admin: Administrator;
+  readonly plan: ChangePlan;
+  readonly tokenKey: DealtShares;
+}
+
+/**
+ * Plans and signs a hand-over. It always replaces the route secret, because the CA is replaced only together with that
+ * secret, and the devices of a rebuilt cluster may accept only the certificates of a new CA.
+ * @throws FileError without the system key
+ */
 export const signHandOver = async (
   context: Context,
   membership: Membership,
-  change: Partial<SnapshotFields>,
-  options: Parameters<typeof signChange>[4],
-): Promise<SignedMembership & { readonly admin: Administrator }> => {
+  change: Partial<SnapshotFields> & Pick<SnapshotFields, 'members'>,
+  options: Omit<NonNullable<Parameters<typeof signChange>[4]>, 'tokenKey'>,
+): Promise<SignedHandOver> => {
+  const { plan, tokenKey } = await planValidatorChange(context, membership, { ...change, rotatesSecrets: true });
   const people = await generateLoginKeys(context, membership, 'routes');
   const admin = generateNkey((length) => context.random.bytes(length));
-  const signed = signChange(context, membership, admin, change, { ...options, isHandOver: true, people });
+  const signed = signChange(context, membership, admin, change, { ...options, isHandOver: true, people, tokenKey });
   const adminKeyFile = secretFile(clusterPaths(membership.files.dir).key('admin'), `${admin.seed}\n`);
-  return { ...signed, admin, drafts: [adminKeyFile, ...signed.drafts] };
+  return { ...signed, admin, plan, tokenKey, drafts: [adminKeyFile, ...signed.drafts] };
 };

@@ -206,9 +206,8 @@ const handOverCluster = async (context: Context, args: Arguments<'membership'>):
       ? currentMembership.snapshot
       : readMembership(resolve(context.cwd, rollbackMembershipFile), files.config).snapshot;
   const { members, revoked = [] } = await withInheritedRevocations(context, membership, membersFrom);
-  const { tokenKey } = await planValidatorChange(context, membership, { members, rotatesSecrets: true });
   const change = { members, revoked: revoked.slice(-revokedKeysMax) };
-  const nextMembership = await signHandOver(context, membership, change, { membersFrom, tokenKey });
+  const nextMembership = await signHandOver(context, membership, change, { membersFrom });
   const code = await confirmAndApplyMembership(context, membership, nextMembership);
   if (code === exitCodes.ok && membership.connection !== undefined) await warnAboutStaleHolderSignatures(context);
   return code;

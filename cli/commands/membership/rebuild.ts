@@ -40,7 +40,6 @@ import { withRecoveredSystemKey } from './deputies.ts';
 import { signHandOver } from './handOver.ts';
 import { explainMissingServer, prepareReplacedNodes, type ReplacedNode, relocateServer } from './relocation.ts';
 import { confirmAndApplyMembership } from './signedChange.ts';
-import { planValidatorChange } from './signing.ts';
 
 const hasRemoteDevices = (files: ClusterFiles, snapshot: Snapshot): boolean =>
   snapshot.members.some(({ role }) => role === 'device') && !runsFromDirectory(files, snapshot);
@@ -169,10 +168,9 @@ export const rebuildCluster = async (baseContext: Context, args: Arguments<'rebu
   const { change, nodes } = await replaceValidators(context, membership, base, parseAddresses(args.server, snapshot));
   await assertAllLost(context, membership, args.acceptLoss);
   warnAboutLaterChanges(context, membership, copies.length > 0);
-  const { tokenKey } = await planValidatorChange(context, membership, { ...change, rotatesSecrets: true });
   const servers = nodes.flatMap(({ relocation }) => relocation?.server ?? []);
-  const signed = await signHandOver(context, membership, change, { isRebuild: true, servers, tokenKey });
-  const options = { drafts: signed.drafts, tokenKey, expectsActors: true, nowMs: context.clock.now() };
+  const signed = await signHandOver(context, membership, change, { isRebuild: true, servers });
+  const options = { drafts: signed.drafts, tokenKey: signed.tokenKey, expectsActors: true, nowMs: context.clock.now() };
   return confirmAndApplyMembership(context, membership, {
     ...signed,
     drafts: prepareReplacedNodes(files, nodes, options),

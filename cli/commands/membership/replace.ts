@@ -69,12 +69,15 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
   const change = withUpdatedMember(snapshot, updatedMember);
   const isRevoked = change.revoked !== undefined;
   if (role === 'validator') await rejectIfOutdated(membership, isRevoked ? 'routes' : 'token_shares');
-  const { plan, tokenKey } = role === 'validator' ? await planValidatorChange(context, membership, change) : {};
   const isRebuild = departure !== undefined && completesRebuild(context, membership, departure);
-  const options = { tokenKey, servers: relocation ? [relocation.server] : [] };
-  const signed = isRebuild
-    ? await signHandOver(context, membership, change, { ...options, isRebuild })
-    : { ...signChange(context, membership, admin, change, options), admin };
+  const servers = relocation ? [relocation.server] : [];
+  const signReplacement = async () => {
+    const { plan, tokenKey } = role === 'validator' ? await planValidatorChange(context, membership, change) : {};
+    return { ...signChange(context, membership, admin, change, { servers, tokenKey }), admin, plan, tokenKey };
+  };
+  const { plan, tokenKey, ...signed } = isRebuild
+    ? await signHandOver(context, membership, change, { isRebuild, servers })
+    : await signReplacement();
   const drafts = prepareReplacedNodes(files, [{ keys: nodeKeys, relocation }], {
     drafts: signed.drafts,
     tokenKey,

@@ -64,6 +64,8 @@ interface CertificateRequest extends CertificateOptions {
   readonly system: Nkey | undefined;
   readonly isCaExposed: boolean;
   readonly isRebuild?: boolean;
+  /** The signing time in Unix ms. The membership's date is later if its predecessor is dated in the future. */
+  readonly nowMs: number;
   /** A stolen certificate may have obtained the current route secret, so a new CA is useless without a new secret. */
   readonly hasNewRouteSecret: boolean;
 }
@@ -157,17 +159,25 @@ const issueCertificates = (
 };
 
 /** How far the lost cluster's time may have been ahead of the workstation's. A day covers a wrong time zone. */
-const rebuildLeadNs = 86_400n * 1_000_000_000n;
+const rebuildLeadMs = 86_400_000;
+const nsPerMs = 1_000_000n;
 
 /**
  * Returns the date of a new CA and of new server keys, which orders them (bus/nats/clusterTrust.ts). A rebuild must
  * also come after the CAs and keys that its backup lacks, which were dated in the lost cluster's time. A key is
  * dated ahead only together with its CA, because the next CA must come after it in order to revoke it.
+ *
+ * The lead counts from the workstation's clock. The membership's date can be the same in two rebuilds from one backup,
+ * and the second must come after the first.
  */
-const certificationDate = ({ isRebuild, next }: CertificateRequest, currentCa: string, isNewCa: boolean): bigint => {
-  const dateNs = next.issuedAtNs + (isRebuild && isNewCa ? rebuildLeadNs : 0n);
+const certificationDate = (
+  { isRebuild, next, nowMs }: CertificateRequest,
+  currentCa: string,
+  isNewCa: boolean,
+): bigint => {
+  const rebuildDateNs = isRebuild && isNewCa ? BigInt(Math.floor(nowMs) + rebuildLeadMs) * nsPerMs : 0n;
   const earliestNs = creationTimeOf(currentCa) + BigInt(isNewCa);
-  return dateNs > earliestNs ? dateNs : earliestNs;
+  return [next.issuedAtNs, rebuildDateNs, earliestNs].reduce((latest, dateNs) => (dateNs > latest ? dateNs : latest));
 };
 
 /** A new CA would lock out a server whose public key is unknown. */

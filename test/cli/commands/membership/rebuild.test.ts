@@ -4,13 +4,14 @@
 import { cpSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test, vi } from 'vitest';
 import { runAndCaptureOutput } from '../../../../cli/commandLine.ts';
 import { readClusterFiles, readClusterMembership } from '../../../../cluster/files/clusterFiles.ts';
 import { readNodeFiles } from '../../../../cluster/files/nodeFiles.ts';
 import { readServerFile } from '../../../../cluster/files/servers/serverFile.ts';
 import { compareSnapshots } from '../../../../protocol/membership/successor.ts';
 import { openStore } from '../../../../storage/sqlite/store.ts';
+import { nodeAccepts } from '../../../support/cluster/tlsSite.ts';
 import { initCluster } from '../../../support/commandContext.ts';
 import { startClosingServer } from '../../../support/servers/closingServer.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
@@ -88,6 +89,59 @@ test('replacing the last validator of a backup supersedes the lost changes, and 
   await succeed('replace validator-2');
   expect(snapshotIn('site').issuerPeerId).toBe(issuerPeerId);
 });
+
+const validatorNames = ['validator-1', 'validator-2'];
+const rebuildMethods = {
+  rebuild: ['rebuild'],
+  replace: validatorNames.map((name) => `replace ${name}`),
+  'replace --revoke': validatorNames.map((name) => `replace ${name} --revoke`),
+};
+const methodNames = Object.keys(rebuildMethods) as (keyof typeof rebuildMethods)[];
+
+/** Makes a change as a cluster does whose time is two hours ahead of the workstation's. */
+const changeAhead = async (line: string): Promise<void> => {
+  const { now } = Date;
+  const { seq } = snapshotIn('site');
+  const fastClock = vi.spyOn(Date, 'now').mockImplementation(() => now() + 7_200_000);
+  await run(line).finally(() => fastClock.mockRestore());
+  expect(snapshotIn('site').seq).toBe(seq + 1);
+};
+
+const readNodeFile = (dir: string, name: string, file: string): string =>
+  readFileSync(join(cwd, dir, 'nodes', name, file), 'utf8');
+
+/** Returns whether the device of one directory accepts each server of another. */
+const acceptedServers = (deviceDir: string, serverDir: string): readonly boolean[] =>
+  validatorNames.map((name) =>
+    nodeAccepts(readNodeFile(deviceDir, 'device-1', 'ca.pem'), readNodeFile(serverDir, name, 'cert.pem')),
+  );
+
+test.each(methodNames.flatMap((first) => methodNames.map((second) => [first, second] as const)))(
+  'a device follows "%s" and then "%s" from the same backup, and rejects the lost servers',
+  async (...methods) => {
+    await changeAhead('membership renew');
+    rmSync(join(cwd, 'site.backup'));
+    await succeed('backup site.backup');
+    const lostDirs: string[] = [];
+    for (const method of methods) {
+      await changeAhead('replace validator-2 --revoke --accept-loss');
+      const lostDir = `lost-${lostDirs.length}`;
+      lostDirs.push(lostDir);
+      renameSync(join(cwd, 'site'), join(cwd, lostDir));
+      await succeed('restore site.backup');
+      const backedUpSecret = readServerFile(nodeDir('validator-1'))?.routes.secret;
+      for (const line of rebuildMethods[method]) await run(line);
+      expect(snapshotIn('site').rebuild).toBeDefined();
+      for (const dir of lostDirs) {
+        expect(acceptedServers(dir, 'site'), `the device of ${dir}`).toEqual([true, true]);
+        expect(acceptedServers('site', dir), `the servers of ${dir}`).toEqual([false, false]);
+      }
+      const secrets = validatorNames.map((name) => readServerFile(nodeDir(name))?.routes.secret);
+      expect(secrets).toEqual([secrets[0], secrets[0]]);
+      expect(secrets).not.toContain(backedUpSecret);
+    }
+  },
+);
 
 test('custodians can rebuild, and a validator can take the old address of another', async () => {
   await succeed('deputies anna ben');
