@@ -2,7 +2,10 @@
  * The rule for checking the validity period of a membership or a certificate on a machine that may not know the time.
  *
  * A node needs both documents before it can obtain the time, so an unsynchronised node waives the check for "not yet
- * valid". It never waives expiry. A document's start date is evidence for that one check only, and sets no clock.
+ * valid". It still checks expiry. A document's start date is evidence for that one check only, and sets no clock.
+ *
+ * A rebuild discards the time of the lost cluster, which may have been years ahead. An unsynchronised node therefore
+ * checks the membership of a newer rebuild as a new node would, and checks its expiry once it is synchronised.
  */
 
 export interface KnownTime {
@@ -14,6 +17,15 @@ export interface KnownTime {
 /** The time of a machine that has never been synchronised. */
 export const unknownTime: KnownTime = { atMs: 0, isSynchronized: false };
 
-/** Returns the time at which to check a document that is valid from `validFromMs`. */
-export const validationTimeMs = ({ atMs, isSynchronized }: KnownTime, validFromMs: number): number =>
-  isSynchronized ? atMs : Math.max(atMs, validFromMs);
+/**
+ * Returns the time at which to check a document that is valid from `validFromMs`.
+ * @param isNewerRebuild whether the document comes from a rebuild that has ended the cluster of the known time
+ */
+export const validationTimeMs = (
+  { atMs, isSynchronized }: KnownTime,
+  validFromMs: number,
+  isNewerRebuild = false,
+): number => {
+  if (isSynchronized) return atMs;
+  return isNewerRebuild ? validFromMs : Math.max(atMs, validFromMs);
+};

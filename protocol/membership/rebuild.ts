@@ -7,7 +7,7 @@ import type { Member, Snapshot } from './types.ts';
 
 const msPerGeneration = 1_000;
 
-export const generationOf = ({ adminProof }: Snapshot): number => adminProof.generation ?? 0;
+export const generationOf = ({ adminProof }: Pick<Snapshot, 'adminProof'>): number => adminProof.generation ?? 0;
 
 /** A later hand-over ends a rebuild's effect, because it may deliberately undo revocations. */
 export const effectiveRebuild = (snapshot: Snapshot): Snapshot['rebuild'] =>

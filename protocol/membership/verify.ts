@@ -16,6 +16,7 @@ import { decodeNkeyPublic } from '../nkeys.ts';
 import { reservedNames } from '../roles.ts';
 import { type KnownTime, validationTimeMs } from '../validity.ts';
 import { type Envelope, envelopeSchema, openEnvelope, parseRfc3339Nano } from './envelope.ts';
+import { generationOf, lastRebuildGeneration } from './rebuild.ts';
 import {
   type AdminProof,
   adminProofPayloadType,
@@ -90,10 +91,12 @@ export const verifySnapshot = (envelope: unknown, expected: SnapshotExpectations
 export const verifySuccessor = (
   envelope: unknown,
   { time, ...expected }: Omit<SnapshotExpectations, 'nowMs'> & { readonly time: KnownTime },
-  current?: Pick<Snapshot, 'issuedAtNs'>,
+  current?: Pick<Snapshot, 'adminProof' | 'issuedAtNs'>,
 ): Snapshot => {
   const snapshot = verifySnapshot(envelope, expected);
-  const nowMs = Math.max(validationTimeMs(time, nsToMs(snapshot.issuedAtNs)), nsToMs(current?.issuedAtNs ?? 0n));
+  const atMs = Math.max(time.atMs, nsToMs(current?.issuedAtNs ?? 0n));
+  const isNewerRebuild = current !== undefined && lastRebuildGeneration(snapshot) > generationOf(current);
+  const nowMs = validationTimeMs({ ...time, atMs }, nsToMs(snapshot.issuedAtNs), isNewerRebuild);
   assertValidAtTime(snapshot, msToNs(nowMs));
   return snapshot;
 };

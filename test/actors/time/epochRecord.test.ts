@@ -6,6 +6,7 @@ import { adoptSnapshot, loadSnapshot } from '../../../actors/membership/currentS
 import { describeExpiryFault, recheckExpiry } from '../../../actors/membership/expiredSnapshots.ts';
 import { membership } from '../../../actors/membership/membership.ts';
 import { epoch } from '../../../actors/time/epoch.ts';
+import { epochRecord, storeEpochRecord } from '../../../actors/time/epochRecord.ts';
 import { earliestTime } from '../../../actors/time/storedTime.ts';
 import { type EpochEvent, epochMachine } from '../../../machines/epoch.ts';
 import type { Envelope } from '../../../protocol/membership/envelope.ts';
@@ -113,6 +114,52 @@ test.each([
   ['a validator never steps back', 'validator-1', signedIn(50, rebuildOf(50)), 1_000],
 ])('%s', (_, name, envelope, expectedEpoch) => {
   expect(storedEpochWith(boot(startMs, name), envelope)).toBe(expectedEpoch);
+});
+
+const recordAfterExpiry = { ...storedRecord, timeMs: Number(firstSnapshot.adminProof.validToNs / 1_000_000n) + hourMs };
+
+test('a device whose stored time is past the expiry of two rebuilds follows both, and never returns to the first', () => {
+  const node = boot(0, 'device-1', recordAfterExpiry);
+  for (const generation of [50, 60]) {
+    expect(storedEpochWith(node, signedIn(generation, rebuildOf(generation)))).toBe(0);
+    expect(adopt(node, signedIn(generation + 1, rebuildOf(generation)))).toBeDefined();
+    storeEpochRecord(node.world, { ...epochRecord.of(node.world), epoch: 1_000 }, recordAfterExpiry.timeMs);
+  }
+  expect(refusal(() => adopt(node, signedIn(50, rebuildOf(50)))).code).toBe('ADMIN_PROOF_EXPIRED');
+  expect(refusal(() => adopt(node, signedIn(62, rebuildOf(60)))).code).toBe('ADMIN_PROOF_EXPIRED');
+});
+
+test("a device follows a rebuild although its own membership is dated after the rebuild's expiry", () => {
+  const node = boot(0);
+  const issuedAtNs = ns(recordAfterExpiry.timeMs);
+  const proof = signAdminProof(
+    { ...firstSnapshot.adminProof, validToNs: issuedAtNs },
+    nkeySigner(material.system.seed),
+  );
+  adopt(
+    node,
+    signSnapshot(nextSnapshot(firstSnapshot, startMs, { issuedAtNs }), proof, nkeySigner(material.admin.seed)),
+  );
+  expect(storedEpochWith(node, signedIn(50, rebuildOf(50)))).toBe(0);
+});
+
+test.each([
+  ['a hand-over', signedIn(50, {})],
+  ['a rebuild that the system key has not authorised', signedIn(0, rebuildOf(50))],
+])('the stored time still applies to %s', (_, envelope) => {
+  expect(refusal(() => adopt(boot(0, 'device-1', recordAfterExpiry), envelope)).code).toBe('ADMIN_PROOF_EXPIRED');
+});
+
+test('a synchronised node rejects an expired rebuild, and another node reports it once it is synchronised', () => {
+  const rebuilt = signedIn(50, rebuildOf(50));
+  const node = boot(0, 'device-1', recordAfterExpiry);
+  node.setClock({ baseMs: recordAfterExpiry.timeMs });
+  expect(refusal(() => adopt(node, rebuilt)).code).toBe('ADMIN_PROOF_EXPIRED');
+  node.setClock({ baseMs: recordAfterExpiry.timeMs, synchronized: false });
+  adopt(node, rebuilt);
+  node.setClock({ baseMs: recordAfterExpiry.timeMs });
+  recheckExpiry(node.world);
+  expect(describeExpiryFault(node.world)).toContain('has expired');
 });
 
 test.each([

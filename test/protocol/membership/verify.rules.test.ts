@@ -9,7 +9,6 @@ import { verifyAdminProof, verifySuccessor } from '../../../protocol/membership/
 import {
   adminId,
   envelopeOf,
-  fields,
   memberOf,
   members,
   nowMs,
@@ -88,8 +87,9 @@ test('a successor may be dated in the future only if the current snapshot is', (
   const issuedAtNs = nowNs + 2n * skewNs;
   const envelope = envelopeOf({ issuedAtNs });
   const time = { atMs: nowMs, isSynchronized: true };
-  expect(verifySuccessor(envelope, { systemKey, time }, { issuedAtNs }).seq).toBe(1);
-  expect(refusal(() => verifySuccessor(envelope, { systemKey, time }, fields)).code).toBe('MEMBERSHIP_FROM_FUTURE');
+  const current = verify(envelopeOf({}));
+  expect(verifySuccessor(envelope, { systemKey, time }, { ...current, issuedAtNs }).seq).toBe(1);
+  expect(refusal(() => verifySuccessor(envelope, { systemKey, time }, current)).code).toBe('MEMBERSHIP_FROM_FUTURE');
 });
 
 test.each([
