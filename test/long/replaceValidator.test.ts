@@ -2,7 +2,7 @@
 
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { jetstreamManager } from '@nats-io/jetstream';
+import { type JetStreamManager, jetstreamManager } from '@nats-io/jetstream';
 import { expect, test } from 'vitest';
 import { readNkey } from '../../cluster/files/clusterFiles.ts';
 import { deriveSystemAccountKey, hostStoreKey } from '../../cluster/files/servers/serverFile.ts';
@@ -27,17 +27,28 @@ const startPair = async () => {
   return { cli, dir, replace, start, manager: await start('validator-1', 'validator-2') };
 };
 
+// The host may change a stream's replicas at any moment, and requests can fail until the stream has a leader again.
+
+/** An attempt that has timed out may have created the stream, whose replica count may have changed since. */
+const addStream = ({ streams }: JetStreamManager, config: Parameters<typeof streams.add>[0]) =>
+  until(`the stream ${config.name}`, () => streams.add(config).catch(() => streams.info(config.name)));
+
+const publish = (manager: JetStreamManager, subject: string, text: string) =>
+  until('an acknowledgement', () => manager.jetstream().publish(subject, text, { msgID: text }));
+
 test('a stream whose only replica was on the replaced disk is reported as lost, and the others remain', async () => {
   const { cli, dir, manager, replace, start } = await startPair();
-  await until('a stream', () => manager.streams.add({ name: 'both', num_replicas: 2 }));
-  await manager.jetstream().publish('both', 'kept');
+  await addStream(manager, { name: 'both', num_replicas: 2 });
+  await publish(manager, 'both', 'kept');
   // The tag keeps this stream from gaining a second replica.
-  await manager.streams.add({ name: 'single', placement: { cluster: '', tags: ['rank:2'] } });
+  await addStream(manager, { name: 'single', placement: { cluster: '', tags: ['rank:2'] } });
   await cli.run('down', dir);
   await replace('validator-2');
   const { streams } = await start('validator-1', 'validator-2-3');
   expect((await until('the message', () => streams.getMessage('both', { seq: 1 })))?.string()).toBe('kept');
-  expect(readFileSync(join(dir, 'logs/host.ndjson'), 'utf8')).toMatch(/jetstream_stream_lost.*single/);
+  // The host writes its log asynchronously.
+  const readLosses = () => readFileSync(join(dir, 'logs/host.ndjson'), 'utf8').match(/jetstream_stream_lost.*/g);
+  expect((await until('the logged loss', () => readLosses() ?? undefined)).join()).toContain('single');
 });
 
 test('both disks are lost, and JetStream starts from scratch', async () => {
@@ -50,9 +61,13 @@ test('both disks are lost, and JetStream starts from scratch', async () => {
 
 test('a validator that was removed from a stopped cluster hands over its data at the next start', async () => {
   const { cli, dir, manager, start } = await startPair();
-  await until('a stream', () => manager.streams.add({ name: 'single' }));
-  await manager.jetstream().publish('single', 'kept');
-  const holder = (await manager.streams.info('single')).cluster?.leader?.replace('isochron-lab-', '') ?? '';
+  await addStream(manager, { name: 'single' });
+  await publish(manager, 'single', 'kept');
+  const leader = await until(
+    'a leader',
+    async () => (await manager.streams.info('single')).cluster?.leader || undefined,
+  );
+  const holder = leader.replace('isochron-lab-', '');
   await cli.run('down', dir);
   for (const change of [
     ['add', 'edge', '--role', 'validator'],
