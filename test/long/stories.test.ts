@@ -22,6 +22,7 @@ describe('no data is lost', { tags: 'network-namespaces' }, () => {
   test.each([
     '2: behind; off device-1 long; add validator-3 unchecked; return device-1 boot=1970',
     '2: ahead; backup; hand-over unchecked; rebuild blind inplace unchecked',
+    '2: ahead; hand-over unchecked; backup; hand-over unchecked; rebuild singly inplace unchecked; rebuild singly inplace unchecked',
   ])('and no device is stranded in the story "%s"', async (text) => {
     expect(await playStory(parseStory(text), { mainFile })).toBe(0);
   });

@@ -50,6 +50,10 @@ export const testsClaim = ({ action, flags, name }: StoryStep): boolean =>
  * the others, at most one validator fails, so that they must lose nothing. One device is off throughout, and another is
  * revoked after the backup. The backup and the devices' steps come in addition to `stepCount`. The cluster time may be
  * hours from the workstation's, the remaining device may be off during any step, and devices boot with any clock.
+ *
+ * Rare steps are often repeated, also in addition to `stepCount`, because the second starts from what the first has
+ * left. A revocation or replacement may follow another at once. A second rebuild uses the same backup as the first, and
+ * follows another device's revocation.
  */
 export const generateStory = (seed: number, stepCount: number): string => {
   const random = createSeededRandom(seed).fork('story');
@@ -69,18 +73,23 @@ export const generateStory = (seed: number, stepCount: number): string => {
     validators.push(name);
     return `add ${name}${mishap(name, true)}`;
   };
-  const leave = (): string => {
+  const leave = (isRevocation = pick([true, false, false, false])): string => {
     const name = pick(validators);
-    const step = pick([`remove ${name}`, `remove ${name}`, `remove ${name} dead`, `revoke ${name}`]);
+    const step = isRevocation ? `revoke ${name}` : `remove ${name}${pick(['', '', ' dead'])}`;
     validators = validators.filter((other) => other !== name);
     formerValidators.push(name);
     return step + mishap(name, step === `remove ${name}`);
   };
-  const relocate = (): string => {
+  const replace = (): string => {
     const name = pick(validators);
     if (pick([true, false, false])) return `replace ${name} ${pick(['inplace', 'stolen inplace'])}`;
-    return pick([`replace ${name} dead`, `replace ${name} stolen`, `move ${name}`]) + mishap(name, false);
+    return `replace ${name} ${pick(['dead', 'stolen'])}${mishap(name, false)}`;
   };
+  const move = (): string => {
+    const name = pick(validators);
+    return `move ${name}${mishap(name, false)}`;
+  };
+  const relocate = (): string => pick([replace, replace, replace, move])();
   const nextStep = (): string => {
     if (validators.length === 1) return add();
     return pick([
@@ -91,6 +100,12 @@ export const generateStory = (seed: number, stepCount: number): string => {
       relocate,
       () => 'hand-over',
     ])();
+  };
+  const withRepetition = (step: string): readonly string[] => {
+    if (pick([true, false])) return [step];
+    if (step.startsWith('replace')) return [step, replace()];
+    if (step.startsWith('revoke')) return [step, ...(validators.length === 1 ? [add()] : []), leave(true)];
+    return [step];
   };
   const backUp = (): readonly string[] => {
     backedUpValidators = [...validators];
@@ -105,9 +120,11 @@ export const generateStory = (seed: number, stepCount: number): string => {
   };
   const indexes = Array.from({ length: stepCount }, (_, index) => index);
   const [backupIndex, rebuildIndex] = [pick(indexes), pick(indexes)].sort((a, b) => a - b);
+  const secondRebuildIndex = pick([undefined, pick(indexes.slice(rebuildIndex))]);
   const steps = indexes.flatMap((index) => [
     ...(index === backupIndex ? backUp() : []),
-    index === rebuildIndex ? rebuild() : nextStep(),
+    ...(index === rebuildIndex ? [rebuild()] : withRepetition(nextStep())),
+    ...(index === secondRebuildIndex ? ['revoke device-4', rebuild()] : []),
   ]);
   // `init` gives a sole validator no server of its own, so such a story starts by shrinking a pair.
   const opening = initialCount === 1 ? ['remove validator-2'] : [];
@@ -122,6 +139,7 @@ export const generateStory = (seed: number, stepCount: number): string => {
     ...pick([[], ['ahead'], ['behind']]),
     'away device-2',
     'away device-3',
+    ...(secondRebuildIndex === undefined ? [] : ['away device-4']),
     ...opening,
     ...steps.flatMap(withOutage),
     `return device-2${boot()}`,
