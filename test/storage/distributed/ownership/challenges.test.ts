@@ -2,7 +2,7 @@
 import { expect, test, vi } from 'vitest';
 import { decodeEntry, encodeEntry } from '../../../../storage/commitLog/logEntry.ts';
 import { shardNames } from '../../../../storage/commitLog/names.ts';
-import { blockedSubject, shardConfig } from '../../../../storage/distributed/layout.ts';
+import { blockedSubject, claimSubject, shardConfig } from '../../../../storage/distributed/layout.ts';
 import { relaySignal } from '../../../../storage/distributed/relay.ts';
 import { layouts } from '../../../support/durable/layouts.ts';
 import { memoryNetwork } from '../../../support/durable/memoryBroker.ts';
@@ -100,6 +100,14 @@ test('a log entry of release 0.9 counts as having a read lease', async () => {
   const { noLease, ...head } = decodeEntry(log.last(names.log)?.data ?? new Uint8Array());
   expect(noLease).toBe(true);
   log.append({ subject: names.log, data: encodeEntry({ ...head, index: head.index + 1, changes: [] }) });
+  expect(await measureTakeoverMs()).toBeGreaterThanOrEqual(1_500);
+});
+
+test('a claim of release 0.9 counts as having a read lease', async () => {
+  const { server, owner, measureTakeoverMs } = await setUp('stream-per-shard');
+  owner.kill();
+  const data = Buffer.from(owner.placement.processId);
+  server.log(shardConfig(address, 0).name).append({ subject: claimSubject(address, 0), data });
   expect(await measureTakeoverMs()).toBeGreaterThanOrEqual(1_500);
 });
 
