@@ -9,3 +9,7 @@ it.each(Array.from({ length: scaled(50) }, (_, index) => index + 1))(
     expect((await simulateWeeks(seed)).violations).toEqual([]);
   },
 );
+
+it.each([7, 16, 25])('real disk writes do not affect the virtual duration: seed %i', async (seed) => {
+  expect(await simulateWeeks(seed)).toEqual(await simulateWeeks(seed));
+});

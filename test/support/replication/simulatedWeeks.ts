@@ -16,6 +16,7 @@ import { OldContentReader } from '../../../replication/replica/history/oldConten
 import { buildPointInTimeView } from '../../../replication/replica/history/rewinding.ts';
 import { buildReplicaStatus } from '../../../replication/replica/status.ts';
 import { Yielder } from '../../../replication/replica/yielder.ts';
+import { watchThreadPool } from '../threadPool.ts';
 import { minuteMs, SimulatedGroup, type SimulatedReplica } from './simulatedGroup.ts';
 import { ObjectStream, SimulatedBlobStore } from './simulatedObjects.ts';
 import { SimulatedWire, type WireSettings } from './simulatedWire.ts';
@@ -158,11 +159,31 @@ class WeeksSimulation {
     const { clock } = this.group;
     const deadlineMs = clock.now() + hourMs;
     do {
-      await clock.advance(5_000);
+      await this.#advanceBetweenWrites(5_000);
       const failures = [...(replica.context?.failures.values() ?? [])].join();
       if (clock.now() > deadlineMs || failures.includes('is full'))
         throw new Error(`${replica.name} does not sync on ${JSON.stringify(this.#wire.settings)}: ${failures}`);
     } while (!replica.isIdle);
+  }
+
+  /**
+   * Advances the clock from timer to timer, and stops it while a download is written. Large writes run in the thread
+   * pool, and minutes of virtual time would otherwise pass in each real millisecond that they take.
+   */
+  async #advanceBetweenWrites(durationMs: number): Promise<void> {
+    const { clock } = this.group;
+    const threadPool = watchThreadPool();
+    try {
+      for (let remainingMs = durationMs; remainingMs > 0; ) {
+        await threadPool.idle();
+        const stepMs = Math.min(remainingMs, clock.untilNext() ?? remainingMs);
+        await clock.advance(stepMs);
+        remainingMs -= stepMs;
+      }
+      await threadPool.idle();
+    } finally {
+      threadPool.stop();
+    }
   }
 
   #randomBytes(length: number): Buffer {
@@ -256,9 +277,10 @@ class WeeksSimulation {
   }
 }
 
-/** Runs one seed, and returns the broken invariants and how often each case occurred. */
+/** Runs one seed, and returns the broken invariants, the virtual duration and how often each case occurred. */
 export const simulateWeeks = async (seed: number) => {
   const simulation = new WeeksSimulation(seed);
   await simulation.run().finally(() => simulation.group.close());
-  return { violations: simulation.group.violations, ...simulation.counts };
+  const { clock, violations } = simulation.group;
+  return { violations, durationMs: clock.elapsed(), ...simulation.counts };
 };
