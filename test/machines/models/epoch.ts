@@ -417,7 +417,11 @@ export const epoch = model<typeof epochMachine>({
       holds: ({ before, event, after }) => {
         const isOver = event.type === 'timeReply.received' || event.type.startsWith('xstate.after.answerTimeout.');
         if (!isOver || !awaitsReply(before)) return true;
-        const asksAll = isIn(before, 'calibration.measuring') && event.type !== 'timeReply.received';
+        // A request to one validator that times out may be followed by a new request to all of them.
+        const asksAll =
+          isIn(before, 'calibration.measuring') &&
+          event.type !== 'timeReply.received' &&
+          isIn(after, 'calibration.askingAll');
         return after.context.pendingRequest === null && (!awaitsReply(after) || asksAll);
       },
     },
