@@ -42,6 +42,7 @@ const faultsMax = 12;
 const keyRestoreProbability = 0.3;
 const throttleProbability = 0.4;
 const fieldStoryProbability = 0.5;
+const secondRebuildProbability = 0.5;
 const clusterOffsetsMs = [-5 * 3_600_000, 0, 2 * 3_600_000] as const;
 const linkRatesKbit = [2.4, 9.6, 9.6, 64] as const;
 /**
@@ -152,8 +153,17 @@ const withFieldStory = (random: RandomPicker, scenario: Scenario, endMs: number)
   return {
     ...scenario,
     clocks: { ...scenario.clocks, clusterAheadMs: random.pick(clusterOffsetsMs) },
-    faults: faults.sort((a, b) => a.atMs - b.atMs),
+    faults: [...faults, ...drawSecondRebuild(random, faults, endMs)].sort((a, b) => a.atMs - b.atMs),
   };
+};
+
+/** Repeats a rebuild, because a device may miss the first one, or follow it and then have to step back again. */
+const drawSecondRebuild = (random: RandomPicker, faults: readonly Fault[], endMs: number): readonly Fault[] => {
+  const first = faults.find(({ type }) => type === 'rebuild');
+  if (first === undefined || faults.length >= faultsMax || endOf(first) + 1 >= endMs) return [];
+  if (!random.chance(secondRebuildProbability)) return [];
+  const atMs = random.integer(endOf(first) + 1, Math.ceil(endMs) - 1);
+  return [{ type: 'rebuild', atMs, forMs: Math.min(random.faultDurationMs(), endMs - atMs) }];
 };
 
 /**

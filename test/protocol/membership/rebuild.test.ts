@@ -14,7 +14,7 @@ const inGeneration = (snapshot: Snapshot, generation: number): Snapshot => ({
 const steps = fc.array(fc.tuple(fc.constantFrom('revoke', 'hand-over', 'rebuild'), fc.nat()));
 const stepMs = 2_000;
 
-test('a rebuild from any backup wins, and inherits the revocations since that backup', () =>
+test('a rebuild from any backup wins, and inherits the revocations that this backup lacks', () =>
   fc.assert(
     fc.property(steps, (story) => {
       const history = [first];
@@ -28,6 +28,9 @@ test('a rebuild from any backup wins, and inherits the revocations since that ba
         const rebuilt = { ...inGeneration(sinceBackup[0]!, rebuild.generation), rebuild };
         expect(history.every((earlier) => compareSnapshots(rebuilt, earlier) > 0)).toBe(true);
         expect(sinceBackup.every((lost) => inheritsFrom(rebuilt, generationOf(lost)))).toBe(true);
+        // The backup may itself come from a rebuild, whose inherited revocations nobody has repeated yet.
+        const inherited = history.map(generationOf).filter((generation) => inheritsFrom(sinceBackup[0]!, generation));
+        expect(inherited.filter((generation) => !inheritsFrom(rebuilt, generation))).toEqual([]);
         history.push(rebuilt);
       }
     }),

@@ -33,6 +33,9 @@ interface Move {
 
 type Problems = RegionStatus['troubles'];
 
+const describes = ({ path, text }: Problems[number], { from, to }: Move): boolean =>
+  isWithin(from, path) && text.includes(`moved to ${to.slice(0, to.length - from.length + path.length)},`);
+
 const filesOf = (tree: Tree) => Object.entries(tree).filter(([, content]) => content !== 'folder');
 
 class SelectionSimulation {
@@ -43,6 +46,8 @@ class SelectionSimulation {
   #selection: readonly string[] = [];
   /** The contents that the office may have. */
   readonly #publicContents = new Set<string>();
+  /** The earlier moves out of the selection, which later steps must not remove from the status. */
+  #openMoves: readonly Move[] = [];
   #nameCount = 0;
 
   constructor(group: SimulatedGroup, office: SimulatedReplica, laptop: SimulatedReplica) {
@@ -91,6 +96,7 @@ class SelectionSimulation {
 
   #select(): void {
     this.#selection = this.#group.pick(selections);
+    this.#openMoves = [];
     restrictToSubfolders(this.#laptop.folder, this.#selection);
     this.#laptop.notify('');
   }
@@ -171,6 +177,7 @@ class SelectionSimulation {
     await this.#settle();
     const problems = this.#listProblems().filter(({ path, text }) => !earlierProblems.has(path + text));
     this.#checkReports(moves, problems);
+    this.#checkOpenMoves(moves);
     if (moves.length > 0 && !laptop.logLines.some(({ action }) => action === 'left_selection'))
       group.violations.push(`the log does not mention the move of ${moves[0]?.from}`);
     if (moves.length > 0 && group.below(2) === 0) await this.#restore(moves, problems);
@@ -196,13 +203,22 @@ class SelectionSimulation {
 
   #checkReports(moves: readonly Move[], problems: Problems): void {
     const { violations } = this.#group;
-    const describes = ({ path, text }: Problems[number], { from, to }: Move): boolean =>
-      isWithin(from, path) && text.includes(`moved to ${to.slice(0, to.length - from.length + path.length)},`);
     for (const move of moves)
       if (!problems.some((problem) => describes(problem, move)))
         violations.push(`${move.from} has silently moved to ${move.to}`);
     for (const problem of problems)
       if (!moves.some((move) => describes(problem, move))) violations.push(`${problem.path} was not ${problem.text}`);
+  }
+
+  /** A move is open for as long as its file stays where it went, and nothing is at its old path. */
+  #checkOpenMoves(newMoves: readonly Move[]): void {
+    const tree = treeOf(this.#laptop.folder);
+    const problems = this.#listProblems();
+    const openMoves = this.#openMoves.filter(({ from, to, content }) => tree[to] === content && !(from in tree));
+    for (const move of openMoves)
+      if (!problems.some((problem) => describes(problem, move)))
+        this.#group.violations.push(`the move of ${move.from} is no longer reported`);
+    this.#openMoves = [...openMoves, ...newMoves];
   }
 
   /** Does what the suggested commands do, and then removes the unselected copies, so that contents stay unique. */

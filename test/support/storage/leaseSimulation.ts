@@ -5,6 +5,7 @@
 import { fromUtf8, utf8 } from '../../../protocol/bytes.ts';
 import type { NodeClock } from '../../../runtime/clock/virtualClock.ts';
 import { Lease } from '../../../storage/distributed/ownership/lease.ts';
+import { every } from '../../../timing/waiting.ts';
 import type { MemoryBroker } from '../broker/broker.ts';
 import { memoryNetwork } from '../durable/memoryBroker.ts';
 
@@ -15,6 +16,7 @@ interface Candidate {
 }
 
 const bucketStream = 'KV_b';
+const heartbeatSubject = 'beat';
 const faultCount = 8;
 const latencyMs = 20;
 /** The takeover timeout, one interval until a standby reads the last renewal, and the round trips of a claim. */
@@ -32,6 +34,25 @@ const hideStandbys = (broker: MemoryBroker): void => {
       return { ...message, data, header: () => undefined, headers: () => ({}) };
     };
     return stream;
+  };
+};
+
+/**
+ * Makes a standby miss all messages after its next acknowledgement, which then arrives again in every later round.
+ * Returns the function that ends this.
+ */
+const repeatNextAcknowledgement = ({ broker, clock }: Candidate): (() => void) => {
+  const controller = new AbortController();
+  const publish = broker.publish.bind(broker);
+  broker.publish = (subject, data) => {
+    publish(subject, data);
+    if (subject === heartbeatSubject) return;
+    Object.assign(broker, { publish, missesMessages: true });
+    every(clock, 100, () => publish(subject, data), controller.signal);
+  };
+  return () => {
+    controller.abort();
+    Object.assign(broker, { publish, missesMessages: false });
   };
 };
 
@@ -61,7 +82,10 @@ class LeaseSimulation {
     const clock = this.#network.clock.clockOf({ driftPpm: 1_000 * random.fraction() });
     const broker = connect(clock);
     if (isLegacy) hideStandbys(broker);
-    const heartbeats = { subject: 'beat', countCandidates: () => this.#candidates.size - this.#uncounted.size };
+    const heartbeats = {
+      subject: heartbeatSubject,
+      countCandidates: () => this.#candidates.size - this.#uncounted.size,
+    };
     const onHeld = (fence: number): void => {
       this.#expect(this.#holders.length <= 1, 'two processes hold the lease');
       if (lease.fence === undefined) return;
@@ -98,6 +122,7 @@ class LeaseSimulation {
     return this.#pick<() => () => unknown>([
       () => set(target.broker, { link: this.#pick(['down', 'minority'] as const) }, { link: 'majority' }),
       () => set(target.broker, { missesMessages: true }, { missesMessages: false }),
+      () => repeatNextAcknowledgement(this.#pick([...this.#candidates])),
       () => set(server, { stalledUntilMs: server.elapsed() + forMs }, {}),
       () => set(server.faults, { lostAckRate: 0.3, lateRate: 0.2 }, { lostAckRate: 0, lateRate: 0 }),
       () => () => target.clock.stall(forMs),

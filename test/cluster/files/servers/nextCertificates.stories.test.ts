@@ -61,10 +61,15 @@ const steps = {
 } satisfies Record<string, (story: Story, name: string) => Promise<void>>;
 
 const stepNames = Object.keys(steps) as (keyof typeof steps)[];
-const length = { minLength: stepNames.length, maxLength: stepNames.length };
+/** Each story ends by repeating some steps, because a second revocation or hand-over must keep the first one in effect. */
+const repeatCount = 2;
+const ofLength = (length: number) => ({ minLength: length, maxLength: length });
+const choice = fc.record({ name: fc.constantFrom(...validators), absent: fc.subarray(validators) });
 const plots = fc.record({
-  order: fc.shuffledSubarray(stepNames, length),
-  choices: fc.array(fc.record({ name: fc.constantFrom(...validators), absent: fc.subarray(validators) }), length),
+  order: fc
+    .tuple(...[stepNames.length, repeatCount].map((length) => fc.shuffledSubarray(stepNames, ofLength(length))))
+    .map((rounds) => rounds.flat()),
+  choices: fc.array(choice, ofLength(stepNames.length + repeatCount)),
 });
 
 const checkValidator = (story: Story, name: string, caFiles: ReadonlySet<string>): void => {

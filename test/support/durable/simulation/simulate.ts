@@ -86,7 +86,8 @@ class Simulation {
   readonly #processes: readonly BankProcess[];
   readonly #clients: Clients;
   readonly #endsWithOutage: boolean;
-  readonly #endsWithResharding: boolean;
+  /** The shard counts to which the run changes at its end. A second change returns to the original count. */
+  readonly #laterShardCounts: readonly number[];
   readonly #outlivesRemnants: boolean;
   readonly #busyKeys: readonly string[];
   #backup: Backup | undefined;
@@ -119,7 +120,9 @@ class Simulation {
     else if (seed % 7 === 0) registerAsRelease05(network.server, [account.name, statement.name]);
     network.server.shardCount =
       random.fraction() < allShardsShare ? hashSlotCount : 2 + Math.floor(3 * random.fraction());
-    this.#endsWithResharding = seed % 4 === 1 && shardCounts.includes(network.server.shardCount);
+    const { shardCount } = network.server;
+    const changes = [shardCount === 2 ? 4 : 2, ...(seed % 8 === 5 ? [shardCount] : [])];
+    this.#laterShardCounts = seed % 4 === 1 && shardCounts.includes(shardCount) ? changes : [];
     const names = random.fraction() < 0.5 ? ['a', 'b'] : ['a', 'b', 'c'];
     this.#processes = names.map((name) => new BankProcess(name, this.#environment));
     this.#clients = new Clients(this.#environment, this.#processes);
@@ -148,7 +151,7 @@ class Simulation {
     if (this.#busyKeys.length > 0) this.#scheduleBusyDeletions();
     await clock.advance(this.#schedule());
     if (this.#endsWithOutage) await this.#longOutage();
-    if (this.#endsWithResharding) await this.#reshard();
+    for (const shardCount of this.#laterShardCounts) await this.#reshard(shardCount);
     const healedMs = clock.elapsed();
     const isCongested = this.#busyKeys.length > 0 && this.#environment.baseline.streamBytesMax === streamBytesMax;
     const limitMs = isCongested ? congestedRecoveryMs : recoveryMs;
@@ -171,9 +174,8 @@ class Simulation {
   }
 
   /** The processes keep running, as if the command had overlooked them, and some of its replies are lost. */
-  async #reshard(): Promise<void> {
+  async #reshard(shardCount: number): Promise<void> {
     const { clock, server, random, connect, settled, trace } = this.#environment;
-    const shardCount = server.shardCount === 2 ? 4 : 2;
     const options = { broker: connect(), address: { cluster: 'local', name: account.name }, clock, random };
     trace('FAULT reshard', shardCount);
     for (let count = 0; count < operationCount / 5; count++)
