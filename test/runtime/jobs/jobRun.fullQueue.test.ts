@@ -3,12 +3,25 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { defineJob, jobs } from '../../../index.ts';
 import { deadLetterLimits } from '../../../storage/actorStorage.ts';
+import { MemoryStream } from '../../support/broker/stream.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../support/durable/deployment.ts';
 
-const deploy = (storage: StorageKind, residentBytesMax?: number) => {
+/** On a broker, all definitions share a stream with its own count limit, so the queue is limited by its size instead. */
+const limitQueueToOneLetter = (): void => {
   const { count } = deadLetterLimits;
+  const { state } = MemoryStream.prototype;
   Object.assign(deadLetterLimits, { count: 1 });
-  onTestFinished(() => void Object.assign(deadLetterLimits, { count }));
+  MemoryStream.prototype.state = async function (filter) {
+    return { ...(await state.call(this, filter)), ...(filter?.includes('.letters.') && { maxBytes: 1 }) };
+  };
+  onTestFinished(() => {
+    Object.assign(deadLetterLimits, { count });
+    MemoryStream.prototype.state = state;
+  });
+};
+
+const deploy = (storage: StorageKind, residentBytesMax?: number) => {
+  limitQueueToOneLetter();
   const deployment = createDeployment(storage);
   deployment.server.shardCount = 1;
   const service = { isUp: false };
@@ -58,6 +71,7 @@ describe.each(storageKinds)('on %s', (storage) => {
     const ids = ['a', 'b', 'c', 'd', 'e'];
     for (const id of ids) await expect(settle(pool.run(Uint8Array.of(1), { id }))).rejects.toThrow();
     await clock.advance(2_000);
+    expect((await settle(queue.list())).total).toBe(1);
     expect(metrics.read().find(({ name }) => name === 'actors_resident')?.value).toBe(0);
     service.isUp = true;
     const resentKeys: string[] = [];
