@@ -9,6 +9,7 @@ import type { Bus } from '../../../bus/bus.ts';
 import { MemoryHub } from '../../../bus/memory.ts';
 import { FleetReport } from '../../../cluster/status/fleetReport.ts';
 import type { Envelope } from '../../../protocol/membership/envelope.ts';
+import { nextRebuild } from '../../../protocol/membership/rebuild.ts';
 import { signAdminProof, signSnapshot } from '../../../protocol/membership/sign.ts';
 import { nextSnapshot, snapshotSummaryOf, withRevokedMember } from '../../../protocol/membership/successor.ts';
 import type { SnapshotFields } from '../../../protocol/membership/types.ts';
@@ -36,11 +37,12 @@ const validatorWith = (file: Envelope): TestNode => started(new TestNode('valida
 const push = (node: TestNode, envelope: Envelope, from = 'device-1') =>
   node.load(membership).request(from, 'membership.push', { envelope });
 /** Offers an envelope as the lost membership, and lets the validator download it. */
-const offer = async (node: TestNode, envelope: Envelope) => {
+const offer = async (node: TestNode, envelope: Envelope, snapshot = lostSnapshot) => {
   const device = node.connect('device-1');
   device.answer('membership.get', () => ({ envelope }));
-  const reply = await node.load(membership).request('device-1', 'membership.offer', snapshotSummaryOf(lostSnapshot));
+  const reply = await node.load(membership).request('device-1', 'membership.offer', snapshotSummaryOf(snapshot));
   await node.clock.advance(100);
+  await Promise.all([device.drain(), node.clock.advance(0)]);
   return reply;
 };
 const admits = ({ world }: TestNode, member: string): boolean | undefined =>
@@ -74,6 +76,23 @@ test('the revocation outlasts other changes, and is reported until an administra
   expect(inheritedRevocations.of(node.world).members).toMatchObject([{ name: 'device-2' }]);
   await push(node, signedIn(50, { ...later(4), ...revocation }), 'operator');
   expect(inheritedRevocations.of(node.world)).toEqual({ members: [], evidence: [] });
+});
+
+test('a second piece of evidence adds to the first one, also after a restart', async () => {
+  const node = validatorWith(rebuilt);
+  await offer(node, lost);
+  const other = signedIn(2, withRevokedMember(firstSnapshot, 'device-1'));
+  await offer(node, other, verifySnapshot(other, { systemKey: material.system.publicKey }));
+  for (const instance of [node, started(node.restart({ membership: rebuilt }))])
+    expect(['device-1', 'device-2'].map((name) => admits(instance, name))).toEqual([false, false]);
+});
+
+test('a second rebuild keeps a revocation that the first one has inherited', async () => {
+  const firstRebuild = verifySnapshot(rebuilt, { systemKey: material.system.publicKey });
+  const secondRebuild = nextRebuild(firstRebuild, startMs);
+  const node = validatorWith(signedIn(secondRebuild.generation, { rebuild: secondRebuild }));
+  await offer(node, lost);
+  expect(admits(node, 'device-2')).toBe(false);
 });
 
 test('a locked-out device is reported as gone, and not omitted like a healthy one', async () => {

@@ -109,6 +109,32 @@ test('a job whose result cannot be stored is done, and keeps its last progress r
   expect(logged('output_not_stored')).toHaveLength(1);
 });
 
+test('an inherited poison job kills only three processes, even behind many short jobs', async () => {
+  const { start, launch, settle, clock } = createDeployment('a local store');
+  let victim: ReturnType<typeof launch> | undefined;
+  let killCount = 0;
+  const job = defineJob({
+    name: 'parse',
+    run: (id: string) => {
+      if (victim !== undefined && id !== 'poison') return undefined;
+      if (victim !== undefined) killCount++;
+      victim?.kill();
+      return new Promise(() => {});
+    },
+  });
+  // The short jobs outnumber the attempts that a process records each second for the jobs that it has stored itself.
+  const ids = [...Array.from({ length: 12 }, (_, index) => `short-${index}`), 'poison'];
+  const first = await start(poolOf(job));
+  for (const id of ids) await settle(first.system.pool(job).submit(id, { id }));
+  first.kill();
+  do {
+    victim = launch(poolOf(job));
+    await clock.advance(2_000);
+  } while (victim.isDead() && killCount < 10);
+  expect(killCount).toBe(3);
+  expect(await settle((await victim.starting).pool(job).statusOf('poison'))).toMatchObject({ state: 'failed' });
+});
+
 test('submitting the id of a job that has ended returns its state', async () => {
   const warnings = captureWarnings();
   const { start, settle, clock } = createDeployment('a local store');

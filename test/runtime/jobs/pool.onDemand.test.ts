@@ -81,6 +81,19 @@ test('one job after another needs one worker, and a burst starts the others unti
   await system.stop();
 });
 
+test('a worker does not retire during a second job that outlasts its idle time', async () => {
+  const { clock, system, pool, incarnations, countStartsOfBurst } = await open();
+  await countStartsOfBurst();
+  await clock.advance(9_000);
+  const input: Step = { afterMs: 0, ms: 15_000, crashAfterMs: undefined, isDurable: false };
+  const results = Promise.allSettled(incarnations().map(() => pool.run(input)));
+  await clock.advance(input.ms + 10);
+  expect(pool.status()).toMatchObject({ running: 0, waiting: 0 });
+  expect((await results).map(({ status }) => status)).toEqual(Array(workers).fill('fulfilled'));
+  expect(incarnations()).toEqual([1, 1, 1, 1]);
+  await system.stop();
+});
+
 test('under any load, no job waits while a worker is free, every job ends, and the added workers retire', {
   tags: 'slow',
 }, async () => {

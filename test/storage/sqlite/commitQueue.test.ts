@@ -66,6 +66,34 @@ test('a failed transaction is reported although its repetition succeeds', async 
   expect(onFailure.mock.calls).toMatchObject([['commit', { code: 'STORE_FULL' }]]);
 });
 
+test('every write of a failed transaction learns of the rollback before it is repeated', async () => {
+  const { store, commitQueue } = openQueuedStore(undefined, { bytesMax });
+  let nextNumber = 0;
+  const append = (key: string) =>
+    commitQueue.add(({ afterRollback }) => {
+      afterRollback(() => nextNumber--);
+      store.put(key, nextNumber++);
+    });
+  const written = [append('a'), append('b')];
+  await expect(commitQueue.add(() => store.put('c', tooLarge))).rejects.toMatchObject({ code: 'STORE_FULL' });
+  await Promise.all(written);
+  expect([store.get('a'), store.get('b'), nextNumber]).toEqual([0, 1, 2]);
+});
+
+test('a write that continues after an error is applied once, although SQLite has left the transaction', async () => {
+  const { store, commitQueue } = openQueuedStore(undefined, { bytesMax });
+  const increment = (key: string): void => store.put(key, Number(store.get(key) ?? 0) + 1);
+  await Promise.all([
+    commitQueue.add(() => increment('before')),
+    commitQueue.add(() => {
+      expect(() => store.put('large', tooLarge)).toThrow('the disk is full');
+      increment('fallback');
+    }),
+    commitQueue.add(() => increment('after')),
+  ]);
+  expect(['before', 'fallback', 'after'].map((key) => store.get(key))).toEqual([1, 1, 1]);
+});
+
 test.each([false, true])('a commit fails if the file is deleted while it runs (then closed: %s)', async (closes) => {
   const { file, store, commitQueue, setDiskSlow } = openQueuedStore();
   setDiskSlow(true);

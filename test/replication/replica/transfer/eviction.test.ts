@@ -2,9 +2,13 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
+import { utf8 } from '../../../../protocol/bytes.ts';
+import { hashOf } from '../../../../replication/messages/content.ts';
+import { ReplicationError } from '../../../../replication/messages/errors.ts';
 import type { FolderContext } from '../../../../replication/replica/context.ts';
+import { scanAll } from '../../../../replication/replica/scanning.ts';
 import { buildReplicaStatus } from '../../../../replication/replica/status.ts';
-import { evictIfNearlyFull } from '../../../../replication/replica/transfer/eviction.ts';
+import { evictIfNearlyFull, withServerSpace } from '../../../../replication/replica/transfer/eviction.ts';
 import { listOldVersions } from '../../../../replication/replica/versionQueries.ts';
 import { clock, createPair, exchange, resolvingPair } from '../../../support/replication/members.ts';
 import { treeOf } from '../../../support/trees.ts';
@@ -25,6 +29,23 @@ it('the oldest version goes first, current content stays, and every replica repo
     versions[1]?.untilMs,
   );
   expect(buildReplicaStatus(us.site, clock.now() + 31 * 86_400_000).evictedUntilMs).toBeUndefined();
+});
+
+it('content that a queued change needs again is not evicted with its old version', async () => {
+  const { here, eu } = createPair();
+  const { signal } = new AbortController();
+  const contents = ['a', 'b', 'c'].map((letter) => utf8(letter.repeat(5_000)));
+  for (const content of contents) {
+    writeFileSync(join(here, 'report'), content);
+    await exchange(eu);
+  }
+  writeFileSync(join(here, 'copy'), contents[0]!);
+  await scanAll(eu.world, eu.site as FolderContext, signal);
+  const refusal = new ReplicationError('STORE_FULL', 'the server is full', { isAtLimit: true });
+  const write = vi.fn().mockRejectedValueOnce(refusal).mockResolvedValue(undefined);
+  await withServerSpace(eu.world, eu.site, signal, write, async () => 1_000);
+  const storedHashes = await eu.site.coordinator.listBlobs();
+  expect(contents.map((content) => storedHashes.includes(hashOf(content)))).toEqual([true, false, true]);
 });
 
 it('a computer that joins with a copy of the current file has no conflict with its old versions', async () => {

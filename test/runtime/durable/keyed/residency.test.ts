@@ -1,8 +1,9 @@
 /** When a keyed actor leaves memory, and that an eviction changes nothing but the number of loads. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { type AnyDefinition, defineActor, delay, keyed, task } from '../../../../index.ts';
+import { type AnyDefinition, action, defineActor, delay, keyed, task } from '../../../../index.ts';
 import { budgetBytesOf } from '../../../../runtime/durable/keyed/memoryBudget.ts';
+import { deadLetterLimits } from '../../../../storage/actorStorage.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../../support/durable/deployment.ts';
 
 const noBudget = 1;
@@ -75,6 +76,48 @@ describe.each(storageKinds)('on %s', (storage) => {
       expect([calls.tasks, calls.starts, residentCount()]).toEqual([round, round, 0]);
     }
   });
+});
+
+test('an actor whose dead letter is waiting is evicted only after its outbox has been delivered', async () => {
+  const { countPerActor } = deadLetterLimits;
+  Object.assign(deadLetterLimits, { countPerActor: 0 });
+  onTestFinished(() => void Object.assign(deadLetterLimits, { countPerActor }));
+  const { start, settle, clock, server } = createDeployment();
+  server.shardCount = 1;
+  const ledger = defineActor({
+    name: 'ledger',
+    durable: { version: 1 },
+    machine: setup({}).createMachine({ initial: 'open', states: { open: { on: { book: 'booked' } }, booked: {} } }),
+  });
+  const order = defineActor({
+    name: 'order',
+    durable: { version: 1 },
+    machine: setup({ actions: { book: action() }, actors: { charge: task() } }).createMachine({
+      initial: 'open',
+      on: { book: { actions: 'book' } },
+      states: { open: { on: { pay: 'paying' } }, paying: { invoke: { src: 'charge' } } },
+    }),
+    effects: (world) => ({
+      book: () => void world.actor(ledger, 'main').send({ type: 'book' }),
+      charge: () => Promise.reject(new Error('declined')),
+    }),
+  });
+  const children = [keyed(order), keyed(ledger, { runsHere: false })];
+  const { system, metrics } = await start(children, { residentBytesMax: noBudget });
+  const residentCount = () =>
+    metrics.read().reduce((sum, { name, value }) => sum + (name === 'actors_resident' ? value : 0), 0);
+  await settle(system.actor(order, 'a').send({ type: 'pay' }));
+  await clock.advance(2_000);
+  expect([(await settle(system.deadLettersOf(order).list())).total, residentCount()]).toEqual([0, 0]);
+  // Loading the actor retries its dead letter, so only the second event finds that letter waiting.
+  for (const _ of [1, 2]) {
+    await settle(system.actor(order, 'a').send({ type: 'book' }));
+    await clock.advance(300);
+    expect(residentCount()).toBe(1);
+  }
+  await start([keyed(ledger)], { name: 'two' });
+  await clock.advance(15_000);
+  expect((await settle(system.peek(ledger, 'main')))?.value).toBe('booked');
 });
 
 const mebibyte = 2 ** 20;

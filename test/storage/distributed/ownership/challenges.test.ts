@@ -3,6 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { decodeEntry, encodeEntry } from '../../../../storage/commitLog/logEntry.ts';
 import { shardNames } from '../../../../storage/commitLog/names.ts';
 import { blockedSubject, claimSubject, shardConfig } from '../../../../storage/distributed/layout.ts';
+import { Challenges, challengeMs } from '../../../../storage/distributed/ownership/challenges.ts';
 import { relaySignal } from '../../../../storage/distributed/relay.ts';
 import { layouts } from '../../../support/durable/layouts.ts';
 import { memoryNetwork } from '../../../support/durable/memoryBroker.ts';
@@ -91,6 +92,21 @@ test.each([
     await Promise.all([request, clock.advance(500)]);
   }
   expect(peerUnreachable.mock.calls.length > 0).toBe(triesAnotherServer);
+});
+
+test('each write of the owner restarts the wait of a challenge, and an unchanged position does not', async () => {
+  const { clock, connect } = await setUp();
+  const broker = connect();
+  const challenges = new Challenges({ broker, address, clock });
+  const relay = { stream: broker.stream(names.records.name), relaySubject: names.hung };
+  const waitedMs: number[] = [];
+  for (const seq of [1, 1, 2, 2, 3]) {
+    const previousClaim = { owner: 'other', seq, mayHoldReadLease: true };
+    challenges.send(0, { ...relay, previousClaim }, /* isSilent */ false);
+    waitedMs.push(challengeMs - challenges.remainingMs(0, /* isConnected */ true));
+    await clock.advance(500);
+  }
+  expect(waitedMs).toEqual([0, 500, 0, 500, 0]);
 });
 
 test('a log entry of release 0.9 counts as having a read lease', async () => {

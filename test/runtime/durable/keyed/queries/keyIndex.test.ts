@@ -104,3 +104,19 @@ test('a damaged record is listed, so that it gets noticed', async () => {
     { key: 'b', value: null },
   ]);
 });
+
+test('every actor that is deleted during a query leaves the index after it', async () => {
+  const keyIndex = new KeyIndex(order, withoutPauses);
+  for (const key of 'abcde') keyIndex.set(key, recordOf(key, { value: 'paid', context: {}, version: 2 }));
+  const listKeys = async () => (await keyIndex.find({})).actors.map(({ key }) => key).join('');
+  for (const [deletedKeys, before, after] of [
+    ['ac', 'abcde', 'bde'],
+    ['eb', 'bde', 'd'],
+  ] as const) {
+    await keyIndex.withStableRows(async () => {
+      for (const key of deletedKeys) keyIndex.remove(key);
+      expect(await listKeys()).toBe(before);
+    });
+    expect(await listKeys()).toBe(after);
+  }
+});
