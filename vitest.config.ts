@@ -32,7 +32,7 @@ const slowTestFilePattern =
   /\/(chaos|erasure|keyed|manual|members|quickStart|keyed\.takeover|servers|tour)\.integration\.|actors\.simulation\.|\/long\/(actorCrashes|deliveryLiveness|manual|otp)\./;
 
 /** These long tests must keep up with real time, so no other test runs beside them. */
-const realTimeTests = 'test/long/{gnuRadio,rollingDeploy,singleton}.test.ts';
+const realTimeTests = 'test/long/{gnuRadio,mixedDeployment,rollingDeploy,singleton}.test.ts';
 
 /** This test counts heap objects, which takes ten times as long after other files have run in the same worker. */
 const heapTestPattern = /\/dynamicChildren\.test\.ts$/;

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { createClock, delay } from '../../index.ts';
 import { startService } from '../support/durable/journalServices.ts';
-import { buildRelease } from '../support/release.ts';
+import { buildRelease, previousRelease } from '../support/release.ts';
 import { partitionedCluster } from '../support/servers/partitionedCluster.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { until } from '../support/until.ts';
@@ -25,10 +25,10 @@ const current = join(import.meta.dirname, '../..');
 
 test.each([
   ['this version', 0],
-  ['0.9 and this version', 1],
-  ['mostly 0.9', 2],
+  [`${previousRelease.version} and this version`, 1],
+  [`mostly ${previousRelease.version}`, 2],
 ])('processes of %s lose and repeat nothing while a route is down', async (_, releasedCount) => {
-  const released = releasedCount > 0 ? join(buildRelease('d76864fb5'), '../../..') : current;
+  const released = releasedCount > 0 ? join(buildRelease(previousRelease.commit), '../../..') : current;
   const cluster = await partitionedCluster(temporaryDirectory());
   onTestFinished(() => cluster.close());
   await Promise.all(cluster.servers.map((server) => server.start()));

@@ -1,47 +1,52 @@
-/** Replaces the processes of an application with those of 0.7 and of this version, in both directions and under load. */
-import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
-import { startService } from '../support/durable/journalServices.ts';
-import { buildRelease } from '../support/release.ts';
-import { startJetStream } from '../support/servers/jetStreamServer.ts';
-import { temporaryDirectory } from '../support/temporary.ts';
+/**
+ * Replaces the processes of an application with those of the previous release and of this version, in both directions
+ * and under load. Each process is running a task and a durable job when it gets its signal. `.ci/run` runs this file.
+ */
+import { expect, test } from 'vitest';
+import { MixedDeployment } from '../support/durable/mixedDeployment.ts';
+import { recordRuns } from '../support/durable/shipmentRuns.ts';
+import { previousRelease } from '../support/release.ts';
 import { until } from '../support/until.ts';
 
-const callerCount = 4;
-const requestsPerStep = 60;
+/** Jobs are held first, because a held task never submits its job. */
+const kinds = ['job', 'task'] as const;
 
-test('a deployment of two versions loses and repeats no request, timer or outbox event', async () => {
-  const released = join(buildRelease('042908c80'), '../../..');
-  const current = join(import.meta.dirname, '../..');
-  const server = await startJetStream(temporaryDirectory());
-  onTestFinished(() => server.down());
-  const services = [await startService(released, 'a', server.url), await startService(released, 'b', server.url)];
-  const handledIds: string[] = [];
-  let requestCount = 0;
-  let callCount = 0;
-  const sendRequests = async (): Promise<void> => {
-    for (let count = 0; count < requestsPerStep / callerCount; count++) {
-      const number = requestCount++;
-      const event = { type: number % 13 === 0 ? 'crash' : 'add', id: `item-${number}` };
-      const expected = event.type === 'add' ? 'handled' : 'failed';
-      const request = async () =>
-        (await services[callCount++ % services.length]?.call('request', `${number % 40}`, event)) === expected ||
-        undefined;
-      await until(`the outcome of ${event.id}`, request);
-      await until(`the same outcome for a retry of ${event.id}`, request);
-      if (event.type === 'add') handledIds.push(event.id);
-    }
-  };
-  const runLoad = () => Promise.all(Array.from({ length: callerCount }, sendRequests));
+test(`a deployment with ${previousRelease.version} loses and repeats no request, timer, outbox event, task or job`, {
+  tags: 'git-history',
+}, async () => {
+  const runs = recordRuns();
+  const deployment = await MixedDeployment.start(previousRelease.commit, runs.directory);
+  /** Each shipment, with the process that was killed before the shipment was known to be complete. */
+  const shipments: { id: string; killed: string | undefined }[] = [];
 
-  for (const signal of ['SIGTERM', 'SIGKILL'] as const)
-    for (const [index, root] of [current, current, released, released].entries()) {
-      services.push(await startService(root, `${signal.toLowerCase()}-${index}`, server.url));
-      await runLoad();
-      const load = runLoad();
-      const oldest = services.shift();
-      oldest?.child.kill(signal);
-      await Promise.all([load, oldest?.exited]);
+  await deployment.replaceProcesses(async (name, signal) => {
+    // Earlier shipments finish first, so that this signal cannot excuse their repetition.
+    await deployment.expectCompleteJournals();
+    const releases: (() => void)[] = [];
+    for (const kind of kinds) {
+      releases.push(runs.hold(name, kind));
+      await until(`a running ${kind} in ${name}`, async () => {
+        const shipment = { id: `shipment-${shipments.length}`, killed: signal === 'SIGKILL' ? name : undefined };
+        shipments.push(shipment);
+        await deployment.ship(shipment.id);
+        return runs.read().find((run) => run.service === name && run.kind === kind && run.wasHeld);
+      });
     }
-  await expect.poll(() => services[0]?.call('journals')).toEqual([handledIds.toSorted(), handledIds.toSorted()]);
+    return () => {
+      for (const release of releases) release();
+    };
+  });
+  await deployment.expectCompleteJournals();
+
+  const allRuns = runs.read();
+  for (const { id, killed } of shipments)
+    for (const kind of kinds) {
+      const own = allRuns.filter((run) => run.id === id && run.kind === kind);
+      const label = `the ${kind} of ${id}: ${JSON.stringify(own)}`;
+      // Work that was held in a killed process must run again, and other work in that process may have to.
+      const [first] = own;
+      const allowedCounts = first?.service !== killed || first === undefined ? [1] : first.wasHeld ? [2] : [1, 2];
+      expect.soft(allowedCounts, label).toContain(own.length);
+      expect.soft(new Set(own.map(({ key }) => key)).size, `the idempotency keys of ${label}`).toBe(1);
+    }
 });

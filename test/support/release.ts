@@ -1,11 +1,21 @@
 /** Builds earlier releases from this repository's history. */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const repository = fileURLToPath(new URL('../..', import.meta.url));
+
+/** The newest release before this version. Update it with the first commit after a release. */
+export const previousRelease = { version: '0.9.0', commit: 'd76864fb5' } as const;
+
+/** Checks whether a checkout has all files of a commit. `--missing` keeps a partial clone from fetching them. */
+export const hasCommit = (commit: string, checkout = repository): boolean => {
+  const args = ['rev-list', '--quiet', '--objects', '--no-walk', '--missing=print', commit, '--'];
+  const { status, stdout } = spawnSync('git', args, { cwd: checkout, encoding: 'utf8' });
+  return status === 0 && stdout === '';
+};
 
 /** Builds a commit and returns the path of its CLI. The build is cached in the temporary directory. */
 export const buildRelease = (commit: string): string => {

@@ -5,7 +5,8 @@
 import { createRequire } from 'node:module';
 import { pathToFileURL } from 'node:url';
 
-const [root, name, servers] = process.argv.slice(2);
+// The settings are environment variables, because a job's worker thread needs them too.
+const { SERVICE_ROOT: root, SERVICE_NAME: name, SERVICE_SERVERS: servers, SERVICE_RUNS: runsDirectory } = process.env;
 const { assign, raise, setup } = createRequire(`${root}/package.json`)('xstate');
 const { action, createSystem, defineActor, defineSupervisor, keyed, singleton } = await import(
   pathToFileURL(`${root}/dist/index.js`)
@@ -22,6 +23,10 @@ const defineJournal = (actorName) =>
   });
 const journal = defineJournal('journal');
 const audit = defineJournal('audit');
+const report = (world, id) => {
+  void world.actor(journal, 'all').send({ type: 'note', id });
+  void world.actor('audit').send({ type: 'note', id });
+};
 
 const order = defineActor({
   name: 'order',
@@ -38,20 +43,17 @@ const order = defineActor({
       },
     },
   }),
-  effects: (world) => ({
-    pass: (id) => {
-      void world.actor(journal, 'all').send({ type: 'note', id });
-      void world.actor('audit').send({ type: 'note', id });
-    },
-  }),
+  effects: (world) => ({ pass: (id) => report(world, id) }),
 });
 
-const children = [keyed(order, { idleMs: 500 }), keyed(journal), singleton(audit)];
+const shipments = runsDirectory === undefined ? undefined : (await import('./shipments.mjs')).defineShipments(report);
+const children = [keyed(order, { idleMs: 500 }), keyed(journal), singleton(audit), ...(shipments?.children ?? [])];
 const tree = defineSupervisor({ name: 'shop', strategy: 'one_for_one', children });
 const system = await createSystem({ tree, name, nats: { servers } });
 
 const methods = {
   request: async (key, event) => (await system.actor(order, key).request(event, { id: event.id })).outcome,
+  ship: async (id) => (await system.actor(shipments.shipment, id).request({ type: 'ship' }, { id })).outcome,
   journals: async () => [
     (await system.peek(journal, 'all')).context.ids.toSorted(),
     (await system.actor(audit).snapshot()).context.ids.toSorted(),

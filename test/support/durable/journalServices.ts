@@ -5,9 +5,13 @@ import { expect, onTestFinished } from 'vitest';
 
 const service = new URL('./journalService.mjs', import.meta.url);
 
-/** @param root the folder of the version of Isochron to run */
-export const startService = async (root: string, name: string, url: string) => {
-  const child = fork(service, [root, name, url], { execArgv: [], stdio: 'ignore' });
+/**
+ * @param root the folder of the version of Isochron to run
+ * @param runsDirectory adds the children of `shipments.mjs`, which record their runs there
+ */
+export const startService = async (root: string, name: string, url: string, runsDirectory?: string) => {
+  const settings = { SERVICE_ROOT: root, SERVICE_NAME: name, SERVICE_SERVERS: url, SERVICE_RUNS: runsDirectory };
+  const child = fork(service, { env: { ...process.env, ...settings }, execArgv: [], stdio: 'ignore' });
   onTestFinished(() => void child.kill('SIGKILL'));
   const exited = once(child, 'exit');
   expect(await Promise.race([once(child, 'message'), exited])).toContain('ready');
@@ -17,5 +21,10 @@ export const startService = async (root: string, name: string, url: string) => {
     new Promise((resolve) =>
       child.send({ call: resolvers.push(resolve) - 1, method, args }, (error) => error && resolve(error)),
     );
-  return { child, exited, call: (method: string, ...args: unknown[]) => Promise.race([send(method, args), exited]) };
+  return {
+    name,
+    child,
+    exited,
+    call: (method: string, ...args: unknown[]) => Promise.race([send(method, args), exited]),
+  };
 };
