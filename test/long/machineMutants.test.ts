@@ -29,8 +29,12 @@ const equal: Readonly<Record<string, readonly string[]>> = {
         (event) => `clock.${state}.on.${event}#0 does not reenter`,
       ),
     ),
-    // An `always` transition returns immediately if the node was ever synchronised, or still lacks the configuration.
+    // An `always` transition returns immediately if the node was ever synchronised.
     'counter.ticking.on.udpBeacon.verified#0 leads to waiting',
+    // The `always` transitions between `idle` and `leading` choose the right one of the two.
+    'calibration.measuring.after.answerTimeout#0 leads to leading',
+    'calibration.askingAll.after.answerTimeout#0 leads to leading',
+    // An `always` transition returns immediately if the node still lacks the configuration.
     'configuration.fetching.after.refetchInterval#0 leads to current',
   ],
   // The event is ignored anyway. The model cannot observe the root's invoke, which starts before the first event.

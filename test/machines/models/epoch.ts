@@ -360,6 +360,12 @@ export const epoch = model<typeof epochMachine>({
         isIn(after, 'calibration.askingAll') === (!isSynchronized(before) || before.context.beaconPath === 'relayed'),
     },
     {
+      description: 'a timeout discards the time source only if the node then asks all validators',
+      holds: ({ before, event, after }) =>
+        !event.type.startsWith('xstate.after.answerTimeout.') ||
+        after.context.timeSource === (isIn(after, 'calibration.askingAll') ? null : before.context.timeSource),
+    },
+    {
       description: 'only a leader rests in `leading`, and it never waits to calibrate',
       holds: ({ after }) => {
         const isLeader = isSynchronized(after) && after.context.beaconPath === 'own';
