@@ -5,11 +5,11 @@
  * format, added after 0.1, is `{about, backup_id, threshold, made_at, shares: [{client_id, delivery_id, public_key,
  * locked}]}`, where `locked` is a 12-byte nonce followed by the share in AES-256-GCM.
  */
-import { mkdirSync, readdirSync, rmSync } from 'node:fs';
+import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { readValidatedJson } from '../../cluster/files/read.ts';
-import { jsonText, secretFile, writeFileAtomic } from '../../cluster/files/write.ts';
+import { jsonText, makeDirectory, secretFile, writeFileAtomic } from '../../cluster/files/write.ts';
 import { concatBytes, fromBase64, toBase64, utf8 } from '../../protocol/bytes.ts';
 import { aesGcmOpen, aesGcmSeal, hkdfSha256 } from '../../protocol/crypto.ts';
 import { base64, hex } from '../../protocol/declaration.ts';
@@ -91,7 +91,7 @@ export class Dealings {
 
   /** Encrypts and stores the shares of a secret that was just split. */
   put({ backupId, deliveries, shares, threshold }: DealtSecret): void {
-    mkdirSync(this.#dir, { recursive: true, mode: 0o700 });
+    makeDirectory(this.#dir, 0o700);
     const encryptedShares = deliveries.map(({ clientId, deliveryId, publicKey, sealedAt }, index) => {
       const nonce = this.#random.bytes(nonceBytes);
       const ciphertext = aesGcmSeal(this.#key, nonce, shares[index]?.bytes ?? new Uint8Array(), utf8(deliveryId));

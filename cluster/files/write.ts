@@ -221,7 +221,10 @@ export const makeDirectory = (dir: string, mode = readableDirMode): string | und
   const parent = dirname(dir);
   if (isDirectory(dir)) return undefined;
   const createdAncestor = parent === dir ? undefined : makeDirectory(parent, mode);
-  return tryMakeDirectory(dir, mode) ? (createdAncestor ?? dir) : createdAncestor;
+  if (!tryMakeDirectory(dir, mode)) return createdAncestor;
+  // Otherwise a power cut could lose the directory together with the files that were flushed into it.
+  syncFolder(parent);
+  return createdAncestor ?? dir;
 };
 
 const isDirectory = (path: string): boolean => {

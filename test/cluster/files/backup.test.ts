@@ -19,6 +19,7 @@ import {
 import { signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { loadCluster } from '../../../cluster/files/readCluster.ts';
+import { secretFile, writeFilesAtomic } from '../../../cluster/files/write.ts';
 import { saveNewestMembership } from '../../../cluster/membership/members.ts';
 import { createClock } from '../../../index.ts';
 import { withRevokedMember } from '../../../protocol/membership/successor.ts';
@@ -54,6 +55,12 @@ test.each([false, true])('a backup survives a power cut (for custodians: %s)', (
   const durableNames = watchFolderFlushes();
   save({ isForDeputies });
   expect(durableNames(root)).toEqual(['lab', 'lab.backup']);
+});
+
+test('new directories survive a power cut with the files that were written into them', () => {
+  const durableNames = watchFolderFlushes();
+  for (const name of ['first', 'second']) writeFilesAtomic(dir, [secretFile(join(dir, 'new', name, 'key'), name)]);
+  expect(durableNames(join(dir, 'new'))).toEqual(['first', 'second']);
 });
 
 test('a restore recreates the cluster files but not the node stores or logs', async () => {
