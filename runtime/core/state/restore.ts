@@ -80,8 +80,8 @@ export interface RestoreOptions<Context = MachineContext, Input = unknown> {
    */
   readonly idempotent?: IdempotentTasks;
   /**
-   * How many times a failing idempotent task runs before it becomes a dead letter. A task with `onError` runs only once,
-   * unless `retriesErrors` is set. The default is 3.
+   * How many times a failing idempotent task runs before it becomes a dead letter. A task's first error goes
+   * to its `onError`, unless `retriesErrors` is set. The default is 3.
    */
   readonly attempts?: number;
   /** Whether an idempotent task uses all its `attempts` before it takes `onError`. The default is `false`. */

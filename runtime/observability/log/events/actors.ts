@@ -47,7 +47,7 @@ export const actorEvents = {
     help: 'See [Limit the heap](isolation.md#limit-the-heap).',
   }),
   code_changed: warn(
-    '<file>, which <unit> loads, has changed. Until the application is restarted, restarted actors run the new code and pools add no workers',
+    '<file>, which <unit> loads, has changed. Until the application is restarted, restarted actors run the new code, and a pool adds no workers while old ones are running',
     {
       repeats: true,
       help: 'See [Changed files](isolation.md#changed-files).',
