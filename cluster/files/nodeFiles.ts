@@ -12,10 +12,12 @@ import type { Member, Snapshot } from '../../protocol/membership/types.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
 import { openTokenShare, parseGroupShare, readShareHeader } from '../../protocol/tokens/groupKey.ts';
 import type { ChildDefinition } from '../../runtime/supervisor/tree.ts';
+import { commandText } from '../commandText.ts';
 import { FileError } from '../errors.ts';
 import {
   checkEpochDuration,
   effectiveParameters,
+  isClusterDir,
   readKexKey,
   readMembership,
   readNkey,
@@ -127,7 +129,8 @@ const loadNodeApplication = ({ config, dir, member }: BuiltInFiles): Promise<Chi
 const readBuiltInFiles = async (dir: string, configOverride: NodeConfigJson | undefined): Promise<BuiltInFiles> => {
   const resolvedDir = resolveRealDir(dir);
   // Completes any interrupted atomic write first. A write to the enclosing cluster may include this node's files.
-  if (basename(dirname(resolvedDir)) === 'nodes') applyPendingChange(dirname(dirname(resolvedDir)));
+  const clusterDir = basename(dirname(resolvedDir)) === 'nodes' ? dirname(dirname(resolvedDir)) : undefined;
+  if (clusterDir !== undefined) applyPendingChange(clusterDir);
   applyPendingChange(resolvedDir);
   const paths = nodePaths(resolvedDir);
   const config = configOverride ?? withOwnServer(resolvedDir, readValidatedJson(paths.config, nodeConfigSchema));
@@ -137,6 +140,7 @@ const readBuiltInFiles = async (dir: string, configOverride: NodeConfigJson | un
   const member = requireMember(paths.membership, snapshot, config);
   checkEpochDuration(paths.config, snapshot, parameters);
   await checkSourceModule(paths.config, config.hardware?.source);
+  assertKeysExist(paths, config.name, clusterDir);
   return {
     dir: resolvedDir,
     config,
@@ -203,6 +207,23 @@ const requireMember = (file: string, snapshot: Snapshot, { name, role }: NodeCon
   if (member === undefined) throw new FileError(file, 'members', `expected a member named '${name}'`);
   if (member.role !== role) throw new FileError(file, `members.${name}.role`, `expected ${role}, as in isochron.json`);
   return member;
+};
+
+/** A directory that was restored from a backup for custodians has no node keys. @throws FileError */
+const assertKeysExist = (
+  { kexKey, memberKey, natsKey }: ReturnType<typeof nodePaths>,
+  name: string,
+  clusterDir: string | undefined,
+): void => {
+  const file = [memberKey, natsKey, kexKey].find((path) => !existsSync(path));
+  if (file === undefined) return;
+  // Without --revoke, `replace` would try to reuse the incomplete set of keys.
+  const words = ['replace', name, ...(file === memberKey ? [] : ['--revoke'])];
+  const remedy =
+    clusterDir !== undefined && isClusterDir(clusterDir)
+      ? `to generate new keys, run ${commandText([...words, '--dir', clusterDir])}`
+      : `copy it from the cluster directory, or run this there and copy the node's new files: ${commandText(words)}`;
+  throw new FileError(file, '', `expected a key of ${name}, found none; ${remedy}`);
 };
 
 /** Reads a key file and checks that it matches the node's key in the membership. */

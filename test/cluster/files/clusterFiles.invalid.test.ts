@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { run as config } from '../../../cli/commands/cluster/config.ts';
 import { run as node } from '../../../cli/commands/cluster/node.ts';
+import { replaceNode } from '../../../cli/commands/membership/replace.ts';
 import { directoryChecks } from '../../../cli/doctor/directory.ts';
 import { FileError } from '../../../cluster/errors.ts';
 import { clusterPaths, readMembership } from '../../../cluster/files/clusterFiles.ts';
@@ -13,8 +14,9 @@ import { nodePaths, readNodeFiles } from '../../../cluster/files/nodeFiles.ts';
 import { loadCluster } from '../../../cluster/files/readCluster.ts';
 import { openMembership } from '../../../cluster/membership/members.ts';
 import { createClock } from '../../../index.ts';
-import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
+import { sharedCluster, writeCluster } from '../../support/cluster/clusterFiles.ts';
 import { argumentsOf, commandContext } from '../../support/commandContext.ts';
+import { reservePort } from '../../support/servers/ports.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 /** Returns the message of the FileError that `work` throws. By default, `work` reads the whole cluster. */
@@ -138,6 +140,23 @@ describe('an invalid file', () => {
     const file = join(dir, 'nodes', 'validator-1', name);
     copyFileSync(join(dir, 'nodes', 'validator-2', name), file);
     expect(await nodeErrorOf('validator-1')).toMatch(/expected the key of this node/);
+  });
+
+  it.each([
+    ['member.nk', false],
+    ['nats.nk', true],
+    ['kex.key', true],
+  ])('is rejected with a command that repairs it when %s is missing', { tags: ['slow'] }, async (name, revoke) => {
+    // `replace` looks for running nodes, so the cluster needs a port on which nothing listens.
+    dir = join(root, 'site');
+    const nats = { url: `nats://127.0.0.1:${await reservePort()}`, websocketPort: await reservePort() };
+    await writeCluster(dir, { nats });
+    const nodeDir = join(dir, 'nodes', 'device-1');
+    rmSync(join(nodeDir, name));
+    expect(await nodeErrorOf('device-1')).toContain(`replace device-1 ${revoke ? '--revoke ' : ''}--dir ${dir}`);
+    const { context, release } = commandContext({ globals: { dir, yes: true } });
+    await replaceNode(context, argumentsOf('replace', { node: 'device-1', revoke })).finally(release);
+    expect((await readNodeFiles(nodeDir)).member.name).toBe('device-1');
   });
 
   it('is rejected when the key share belongs to another cluster', async () => {
