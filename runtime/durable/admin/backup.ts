@@ -12,7 +12,7 @@
  * LF. Either field marks the backup as one that has a checksum, so damage to one of them cannot disable the check.
  * Releases up to 0.9 neither write nor read these fields.
  */
-import { createReadStream } from 'node:fs';
+import { createReadStream, existsSync } from 'node:fs';
 import { open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -65,7 +65,39 @@ export class BackupInvalidError extends IsochronError {
 export const isActorState = ({ kind, data }: StoredItem): boolean =>
   (kind === 'record' && !isRemnant(data)) || kind === 'singleton';
 
-/** Writes a backup and replaces the file atomically and durably. Returns the number of actors in it. */
+/** What a backup holds, in ascending order of value. Other data is histories, dead letters and `world.store` entries. */
+const contentRanks = { nothing: 0, otherData: 1, actors: 2 } as const;
+
+const contentRankOf = (item: StoredItem): number => {
+  if (isActorState(item)) return contentRanks.actors;
+  return ['past', 'letter', 'entry'].includes(item.kind) ? contentRanks.otherData : contentRanks.nothing;
+};
+
+const holdsMoreThan = async (file: string, contentRank: number): Promise<boolean> => {
+  if (contentRank === contentRanks.actors || !existsSync(file)) return false;
+  try {
+    for await (const item of readBackup(file)) if (contentRankOf(item) > contentRank) return true;
+    return false;
+  } catch (error) {
+    // The unreadable part may hold the only copy of some actors.
+    if (error instanceof BackupInvalidError) return true;
+    throw error;
+  }
+};
+
+/** A store without actors has often just lost them, which is when the earlier backup is needed. */
+const emptySourceError = (file: string): IsochronError =>
+  new IsochronError(
+    'NOT_FOUND',
+    404,
+    `no stored actors were found, so the earlier backup ${file} was not replaced. If the store is meant to be empty, choose another file name or delete that file first`,
+    { details: { file } },
+  );
+
+/**
+ * Writes a backup and replaces the file atomically and durably. Returns the number of actors in it.
+ * @throws NOT_FOUND instead of replacing a backup that has actors with one that has none, or any data with no data
+ */
 export const writeActorBackup = async (
   file: string,
   items: AsyncIterable<StoredItem>,
@@ -78,6 +110,7 @@ export const writeActorBackup = async (
   const hash = createSha512();
   let itemCount = 0;
   let actorCount = 0;
+  let contentRank: number = contentRanks.nothing;
   let isInAppendix = false;
   try {
     for await (const sourceItem of items) {
@@ -90,12 +123,14 @@ export const writeActorBackup = async (
       }
       itemCount++;
       if (isActorState(item)) actorCount++;
+      contentRank = Math.max(contentRank, contentRankOf(item));
       text += `${JSON.stringify({ ...item, data: toBase64(item.data) })}\n`;
       if (text.length < writeBufferChars) continue;
       hash.update(utf8(text));
       await handle.writeFile(text);
       text = '';
     }
+    if (await holdsMoreThan(file, contentRank)) throw emptySourceError(file);
     hash.update(utf8(text));
     const trailer = { end: itemCount, sha512: toHex(hash.digest()) };
     await handle.writeFile(`${text}${JSON.stringify(trailer)}\n`);
@@ -114,12 +149,16 @@ export const writeActorBackup = async (
 
 const headerPrefix = `{"format":"${format}"`;
 
+/** Some editors add a byte-order mark when they save a file. The checksum does not cover it. */
+const withoutByteOrderMark = (text: string): string => text.replace(/^\uFEFF/, '');
+const byteOrderMarkBytes = 3;
+
 /** Whether a file begins with the backup header. */
 export const isBackup = async (file: string): Promise<boolean> => {
   const handle = await open(file, 'r');
   try {
-    const { buffer, bytesRead } = await handle.read(Buffer.alloc(headerPrefix.length));
-    return buffer.toString('latin1', 0, bytesRead) === headerPrefix;
+    const { buffer, bytesRead } = await handle.read(Buffer.alloc(byteOrderMarkBytes + headerPrefix.length));
+    return withoutByteOrderMark(buffer.toString('utf8', 0, bytesRead)).startsWith(headerPrefix);
   } finally {
     await handle.close();
   }
@@ -144,7 +183,8 @@ export async function* readBackup(file: string, options: ReadBackupOptions = {})
   let lastTrailer: z.infer<typeof trailerSchema> | undefined;
   let lineNumber = 0;
   let itemCount = 0;
-  for await (const line of createInterface({ input: createReadStream(file), crlfDelay: Number.POSITIVE_INFINITY })) {
+  for await (const text of readLines(file)) {
+    const line = lineNumber === 0 ? withoutByteOrderMark(text) : text;
     const value = tryParseJson(line);
     lineNumber++;
     const trailer = trailerSchema.safeParse(value).data;
@@ -171,6 +211,16 @@ export async function* readBackup(file: string, options: ReadBackupOptions = {})
   const result = lastTrailer.sha512 === toHex(hash.digest()) ? 'matches' : 'differs';
   if (options.onChecksum !== undefined) options.onChecksum(hasChecksum ? result : 'absent');
   else if (hasChecksum && result === 'differs') throw new BackupInvalidError(file, undefined, checksumMismatchText);
+}
+
+async function* readLines(file: string): AsyncGenerator<string> {
+  const input = createReadStream(file);
+  try {
+    yield* createInterface({ input, crlfDelay: Number.POSITIVE_INFINITY });
+  } finally {
+    // A caller may stop early, and readline does not close its input.
+    input.destroy();
+  }
 }
 
 const parseHeader = (file: string, value: unknown): z.infer<typeof headerSchema> => {

@@ -1,6 +1,7 @@
 /** The backup file format, and the check of stored states. stores.integration.test.ts covers backup and restore. */
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
 import { setup } from 'xstate';
 import { defineActor } from '../../../../index.ts';
@@ -101,4 +102,29 @@ test('actors of another service with the same name do not count as incompatible'
   expect(await check(own, other)).toEqual({ actor: 'order', total: 1, stuck: [] });
   expect(await check(own, item('order', 'c', 'open'))).toMatchObject({ total: 2, stuck: [{ keys: ['c'] }] });
   expect(await check(other)).toMatchObject({ total: 1, stuck: [{ keys: ['b'] }] });
+});
+
+test('a backup replaces an earlier one unless that would lose all actors or all data', { tags: ['slow'] }, async () => {
+  const data = Uint8Array.of(1);
+  const contents = [
+    [{ kind: 'shards', actor: 'order', name: '', data }],
+    [{ kind: 'letter', actor: 'order', name: 'a', data }],
+    [
+      {
+        kind: 'record',
+        actor: 'order',
+        name: 'a',
+        data: encodeRecord({ key: 'a', entries: { a: data }, senders: {} }),
+      },
+    ],
+  ] as const;
+  for (const [earlierRank, earlier] of contents.entries())
+    for (const [laterRank, later] of contents.entries()) {
+      const file = join(temporaryDirectory(), 'nightly');
+      await writeActorBackup(file, Readable.from(earlier), 0);
+      const writing = writeActorBackup(file, Readable.from(later), 0);
+      const isRefused = laterRank < earlierRank;
+      await (isRefused ? expect(writing).rejects.toMatchObject({ code: 'NOT_FOUND' }) : writing);
+      expect(await itemsIn(file)).toMatchObject(isRefused ? earlier : later);
+    }
 });
