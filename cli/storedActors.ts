@@ -21,6 +21,7 @@ import {
 } from '../cluster/storeLogin.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import { isServerUrl, type ServerOptions } from '../runtime/durable/admin/stores.ts';
+import { isBrokerFailure } from '../storage/broker.ts';
 import type { Context } from './context.ts';
 
 export interface StoreLocation {
@@ -113,3 +114,11 @@ export const throwWithLoginAdvice = (error: unknown): never => {
   if (error instanceof IsochronError) error.message = loginFailureText(error);
   throw error;
 };
+
+/** Explains a JetStream timeout in a command that is safe to repeat. @param outcome what the failure left undone */
+export const withJetStreamAdvice = <T>(outcome: string, work: Promise<T>): Promise<T> =>
+  work.catch((error: unknown) => {
+    if (isBrokerFailure(error, 'timeout', 'unavailable'))
+      error.message = `${outcome}, because JetStream is not responding (${error.message}). Servers that have just started can need a minute, so repeat this command`;
+    throw error;
+  });

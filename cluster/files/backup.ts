@@ -259,7 +259,8 @@ export const openBackup = async (file: string, askPassphrase: () => Promise<stri
   const body = header === null ? bytes : bytes.subarray(encryptedHeaderBytes);
   if (header !== null && toHex(sha256(body)) !== header[1]) throw corruptBackupError();
   const compressedBytes = header === null ? body : decryptWithPassphrase(await askPassphrase(), body);
-  if (!gzipMagic.every((byte, index) => compressedBytes[index] === byte)) throw invalidBackupError(file);
+  if (!gzipMagic.every((byte, index) => compressedBytes[index] === byte))
+    throw invalidBackupError(file, describeForeignFile(bytes));
   let text: string;
   try {
     text = fromUtf8(gunzipSync(compressedBytes, { maxOutputLength: decompressedBytesMax }));
@@ -269,8 +270,15 @@ export const openBackup = async (file: string, askPassphrase: () => Promise<stri
   return parseBackup(file, text);
 };
 
-const invalidBackupError = (file: string): FileError =>
-  new FileError(file, '', 'expected a file written by isochron backup');
+const describeForeignFile = (bytes: Uint8Array): string | undefined => {
+  if (bytes.length === 0) return 'an empty file';
+  const start = toHex(bytes.subarray(0, 3));
+  if (/^(fffe|feff)/.test(start)) return 'text that was converted to UTF-16';
+  return start === 'efbbbf' ? 'text with a byte-order mark' : undefined;
+};
+
+const invalidBackupError = (file: string, found?: string): FileError =>
+  new FileError(file, '', `expected a file written by isochron backup${found === undefined ? '' : `, found ${found}`}`);
 
 const parseBackup = (file: string, text: string): Backup => {
   try {

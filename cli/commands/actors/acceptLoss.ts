@@ -19,7 +19,7 @@ import { confirmRisk } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { formatCount } from '../../render/text.ts';
-import { resolveServerLocation, throwWithLoginAdvice } from '../../storedActors.ts';
+import { resolveServerLocation, throwWithLoginAdvice, withJetStreamAdvice } from '../../storedActors.ts';
 
 const leaderElectionTimeoutMs = 10_000;
 
@@ -95,7 +95,7 @@ export const acceptLosses = async (
   return undefined;
 };
 
-export const run = async (context: Context, args: Arguments<'accept-loss'>): Promise<ExitCode | undefined> => {
+const connectAndAccept = async (context: Context, args: Arguments<'accept-loss'>): Promise<ExitCode | undefined> => {
   const { clock } = context;
   const location = args.server ?? (await locationOfTarget(context));
   const { place: serverUrl, login } = await resolveServerLocation(
@@ -113,3 +113,6 @@ export const run = async (context: Context, args: Arguments<'accept-loss'>): Pro
     await connection.close();
   }
 };
+
+export const run = (context: Context, args: Arguments<'accept-loss'>): Promise<ExitCode | undefined> =>
+  withJetStreamAdvice('accept-loss has not finished', connectAndAccept(context, args));

@@ -17,11 +17,12 @@ import {
   resolveStoreLocation,
   type StoreLocation,
   throwWithLoginAdvice,
+  withJetStreamAdvice,
 } from '../../storedActors.ts';
 
 export const backup = async (context: Context, args: Arguments<'backup'>): Promise<undefined> => {
   const { from } = args;
-  if (from !== undefined) return backupActors(context, args.file, from);
+  if (from !== undefined) return withJetStreamAdvice('no backup was written', backupActors(context, args.file, from));
   const { clock, cwd, output, random } = context;
   const requestedPath = resolve(cwd, args.file);
   const file = resolve(resolveRealDir(dirname(requestedPath)), basename(requestedPath));

@@ -1,7 +1,7 @@
 /** `isochron restore` restores a cluster directory or keyed actors from a file written by `isochron backup`. */
 
 import { existsSync } from 'node:fs';
-import { basename, resolve } from 'node:path';
+import { basename, extname, resolve, sep } from 'node:path';
 import { BusDeniedError } from '../../../bus/errors.ts';
 import { withoutCredentials } from '../../../bus/nats/servers.ts';
 import { UsageError } from '../../../cluster/errors.ts';
@@ -31,7 +31,6 @@ import { restoreItems } from '../../../runtime/durable/admin/restoreRecords.ts';
 import { isServerUrl } from '../../../runtime/durable/admin/stores.ts';
 import { verifyBackup } from '../../../runtime/durable/admin/verifyBackup.ts';
 import type { StoredItem } from '../../../storage/actorStorage.ts';
-import { isBrokerFailure } from '../../../storage/broker.ts';
 import { namespaceOf, qualifiedName } from '../../../storage/distributed/layout.ts';
 import { unknownProcessName } from '../../../storage/embedded/singletonStore.ts';
 import type { Arguments } from '../../arguments.ts';
@@ -39,7 +38,12 @@ import type { Context } from '../../context.ts';
 import { checkMode } from '../../modes.ts';
 import { askPassphrase } from '../../passphrase.ts';
 import { formatCount, plain } from '../../render/text.ts';
-import { resolveStoreLocation, type StoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
+import {
+  resolveStoreLocation,
+  type StoreLocation,
+  throwWithLoginAdvice,
+  withJetStreamAdvice,
+} from '../../storedActors.ts';
 
 const shardsMisusedError = (): UsageError =>
   new UsageError('--shards applies only to actors that are restored to NATS');
@@ -47,13 +51,14 @@ const shardsMisusedError = (): UsageError =>
 export const restore = async (context: Context, args: Arguments<'restore'>): Promise<undefined> => {
   const { cwd, output } = context;
   const file = resolve(cwd, args.file);
-  if (existsSync(file) && (await isBackup(file))) return restoreActors(context, file, args);
+  if (existsSync(file) && (await isBackup(file)))
+    return withJetStreamAdvice('the restore has not finished', restoreActors(context, file, args));
+  const archive = await openBackup(file, () => askPassphrase(context, basename(file)));
   if (args.shards !== undefined) throw shardsMisusedError();
   checkMode(context, 'restore', args, {
     text: 'on the backup of a cluster directory',
     ignores: ['replace', 'deleteExtra', 'acceptLoss', 'namespace', 'maxBytes'],
   });
-  const archive = await openBackup(file, () => askPassphrase(context, basename(file)));
   const dir = resolve(cwd, args.to ?? basename(archive.dir));
   const files = restoreBackup(file, archive, dir);
   const restoredSnapshot = readClusterMembership(files).snapshot;
@@ -85,12 +90,6 @@ export const restore = async (context: Context, args: Arguments<'restore'>): Pro
   return undefined;
 };
 
-const throwWithAdvice = (error: unknown): never => {
-  if (isBrokerFailure(error, 'timeout', 'unavailable'))
-    error.message = `the restore has not finished, because JetStream is not responding (${error.message}). Servers that have just started can need a minute, so repeat this command`;
-  return throwWithLoginAdvice(error);
-};
-
 /** Reads the backup from its beginning. */
 type ReadItems = () => AsyncIterable<StoredItem>;
 
@@ -105,7 +104,12 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
   const items: ReadItems = () => readBackup(file, args.acceptLoss ? { onChecksum: () => undefined } : {});
   const location = await resolveStoreLocation(context, to);
   const { place: storeLocation, login } = await chooseStore(location, items);
-  const isNewNodeStore = location.dir !== undefined && login === undefined && !existsSync(storeLocation);
+  const isNewFile = login === undefined && !existsSync(storeLocation);
+  const isNewNodeStore = isNewFile && location.dir !== undefined;
+  if (isNewFile && !isNewNodeStore && (to.endsWith('/') || to.endsWith(sep)))
+    throw new UsageError(
+      `there is no directory ${storeLocation}: specify an existing cluster or node directory, or a database file such as shop.db`,
+    );
   const server = login && { ...login, maxBytes: args.maxBytes };
   const replacesExisting = args.replace;
   if (args.deleteExtra && !replacesExisting) throw new UsageError('--delete-extra requires --replace');
@@ -124,10 +128,14 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
     onWarning: (text) => output.warn(text),
     clock,
     random,
-  }).catch(throwWithAdvice);
+  }).catch(throwWithLoginAdvice);
   if (isNewNodeStore)
     output.warn(
       `no node has run from ${to} yet; if the node runs on another machine, it will not see these actors, so restore them there`,
+    );
+  else if (isNewFile && extname(storeLocation) === '')
+    output.warn(
+      `${storeLocation} is a new SQLite file, not a cluster directory. If you meant a cluster, delete this file and repeat the command with the path of the cluster directory`,
     );
   const otherNamespaces = namespace === undefined ? [] : await findOtherNamespaces(items, namespace);
   if (otherNamespaces.length > 0 && isServerUrl(storeLocation))
@@ -143,6 +151,7 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
       `These actors find their state on NATS only if they run as singletons: ${plain(unkeyedNames.join(', '))}. Any of them that is a plain durable actor starts empty, unless you wrap it in singleton() or keep its \`store\`.`,
   ].filter((hint) => hint !== false);
   const displayedLocation = isServerUrl(to) ? withoutCredentials(to) : to;
+  const targetText = isNewFile ? `the new SQLite file ${storeLocation}` : displayedLocation;
   output.result(
     {
       place: displayedLocation,
@@ -150,7 +159,7 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
       ...(needNamespace.length > 0 && { needNamespace }),
       ...(unkeyedNames.length > 0 && { needSingleton: unkeyedNames }),
     },
-    () => [`Restored ${formatCount(actors, 'actor')} to ${displayedLocation}.`, ...hints].join('\n'),
+    () => [`Restored ${formatCount(actors, 'actor')} to ${targetText}.`, ...hints].join('\n'),
   );
 };
 

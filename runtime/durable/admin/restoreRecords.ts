@@ -16,7 +16,7 @@ import type { StoredItem } from '../../../storage/actorStorage.ts';
 import { type RestoreMarker, RestoreUnfinishedError } from '../../../storage/restoreMarker.ts';
 import { keyOf } from '../record.ts';
 import { isActorState } from './backup.ts';
-import { DatabaseTarget } from './restore/databaseTarget.ts';
+import { DatabaseTarget, throwWithMoveAdvice } from './restore/databaseTarget.ts';
 import { hashOf, Inventory } from './restore/inventory.ts';
 import { Comparison, formatKeys } from './restore/plan.ts';
 import { compareWithBackup, type RecordAge } from './restore/recordAge.ts';
@@ -30,6 +30,13 @@ export const restoreItems = async (
   items: () => AsyncIterable<StoredItem>,
   settings: RestoreSettings,
 ): Promise<number> => {
+  const { location, store } = settings;
+  const restoring = openAndRestore(items, settings);
+  if (isServerUrl(location) || store !== undefined) return restoring;
+  return restoring.catch((error: unknown) => throwWithMoveAdvice(error, location));
+};
+
+const openAndRestore = async (items: () => AsyncIterable<StoredItem>, settings: RestoreSettings): Promise<number> => {
   const backup = await Inventory.of(items());
   const target = isServerUrl(settings.location)
     ? await ServerTarget.open(settings, backup)

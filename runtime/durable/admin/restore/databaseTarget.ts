@@ -5,6 +5,7 @@
  * An `Inventory` lists what a backup or a database contains. A *marker* is a stored note that a restore is unfinished,
  * which keeps applications from starting.
  */
+import { existsSync } from 'node:fs';
 import { compareBytes } from '../../../../protocol/bytes.ts';
 import type { ActorStorage, StoredItem } from '../../../../storage/actorStorage.ts';
 import { withoutNamespace } from '../../../../storage/distributed/layout.ts';
@@ -19,6 +20,7 @@ import {
   readLocalItems,
 } from '../../../../storage/embedded/storedItems.ts';
 import { decodeEntry } from '../../../../storage/entries.ts';
+import { StoreError } from '../../../../storage/errors.ts';
 import { writeAlone } from '../../../../storage/queuedWrites.ts';
 import { type RestoreMarker, restoreMarkerKey, restoreMarkerSchema } from '../../../../storage/restoreMarker.ts';
 import { openApplicationStore } from '../../../../storage/sqlite/store.ts';
@@ -63,6 +65,24 @@ const checkForCollisions = (path: string, backup: Inventory): void => {
         sharedEntries.set(key, { writer: qualifiedName, entry });
       }
   }
+};
+
+/** The suffixes of a database file and of the files that belong to it. */
+const storeFileSuffixes = ['', '-wal', '-shm', '-journal', '-owner', '-bulk', '-secrets'];
+const applicationAdvicePattern = /; restore .* to start with an empty store/;
+
+/** Rethrows an error. An unreadable store advises restoring a backup, which is of no use to a restore that failed. */
+export const throwWithMoveAdvice = (error: unknown, file: string): never => {
+  if (!(error instanceof StoreError) || error.code !== 'STORE_UNREADABLE') throw error;
+  const cause = error.reason.replace(applicationAdvicePattern, '');
+  const paths = storeFileSuffixes.map((suffix) => file + suffix).filter((path) => existsSync(path));
+  const advice = `Move ${paths.join(', ')} to another directory, and then repeat this command`;
+  throw new StoreError(
+    error.code,
+    file,
+    `${cause}. A restore does not overwrite what it cannot read. ${advice}`,
+    error,
+  );
 };
 
 export class DatabaseTarget implements RestoreTarget {
