@@ -1,4 +1,4 @@
-/** Checks and reports what the service of a folder will do, because the service itself reports only to its journal. */
+/** Checks and reports what a folder's replica or service will do, before it starts. */
 import { commandText } from '../../cluster/commandText.ts';
 import { messageOf } from '../../cluster/errors.ts';
 import { fromHex } from '../../protocol/bytes.ts';
@@ -19,12 +19,13 @@ const checkTimeoutMs = 5_000;
 const lastingRefusals: readonly string[] = ['STRATEGY_DIFFERS', 'KEY_DIFFERS', 'REGION_TAKEN', 'LOGIN_OVER'];
 
 /**
- * Asks the sync group whether it accepts this replica, and closes the coordinator. A service can be installed while its
- * server is unreachable, so that is only a warning.
- * @throws ReplicationError if the service could never sync
+ * Asks the sync group whether it accepts this replica, and closes the coordinator. A service or a continuous sync can
+ * start while its server is unreachable, but a single sync would fail.
+ * @throws ReplicationError if the replica could never sync, and the errors of the coordinator before a single sync
  */
 export const checkAccepted = async (
   { clock, output, signal }: Context,
+  { once, systemd }: Arguments<'replicate'>,
   coordinator: Coordinator,
   { key, region, share }: ReplicaConfig,
   strategy: ConflictStrategy,
@@ -33,14 +34,21 @@ export const checkAccepted = async (
     await checkJoinable({ coordinator, share, strategy });
     await checkNameAvailable(coordinator, share, region, nkeyOf(fromHex(key)).publicKey);
   };
+  const needsServer = once && !systemd;
   try {
-    await deadline(clock, checkTimeoutMs, check, { what: 'the request', signal });
+    // A slow link must not fail a single sync, so only the coordinator's own timeouts apply to it.
+    await deadline(clock, needsServer ? Number.MAX_SAFE_INTEGER : checkTimeoutMs, check, {
+      what: 'the request',
+      signal,
+    });
   } catch (error) {
     const code = error instanceof ReplicationError ? error.code : '';
     if (signal.aborted || lastingRefusals.includes(code)) throw error;
     // The first replica creates the sync group.
-    if (code !== 'SHARE_MISSING')
-      output.warn(`the service's settings could not be checked with the server: ${plain(messageOf(error))}`);
+    if (code === 'SHARE_MISSING') return;
+    if (needsServer) throw error;
+    // In the foreground, the replica reports the same problem.
+    if (systemd) output.warn(`the service's settings could not be checked with the server: ${plain(messageOf(error))}`);
   } finally {
     await coordinator.close();
   }

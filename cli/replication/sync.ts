@@ -1,16 +1,16 @@
 /**
  * `isochron replicate <folder>` and `replicate join` sync a folder: in the foreground, once, as a dry run or as a
  * service. The two commands differ only in where the folder's configuration comes from. Their settings are checked and
- * saved in `sync`, before the modes diverge, so that no mode can lose one.
+ * saved through `SettingsChange`, so that no mode can lose one, and a refused command changes none.
  */
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { commandText } from '../../cluster/commandText.ts';
-import { restrictToSubfolders, selectedSubfolders } from '../../replication/disk/selectiveSync.ts';
+import { selectedSubfolders } from '../../replication/disk/selectiveSync.ts';
 import { loadConflictStrategy } from '../../replication/process/conflictStrategy.ts';
 import { type PlannedAction, planDryRun } from '../../replication/process/dryRun.ts';
-import { assertStopped, saveRetention } from '../../replication/process/folderSettings.ts';
+import { assertStopped } from '../../replication/process/folderSettings.ts';
 import { checkFolder, startReplica } from '../../replication/process/region.ts';
 import {
   ensureReplicaConfig,
@@ -25,9 +25,11 @@ import {
 import type { ConflictStrategy } from '../../replication/replica/context.ts';
 import { replicationMetrics } from '../../replication/replica/status.ts';
 import type { Coordinator } from '../../replication/server/coordinator.ts';
+import { serveHealth } from '../../runtime/observability/health.ts';
 import { createDefaultLog } from '../../runtime/observability/log/defaultLog.ts';
 import { createMetrics } from '../../runtime/observability/metrics/metrics.ts';
 import { runtimeMetrics } from '../../runtime/observability/metrics/metricsTable.ts';
+import { version } from '../../runtime/version.ts';
 import { type Arguments, optionArguments } from '../arguments.ts';
 import type { Context } from '../context.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
@@ -39,15 +41,8 @@ import { UserService } from '../systemd/userService.ts';
 import { checkAccepted, warnAboutLastingOptions } from './folderService.ts';
 import { createReplicaInspector } from './inspector.ts';
 import { SyncReporter } from './reporter.ts';
+import { type PreparedFolder, SettingsChange, selectionNote } from './settingsChange.ts';
 import { keyRotationWarning } from './statusText.ts';
-
-/** A folder whose configuration is known, but has not been saved yet. */
-interface PreparedFolder {
-  readonly folder: string;
-  readonly replicaConfig: ReplicaConfig;
-  /** Makes the folder a member of its sync group. */
-  readonly save: () => unknown;
-}
 
 /** Returns undefined if the user has interrupted the command. */
 type PrepareFolder = (strategy: ConflictStrategy) => Promise<PreparedFolder | undefined>;
@@ -64,6 +59,7 @@ export const syncFolder = (
     return {
       folder,
       replicaConfig: readOrBuildReplicaConfig(folder, settings, context.random),
+      isInvited: false,
       save: () => ensureReplicaConfig(folder, settings, context.random),
     };
   });
@@ -76,7 +72,12 @@ export const joinGroup = (context: Context, args: Arguments<'replicate'>): Promi
     const { folder, replicaConfig } = preparedJoin;
     context.output.message(`the sync group '${replicaConfig.share}' is hosted at ${replicaConfig.nats}`);
     const isImaginary = args.dryRun && !existsSync(folder);
-    return { folder: isImaginary ? createEmptyFolder(context) : folder, replicaConfig, save: preparedJoin.join };
+    return {
+      folder: isImaginary ? createEmptyFolder(context) : folder,
+      replicaConfig,
+      isInvited: true,
+      save: preparedJoin.join,
+    };
   });
 
 /** Stands in for a folder that a dry run must not create. */
@@ -104,39 +105,59 @@ const sync = async (
   if (args.dryRun) return printDryRun(context, args, prepared, strategy);
   const { folder, replicaConfig } = prepared;
   const service = args.systemd ? new UserService(context, { kind: 'folder', directory: folder }) : undefined;
-  // A service could report invalid credentials only in its journal.
-  if (service !== undefined) await (await createCoordinator(context, args, replicaConfig)).close();
-  else if (isReplicated(folder)) await assertStopped(folder, clock);
-  // The selection comes first, so that an interrupted command cannot leave a member that would publish everything.
-  if (args.only.length > 0) restrictToSubfolders(folder, args.only);
-  await prepared.save();
+  const change = new SettingsChange(context, args, prepared);
+  if (service === undefined && isReplicated(folder)) await assertStopped(folder, clock);
+  const checkWithGroup = async (config: ReplicaConfig): Promise<void> =>
+    checkAccepted(context, args, await createCoordinator(context, { ...args, dryRun: true }, config), config, strategy);
+  // A replica that changes nothing reports its own problems, but a service could do so only in its journal.
+  const needsChecks = service !== undefined || !change.isEmpty;
+  // A folder can read a hosted sync group only once it has joined.
+  const joinsHost = prepared.isInvited && replicaConfig.authority !== undefined;
+  if (needsChecks) {
+    await (await createCoordinator(context, args, replicaConfig)).close();
+    if (service === undefined) await checkHealthPort(context, args, replicaConfig);
+    if (!joinsHost) await checkWithGroup(replicaConfig);
+  }
+  const save = async (): Promise<void> => {
+    await change.save();
+    if (joinsHost) await checkWithGroup(readReplicaConfig(folder));
+  };
+  const undo = (): Promise<void> => change.undo();
   if (service !== undefined) {
-    // A folder can read a hosted sync group only once it has joined.
-    const savedConfig = readReplicaConfig(folder);
-    const coordinator = await createCoordinator(context, { ...args, dryRun: true }, savedConfig);
-    await checkAccepted(context, coordinator, savedConfig, strategy);
+    const words = serviceArguments(context, args, service.directory, replicaConfig, strategy);
+    await service.install(words, { optionNames: [...savedOptionNames, 'nats'], save, undo });
+    return reportService(context, args, service);
   }
-  if (args.keep !== undefined) {
-    await service?.stop();
-    await saveRetention(folder, clock, args.keep);
+  try {
+    await save();
+  } catch (error) {
+    await undo();
+    throw error;
   }
-  if (service !== undefined) return installService(context, args, service, strategy);
   if (!args.once) warnAboutMissingSubfolders(context, args, folder);
   const exitCode = await syncInForeground(context, args, folder, strategy);
   // A single pass has also received the subfolders that only other replicas had.
   if (args.once && exitCode === exitCodes.ok) warnAboutMissingSubfolders(context, args, folder);
+  if (change.changesSelection && exitCode !== exitCodes.ok)
+    context.output.warn('the sync had already started with the new selection, which therefore stays saved');
   return exitCode;
 };
 
-const installService = async (
-  context: Context,
-  args: Arguments<'replicate'>,
-  service: UserService,
-  strategy: ConflictStrategy,
-): Promise<ExitCode> => {
+/** Listens on the port briefly, because the replica opens it only after it has begun to sync. */
+const checkHealthPort = async (
+  { clock }: Context,
+  { healthPort: port }: Arguments<'replicate'>,
+  { region, share }: ReplicaConfig,
+): Promise<void> => {
+  if (port === undefined) return;
+  const about = { cluster: share, node: region, version };
+  const health = await serveHealth({ port, clock, metrics: createMetrics(), checks: () => [], about });
+  await health.close();
+};
+
+const reportService = (context: Context, args: Arguments<'replicate'>, service: UserService): ExitCode => {
   const { output } = context;
   const { directory: folder, name } = service;
-  await service.install(serviceArguments(context, args, folder, strategy), [...savedOptionNames, 'nats']);
   warnAboutLastingOptions(context, args, folder);
   warnAboutMissingSubfolders(context, args, folder);
   const activity = args.once ? 'has started a single sync of' : 'is now syncing';
@@ -161,11 +182,6 @@ const replicaSettings = ({ globals }: Context, args: Arguments<'replicate'>): Re
   nats: globals.nats,
 });
 
-const selectionNote = (folder: string): string => {
-  const subfolders = selectedSubfolders(folder);
-  return subfolders === undefined ? '' : `, limited to ${subfolders.join(', ')}`;
-};
-
 /** The options that are saved in the folder. In a unit, they would undo a later change at each start of the service. */
 const savedOptionNames = ['region', 'replica', 'share', 'encrypt', 'only', 'keep'];
 
@@ -173,6 +189,7 @@ const serviceArguments = (
   context: Context,
   args: Arguments<'replicate'>,
   folder: string,
+  replicaConfig: ReplicaConfig,
   strategy: ConflictStrategy,
 ): readonly string[] => {
   const { cwd, globals } = context;
@@ -180,7 +197,7 @@ const serviceArguments = (
   const unsavedOptions = options.filter(({ name }) => name !== 'systemd' && !savedOptionNames.includes(name));
   const strategyArgument = typeof strategy === 'string' ? strategy : resolve(cwd, args.strategy);
   // A folder that stores its servers also learns their new addresses.
-  const hasSavedServers = globals.dir === undefined && readReplicaConfig(folder).nats !== undefined;
+  const hasSavedServers = globals.dir === undefined && replicaConfig.nats !== undefined;
   return [
     'replicate',
     folder,

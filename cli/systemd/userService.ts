@@ -6,7 +6,7 @@
  * 0.9 derived from the sync group and the replica.
  */
 import { execFile } from 'node:child_process';
-import { existsSync, lstatSync, mkdirSync, readdirSync, realpathSync } from 'node:fs';
+import { existsSync, lstatSync, mkdirSync, readdirSync, realpathSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -27,9 +27,20 @@ export interface ServiceSubject {
   readonly directory: string;
 }
 
+/** The settings that are saved in the service's directory, instead of its unit. */
+interface DirectorySettings {
+  /** The options that they replace, although an earlier unit may have them. */
+  readonly optionNames: readonly string[];
+  /** Runs while the service is stopped. */
+  readonly save: () => Promise<void>;
+  readonly undo: () => Promise<void>;
+}
+
 const unitSuffix = '.service';
 const labelCharsMax = 40;
 const hashChars = 8;
+
+const failureText = (error: unknown): string => messageOf(error).trim().replaceAll('\n', ': ');
 
 /** Resolves the symbolic links in a path whose last parts may not exist. */
 const canonicalPath = (path: string): string =>
@@ -123,44 +134,102 @@ export class UserService {
 
   /** Stops the service if it is installed, which releases its directory. @throws UsageError */
   async stop(): Promise<void> {
-    if (this.isInstalled)
-      await this.#run([['systemctl', '--user', 'stop', this.name]], `${this.name} could not be stopped`);
+    if (this.isInstalled) await this.#systemctl(['stop', this.name], `${this.name} could not be stopped`);
   }
 
   /**
-   * Writes the unit, and starts or restarts the service.
+   * Writes the unit, and starts or restarts the service. After a failure, the previous unit and settings are restored.
    * @param words the arguments after `isochron`, with absolute paths
-   * @param savedOptionNames the options that are saved in the directory, although an earlier unit may have them
-   * @throws UsageError if systemd rejects it
+   * @throws UsageError if systemd rejects it, and the errors of `settings.save`
    */
-  async install(words: readonly string[], savedOptionNames: readonly string[] = []): Promise<void> {
+  async install(words: readonly string[], settings?: DirectorySettings): Promise<void> {
+    const { output } = this.#context;
+    const savedOptionNames = settings?.optionNames ?? [];
     const description = `Isochron ${this.#kind === 'server' ? 'sync server in' : 'sync of'} ${this.directory}`;
     const text = renderUnitFile({ description, ...serviceCommandOf(this.#context), words });
     const keptNames = [...settingNamesOf(parseUnitFile(text)), ...savedOptionNames.map((name) => `--${name}`)];
     const lostNames = new Set(settingNamesOf(readUnit(this.#file)).filter((name) => !keptNames.includes(name)));
-    mkdirSync(dirname(this.#file), { recursive: true });
-    // Only the owner may read the unit file, because a server URL may contain a password.
-    writeFileAtomic(secretFile(this.#file, text));
+    const undoSteps: (() => unknown)[] = [];
+    try {
+      await this.#replaceService(text, settings, undoSteps);
+    } catch (error) {
+      await this.#undo(undoSteps);
+      throw error;
+    }
     if (lostNames.size > 0)
-      this.#context.output.warn(
+      output.warn(
         `${this.name} no longer runs with ${[...lostNames].join(', ')}; if it needs any of these, repeat this command with them`,
       );
-    const commands = [
-      ['systemctl', '--user', 'daemon-reload'],
-      ['systemctl', '--user', 'enable', this.name],
-      ['systemctl', '--user', 'restart', this.name],
-      // Without lingering, the service would stop when the user logs out.
-      ['loginctl', 'enable-linger'],
-    ];
-    await this.#run(commands, `${this.#file} was written, but systemd rejected it`);
+    await this.#run('loginctl', ['enable-linger']).catch((error: unknown) =>
+      output.warn(
+        `${this.name} is enabled and was started, but it may stop when you log out, and not start until you log in. To prevent that, run: sudo loginctl enable-linger "$USER" (${failureText(error)})`,
+      ),
+    );
   }
 
-  async #run(commands: readonly (readonly string[])[], failure: string): Promise<void> {
-    try {
-      for (const [program = '', ...args] of commands)
-        await promisify(execFile)(program, args, { env: this.#context.env });
-    } catch (cause) {
-      throw new UsageError(`--systemd: ${failure}: ${messageOf(cause).trim().replaceAll('\n', ': ')}`, { cause });
+  /** @param undoSteps receives the steps that undo what has been done so far, in the order in which they must run */
+  async #replaceService(
+    text: string,
+    settings: DirectorySettings | undefined,
+    undoSteps: (() => unknown)[],
+  ): Promise<void> {
+    const { isInstalled, name } = this;
+    const rejection = `systemd rejected ${name}, so it was not ${isInstalled ? 'updated' : 'installed'}`;
+    const previousText = isInstalled ? readText(this.#file) : undefined;
+    const wasActive = isInstalled && (await this.#hasState('is-active'));
+    const wasEnabled = isInstalled && (await this.#hasState('is-enabled'));
+    this.#writeUnit(text);
+    undoSteps.push(() => this.#writeUnit(previousText));
+    await this.#systemctl(['daemon-reload'], rejection);
+    undoSteps.push(() => this.#run('systemctl', ['--user', 'daemon-reload']));
+    await this.#systemctl(['enable', name], rejection);
+    if (!wasEnabled) undoSteps.unshift(() => this.#run('systemctl', ['--user', 'disable', name]));
+    if (settings !== undefined) {
+      // A running service would act on new settings immediately, even if they have to be undone.
+      await this.stop();
+      undoSteps.unshift(settings.undo);
     }
+    if (wasActive) undoSteps.push(() => this.#run('systemctl', ['--user', 'start', name]));
+    await settings?.save();
+    await this.#systemctl(['restart', name], rejection);
+  }
+
+  /** Ends at the first failure, so that the service is never started with settings that could not be undone. */
+  async #undo(steps: readonly (() => unknown)[]): Promise<void> {
+    try {
+      for (const step of steps) await step();
+    } catch (error) {
+      this.#context.output.warn(
+        `the previous state could not be restored completely (${failureText(error)}); check it with: systemctl --user status ${this.name}`,
+      );
+    }
+  }
+
+  /** @param text undefined removes the unit */
+  #writeUnit(text: string | undefined): void {
+    mkdirSync(dirname(this.#file), { recursive: true });
+    if (text === undefined) rmSync(this.#file, { force: true });
+    // Only the owner may read the unit file, because a server URL may contain a password.
+    else writeFileAtomic(secretFile(this.#file, text));
+  }
+
+  /** These queries answer "no" with their exit code. */
+  #hasState(query: 'is-active' | 'is-enabled'): Promise<boolean> {
+    return this.#run('systemctl', ['--user', query, this.name]).then(
+      () => true,
+      () => false,
+    );
+  }
+
+  async #systemctl(args: readonly string[], failure: string): Promise<void> {
+    try {
+      await this.#run('systemctl', ['--user', ...args]);
+    } catch (cause) {
+      throw new UsageError(`--systemd: ${failure}: ${failureText(cause)}`, { cause });
+    }
+  }
+
+  async #run(program: string, args: readonly string[]): Promise<void> {
+    await promisify(execFile)(program, args, { env: this.#context.env });
   }
 }

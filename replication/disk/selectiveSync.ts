@@ -18,12 +18,25 @@ import { formatSelectionRules, parseSelectionRules } from './selectionRules.ts';
  */
 const resolveSelection = (root: string, subfolders: readonly string[]): readonly string[] => {
   const paths = subfolders.map((subfolder) => toReplicatedPath(root, resolve(root, subfolder)));
-  for (const path of paths.includes('') ? [] : paths) {
+  for (const [index, path] of paths.includes('') ? [] : paths.entries()) {
     const problem = pathProblem(path);
     if (problem !== undefined)
-      throw new UsageError(`--only ${path}: expected a folder in ${root}; the path ${problem}`);
+      throw new UsageError(`--only ${subfolders[index]}: expected a folder in ${root}; the path ${problem}`);
   }
   return paths;
+};
+
+/**
+ * Returns whether the values of `--only` differ from the folder's selection. Nothing is changed.
+ * @throws UsageError
+ */
+export const changesSelection = (root: string, subfolders: readonly string[]): boolean => {
+  if (subfolders.length === 0) return false;
+  const paths = resolveSelection(root, subfolders);
+  const rules = paths.includes('') ? '' : formatSelectionRules(paths);
+  const copy = readIgnoreFile(join(root, localIgnoreFile));
+  if (typeof copy !== 'string' || readSelectionRules(root) !== rules) return true;
+  return rules === '' ? parseSelectionRules(copy).selection !== undefined : !copy.includes(rules);
 };
 
 /**

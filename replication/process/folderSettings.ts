@@ -5,11 +5,15 @@ import { retentionKey } from '../replica/history/retention.ts';
 import { openReplica, type Replica } from '../replica/replica.ts';
 import { databasePathIn, openExclusive, readReplicaConfig } from './regionFile.ts';
 
-const withStoppedReplica = async (folder: string, clock: Clock, use: (replica: Replica) => unknown): Promise<void> => {
+const withStoppedReplica = async <T>(
+  folder: string,
+  clock: Clock,
+  use: (replica: Replica) => T,
+): Promise<Awaited<T>> => {
   const { region } = readReplicaConfig(folder);
   const tables = new NodeTables(databasePathIn(folder), clock);
   try {
-    await use(openExclusive(folder, () => openReplica(region, tables.open, clock)));
+    return await use(openExclusive(folder, () => openReplica(region, tables.open, clock)));
   } finally {
     tables.close();
   }
@@ -20,10 +24,20 @@ export const assertStopped = (folder: string, clock: Clock): Promise<void> =>
   withStoppedReplica(folder, clock, () => undefined);
 
 /**
- * Stores how long old versions are retained.
+ * Returns how long old versions are retained, or undefined for the default.
  * @throws StoreError if another process is syncing the folder
  */
-export const saveRetention = (folder: string, clock: Clock, retentionMs: number): Promise<void> =>
-  withStoppedReplica(folder, clock, ({ records, tables }) =>
-    tables.write(() => records.setMetadata(retentionKey, retentionMs)),
+export const readRetention = (folder: string, clock: Clock): Promise<number | undefined> =>
+  withStoppedReplica(folder, clock, ({ records }) => records.metadata(retentionKey) as number | undefined);
+
+/**
+ * Stores how long old versions are retained. Undefined selects the default.
+ * @throws StoreError if another process is syncing the folder
+ */
+export const saveRetention = async (folder: string, clock: Clock, retentionMs: number | undefined): Promise<void> => {
+  await withStoppedReplica(folder, clock, ({ records, tables }) =>
+    tables.write(() =>
+      retentionMs === undefined ? records.removeMetadata(retentionKey) : records.setMetadata(retentionKey, retentionMs),
+    ),
   );
+};

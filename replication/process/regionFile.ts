@@ -76,7 +76,7 @@ export const openExclusive = <T>(folder: string, open: () => T): T => {
   }
 };
 
-const replicaConfigPath = (folder: string): string => join(folder, privateDirName, 'region.json');
+export const replicaConfigPath = (folder: string): string => join(folder, privateDirName, 'region.json');
 export const isReplicated = (folder: string): boolean => existsSync(replicaConfigPath(folder));
 
 /** Converts an absolute path to its replicated path. */

@@ -150,7 +150,7 @@ describe('a service', () => {
     });
     expect(systemd.units()).toEqual([]);
     for (const words of [
-      ['a', '--strategy', 'fork'],
+      ['a', '--region', 'laptop', '--strategy', 'fork'],
       [folderOf('office'), '--strategy', 'fork'],
       ['c', '--region', 'laptop', '--share', 'unused'],
     ] as const)

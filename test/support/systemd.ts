@@ -9,8 +9,14 @@ export const standInSystemd = (home: string) => {
   const unitDir = join(home, '.config/systemd/user');
   mkdirSync(bin, { recursive: true });
   writeFileSync(callsFile, '');
+  const script = [
+    '#!/bin/sh',
+    'bin=$(dirname "$0")',
+    'echo "$@" >> "$bin/calls"',
+    'for word; do if [ -e "$bin/fails-$word" ]; then echo "$word has failed" >&2; exit 1; fi; done',
+  ];
   for (const name of ['systemctl', 'loginctl'])
-    writeFileSync(join(bin, name), '#!/bin/sh\necho "$@" >> "$(dirname "$0")/calls"\n', { mode: 0o755 });
+    writeFileSync(join(bin, name), `${script.join('\n')}\n`, { mode: 0o755 });
   const readUnit = (name: string) => {
     const text = readFileSync(join(unitDir, name), 'utf8');
     const command = [...(/^ExecStart=.*/m.exec(text)?.[0] ?? '').matchAll(/"([^"]*)"/g)].map(([, word = '']) => word);
@@ -25,6 +31,8 @@ export const standInSystemd = (home: string) => {
     env: { PATH: `${bin}${delimiter}${process.env.PATH}`, XDG_CONFIG_HOME: join(home, '.config') },
     unitDir,
     units: () => (existsSync(unitDir) ? readdirSync(unitDir).sort().map(readUnit) : []),
+    /** Makes all later calls with this subcommand fail. */
+    fail: (subcommand: string) => writeFileSync(join(bin, `fails-${subcommand}`), ''),
     calls: () => readFileSync(callsFile, 'utf8').trimEnd().split('\n'),
   };
 };

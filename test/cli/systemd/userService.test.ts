@@ -55,7 +55,7 @@ test.each([
   expect(systemd.units()).toHaveLength(2);
   expect(readFileSync(file, 'utf8')).not.toMatch(/WorkingDirectory|\/opt\/node/);
   expect(systemd.calls()).toContain(`--user restart ${name}`);
-  expect(systemd.calls().includes(`--user stop ${name}`)).toBe(subcommand.length > 0);
+  expect(systemd.calls()).toContain(`--user stop ${name}`);
 });
 
 test("somebody else's unit is never overwritten, and the folder's settings stay as they are", async () => {
@@ -81,6 +81,20 @@ test('no unit is written for a command that could not start', async () => {
   ])
     expect((await install('work', ...options)).code, options.join(' ')).toBe(2);
   expect(systemd.units()).toEqual([]);
+});
+
+test.each([[['--region', 'laptop']], [['serve']]])('a failure to enable lingering is a warning: %j', async (words) => {
+  systemd.fail('enable-linger');
+  const { code, stderr } = await cli.call('replicate', ...words, 'work', '--systemd');
+  expect(code).toBe(0);
+  expect(stderr).toMatch(/was started, but it may stop when you log out.*loginctl enable-linger/);
+  expect(systemd.units()).toHaveLength(1);
+});
+
+test('an invalid selection is quoted as it was typed', async () => {
+  expect((await install('work', '--only', 'docs', '--only', '/etc')).stderr).toContain(
+    '--only /etc: expected a folder',
+  );
 });
 
 test('relative paths in options and variables become absolute', async () => {

@@ -3,6 +3,8 @@
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { ensureReplicaConfig, isReplicated } from '../../../replication/process/regionFile.ts';
+import { createRandom } from '../../../runtime/world/random.ts';
 import { replicatedFolders } from '../../support/replication/replicatedFolders.ts';
 import { treeOf } from '../../support/trees.ts';
 import { until } from '../../support/until.ts';
@@ -83,6 +85,9 @@ test('a folder joins an encrypted share by invitation, and the server stores no 
   expect([used.code, used.stderr]).toEqual([1, expect.stringContaining('it was used')]);
   const keyless = await cli.call('replicate', late, '--region', 'asia', '--once', ...nats);
   expect([keyless.code, keyless.stderr]).toEqual([1, expect.stringContaining('isochron replicate invite')]);
+  expect(isReplicated(late)).toBe(false);
+  // Earlier releases saved the configuration of a refused folder, which must still be able to join.
+  ensureReplicaConfig(late, { region: 'asia', share: undefined, nats: server.url }, createRandom());
   const { stdout: another } = await cli.call('replicate', 'invite', guest);
   expect((await cli.call('replicate', 'join', late, another, '--once')).code).toBe(0);
   expect(treeOf(late)).toEqual(treeOf(hidden));
