@@ -90,8 +90,13 @@ const backupActors = async (context: Context, name: string, from: string): Promi
     throwWithLoginAdvice,
   );
   try {
-    const actors = await writeActorBackup(file, storage.items(), clock.now(), ({ actor, name: token, damage }) =>
-      output.message(`Warning: the backup of ${actor} '${token}' is incomplete: ${damage}.`),
+    const actors = await writeActorBackup(
+      file,
+      storage.items(),
+      clock.now(),
+      ({ actor, name: token, damage }) =>
+        output.message(`Warning: the backup of ${actor} '${token}' is incomplete: ${damage}.`),
+      (keptFile) => output.warn(`the store has no actors, so the earlier backup was kept as ${keptFile}`),
     );
     for (const store of nodeStores)
       output.message(`Warning: ${store} holds further actors of its node. Back them up with --from ${store}`);

@@ -85,24 +85,23 @@ const holdsMoreThan = async (file: string, contentRank: number): Promise<boolean
   }
 };
 
-/** A store without actors has often just lost them, which is when the earlier backup is needed. */
-const emptySourceError = (file: string): IsochronError =>
-  new IsochronError(
-    'NOT_FOUND',
-    404,
-    `no stored actors were found, so the earlier backup ${file} was not replaced. If the store is meant to be empty, choose another file name or delete that file first`,
-    { details: { file } },
-  );
+/** A store without actors has often just lost them, which is when the earlier backup is needed. Returns its new name. */
+const keepEarlierBackup = async (file: string, atMs: number): Promise<string> => {
+  const keptFile = `${file}.before-${new Date(atMs).toISOString().replaceAll(':', '')}`;
+  await rename(file, keptFile);
+  return keptFile;
+};
 
 /**
  * Writes a backup and replaces the file atomically and durably. Returns the number of actors in it.
- * @throws NOT_FOUND instead of replacing a backup that has actors with one that has none, or any data with no data
+ * @param onEarlierKept is called if the file was renamed instead, because it has actors or data and the new backup has none
  */
 export const writeActorBackup = async (
   file: string,
   items: AsyncIterable<StoredItem>,
   madeAtMs: number,
   onDamage?: (item: StoredItem) => void,
+  onEarlierKept: (keptFile: string) => void = () => {},
 ): Promise<number> => {
   const temporaryFile = `${file}.new`;
   const handle = await open(temporaryFile, 'w', 0o600);
@@ -130,12 +129,12 @@ export const writeActorBackup = async (
       await handle.writeFile(text);
       text = '';
     }
-    if (await holdsMoreThan(file, contentRank)) throw emptySourceError(file);
     hash.update(utf8(text));
     const trailer = { end: itemCount, sha512: toHex(hash.digest()) };
     await handle.writeFile(`${text}${JSON.stringify(trailer)}\n`);
     await handle.sync();
     await handle.close();
+    if (await holdsMoreThan(file, contentRank)) onEarlierKept(await keepEarlierBackup(file, madeAtMs));
     await rename(temporaryFile, file);
     syncFolder(dirname(file));
     return actorCount;

@@ -62,13 +62,15 @@ test('a new SQLite file is reported with its path, and with a warning if its nam
   expect(await restoreTo('site', { replace: true })).toEqual({ stdout: 'Restored 2 actors to site.\n', stderr: '' });
 });
 
-test('the backup of an empty store never replaces one that has actors, even a truncated one', async () => {
+test('the backup of an empty store never destroys one that has actors, even a truncated one', async () => {
   await createStore('fresh.db', []);
   const text = readFileSync(file, 'utf8');
   for (const earlier of [text, text.slice(0, text.indexOf('\n') + 20)]) {
     writeFileSync(file, earlier);
-    await expect(backUp('fresh.db')).rejects.toThrow('choose another file name or delete that file');
-    expect(readFileSync(file, 'utf8')).toBe(earlier);
+    const { context, messages } = commandContext({ cwd });
+    await backup(context, argumentsOf('backup', { file, from: 'fresh.db' }));
+    const [, keptFile = ''] = /earlier backup was kept as (.*\dZ)/.exec(messages.join('')) ?? [];
+    expect(readFileSync(keptFile, 'utf8')).toBe(earlier);
     expect(existsSync(`${file}.new`)).toBe(false);
   }
   await backUp('fresh.db', 'empty.backup');

@@ -104,7 +104,7 @@ test('actors of another service with the same name do not count as incompatible'
   expect(await check(other)).toMatchObject({ total: 1, stuck: [{ keys: ['b'] }] });
 });
 
-test('a backup replaces an earlier one unless that would lose all actors or all data', { tags: ['slow'] }, async () => {
+test('an earlier backup is kept if replacing it would lose all actors or all data', { tags: ['slow'] }, async () => {
   const data = Uint8Array.of(1);
   const contents = [
     [{ kind: 'shards', actor: 'order', name: '', data }],
@@ -122,9 +122,9 @@ test('a backup replaces an earlier one unless that would lose all actors or all 
     for (const [laterRank, later] of contents.entries()) {
       const file = join(temporaryDirectory(), 'nightly');
       await writeActorBackup(file, Readable.from(earlier), 0);
-      const writing = writeActorBackup(file, Readable.from(later), 0);
-      const isRefused = laterRank < earlierRank;
-      await (isRefused ? expect(writing).rejects.toMatchObject({ code: 'NOT_FOUND' }) : writing);
-      expect(await itemsIn(file)).toMatchObject(isRefused ? earlier : later);
+      const keptFiles: string[] = [];
+      await writeActorBackup(file, Readable.from(later), 0, undefined, (keptFile) => keptFiles.push(keptFile));
+      expect(await itemsIn(file)).toMatchObject(later);
+      expect(await Promise.all(keptFiles.map(itemsIn))).toMatchObject(laterRank < earlierRank ? [earlier] : []);
     }
 });
