@@ -20,7 +20,9 @@ const isFile = (path: string): boolean => existsSync(path) && statSync(path).isF
 
 /** TypeScript lets an import name the source, the output, or neither extension. */
 const findSource = (path: string): string | undefined =>
-  [path.replace(/\.js$/, '.ts'), `${path}.ts`, `${path}/index.ts`].find((file) => file.endsWith('.ts') && isFile(file));
+  [path.replace(/\.js$/, '.ts'), `${path}.ts`, `${path}/index.ts`].find(
+    (file) => /\.(?:ts|json)$/.test(file) && isFile(file),
+  );
 
 /** Only the application's loader knows what an alias means, so its path is looked up in each enclosing directory. */
 const findImportedSource = (directory: string, specifier: string): string | undefined => {
@@ -41,9 +43,11 @@ const findOutdatedBuild = (entrySource: string): string | undefined => {
   const sources = new Set([entrySource]);
   for (const source of sources) {
     const ownBuild = compiledFileOf(source);
-    // A source without a build of its own was bundled into that of the module, or was added after the build.
+    // A source without a build of its own was bundled into that of the module, or was added after the build. JSON
+    // files count as such sources.
     const build = ownBuild === source ? compiledFileOf(entrySource) : ownBuild;
     if (statSync(build).mtimeMs < statSync(source).mtimeMs) return `${build} is older than ${source}`;
+    if (source.endsWith('.json')) continue;
     for (const [, specifier = ''] of readFileSync(source, 'utf8').matchAll(importPattern)) {
       const imported = findImportedSource(dirname(source), specifier);
       if (imported !== undefined) sources.add(imported);

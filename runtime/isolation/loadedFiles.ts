@@ -4,6 +4,7 @@
  */
 import { readFileSync, statSync } from 'node:fs';
 import { Session } from 'node:inspector';
+import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { crc32 } from 'node:zlib';
 import type { LoadedFile } from './messages.ts';
@@ -29,15 +30,19 @@ const listScriptUrls = (): readonly string[] => {
 };
 
 /** An installed package is represented by its manifest, which has its version, because it may have thousands of files. */
-const toRepresentativePath = (url: string): string => {
-  const path = fileURLToPath(url);
+const toRepresentativePath = (path: string): string => {
   const [packageFolder] = packageFolderPattern.exec(path) ?? [];
   return packageFolder === undefined ? path : `${packageFolder}package.json`;
 };
 
-export const listLoadedPaths = (module: string): readonly string[] => [
-  ...new Set([module, ...listScriptUrls()].filter((url) => url.startsWith('file:///')).map(toRepresentativePath)),
-];
+export const listLoadedPaths = (module: string): readonly string[] => {
+  const scripts = [module, ...listScriptUrls()]
+    .filter((url) => url.startsWith('file:///'))
+    .map((url) => fileURLToPath(url));
+  // JSON files and native addons are not scripts. Node.js puts JSON into this cache even if an ES module imports it.
+  const requiredFiles = Object.keys(createRequire(process.execPath).cache);
+  return [...new Set([...scripts, ...requiredFiles].map(toRepresentativePath))];
+};
 
 export const describeFiles = (paths: readonly string[]): readonly LoadedFile[] =>
   paths.flatMap((path) => {

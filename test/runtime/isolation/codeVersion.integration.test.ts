@@ -11,6 +11,7 @@ import { createProject, runNode } from '../../support/runtime/project.ts';
 const parts = {
   relative: 'rates.mjs',
   commonJs: 'fees.cjs',
+  json: 'limits.json',
   workspace: 'packages/money/index.js',
   installed: 'node_modules/tables/index.js',
 };
@@ -18,6 +19,7 @@ const parts = {
 const jobModule = `import { defineJob } from 'isochron/actor';
   import { version as relative } from './rates.mjs';
   import fees from './fees.cjs';
+  import json from './limits.json' with { type: 'json' };
   import { version as workspace } from 'money';
   import { version as installed } from 'tables';
   import { existsSync, rmSync } from 'node:fs';
@@ -27,7 +29,7 @@ const jobModule = `import { defineJob } from 'isochron/actor';
     module: import.meta.url,
     run: async ({ crashes }, signal) => {
       if (crashes) process.exit(1);
-      const version = [relative, fees.version(), workspace, installed].join();
+      const version = [relative, fees.version(), json, workspace, installed].join();
       while (existsSync('held')) await new Promise((resolve) => setTimeout(resolve, 5));
       return version;
     },
@@ -35,12 +37,12 @@ const jobModule = `import { defineJob } from 'isochron/actor';
 
 const build = `import { rmSync, writeFileSync } from 'node:fs';
   const parts = ${JSON.stringify(parts)};
-  const versions = { relative: 0, commonJs: 0, workspace: 0, installed: 0 };
+  const versions = { relative: 0, commonJs: 0, json: 0, workspace: 0, installed: 0 };
   export const build = (changedPart) => {
     if (changedPart in versions) versions[changedPart]++;
     for (const [part, file] of Object.entries(parts)) {
       rmSync(file, { force: true });
-      const start = part === 'commonJs' ? 'exports.version = () =>' : 'export const version =';
+      const start = { commonJs: 'exports.version = () =>', json: '' }[part] ?? 'export const version =';
       writeFileSync(file, start + versions[part]);
     }
     writeFileSync('node_modules/tables/package.json', JSON.stringify({ type: 'module', version: '1.0.' + versions.installed }));
@@ -91,7 +93,7 @@ const readBursts = (output: string) =>
     versions: versions.split(' '),
   }));
 
-const original = '0,0,0,0';
+const original = '0,0,0,0,0';
 const warning = /has changed\. Until the application is restarted/;
 
 test('the workers of a pool run the same code, and any new code is reported', async () => {

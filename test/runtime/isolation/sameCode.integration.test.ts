@@ -116,11 +116,13 @@ describe('the build of a TypeScript module', () => {
       'src/main.ts': main,
       'tsconfig.json': JSON.stringify({ compilerOptions: { paths: { '@/*': ['./src/*'] } } }),
       'src/tax.ts': tax(rates),
-      'src/rates.ts': 'enum Rate { Reduced = 7 }\nexport const percent = Rate.Reduced;',
+      'src/rates.ts': 'import "./limits.json";\nenum Rate { Reduced = 7 }\nexport const percent = Rate.Reduced;',
+      'src/limits.json': '{}',
       'dist/tax.js': tax('./rates.js'),
       'dist/rates.js': 'export const percent = 19;',
     });
-    for (const file of ['src/main.ts', 'src/tax.ts', 'src/rates.ts']) utimesSync(join(project, file), 1_000, 1_000);
+    for (const file of ['src/main.ts', 'src/tax.ts', 'src/rates.ts', 'src/limits.json'])
+      utimesSync(join(project, file), 1_000, 1_000);
     for (const file of ['dist/tax.js', 'dist/rates.js']) utimesSync(join(project, file), 2_000, 2_000);
     utimesSync(join(project, editedFile), 3_000, 3_000);
     return runNode(project, '--import', 'tsx', 'src/main.ts', mode);
@@ -130,9 +132,12 @@ describe('the build of a TypeScript module', () => {
     expect(await runWithEdited('src/main.ts')).toContain('result 19');
   });
 
-  test.each(['src/tax.ts', 'src/rates.ts'])('gives way to the source if %s is newer', async (file) => {
-    expect(await runWithEdited(file)).toContain('result 7');
-  });
+  test.each(['src/tax.ts', 'src/rates.ts', 'src/limits.json'])(
+    'gives way to the source if %s is newer',
+    async (file) => {
+      expect(await runWithEdited(file)).toContain('result 7');
+    },
+  );
 
   test('gives way to the source if a file behind a path alias is newer', async () => {
     expect(await runWithEdited('src/rates.ts', { rates: '@/rates' })).toContain('result 7');
