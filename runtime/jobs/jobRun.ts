@@ -2,6 +2,7 @@
  * One durable job while its actor is in memory. It implements the statechart in jobChart.ts without XState, which would
  * take half of a short job's CPU time. The activation loop of keyed actors loads and commits its record.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { errorText } from '../../protocol/errors.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import type { DrainableTasks, RunningWork } from '../core/child/draining.ts';
@@ -157,6 +158,9 @@ export class JobRun implements MachineRun, DrainableTasks {
     const isUnknown = this.#phase === 'unknown';
     if (event.type === 'submit' && isUnknown)
       return this.#submit(event.input, Number.isFinite(event.delayMs) ? event.delayMs : 0);
+    // A sender reads the job first and compares the inputs itself, unless it uses the outbox or loses a race.
+    if (event.type === 'submit' && 'input' in event && !isDeepStrictEqual(event.input, this.#context.input))
+      this.#host.log.warn('job_input_differs', { unit: this.#owner.id, reason: 'duplicate_id' });
     if (event.type !== 'cancel' || (isUnknown && event.preventsSubmission !== true))
       return { outcome: event.type === 'submit' ? handled : ignored };
     this.#finish('cancelled', this.#context);

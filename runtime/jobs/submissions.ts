@@ -2,6 +2,7 @@
  * Stores the durable jobs that this process submits. A submission is independent of its callers: it is retried through
  * an outage, even after they have stopped waiting.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { deferred } from '../../timing/promises.ts';
@@ -16,6 +17,7 @@ import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import type { RuntimeWorld } from '../core/runtimeWorld.ts';
 import { type BurstLog, createBurstLog } from '../observability/log/logBurst.ts';
 import { PoolStoppedError } from './jobCall.ts';
+import type { JobContext } from './jobChart.ts';
 
 const retryMs = 500;
 /** How long a submission is retried after its last caller has left. The limit bounds the memory in a long outage. */
@@ -33,6 +35,10 @@ export const tryReadJob = ({ actors, token, key }: KeyedActorTarget): Promise<Ma
     if (error instanceof IsochronError && permanentErrorCodes.has(error.code)) throw error;
     return undefined;
   });
+
+/** A job drops its input when it succeeds, or when it fails and the record has no space for the input. */
+const findStoredInput = ({ value, context }: MachineView): JobContext | undefined =>
+  value !== 'done' && 'input' in (context as JobContext) ? (context as JobContext) : undefined;
 
 export interface Submission {
   /** Resolves once the job is stored, with its state if it already existed. */
@@ -52,11 +58,18 @@ interface Callers {
   leftAtMs: number;
 }
 
+interface PendingSubmission {
+  readonly stored: Submission['stored'];
+  /** The request of the first caller. */
+  readonly request: JobRequest;
+  readonly callers: Callers;
+}
+
 export class Submissions {
   readonly #poolId: string;
   readonly #clock: Clock;
   readonly #log: BurstLog;
-  readonly #pending = new Map<string, { readonly stored: Submission['stored']; readonly callers: Callers }>();
+  readonly #pending = new Map<string, PendingSubmission>();
   readonly #closed = deferred<void>();
   readonly #closeListeners = new Set<() => void>();
   #isClosed = false;
@@ -79,7 +92,14 @@ export class Submissions {
 
   /** Stores a job unless it exists. Callers with the same id share one submission. */
   submit(job: KeyedActorTarget, request: JobRequest): Submission {
-    const { stored, callers } = this.#pending.get(job.token) ?? this.#start(job, request);
+    const { stored, callers, request: firstRequest } = this.#pending.get(job.token) ?? this.#start(job, request);
+    const compareInputs = (view: MachineView | undefined): void => {
+      const existing = view === undefined ? firstRequest : findStoredInput(view);
+      if (existing !== undefined && !isDeepStrictEqual(existing.input, request.input))
+        this.#log.warn('job_input_differs', { unit: `${this.#poolId}/${job.token}`, reason: 'duplicate_id' });
+    };
+    // `#start` and the callers handle a failure.
+    stored.then(compareInputs, () => undefined);
     const leave = (): void => {
       callers.count--;
       callers.leftAtMs = this.#clock.elapsed();
@@ -88,9 +108,9 @@ export class Submissions {
     return { stored, leave };
   }
 
-  #start(job: KeyedActorTarget, request: JobRequest) {
+  #start(job: KeyedActorTarget, request: JobRequest): PendingSubmission {
     const callers = { count: 0, leftAtMs: 0 };
-    const submission = { stored: this.#store(job, request, callers), callers };
+    const submission = { stored: this.#store(job, request, callers), request, callers };
     this.#pending.set(job.token, submission);
     submission.stored.then(
       () => this.#pending.delete(job.token),
