@@ -291,8 +291,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
   }
 
   #dispatch(worker: Worker, call: JobCall): void {
-    const { callId, input } = call;
-    const { isolation, attemptTimeoutMs } = this.#options;
+    const { isolation, attemptTimeoutMs, job } = this.#options;
     call.state = 'running';
     call.isOverdue = false;
     if (Number.isFinite(attemptTimeoutMs))
@@ -301,9 +300,9 @@ export class JobPool implements ChildHandle, WorkerHooks {
         this.#abortAttempt(worker, call);
       });
     try {
-      worker.send(
-        transfer({ type: 'job', call: callId, input, isIsolated: isolation !== 'inline' }, getTransferList(input)),
-      );
+      const isIsolated = isolation !== 'inline';
+      const input = isIsolated ? call.input : call.nextInlineInput(job.retries > 0);
+      worker.send(transfer({ type: 'job', call: call.callId, input, isIsolated }, getTransferList(input)));
     } catch (error) {
       worker.attemptTimer.cancel();
       worker.call = undefined;

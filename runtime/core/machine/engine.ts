@@ -59,8 +59,6 @@ export interface EngineHost extends EffectHost, TaskHost {
   readonly inspect: ((event: object) => void) | undefined;
   /** Whether an observer is attached. Observations are built only when there is an observer. */
   readonly isObserved: boolean;
-  /** Whether the state is saved after each dispatch. */
-  readonly isSaved: boolean;
   /** Whether an event that crashes the machine is stored as a dead letter. */
   readonly storesDeadLetters: boolean;
   readonly isDispatching: boolean;
@@ -160,8 +158,9 @@ export class Engine {
 
   /** Starts the machine. After a restore, the caller must call `resumeWork` next. */
   start(): void {
-    const { concurrency, retriesErrors } = this.host.definition.restore ?? {};
-    if (concurrency !== undefined || retriesErrors === true || this.host.admissionMs !== undefined) this.#openTasks();
+    const { concurrency, retriesErrors, idempotent } = this.host.definition.restore ?? {};
+    const mayRetry = retriesErrors === true || (idempotent !== undefined && this.host.isSaved);
+    if (concurrency !== undefined || mayRetry || this.host.admissionMs !== undefined) this.#openTasks();
     this.noteEvent(initEvent);
     this.#actor.start();
     if (this.#restoration === undefined) return;

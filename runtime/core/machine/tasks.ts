@@ -5,6 +5,8 @@
  * stop cannot interrupt it.
  */
 import type { AnyActor, AnyActorLogic, AnyActorRef } from 'xstate';
+import { bindToTrace } from '../../observability/traceCarrier.ts';
+import type { Tracing } from '../../world/world.ts';
 import type { DrainableTasks, RunningWork } from '../child/draining.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import { InterruptedError } from '../errors.ts';
@@ -18,6 +20,7 @@ import { nextTaskRetry } from '../state/restore.ts';
 import { isIdempotentTask, sourceOfTask, type TaskSlots } from '../state/taskSlots.ts';
 import { isStorable } from '../state/values.ts';
 import { findAwaitedJob, isWaitTransferable } from './jobWaits.ts';
+import { preserveInput } from './taskInput.ts';
 import { createFailureEvent, findJobLogic, isTaskLogic } from './taskLogic.ts';
 import { findRecord, recordOf } from './taskRecord.ts';
 import { findTimeoutMs } from './timeLimit.ts';
@@ -27,6 +30,9 @@ import { hasStopped, logicOf, onActorStart, replaceLogic, runningActorsOf } from
 export interface TaskHost {
   readonly definition: AnyDefinition;
   readonly scope: Scope;
+  readonly tracing: Tracing | undefined;
+  /** Whether the state is saved after each dispatch. */
+  readonly isSaved: boolean;
   /** See `Admission`. */
   readonly admissionMs: number | undefined;
   /** The pending timers, as of the last successful dispatch. */
@@ -47,8 +53,11 @@ interface Launch {
   readonly task: AnyActorRef;
   /** The task's original logic. */
   readonly logic: AnyActorLogic;
-  readonly actorScope: Parameters<AnyActorLogic['transition']>[2];
+  /** Runs the task's code, in the trace in which its state was entered. */
+  readonly startAttempt: () => void;
 }
+
+const isActive = ({ task }: Launch): boolean => task.getSnapshot().status === 'active';
 
 export class Tasks implements DrainableTasks {
   readonly #root: AnyActor;
@@ -89,31 +98,44 @@ export class Tasks implements DrainableTasks {
     const logic = logicOf(task);
     if (!isTaskLogic(logic)) return;
     const { restore } = this.#host.definition;
-    const mayRetry = restore?.retriesErrors === true && isIdempotentTask(task, restore.idempotent);
-    const start: AnyActorLogic['start'] = (snapshot, actorScope) => {
-      const launch = { task, logic, actorScope };
+    const isIdempotent = restore?.idempotent !== undefined && isIdempotentTask(task, restore.idempotent);
+    const mayRetry = isIdempotent && restore.retriesErrors === true;
+    const mayRunAgain = mayRetry || (isIdempotent && this.#host.isSaved);
+    let launch: Launch | undefined;
+    const start: AnyActorLogic['start'] = (_snapshot, actorScope) => {
+      const nextInput = mayRunAgain ? preserveInput(task) : undefined;
+      const startAttempt = (): void => {
+        const snapshot = task.getSnapshot();
+        logic.start?.(nextInput === undefined ? snapshot : { ...snapshot, input: nextInput() }, actorScope);
+      };
+      launch = { task, logic, startAttempt: bindToTrace(this.#host.tracing, startAttempt) };
       if (this.#postpone(launch)) return;
       if (mayRetry) this.#run(launch);
-      else logic.start?.(snapshot, actorScope);
+      else startAttempt();
     };
     const transition: AnyActorLogic['transition'] = (snapshot, event, actorScope) => {
       const next = logic.transition(snapshot, event, actorScope);
       const hasFailed = snapshot.status === 'active' && next.status === 'error';
       // The snapshot is copied, because only a changed state is saved, and with it the number of attempts.
-      return hasFailed && this.#retry({ task, logic, actorScope }, next.error) ? { ...snapshot } : next;
+      return hasFailed && launch !== undefined && this.#retry(launch, next.error) ? { ...snapshot } : next;
     };
     replaceLogic(task, () => ({ ...logic, start, ...(mayRetry && { transition }) }));
   }
 
   /** Returns true if the task has to wait for a slot, or is held. */
   #postpone(launch: Launch): boolean {
+    if (this.#acquireSlot(launch) && !this.#hold(launch, /* areTimersSet */ false)) return false;
+    this.#host.idempotencyKeys?.forgetPrevious(launch.task);
+    return true;
+  }
+
+  /** Returns false if the task has to wait. It then runs once it gets a slot. */
+  #acquireSlot(launch: Launch): boolean {
     const host = this.#host;
     const { task } = launch;
     const hasSlot = host.findTaskSlots(task)?.acquire(task, host.scope, () => this.#runAfter(0, launch)) ?? true;
     if (!hasSlot) recordOf(task).phase = 'waiting';
-    else if (!this.#hold(launch, /* areTimersSet */ false)) return false;
-    host.idempotencyKeys?.forgetPrevious(task);
-    return true;
+    return hasSlot;
   }
 
   /** Schedules the next attempt of a failed task. Returns false if it has none left. */
@@ -127,21 +149,24 @@ export class Tasks implements DrainableTasks {
     record.phase = 'backoff';
     record.retry = { ...retry, error: shortErrorText(error) };
     record.savedJob = undefined;
-    this.#runAfter(retry.atMs - nowMs, launch);
+    this.#host.findTaskSlots(launch.task)?.release(launch.task);
+    this.#runStepAfter(retry.atMs - nowMs, () => {
+      if (isActive(launch) && this.#acquireSlot(launch) && !this.#hold(launch, true)) this.#run(launch);
+    });
     return true;
   }
 
   #runAfter(delayMs: number, launch: Launch): void {
     this.#runStepAfter(delayMs, () => {
-      if (launch.task.getSnapshot().status === 'active' && !this.#hold(launch, true)) this.#run(launch);
+      if (isActive(launch) && !this.#hold(launch, true)) this.#run(launch);
     });
   }
 
   /** XState already considers the task started and cannot catch a synchronous error, so that becomes a rejection. */
-  #run({ task, logic, actorScope }: Launch): void {
+  #run({ task, logic, startAttempt }: Launch): void {
     recordOf(task).phase = 'running';
     try {
-      logic.start?.(task.getSnapshot(), actorScope);
+      startAttempt();
     } catch (error) {
       task.send(createFailureEvent(logic, error));
     }

@@ -2,11 +2,24 @@
  * Protects an event that may be stored or delivered again. A schema or a handler can change its event in place before it
  * throws, and the dead letter would otherwise hold the changed event.
  */
+import { isDeepStrictEqual } from 'node:util';
 import type { AnyEventObject } from 'xstate';
 import { isPlainObject } from '../../../protocol/valueTypes.ts';
 import { deepCopy } from '../machine/deepCopy.ts';
 import { isStorable } from '../state/values.ts';
 import { callerOf, hideCaller, withCaller } from './caller.ts';
+
+const copyStorableFields = <T extends object>(source: T): T => {
+  const copy = { ...source } as Record<string, unknown>;
+  let copies: Map<unknown, unknown> | undefined;
+  for (const name of Object.keys(copy)) {
+    const value = copy[name];
+    if (typeof value !== 'object' || value === null || !isStorable(value)) continue;
+    copies ??= new Map();
+    copy[name] = deepCopy(value, copies);
+  }
+  return copy as T;
+};
 
 /**
  * Returns a deep copy of an event, with its caller hidden. A field that cannot be stored, such as a client or a stream,
@@ -14,16 +27,26 @@ import { callerOf, hideCaller, withCaller } from './caller.ts';
  */
 export const copyEvent = (event: AnyEventObject): AnyEventObject => {
   if (!isPlainObject(event)) return hideCaller(event);
-  const copy = { ...event };
-  let copies: Map<unknown, unknown> | undefined;
-  for (const name of Object.keys(copy)) {
-    const value: unknown = copy[name];
-    if (typeof value !== 'object' || value === null || !isStorable(value)) continue;
-    copies ??= new Map();
-    copy[name] = deepCopy(value, copies);
-  }
-  return hideCaller(withCaller(copy, callerOf(event)));
+  return hideCaller(withCaller(copyStorableFields(event), callerOf(event)));
 };
+
+/**
+ * Returns a deep copy of the input of a task or a job. As in an event, a field that cannot be stored stays shared. An
+ * input that has methods may be a client itself, so it is not copied.
+ */
+export const copyInput = (input: unknown): unknown => {
+  if (typeof input !== 'object' || input === null) return input;
+  if (isStorable(input)) return deepCopy(input);
+  if (!isPlainObject(input) || Object.values(input).some((field) => typeof field === 'function')) return input;
+  return Object.setPrototypeOf(copyStorableFields(input), Object.getPrototypeOf(input) as object | null);
+};
+
+/**
+ * Returns an input as it was when `copyInput` made `preserved`. The original is preferred while it is unchanged, because
+ * the application may recognise it by identity.
+ */
+export const unchangedInput = (original: unknown, preserved: unknown): unknown =>
+  isDeepStrictEqual(original, preserved) ? original : copyInput(preserved);
 
 /**
  * Returns a function that resets an event's fields to their current values. Unlike a copy, this suits a timer's event,

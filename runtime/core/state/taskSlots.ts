@@ -1,5 +1,5 @@
 /** Limits how many idempotent tasks of one name run at once in a process (a bulkhead). The others wait in order. */
-import type { AnyActorRef } from 'xstate';
+import type { AnyActorRef, Subscription } from 'xstate';
 import type { AnyDefinition } from '../definition/define.ts';
 import type { Scope } from '../instance/scope.ts';
 import { parentActorOf } from '../machine/xstatePrivate.ts';
@@ -10,29 +10,37 @@ import type { IdempotentTasks } from './restore.ts';
 export class TaskSlots {
   #freeCount: number;
   readonly #waiters = new Set<() => void>();
+  readonly #releases = new Map<AnyActorRef, () => void>();
 
   constructor(count: number) {
     this.#freeCount = count;
   }
 
   /**
-   * Reserves a slot until the task or its incarnation ends. Returns false if none is free, in which case `onGranted` is
-   * called later.
+   * Reserves a slot until it is released, or the task or its incarnation ends. Returns false if none is free, in which
+   * case `onGranted` is called later.
    */
   acquire(task: AnyActorRef, scope: Scope, onGranted: () => void): boolean {
     const isFree = this.#freeCount > 0;
     if (isFree) this.#freeCount--;
     else this.#waiters.add(onGranted);
-    let isReleased = false;
+    let subscription: Subscription | undefined;
     const release = (): void => {
-      if (isReleased) return;
-      isReleased = true;
+      if (this.#releases.get(task) !== release) return;
+      this.#releases.delete(task);
+      subscription?.unsubscribe();
       scope.removeCleanup(release);
       if (!this.#waiters.delete(onGranted)) this.#releaseSlot();
     };
-    task.subscribe({ complete: release, error: release });
+    this.#releases.set(task, release);
+    subscription = task.subscribe({ complete: release, error: release });
     scope.addCleanup(release);
     return isFree;
+  }
+
+  /** Frees the slot of a task that has not ended, but is not running either. */
+  release(task: AnyActorRef): void {
+    this.#releases.get(task)?.();
   }
 
   #releaseSlot(): void {

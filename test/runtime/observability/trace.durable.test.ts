@@ -2,7 +2,7 @@
 import { context, propagation, SpanStatusCode, trace } from '@opentelemetry/api';
 import { expect, test } from 'vitest';
 import { setup } from 'xstate';
-import { action, actor, defineActor, defineJob, httpHandler, jobs, keyed, singleton } from '../../../index.ts';
+import { action, actor, defineActor, defineJob, httpHandler, jobs, keyed, singleton, task } from '../../../index.ts';
 import { openTracing } from '../../../runtime/observability/trace.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { createDeployment, storageKinds } from '../../support/durable/deployment.ts';
@@ -106,3 +106,36 @@ test.each(storageKinds)(
     expect(spans.one('audit go').spanContext().traceState?.serialize()).toBe(headers.tracestate);
   },
 );
+
+test('a task keeps its trace and baggage while it waits for a slot or a retry', async () => {
+  registerSdk();
+  const attempts: string[] = [];
+  const payment = defineActor({
+    name: 'payment',
+    durable,
+    restore: { idempotent: true, concurrency: 1, retriesErrors: true, backoff: { minMs: 50, maxMs: 50 } },
+    machine: setup({ actors: { pay: task<void>() } }).createMachine({
+      initial: 'new',
+      states: { new: { on: { go: 'paying' } }, paying: { invoke: { src: 'pay', onDone: 'paid' } }, paid: {} },
+    }),
+    effects: ({ clock }, key) => ({
+      pay: async () => {
+        const tenant = propagation.getActiveBaggage()?.getEntry('tenant')?.value;
+        const count = attempts.push(`${key} ${tenant} ${trace.getActiveSpan()?.spanContext().traceId}`);
+        await new Promise<void>((resolve) => clock.after(100, resolve));
+        if (count <= 2) throw new Error('unavailable');
+      },
+    }),
+  });
+  const { start, settle } = createDeployment('a local store');
+  const { system } = await start([keyed(payment)], { tracing: await openTracing('1.2.3') });
+  const request = (key: string) => {
+    const baggage = propagation.setBaggage(context.active(), propagation.createBaggage({ tenant: { value: key } }));
+    return trace.getTracer('test').startActiveSpan('request', {}, baggage, async (span) => {
+      await system.actor(payment, key).request({ type: 'go' }, { until: 'paid' });
+      return `${key} ${key} ${span.spanContext().traceId}`;
+    });
+  };
+  const expected = await settle(Promise.all(['a', 'b'].map(request)));
+  expect(attempts).toEqual([...expected, ...expected]);
+});

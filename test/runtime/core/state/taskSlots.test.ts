@@ -69,3 +69,22 @@ test('a task that was still queued at a restart does not get the key of an earli
   await it.sendTo(['blocker'], 'cancel');
   expect(new Set(keys).size).toBe(2);
 });
+
+test('a task frees its slot during its backoff, and waits for one before its next attempt', async () => {
+  const calls: (string | undefined)[] = [];
+  const effects = ({ clock }: ActorWorld, key?: string) => ({
+    charge: async () => {
+      if (calls.push(key) === 1) throw new Error('unavailable');
+      await new Promise<void>((resolve) => clock.after(10_000, resolve));
+    },
+  });
+  const backoff = { minMs: 5_000, maxMs: 5_000 };
+  const restore = { idempotent: ['charge'], concurrency: 1, retriesErrors: true, backoff };
+  const it = await limited(task(), 1, { effects, restore });
+  for (const key of ['failing', 'healthy', 'late']) await it.sendTo([key], 'start');
+  expect(calls).toEqual(['failing', 'healthy']);
+  await it.run.clock.advance(8_000);
+  expect(calls).toEqual(['failing', 'healthy']);
+  await it.run.clock.advance(30_000);
+  expect([calls, await it.countIn('paid')]).toEqual([['failing', 'healthy', 'late', 'failing'], 3]);
+});
