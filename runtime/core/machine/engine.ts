@@ -39,6 +39,7 @@ import { createActor } from './xstate.ts';
 import {
   afterEventPrefix,
   collectMicrosteps,
+  countSelections,
   delayedSendsOf,
   interceptEvents,
   isEventHandled,
@@ -93,6 +94,8 @@ export class Engine {
   currentEvent: AnyEventObject | undefined;
   /** What started the current dispatch. Only actors that save their state use it. */
   cause: DispatchCause | undefined;
+  /** Whether an action may have run since the state was last saved. An action can change a context in place. */
+  mayHaveRunAction = false;
   /** Events queued while the engine is paused. */
   #pausedEvents: Parameters<Relay>[] | undefined;
   /** XState's original function for passing events between actors. It is set once events are intercepted. */
@@ -152,6 +155,7 @@ export class Engine {
         });
       if (source !== undefined && source !== target && event.type === `xstate.error.actor.${source.id}`)
         warnAboutFailedTask(this.host.definition, source, event);
+      if (target !== this.#actor && isMachine(logicOf(target))) this.mayHaveRunAction = true;
       this.#relay?.(source, target, event);
     }
   }
@@ -267,8 +271,10 @@ export class Engine {
     this.noteEvent(host.storesDeadLetters && event.output !== undefined ? copyEvent(event) : event);
     board.setCurrentEvent(event.type);
     const run = () => machine.transition(snapshot as never, event, scope as never);
+    const selectionsBefore = countSelections();
     const observed = host.isObserved ? collectMicrosteps(scope, run) : undefined;
     const nextSnapshot = observed?.next ?? run();
+    if (countSelections() !== selectionsBefore) this.mayHaveRunAction = true;
     if (observed !== undefined) host.observe(event, nextSnapshot as MachineView, observed.taken);
     if (nextSnapshot === snapshot && !isEventHandled(snapshot, event.type)) host.unhandled(event);
     return nextSnapshot;

@@ -174,12 +174,18 @@ export const awaitSelection = (selection: Selection | undefined): void => {
   awaitedSelection = selection;
 };
 
-/** Makes a machine serve `awaitSelection`, so that no guard has to run a second time. */
+let selectionCount = 0;
+
+/** Returns a counter that increases whenever an event selects a transition of a root machine. */
+export const countSelections = (): number => selectionCount;
+
+/** Makes a machine serve `awaitSelection` and `countSelections`, so that no guard has to run a second time. */
 export const reportSelections = (machine: AnyStateMachine): void => {
   const selectTransitions = machine.getTransitionData.bind(machine);
   machine.getTransitionData = (snapshot, event) => {
     const selection = awaitedSelection;
     const transitions = selectTransitions(snapshot, event);
+    if (transitions.length > 0) selectionCount++;
     if (selection !== undefined && selection.event === event) selection.hasTransition ??= transitions.length > 0;
     return transitions;
   };

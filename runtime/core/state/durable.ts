@@ -28,8 +28,9 @@ import type { VisibleState } from '../machine/view.ts';
 import { finishedKey, versionOf } from './finished.ts';
 import { type DurableOptions, findInvalidStateField } from './restore.ts';
 import { isRecoverable, readSetAside, type SetAsideState, setAsideEntries } from './setAside.ts';
+import { machineSnapshotOf } from './storedTree.ts';
 import { copyStateReusingTimers, type Measure } from './timerCopies.ts';
-import { copyState, type StateCopy, UnstorableError } from './values.ts';
+import { copyState, type StateCopy, UnstorableError, undefinedField } from './values.ts';
 
 /** An actor's stored state is unusable, and its definition forbids starting from scratch. */
 export class StateUnreadableError extends IsochronError {
@@ -82,6 +83,12 @@ interface SetAsideOptions {
 const rollbackWindowMs = 7 * 24 * 3_600_000;
 
 const storedVersionOf = (stored: StoreValue): number => (stored as Partial<StateEntry> | null)?.version ?? 0;
+
+/** The parts of an encoded state that hold contexts. Timers are left out, because their remaining times keep changing. */
+const contextsOf = (encoded: StoreValue): readonly unknown[] => {
+  const state = encoded as unknown as PersistedState & { readonly [undefinedField]?: unknown };
+  return [state.context, state[undefinedField], state.invoked?.map(machineSnapshotOf)];
+};
 
 const reportedFindings = new WeakMap<object, Set<string>>();
 
@@ -232,8 +239,8 @@ export class DurableState {
 
   /** @throws DefinitionError if part of the state cannot be stored, or the state is too large */
   save(state: PersistedState): void {
-    const { version, except = [] } = this.#options;
-    const retainedState = except.length === 0 ? state : { ...state, context: omitFields(state.context, except) };
+    const { version } = this.#options;
+    const retainedState = this.#withoutUnstoredFields(state);
     const { store } = this.#world;
     const isStored =
       (this.#stagedDeferredEvents ?? this.#stagedEntries) === undefined &&
@@ -243,6 +250,27 @@ export class DurableState {
     const measure = isStaging(store) ? store.measure : undefined;
     const { value, bytesMax } = this.#copyState(retainedState, (copied) => copyStateReusingTimers(copied, measure));
     this.#put(this.#key, { version, state: value, ...this.#nameField }, bytesMax + envelopeBytesMax);
+  }
+
+  /**
+   * Whether the store already holds the contexts of this state and of its child machines. The store serves as the
+   * baseline, because a private copy would cost time and memory in every ordinary save.
+   * @throws DefinitionError like `save`
+   */
+  hasStoredContextsOf(state: PersistedState): boolean {
+    const { value } = this.#copyState(this.#withoutUnstoredFields(state));
+    try {
+      const stored = (this.#world.store.get(this.#key) as { readonly state?: StoreValue } | undefined)?.state;
+      return stored !== undefined && isDeepStrictEqual(contextsOf(stored), contextsOf(value));
+    } catch (error) {
+      this.#reportStoreFailure(error);
+      return false;
+    }
+  }
+
+  #withoutUnstoredFields(state: PersistedState): PersistedState {
+    const { except = [] } = this.#options;
+    return except.length === 0 ? state : { ...state, context: omitFields(state.context, except) };
   }
 
   /** Makes the next write of the state include these entries, so that both are stored or neither is. */

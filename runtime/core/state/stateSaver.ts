@@ -83,12 +83,19 @@ export class StateSaver {
    */
   dispatched(engine: Engine): readonly Envelope[] {
     const captured = engine.state.capture(this.#lastGoodState);
-    if (captured === undefined || captured === this.#lastGoodState) return noEvents;
+    const mayBeMutated = engine.mayHaveRunAction && this.durable !== undefined;
+    engine.mayHaveRunAction = false;
+    if (captured === undefined) return noEvents;
+    if (captured === this.#lastGoodState) {
+      if (mayBeMutated) this.#save(engine, captured, 'ifMutated');
+      return noEvents;
+    }
     const cancelledEvents = this.findCancelledRetries(engine, captured.delayed);
     const { except = [] } = this.#definition.durable ?? {};
-    const isAlreadyStored =
+    const looksStored =
       except.length > 0 && this.#lastGoodState !== undefined && differOnlyIn(except, this.#lastGoodState, captured);
-    this.#save(engine, captured, isAlreadyStored);
+    if (looksStored) this.#save(engine, captured, mayBeMutated ? 'ifMutated' : 'never');
+    else this.#save(engine, captured);
     this.#lastGoodState = captured;
     return cancelledEvents;
   }
@@ -148,9 +155,11 @@ export class StateSaver {
   /**
    * Saves a state. If that fails, it retries without the snapshots of unstorable children, and then without any
    * optional snapshot. The omitted children are invoked again after a restore.
+   * @param writes when to write to the store. `ifMutated` is for a state that can differ from the stored state only
+   * because an action has changed a context in place.
    */
-  #save(engine: Engine, captured: CapturedState, isAlreadyStored = false): void {
-    if ((isAlreadyStored || this.durable === undefined) && this.#notifySupervisor === undefined) return;
+  #save(engine: Engine, captured: CapturedState, writes: 'always' | 'ifMutated' | 'never' = 'always'): void {
+    if ((writes === 'never' || this.durable === undefined) && this.#notifySupervisor === undefined) return;
     let firstError: unknown;
     for (const snapshotFilter of snapshotFilterFallbacks) {
       const omittedChildren: string[] = [];
@@ -167,7 +176,9 @@ export class StateSaver {
           idempotent: this.#idempotent,
           canStore: trackingSnapshotFilter,
         });
-        if (!isAlreadyStored) this.durable?.save(state);
+        const isStored = writes === 'ifMutated' ? this.durable?.hasStoredContextsOf(state) : writes === 'never';
+        if (isStored && captured === this.#lastGoodState) return;
+        if (!isStored) this.durable?.save(state);
         this.#notifySupervisor?.(state);
         for (const child of omittedChildren) this.#reportOmitted(child, firstError);
         return;

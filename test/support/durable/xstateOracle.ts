@@ -217,17 +217,23 @@ export const muteWarnings = (): (() => void) => {
   return () => warn.mockRestore();
 };
 
+/** Adds an event that changes the root context in place, which leaves XState's snapshot the same object. */
+const addMutation: Revise = ({ config, level }) => {
+  if (level === 0)
+    config.on.mutate = { actions: ({ context }: { context: { seen: Set<string> } }) => context.seen.add('mutated') };
+};
+
 /** Returns the number of steps that were compared. A run ends early if plain XState finishes or fails. */
 export const compareWithXState = async (seed: number, store?: Store): Promise<number> => {
   const kind = kindOf(seed);
-  const plain = plainRunner(seed);
+  const plain = plainRunner(seed, addMutation);
   // A few generated machines fail in their initial transition, for example by registering a `systemId` twice.
   if (plain.failsToStart) return 0;
-  const { runner, stop } = await isochronRunner(seed, kind, store);
+  const { runner, stop } = await isochronRunner(seed, kind, store, { revise: addMutation });
   let count = 0;
   // A keyed actor is stored from its first handled event on, and every machine handles `up`.
   const afterDowntime = { type: eventTypes[seed % eventTypes.length] ?? '' };
-  for (const step of [{ type: 'up' }, ...stepsOf(seed), { afterDowntime }]) {
+  for (const step of [{ type: 'up' }, ...stepsOf(seed), { type: 'mutate' }, { afterDowntime }]) {
     // Keyed actors do not deliver emitted events.
     const expected = await observe(plain, step, kind !== 'keyed');
     if (expected.status === 'error') break;
