@@ -237,7 +237,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
         definition,
         placement.records,
         storage.history,
-        world.clock,
+        world,
         this.#jobOwnersOf(placement),
       ),
     };

@@ -117,18 +117,23 @@ export const toStoredActor = (
   definition: AnyDefinition,
   token: string,
   record: KeyedRecord,
+  { done, running }: RecordMatch = matchRecord(definition, token, record),
 ): StoredActor | undefined => {
   const { key, senders } = record;
   const times = Object.values(senders).map(({ atMs }) => atMs);
   const atMs = times.length === 0 ? undefined : Math.max(...times);
-  const { done, running } = matchRecord(definition, token, record);
   if (done !== undefined) return { ...done, key, status: 'done', atMs };
   return running && { key, status: 'active', value: running.value, context: running.context, atMs };
 };
 
 /** Like `toStoredActor`, but returns the state as callers see it. */
-export const storedView = (definition: AnyDefinition, token: string, record: KeyedRecord): MachineView | undefined => {
-  const actor = toStoredActor(definition, token, record);
+export const storedView = (
+  definition: AnyDefinition,
+  token: string,
+  record: KeyedRecord,
+  match?: RecordMatch,
+): MachineView | undefined => {
+  const actor = toStoredActor(definition, token, record, match);
   return actor && { ...storedStateToView(definition.machine, actor, actor.status), version: record.version ?? 0 };
 };
 

@@ -22,6 +22,7 @@ import type {
   StoredActors,
 } from '../../../core/messaging/keyedActors.ts';
 import { pendingWorkOf } from '../../../core/state/pendingWork.ts';
+import type { Log, World } from '../../../world/world.ts';
 import { historySuffix, readSteps } from '../../activation/history.ts';
 import { type KeyedRecord, tokenOf, tryDecodeRecord, UnreadableRecordError } from '../../record.ts';
 import type { JobOwners } from './jobIndex.ts';
@@ -36,24 +37,41 @@ export class StoredActorReader implements StoredActors {
   readonly #records: RecordSource;
   readonly #history: HistoryLog;
   readonly #clock: Clock;
+  readonly #log: Log;
   readonly #queries: QueryRunner;
+  #hasWarned = false;
 
   /** @param owners is set if the actors are durable jobs */
-  constructor(definition: AnyDefinition, records: RecordSource, history: HistoryLog, clock: Clock, owners?: JobOwners) {
+  constructor(
+    definition: AnyDefinition,
+    records: RecordSource,
+    history: HistoryLog,
+    { clock, log }: Pick<World, 'clock' | 'log'>,
+    owners?: JobOwners,
+  ) {
     this.#definition = definition;
     this.#records = records;
     this.#history = history;
     this.#clock = clock;
+    this.#log = log;
     this.#queries = new QueryRunner(definition, records, clock, owners);
   }
 
   /**
-   * Returns the actor's stored state, or undefined if it has none.
+   * Returns the actor's stored state, or undefined if it has none. A state that this version cannot run is returned
+   * as it was stored, with a warning.
    * @throws UnreadableRecordError if the state is damaged
    */
   async peek(token: string): Promise<MachineView | undefined> {
     const data = await this.#records.get(token);
-    return data && this.#viewOf(token, this.#decode(token, data));
+    return data && this.#viewOf(token, this.#decode(token, data), (reason) => this.#warnUnmigrated(token, reason));
+  }
+
+  /** Warns only once, because one deployment may leave thousands of actors unreadable. */
+  #warnUnmigrated(token: string, reason: string): void {
+    if (this.#hasWarned) return;
+    this.#hasWarned = true;
+    this.#log.warn('state_read_unmigrated', { unit: `${this.#definition.name}/${token}`, why: reason });
   }
 
   #decode(token: string, data: Uint8Array): KeyedRecord {
@@ -64,12 +82,14 @@ export class StoredActorReader implements StoredActors {
   }
 
   /** A record may hold no actor, but one whose state cannot be decoded must not pass for that. */
-  #viewOf(token: string, record: KeyedRecord): MachineView | undefined {
-    const view = storedView(this.#definition, token, record);
-    if (view !== undefined) return view;
-    const finding = findBlockingFinding(matchRecord(this.#definition, token, record).findings);
-    if (finding !== undefined) throw this.#unreadableError(token, finding.why);
-    return undefined;
+  #viewOf(token: string, record: KeyedRecord, onUnmigrated?: (reason: string) => void): MachineView | undefined {
+    const match = matchRecord(this.#definition, token, record);
+    const view = storedView(this.#definition, token, record, match);
+    const finding = findBlockingFinding(match.findings);
+    if (finding === undefined) return view;
+    if (view === undefined) throw this.#unreadableError(token, finding.why);
+    onUnmigrated?.(finding.why);
+    return view;
   }
 
   #unreadableError(token: string, reason: string): UnreadableRecordError {

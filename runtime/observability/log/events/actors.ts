@@ -79,6 +79,9 @@ export const durableActorEvents = {
     "<unit> is keeping its saved state and waiting for a process that can read it: <why>. To discard unreadable states, except those written by a later version, set durable: { unreadable: 'restart' }",
   ),
   state_mismatch: warn('<actor> resumes, but its stored state may not match its machine: <why>'),
+  state_read_unmigrated: warn(
+    'a read of <unit> returned a stored state that this version cannot run, so its context may have the format of another version: <why>. This is logged once for each definition',
+  ),
   state_recoverable: warn(
     '<actor> has a second saved state, which was set aside and can be restored again. To choose which state to resume from, use durable: { recover: (setAside, current) => … }',
     { fields: ['key'] },
