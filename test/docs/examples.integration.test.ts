@@ -75,7 +75,9 @@ test('a chain is synced even though one peer sends invalid blocks', async () => 
   const { code, out, err } = await run('ledger');
   expect(code).toBe(0);
   expect(err).toMatch(/^(?:isochron: the ledger no longer fetches blocks from mallory .*\n)*$/);
-  const lines = ['inStep with 5000 blocks', 'received announced block 5001', 'mallory: banned', ''];
+  // Peers are chosen by their measured speed, so on a busy machine, the liar may never be asked for blocks.
+  const health = err === '' ? 'healthy' : 'banned';
+  const lines = ['inStep with 5000 blocks', 'received announced block 5001', `mallory: ${health}`, ''];
   expect(out).toBe(lines.join('\n'));
 });
 

@@ -9,6 +9,7 @@ import type { StrategyName } from '../../../protocol/ledger/config.ts';
 import { strategies } from '../../../protocol/ledger/syncStrategies.ts';
 import { questionSchema, type SyncPeerReply, type SyncPeerRequest } from '../../../protocol/ledger/verbs.ts';
 import { syncManagerOptions } from '../../../protocol/libraryOptions.ts';
+import { loadCbor } from '../../../protocol/loadCbor.cjs';
 import { warnAboutUnknownOptions } from '../../../protocol/optionNames.ts';
 import type { View } from '../../../runtime/core/machine/view.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
@@ -434,6 +435,8 @@ const openChain = (options: SyncManagerOptions, world: World): SyncContext => {
 export const createSyncManager = async (options: SyncManagerOptions): Promise<SyncManager> => {
   warnAboutUnknownOptions('createSyncManager', options, syncManagerOptions);
   checkOptions(options);
+  // On first use, this load would block during the first download, and that peer would be rated as slow.
+  loadCbor();
   const { store, log, metrics } = options;
   const worldOptions = Object.fromEntries(
     Object.entries({ store, log, metrics }).filter(([, value]) => value !== undefined),
