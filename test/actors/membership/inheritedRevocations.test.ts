@@ -78,7 +78,7 @@ test('the revocation outlasts other changes, and is reported until an administra
   expect(inheritedRevocations.of(node.world)).toEqual({ members: [], evidence: [] });
 });
 
-test('a second piece of evidence adds to the first one, also after a restart', async () => {
+test('a second piece of evidence adds to the first one, even after a restart', async () => {
   const node = validatorWith(rebuilt);
   await offer(node, lost);
   const other = signedIn(2, withRevokedMember(firstSnapshot, 'device-1'));

@@ -51,7 +51,7 @@ export const testsClaim = ({ action, flags, name }: StoryStep): boolean =>
  * revoked after the backup. The backup and the devices' steps come in addition to `stepCount`. The cluster time may be
  * hours from the workstation's, the remaining device may be off during any step, and devices boot with any clock.
  *
- * Rare steps are often repeated, also in addition to `stepCount`, because the second starts from what the first has
+ * Rare steps are often repeated in addition to `stepCount`, because the second starts from what the first has
  * left. A revocation or replacement may follow another at once. A second rebuild uses the same backup as the first, and
  * follows another device's revocation.
  */
