@@ -48,12 +48,20 @@ const createWallTime = (readWallMs: () => number, readMonotonicMs: () => number)
   };
 };
 
+/**
+ * The timers that Node has fired and that are waiting again, by their delay. Node fires timers with the same delay in
+ * the order in which they were started, so a timer that is on time must queue behind one that was early.
+ */
+const rearmedTimers = new Map<number, Set<RealTimer>>();
+
 class RealTimer {
+  readonly #delayMs: number;
   readonly #dueMs: number;
   readonly #run: () => void;
   #handle: NodeJS.Timeout | undefined;
 
   constructor(delayMs: number, run: () => void) {
+    this.#delayMs = delayMs;
     this.#dueMs = performance.now() + delayMs;
     this.#run = run;
     this.#arm(delayMs);
@@ -68,20 +76,36 @@ class RealTimer {
 
   /** Fake timers decide by themselves when a delay has passed, because they may leave `performance` real. */
   #onTimeout(armedMs: number): void {
-    const remainingMs = areTimersFake() ? armedMs - nativeTimerDelayMaxMs : this.#dueMs - performance.now();
-    if (remainingMs > 0) this.#arm(remainingMs);
-    else this.#fire();
+    if (areTimersFake()) {
+      if (armedMs > nativeTimerDelayMaxMs) this.#arm(armedMs - nativeTimerDelayMaxMs);
+      else this.#fire();
+      return;
+    }
+    const remainingMs = this.#dueMs - performance.now();
+    const rearmed = rearmedTimers.get(this.#delayMs);
+    const [first = this] = rearmed ?? [];
+    if (remainingMs <= 0 && first === this) this.#fire();
+    else {
+      rearmedTimers.set(this.#delayMs, (rearmed ?? new Set<RealTimer>()).add(this));
+      this.#arm(Math.max(remainingMs, 0));
+    }
   }
 
   #fire(): void {
     if (this.#handle === undefined) return;
-    this.#handle = undefined;
+    this.#finish();
     this.#run();
   }
 
   cancel(): void {
     clearTimeout(this.#handle);
+    this.#finish();
+  }
+
+  #finish(): void {
     this.#handle = undefined;
+    const rearmed = rearmedTimers.get(this.#delayMs);
+    if (rearmed?.delete(this) && rearmed.size === 0) rearmedTimers.delete(this.#delayMs);
   }
 }
 

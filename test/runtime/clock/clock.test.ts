@@ -1,6 +1,6 @@
 /** Tests the real clock. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { createClock, delay } from '../../../index.ts';
 import { createSuspendMeter } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
@@ -128,22 +128,37 @@ describe('the real clock', () => {
     expect(backwards).toBe(0);
   });
 
-  it('fires timers in order and never early', async () => {
+  it('never fires a timer early', async () => {
     const clock = createClock();
-    const fired: { earliestMs: number; latestMs: number; atMs: number }[] = [];
-    await new Promise<void>((resolve) => {
-      for (const delayMs of [20, 0, 3.9, 7.2, 1.5, 12]) {
-        // The process can be preempted between two calls, so the delays alone do not determine the order.
-        const earliestMs = clock.elapsed() + delayMs;
-        clock.after(delayMs, () => {
-          if (fired.push({ earliestMs, latestMs, atMs: clock.elapsed() }) === 6) resolve();
-        });
-        const latestMs = clock.elapsed() + delayMs;
-      }
-    });
-    for (const [index, { earliestMs, atMs }] of fired.entries()) {
-      expect(atMs).toBeGreaterThanOrEqual(earliestMs);
-      for (const { latestMs } of fired.slice(index + 1)) expect(latestMs).toBeGreaterThanOrEqual(earliestMs);
+    const measureLateness = (delayMs: number) => {
+      const dueMs = clock.elapsed() + delayMs;
+      return new Promise<number>((resolve) => clock.after(delayMs, () => resolve(clock.elapsed() - dueMs)));
+    };
+    const lateness = await Promise.all([20, 0, 3.9, 7.2, 1.5, 12].map(measureLateness));
+    expect(Math.min(...lateness)).toBeGreaterThanOrEqual(0);
+  });
+
+  it.each([
+    { earlyTimer: 'kept', order: ['early', 'second', 'third'] },
+    { earlyTimer: 'cancelled', order: ['second', 'third'] },
+  ])('keeps the order of timers with the same delay when an early one is $earlyTimer', async ({ order }) => {
+    const clock = createClock();
+    for (let round = 0; round < 2; round++) {
+      const fired: string[] = [];
+      const now = vi.spyOn(performance, 'now');
+      // These timers of Node surround the first timer, so that only that one reads a time before its deadline.
+      setTimeout(() => now.mockReturnValue(earlyMs), 2);
+      const earlyMs = performance.now() + 1.5;
+      const early = clock.after(2, () => fired.push('early'));
+      setTimeout(() => {
+        now.mockRestore();
+        if (!order.includes('early')) clock.cancel(early);
+      }, 2);
+      await new Promise((resolve) => {
+        clock.after(2, () => fired.push('second'));
+        clock.after(2, () => resolve(fired.push('third')));
+      });
+      expect(fired).toEqual(order);
     }
   });
 
