@@ -1,15 +1,16 @@
 /**
  * The runtime runs a copy of each machine and of its child machines. The copy aborts infinite transition loops, warns about
- * delays that are not numbers and, for a durable actor, gives each instance an initial context of its own.
+ * delays that are not numbers and, for a durable actor, keeps the instances from sharing parts of their contexts.
  */
 import type { AnyStateMachine } from 'xstate';
+import { isMap, isPlainObject, isSet } from '../../../protocol/valueTypes.ts';
 import { warnOnce } from '../../options/warnings.ts';
 import { isMachine, stateNodesOf } from '../definition/machineNames.ts';
 import { originalMachines } from '../state/actorSources.ts';
 import { warnAboutUnknownFields } from '../state/unstoredFields.ts';
 import { isStorable } from '../state/values.ts';
 import { deepCopy } from './deepCopy.ts';
-import { mapLogicOfChildren, replaceInlineParts } from './xstatePrivate.ts';
+import { builtInActionOf, mapLogicOfChildren, replaceInlineParts } from './xstatePrivate.ts';
 
 /**
  * Maximum number of microsteps per event. Exceeding it indicates an infinite `always` or `raise` loop. Real statecharts
@@ -38,7 +39,8 @@ export const copyWithSafetyChecks = (
   // `durable.except` applies only to the root machine, so the children of a durable actor get an empty list.
   const wrapLogic = <T>(logic: T): T =>
     isMachine(logic) ? (copyWithSafetyChecks(logic, unstoredFields && [], bindEffects) as T) : logic;
-  const wrapAction = <T>(action: T): T => withCheckedDelay(machine, action);
+  const wrapAction = <T>(action: T): T =>
+    withCheckedDelay(machine, unstoredFields === undefined ? action : withFreshCollections(action, unstoredFields));
   const effects = bindEffects?.(machine);
   const copy = machine.provide({
     actions: { ...mapFields(actions, wrapAction), ...effects?.actions },
@@ -102,6 +104,28 @@ const createContextFactory =
       return isShared ? value : deepCopy(value, copies);
     });
   };
+
+const isEmptyCollection = (value: unknown): boolean => {
+  if (typeof value !== 'object' || value === null || Object.isFrozen(value) || !isStorable(value)) return false;
+  if (isMap(value) || isSet(value)) return value.size === 0;
+  return (Array.isArray(value) || isPlainObject(value)) && Object.keys(value).length === 0;
+};
+
+/**
+ * Makes `assign({ items: [] })` create a new array each time. XState gives every instance the same one, so an item that
+ * one actor adds in place would be stored in the others. A constant with content stays shared, because a guard may
+ * recognise it by identity.
+ */
+const withFreshCollections = <T>(action: T, unstoredFields: readonly string[]): T => {
+  const assignment = builtInActionOf(action)?.assignment;
+  if (typeof action !== 'function' || typeof assignment !== 'object') return action;
+  const freshAssignment = mapFields(assignment, (value, name) => {
+    if (unstoredFields.includes(name) || !isEmptyCollection(value)) return value;
+    const emptyCollection = deepCopy(value);
+    return () => deepCopy(emptyCollection);
+  });
+  return Object.assign(action.bind(undefined), action, { assignment: freshAssignment });
+};
 
 /** Checks the delay of a `raise` or a `sendTo`. XState also implements `after` with a `raise`. */
 const withCheckedDelay = <T>(machine: AnyStateMachine, action: T): T => {

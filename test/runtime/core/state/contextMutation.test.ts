@@ -108,3 +108,42 @@ describe.each<[keyof typeof kinds, StorageKind]>([
     await stop();
   });
 });
+
+describe('a constant in `assign`', () => {
+  const collections = {
+    array: { createEmpty: () => [], add: (items, item) => items.push(item) },
+    object: { createEmpty: () => ({}), add: (items, item) => Object.assign(items, { [item]: true }) },
+    map: { createEmpty: () => new Map(), add: (items, item) => items.set(item, true) },
+    set: { createEmpty: () => new Set(), add: (items, item) => items.add(item) },
+  };
+
+  const open = async (machine: AnyStateMachine) => {
+    const cart = defineActor({ name: 'cart', machine, durable: { version: 1 } });
+    const { start, settle } = createDeployment('a local store');
+    const { system } = await start([keyed(cart)]);
+    return async (key: string, ...events: AnyEventObject[]) => {
+      for (const event of events) await settle(system.actor(cart, key).send(event));
+      return (await settle(system.actor(cart, key).snapshot())).context;
+    };
+  };
+
+  test.each(Object.entries(collections))('an empty %s is not shared', async (_name, { createEmpty, add }) => {
+    const clear = assign({ items: createEmpty() });
+    const addItem = ({ context, event }) => add(context.items, event.item);
+    const on = { inline: { actions: clear }, named: { actions: 'clear' }, add: { actions: addItem } };
+    const send = await open(createMachine({ context: { items: null }, on }, { actions: { clear } }));
+    for (const type of ['inline', 'named']) {
+      for (const key of ['a', 'b']) {
+        const expected = createEmpty();
+        add(expected, key);
+        expect((await send(key, { type }, { type: 'add', item: key })).items).toEqual(expected);
+      }
+    }
+  });
+
+  test.each([{ plan: { price: 10 } }, { plan: Object.freeze([]) }])('$plan keeps its identity', async ({ plan }) => {
+    const choose = [assign({ plan }), assign({ isSame: ({ context }) => context.plan === plan })];
+    const send = await open(createMachine({ context: { plan: null }, on: { choose: { actions: choose } } }));
+    expect((await send('a', { type: 'choose' })).isSame).toBe(true);
+  });
+});
