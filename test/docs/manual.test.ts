@@ -201,12 +201,10 @@ it('the README and the changelog state the package version', () => {
   expect(headingsOf('CHANGELOG.md')).toContain(version);
 });
 
-it("the README's performance figures are those of the benchmarks", () => {
-  const figuresIn = (text: string): readonly string[] => text.match(/\d(?:[\d,.]*\d)?/g) ?? [];
+it('the README leaves the performance figures to the benchmarks', () => {
   const section = /^## Performance$([\s\S]*?)^## /m.exec(pageText('README.md'))?.[1] ?? '';
-  const measured = new Set(figuresIn(pageText('docs/benchmarks.md')));
-  expect(figuresIn(section).length).toBeGreaterThan(10);
-  expect(figuresIn(section).filter((figure) => !measured.has(figure))).toEqual([]);
+  expect(section).toContain('(docs/benchmarks.md)');
+  expect(section).not.toMatch(/\d/);
 });
 
 it('every address that a released version prints still resolves', () => {
