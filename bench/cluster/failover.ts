@@ -4,6 +4,7 @@
  */
 
 import { labParameters } from '../../protocol/parameters.ts';
+import { delay } from '../../timing/waiting.ts';
 import {
   type Bench,
   type BenchReport,
@@ -65,10 +66,20 @@ const waitUntilSettled = (cluster: RealCluster, checker: InvariantChecker, prefe
     settleTimeoutMs,
   );
 
-const killOnce = async (cluster: RealCluster, checker: InvariantChecker, leader: string): Promise<Round> => {
+/**
+ * @param waitMs how long the leader lives on. The cluster settles with a heartbeat, so without a wait, every kill would
+ * be at the worst moment of the heartbeat interval.
+ */
+const killOnce = async (
+  cluster: RealCluster,
+  checker: InvariantChecker,
+  leader: string,
+  waitMs: number,
+): Promise<Round> => {
   const previousTerm = (await waitUntilSettled(cluster, checker, leader))?.term ?? 0;
   const pid = await cluster.fetchPid(leader);
   if (pid === undefined) throw new Error(`${leader} has no process`);
+  await delay(cluster.clock, waitMs);
   const killedAtMs = cluster.clock.elapsed();
   process.kill(pid, 'SIGKILL');
   const msSinceKill = () => cluster.clock.elapsed() - killedAtMs;
@@ -96,7 +107,8 @@ export const failoverBench: Bench = {
     const leader = cluster.nodes.filter((node) => node.startsWith('validator')).at(-1) ?? '';
     try {
       for (let kill = 1; kill <= kills; kill += 1) {
-        const round = await killOnce(cluster, checker, leader);
+        const waitMs = (labParameters.heartbeatIntervalMs * (kill - 0.5)) / kills;
+        const round = await killOnce(cluster, checker, leader, waitMs);
         rounds.push(round);
         logProgress(
           `kill ${kill}/${kills}: ${Math.round(round.failoverMs)} ms, back after ${Math.round(round.restartMs)} ms`,
