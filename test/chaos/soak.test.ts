@@ -6,6 +6,8 @@ it.each([
   ['a leak', [100, 110, 120, 130, 140, 150, 160, 170], 0, true],
   ['a warm-up', [50, 80, 100, 101, 99, 102, 100, 103], 0, false],
   ['an hourly cleanup', [0, 10, 20, 30, 0, 10, 20, 30], 0, false],
+  ['one round with a compaction', [150, 150, 150, 150, 150, 150, 150, 150, 150, 150, 150, 310], 0, false],
+  ['a rise that lasts', [150, 150, 150, 150, 150, 150, 150, 150, 150, 150, 310, 310], 0, true],
   ['a rise within the slack', [1, 1, 1, 1, 2, 2, 5, 5], 5, false],
 ])('decides whether %s is growth', (_, values, slack, isGrowing) => {
   expect(findTrends(values.map((value) => [{ name: 'memory', value, slack }]))).toMatchObject([{ isGrowing }]);

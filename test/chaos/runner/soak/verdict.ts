@@ -1,4 +1,5 @@
 /** Judges a soak test by its measurements and by its nodes' logs. */
+import { median } from '../../../../bench/report.ts';
 import type { LogLine } from '../machine.ts';
 
 export interface Reading {
@@ -10,7 +11,7 @@ export interface Reading {
 
 export interface Trend {
   readonly name: string;
-  /** The mean value in each quarter of the run. */
+  /** The median of each quarter of the run. A mean would take one round with a compaction for growth. */
   readonly quarters: readonly number[];
   readonly isGrowing: boolean;
 }
@@ -26,10 +27,9 @@ export const findTrends = (rounds: readonly (readonly Reading[])[]): readonly Tr
   const startOf = (quarter: number): number => Math.round((quarter * rounds.length) / quarterCount);
   return (rounds.at(-1) ?? []).map(({ name, slack }) => {
     const values = rounds.map((readings) => readings.find((reading) => reading.name === name)?.value ?? 0);
-    const quarters = Array.from({ length: quarterCount }, (_, quarter) => {
-      const part = values.slice(startOf(quarter), startOf(quarter + 1));
-      return part.reduce((sum, value) => sum + value, 0) / part.length;
-    });
+    const quarters = Array.from({ length: quarterCount }, (_, quarter) =>
+      median(values.slice(startOf(quarter), startOf(quarter + 1))),
+    );
     const [, second = 0, , last = 0] = quarters;
     return { name, quarters, isGrowing: last > second * (1 + toleratedGrowth) + slack };
   });
