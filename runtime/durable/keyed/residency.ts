@@ -183,6 +183,8 @@ export class Residency implements Evictable {
   #wakeTimeOf(timerAtMs: number | undefined): number | undefined {
     if (timerAtMs === undefined) return undefined;
     const wakeAtMs = this.#isImminent(timerAtMs) ? timerAtMs : timerAtMs - this.#host.settings.preloadMs;
-    return Math.max(wakeAtMs, this.#actor.startAtMs ?? wakeAtMs);
+    // Any other start time is the expiry of an earlier actor with this key, which may be days away.
+    const backoffEndMs = this.#actor.activation.runner?.isFailing === true ? this.#actor.startAtMs : undefined;
+    return Math.max(wakeAtMs, backoffEndMs ?? wakeAtMs);
   }
 }
