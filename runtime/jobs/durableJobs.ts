@@ -12,6 +12,7 @@ import { AttemptWriteBudget } from './attempts.ts';
 import { withoutInternals } from './failures.ts';
 import { describeJobs, type JobContext } from './jobChart.ts';
 import { type JobHost, JobRun } from './jobRun.ts';
+import type { Submissions } from './submissions.ts';
 
 /** How long a job's actor stays in memory while it is finished or waiting. */
 const idleMs = 1_000;
@@ -73,7 +74,7 @@ export class DurableJobs implements JobHost {
   }
 
   /** Returns the supervised child that stores the jobs. */
-  define(name: string, options: JobStorageOptions): ChildDefinition {
+  define(name: string, options: JobStorageOptions, submissions: Submissions): ChildDefinition {
     return keyedWithRunner(
       describeJobs(name),
       { ...options, idleMs, project: projectJob },
@@ -83,6 +84,7 @@ export class DurableJobs implements JobHost {
           [...this.#runs].flatMap(([token, { startedMs }]) =>
             startedMs === undefined ? [] : [[token, startedMs] as const],
           ),
+        findPendingSubmission: (token) => submissions.findPending(token),
         createRun: (owner) => new JobRun(this, owner),
       },
     );

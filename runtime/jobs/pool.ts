@@ -162,7 +162,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
       undelivered: (...letter) => this.#hooks.undelivered?.(...letter),
     };
     const name = this.id.slice(this.id.indexOf('/') + 1);
-    return startProgram(this.localJobs.define(name, storage), hooks, this.#context);
+    return startProgram(this.localJobs.define(name, storage, this.submissions), hooks, this.#context);
   }
 
   start(): void {

@@ -257,7 +257,7 @@ export class Activation<R extends Runner> {
   }
 
   /**
-   * TimeSlicing events into dead letters that do not fit into the record, or whose effect does not. The letters go straight
+   * Turns events into dead letters that do not fit into the record, or whose effect does not. The letters go straight
    * to the queue. Their ids are committed first, so that a retry cannot succeed beside a stored letter.
    * @param dispatchFailures the dead letters of the events that have failed by themselves
    */
@@ -553,7 +553,9 @@ export class Activation<R extends Runner> {
     const outcome = failure === undefined ? result.outcome : failed(failure.reason);
     const event = batch.events[index] as AnyEventObject;
     const isStored = failure !== undefined || batch.role.isStoredLetter;
-    if (outcome.type === 'failed' && failure?.isExpected !== true)
+    // An outbox event has no dead letter only if it is harmless, such as the cancellation of a job that has ended.
+    const isExpected = failure === undefined ? batch.origins !== undefined : failure.isExpected === true;
+    if (outcome.type === 'failed' && !isExpected)
       host.reportUndelivered({ event, reason: outcome.reason, stack: failure?.stack, isStored }, record.key);
     if (failure === undefined) return outcome;
     failures.push(failure);

@@ -37,6 +37,7 @@ import type { ActorRouter, EventOrigin, PoolFinder, StoredEvent } from '../../co
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import { checkOptions } from '../../options/check.ts';
 import { optionTable } from '../../options/table.ts';
+import { warnOnce } from '../../options/warnings.ts';
 import type { World } from '../../world/world.ts';
 import { idPartOf, recordBytesMax } from '../record.ts';
 import { valueFromBytes, valueToBytes } from '../valueBytes.ts';
@@ -78,6 +79,15 @@ const largeOutbox = { bytesMin: 16_000, commitDelayMs: 1_000 };
 /** The outcomes of the entries whose dispatch has failed. An event that its receiver ignores is also not handled. */
 const discardedOutcomes = new WeakSet<Promise<boolean>>();
 
+const neverSettle = (): Promise<never> => new Promise(() => {});
+
+const warnAboutForgetInAction = (job: string): void =>
+  warnOnce(
+    'ISOCHRON_FORGET_IN_ACTION',
+    `An action called \`forget\` for a job of '${job}'`,
+    'which bypasses the outbox. A crash can lose the call, and it can delete a job that is submitted after it. Await it in a task, or call `cancel` and use a new id.',
+  );
+
 export class Outbox {
   /** The calls that bypass the outbox. */
   readonly calls: OutgoingCalls;
@@ -86,6 +96,8 @@ export class Outbox {
   #entries: OutboxEntry[];
   /** The entries of the current dispatch, which may still fail. */
   #currentDispatchEntries: OutboxEntry[] = [];
+  /** The current dispatch, if one of its actions has made a call that bypasses the outbox. */
+  #currentDispatch: { hasFailed: boolean } | undefined;
   /** The entries that the commit in progress adds to the stored outbox or removes from it. */
   #committingEntries: readonly OutboxEntry[] = [];
   /** The entries that were committed and undelivered at the last flush, by their receiver. */
@@ -152,7 +164,7 @@ export class Outbox {
       const to = router.lastingPlace?.(id);
       // An event from an invoked task bypasses the outbox, unless it would overtake an event queued for the same
       // receiver.
-      const usesOutbox = to !== undefined && (isInAction() || this.#hasPendingFor(to));
+      const usesOutbox = to !== undefined && (isInAction() || this.#pendingEntriesFor(to).length > 0);
       const data = usesOutbox ? tryEncodeEvent(event) : undefined;
       if (usesOutbox && data !== undefined) return this.#add(to, data, { isOutsideDispatch: effect() === undefined });
       if (usesOutbox && isInAction()) checkSendable(id, event);
@@ -160,14 +172,7 @@ export class Outbox {
     };
     const pool: PoolFinder = (job, name) => this.#createPool(job, name, isInAction);
     const request: ActorRouter['request'] = async (id, event, options) => {
-      // A request bypasses the outbox. To preserve the order, it first waits for earlier outbox events to the same
-      // receiver.
-      const to = router.lastingPlace?.(id);
-      await Promise.all(
-        [...this.#entries, ...this.#currentDispatchEntries]
-          .filter((entry) => entry.to === to)
-          .map((entry) => entry.outcome),
-      );
+      await this.#waitForTurn(router.lastingPlace?.(id), isInAction());
       return this.#isClosed ? { outcome: 'failed', reason: 'stopped' } : this.calls.request(id, event, options);
     };
     return {
@@ -183,7 +188,7 @@ export class Outbox {
     };
   }
 
-  /** A job with an id that an action starts is durable, so its submission goes through the outbox too. */
+  /** An action submits and cancels durable jobs through the outbox. Any other call for such a job waits for its turn. */
   #createPool<Input, Output>(
     job: JobDefinition<Input, Output>,
     name: string | undefined,
@@ -191,41 +196,68 @@ export class Outbox {
   ): Pool<Input, Output> {
     const { router, clock } = this.#options;
     const pool = this.calls.pool(job, name);
+    const addressOf = (id: string) => router.lastingPlace?.(`${pool.id}/${idPartOf(job.name, id)}`);
+    // Once the activation has ended, another process may be running the actor.
+    const unlessClosed = async <T>(call: () => Promise<T>): Promise<T> => (this.#isClosed ? neverSettle() : call());
+    const inTurn = async <T>(id: string | undefined, call: () => Promise<T>): Promise<T> => {
+      const mayWait = id !== undefined && (isInAction() || !this.isEmpty || this.#currentDispatchEntries.length > 0);
+      if (mayWait) await this.#waitForTurn(addressOf(id), isInAction());
+      return call();
+    };
+    const viaOutbox = (to: string, event: AnyEventObject): Promise<boolean> => {
+      const outcome = this.#add(to, valueToBytes(event, 'job', eventBytesMax), { isOutsideDispatch: false });
+      // The actor of a failed dispatch is no longer there to receive an error.
+      return outcome.then((isHandled) => (discardedOutcomes.has(outcome) ? neverSettle() : isHandled));
+    };
     // This function is not async, so that a job which cannot be stored fails the action that submits it.
-    const viaOutbox = <T>(
+    const afterSubmission = <T>(
       input: unknown,
       options: Partial<SubmitOptions> | undefined,
       call: (isAccepted: boolean) => Promise<T>,
     ): Promise<T> => {
       const { id, delayMs } = options ?? {};
-      // Once the activation has ended, return a promise that never settles, because another process may be running
-      // the actor.
-      const start = async (isAccepted = false) => (this.#isClosed ? new Promise<never>(() => {}) : call(isAccepted));
-      if (id === undefined || !isInAction() || router.lastingPlace === undefined) return start();
-      const to = router.lastingPlace(`${pool.id}/${idPartOf(job.name, id)}`);
+      const start = (isAccepted = false) => unlessClosed(() => call(isAccepted));
+      if (id === undefined || !isInAction() || router.lastingPlace === undefined) return inTurn(id, start);
+      const to = addressOf(id);
       if (to === undefined) throw poolNotDurableError(pool.id);
-      const event = { ...submitEvent(input, clock.now(), delayMs), ...legacyKeepLetter };
-      const outcome = this.#add(to, valueToBytes(event, 'job', eventBytesMax), { isOutsideDispatch: false });
-      // The job of a failed dispatch must not be submitted, and its actor is no longer there to receive an error.
-      return outcome.then((isAccepted) =>
-        discardedOutcomes.has(outcome) ? new Promise<never>(() => {}) : start(isAccepted),
-      );
-    };
-    const submit: typeof pool.submit = (input, options) => {
-      if (isInAction()) checkOptions('submit', options, optionTable.submit);
-      return viaOutbox(input, options, async (isAccepted) =>
-        isAccepted ? toSubmitResult('waiting') : pool.submit(input, options),
-      );
+      return viaOutbox(to, { ...submitEvent(input, clock.now(), delayMs), ...legacyKeepLetter }).then(start);
     };
     return {
       ...pool,
-      submit,
-      run: (input, options) => viaOutbox(input, { ...options, delayMs: 0 }, () => pool.run(input, options)),
+      submit: (input, options) => {
+        if (isInAction()) checkOptions('submit', options, optionTable.submit);
+        return afterSubmission(input, options, async (isAccepted) =>
+          isAccepted ? toSubmitResult('waiting') : pool.submit(input, options),
+        );
+      },
+      run: (input, options) => afterSubmission(input, { ...options, delayMs: 0 }, () => pool.run(input, options)),
+      cancel: async (id) => {
+        const to = isInAction() ? addressOf(id) : undefined;
+        return to === undefined ? inTurn(id, () => pool.cancel(id)) : viaOutbox(to, { type: 'cancel' });
+      },
+      forget: (id) => {
+        if (isInAction()) warnAboutForgetInAction(job.name);
+        return inTurn(id, () => pool.forget(id));
+      },
+      statusOf: (id) => inTurn(id, () => pool.statusOf(id)),
+      resultOf: (id, options) => inTurn(id, () => pool.resultOf(id, options)),
     };
   }
 
-  #hasPendingFor(receiver: string): boolean {
-    return [...this.#entries, ...this.#currentDispatchEntries].some(
+  /**
+   * Holds a call that bypasses the outbox until it cannot overtake an earlier event to the same receiver. If the call
+   * comes from an action whose dispatch then fails, the promise never settles.
+   */
+  async #waitForTurn(receiver: string | undefined, isInAction: boolean): Promise<void> {
+    if (isInAction) this.#currentDispatch ??= { hasFailed: false };
+    const dispatch = isInAction ? this.#currentDispatch : undefined;
+    // A dispatch is synchronous, so it has ended after this wait, even if there are no entries.
+    await Promise.all(this.#pendingEntriesFor(receiver).map(({ outcome }) => outcome));
+    if (dispatch?.hasFailed) await neverSettle();
+  }
+
+  #pendingEntriesFor(receiver: string | undefined): readonly OutboxEntry[] {
+    return [...this.#entries, ...this.#currentDispatchEntries].filter(
       ({ to, phase }) => to === receiver && phase !== 'delivered',
     );
   }
@@ -248,6 +280,7 @@ export class Outbox {
 
   /** Accepts the entries of a dispatch that succeeded. */
   acceptDispatch(): void {
+    this.#currentDispatch = undefined;
     if (this.#currentDispatchEntries.length === 0) return;
     this.#entries.push(...this.#currentDispatchEntries);
     this.#currentDispatchEntries = [];
@@ -260,6 +293,8 @@ export class Outbox {
   }
 
   discardDispatch(): void {
+    if (this.#currentDispatch !== undefined) this.#currentDispatch.hasFailed = true;
+    this.#currentDispatch = undefined;
     for (const entry of this.#currentDispatchEntries) {
       discardedOutcomes.add(entry.outcome);
       entry.complete(false);

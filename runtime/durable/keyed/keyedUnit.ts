@@ -361,6 +361,9 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   /** Delivers an outbox event. Resolves with whether it was handled, or with undefined if the outbox must retry. */
   async bring(token: string, key: string, stored: StoredEvent): Promise<boolean | undefined> {
     const event = encodeValue(stored.event, 'event') as AnyEventObject;
+    // A cancellation would be ignored if it overtook this process's own submission of the job.
+    const submission = this.#settings.runner?.findPendingSubmission(token);
+    if (submission !== undefined) await submission;
     const outcome = await this.#outboxRouter.send(token, key, event, { stored, traceparent: stored.traceparent });
     return outcome.reason === 'away' ? undefined : isHandled(outcome);
   }

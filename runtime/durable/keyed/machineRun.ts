@@ -55,5 +55,7 @@ export interface RunOwner extends KeyedTransaction, Pick<ChildHooks, 'exited'> {
 export interface CustomRunner {
   readonly backlog: Backlog;
   listRunning(): RunningJobs;
+  /** See `Submissions.findPending`. */
+  findPendingSubmission(token: string): Promise<unknown> | undefined;
   createRun(owner: RunOwner): MachineRun;
 }

@@ -1,0 +1,181 @@
+/**
+ * Submits, cancels and forgets a few job ids in any order, from outside and from an actor's actions, and compares the runs
+ * with a model. Nothing reads a job in between, because a read would wake one that has missed its time.
+ */
+import fc from 'fast-check';
+import { describe, expect, test, vi } from 'vitest';
+import { assign, createMachine, setup } from 'xstate';
+import { action, defineActor, defineJob, jobs, keyed, task } from '../../../index.ts';
+import { createDeployment, type StorageKind, storageKinds } from '../../support/durable/deployment.ts';
+
+const latenessMaxMs = 500;
+
+const open = async (kind: StorageKind) => {
+  const { start, settle, clock } = createDeployment(kind);
+  const runs: { id: string; atMs: number }[] = [];
+  const mail = defineJob({ name: 'mail', run: (id: string) => void runs.push({ id, atMs: clock.elapsed() }) });
+  const perform = (pool, { type, id, delayMs }) =>
+    type === 'submit' ? pool.submit(id, { id, delayMs }) : pool[type](id);
+  const results: unknown[] = [];
+  const stock = defineActor({
+    name: 'stock',
+    durable: { version: 1 },
+    machine: createMachine({ context: { count: 0 }, on: { add: { actions: assign({ count: 1 }) } } }),
+  });
+  const throwIfAsked = ({ event }) => {
+    if (event.fails) throw new Error('bug');
+  };
+  const order = defineActor({
+    name: 'order',
+    durable: { version: 1 },
+    machine: setup({ actions: { call: action() }, actors: { call: task() } }).createMachine({
+      initial: 'idle',
+      on: {
+        act: { actions: [{ type: 'call', params: ({ event }) => event.calls }, throwIfAsked] },
+        work: { target: '.working', actions: { type: 'call', params: ({ event }) => event.calls } },
+      },
+      states: {
+        idle: {},
+        working: { invoke: { src: 'call', input: ({ event }) => event.taskCalls, onDone: 'idle' } },
+      },
+    }),
+    effects: (world) => ({
+      call: async (calls) => {
+        const call = (step) =>
+          step.type === 'request'
+            ? world.actor(stock, step.id).request({ type: 'add' })
+            : perform(world.pool(mail), step);
+        results.push(...(await Promise.all(calls.map(call))));
+      },
+    }),
+  });
+  const children = [keyed(order), keyed(stock), jobs(mail, { isolation: 'inline', keepMs: 86_400_000 })];
+  const { system, stop } = await start(children);
+  return {
+    ...{ clock, runs, results, system, stop, pool: system.pool(mail) },
+    call: (step) => settle(perform(system.pool(mail), step)),
+    send: (event) => settle(system.actor(order, 'a').send(event)),
+    peekStock: (key: string) => settle(system.peek(stock, key)),
+  };
+};
+
+const id = fc.constantFrom('a', 'b');
+const submit = fc.record({ type: fc.constant('submit'), id, delayMs: fc.constantFrom(2_000, 20_000, 400_000) });
+const cancel = fc.record({ type: fc.constant('cancel'), id });
+const steps = fc.array(
+  fc.oneof(
+    submit,
+    cancel,
+    fc.record({ type: fc.constant('forget'), id }),
+    fc.record({ type: fc.constant('wait'), ms: fc.constantFrom(100, 3_000, 30_000) }),
+    fc.record({
+      type: fc.constant('act'),
+      calls: fc.array(fc.oneof(submit, cancel), { minLength: 1, maxLength: 3 }),
+      fails: fc.boolean(),
+    }),
+  ),
+  { minLength: 6, maxLength: 14 },
+);
+
+describe.each(storageKinds)('on %s', (kind) => {
+  test('each job runs at its time, unless it was cancelled or forgotten', { tags: 'slow' }, async () => {
+    const property = fc.asyncProperty(steps, async (steps) => {
+      const { clock, runs, call, send, stop } = await open(kind);
+      const model = new Map<string, { id: string; dueMs: number }>();
+      const expected = new Set<{ id: string; dueMs: number }>();
+      const apply = ({ type, id, delayMs }) => {
+        const job = model.get(id);
+        if (type === 'submit' && job === undefined) {
+          model.set(id, { id, dueMs: clock.elapsed() + delayMs });
+          expected.add(model.get(id));
+        }
+        if (type !== 'submit' && job?.dueMs > clock.elapsed()) expected.delete(job);
+        if (type === 'forget') model.delete(id);
+      };
+      for (const step of steps) {
+        // A call that races with a due time has two correct results.
+        while ([...expected].some(({ dueMs }) => Math.abs(dueMs - clock.elapsed()) < latenessMaxMs))
+          await clock.advance(latenessMaxMs);
+        if (step.type === 'wait') await clock.advance(step.ms);
+        else if (step.type === 'act') {
+          if (!step.fails) step.calls.forEach(apply);
+          await send(step);
+          await clock.advance(100);
+        } else {
+          apply(step);
+          await call(step);
+        }
+      }
+      await clock.advance(401_000);
+      for (const id of ['a', 'b']) {
+        const dueTimes = [...expected].filter((job) => job.id === id).map(({ dueMs }) => dueMs);
+        const lateness = runs.filter((run) => run.id === id).map(({ atMs }, index) => atMs - dueTimes[index]);
+        expect(lateness.map((ms) => ms > -1 && ms < latenessMaxMs)).toEqual(dueTimes.map(() => true));
+      }
+      await stop();
+    });
+    await fc.assert(property, { numRuns: 30 });
+  });
+
+  const submitA = { type: 'submit', id: 'a', delayMs: 2_000 };
+
+  test('a job that is forgotten and submitted again runs at its new time', async () => {
+    const { clock, runs, call } = await open(kind);
+    await call({ ...submitA, delayMs: 3_600_000 });
+    for (const count of [1, 2]) {
+      await call({ type: 'forget', id: 'a' });
+      await call(submitA);
+      await clock.advance(2_000 + latenessMaxMs);
+      expect(runs).toHaveLength(count);
+    }
+  });
+
+  test('an action learns whether its cancellation had an effect, and one without is no failure', async () => {
+    const { clock, runs, results, send, system } = await open(kind);
+    const cancelA = { type: 'cancel', id: 'a' };
+    await send({ type: 'act', calls: [cancelA, submitA, cancelA, cancelA] });
+    await clock.advance(3_000);
+    expect([results, runs, system.deadLetters().letters]).toEqual([[false, { state: 'waiting' }, true, false], [], []]);
+  });
+
+  test("an action's cancellation waits for a submission that is under way", async () => {
+    const { clock, runs, pool, send } = await open(kind);
+    await send({ type: 'act', calls: [] });
+    const submission = pool.submit('a', { id: 'a', delayMs: 2_000 });
+    await send({ type: 'act', calls: [{ type: 'cancel', id: 'a' }] });
+    await clock.advance(3_000);
+    await submission;
+    expect(runs).toEqual([]);
+  });
+
+  test.each([
+    ['cancel', true],
+    ['forget', true],
+    ['statusOf', expect.objectContaining({ state: 'waiting' })],
+    ['resultOf', undefined],
+  ])("a task's %s does not overtake the submission by an action", async (type, result) => {
+    const { clock, results, send } = await open(kind);
+    await send({ type: 'work', calls: [submitA], taskCalls: [{ type, id: 'a' }] });
+    await clock.advance(3_000);
+    expect(results).toEqual([{ state: 'waiting' }, result]);
+  });
+
+  test('a handler that fails sends no request and forgets no job', async () => {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+    const { clock, runs, call, send, peekStock } = await open(kind);
+    await call(submitA);
+    for (const key of ['one', 'two']) {
+      const calls = [
+        { type: 'request', id: key },
+        { type: 'forget', id: 'a' },
+      ];
+      await send({ type: 'act', calls, fails: true });
+      await clock.advance(1_500);
+      expect(await peekStock(key)).toBeUndefined();
+    }
+    await send({ type: 'act', calls: [{ type: 'request', id: 'three' }] });
+    await clock.advance(100);
+    warn.mockRestore();
+    expect([runs.length, (await peekStock('three'))?.context]).toEqual([1, { count: 1 }]);
+  });
+});
