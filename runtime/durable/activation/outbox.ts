@@ -24,23 +24,14 @@ import type { StoreValue } from '../../../storage/store.ts';
 import { backoffMs } from '../../../timing/backoff.ts';
 import { Timeout } from '../../../timing/timeout.ts';
 import { delay } from '../../../timing/waiting.ts';
-import {
-  type JobDefinition,
-  legacyKeepLetter,
-  type Pool,
-  type SubmitOptions,
-  submitEvent,
-  toSubmitResult,
-} from '../../core/definition/job.ts';
-import { errorCode, poolNotDurableError } from '../../core/errors.ts';
+import type { JobDefinition, Pool } from '../../core/definition/job.ts';
+import { errorCode } from '../../core/errors.ts';
 import type { ActorRouter, EventOrigin, PoolFinder, StoredEvent } from '../../core/messaging/recipient.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
-import { checkOptions } from '../../options/check.ts';
-import { optionTable } from '../../options/table.ts';
-import { warnOnce } from '../../options/warnings.ts';
 import type { World } from '../../world/world.ts';
-import { idPartOf, recordBytesMax } from '../record.ts';
+import { recordBytesMax } from '../record.ts';
 import { valueFromBytes, valueToBytes } from '../valueBytes.ts';
+import { createOutboxPool, neverSettle } from './outboxPool.ts';
 import { OutgoingCalls } from './outgoingCalls.ts';
 import type { TimeSlices } from './timeSlices.ts';
 import type { Wait, WaitMonitor } from './waitMonitor.ts';
@@ -79,15 +70,6 @@ const largeOutbox = { bytesMin: 16_000, commitDelayMs: 1_000 };
 /** The outcomes of the entries whose dispatch has failed. An event that its receiver ignores is also not handled. */
 const discardedOutcomes = new WeakSet<Promise<boolean>>();
 
-const neverSettle = (): Promise<never> => new Promise(() => {});
-
-const warnAboutForgetInAction = (job: string): void =>
-  warnOnce(
-    'ISOCHRON_FORGET_IN_ACTION',
-    `An action called \`forget\` for a job of '${job}'`,
-    'which bypasses the outbox. A crash can lose the call, and it can delete a job that is submitted after it. Await it in a task, or call `cancel` and use a new id.',
-  );
-
 export class Outbox {
   /** The calls that bypass the outbox. */
   readonly calls: OutgoingCalls;
@@ -98,6 +80,8 @@ export class Outbox {
   #currentDispatchEntries: OutboxEntry[] = [];
   /** The current dispatch, if one of its actions has made a call that bypasses the outbox. */
   #currentDispatch: { hasFailed: boolean } | undefined;
+  /** The calls for which new entries must wait, by their receiver. */
+  #holds: Map<string, Promise<unknown>> | undefined;
   /** The entries that the commit in progress adds to the stored outbox or removes from it. */
   #committingEntries: readonly OutboxEntry[] = [];
   /** The entries that were committed and undelivered at the last flush, by their receiver. */
@@ -172,7 +156,7 @@ export class Outbox {
     };
     const pool: PoolFinder = (job, name) => this.#createPool(job, name, isInAction);
     const request: ActorRouter['request'] = async (id, event, options) => {
-      await this.#waitForTurn(router.lastingPlace?.(id), isInAction());
+      if (!(await this.#waitForTurn(router.lastingPlace?.(id), isInAction()))) return neverSettle();
       return this.#isClosed ? { outcome: 'failed', reason: 'stopped' } : this.calls.request(id, event, options);
     };
     return {
@@ -188,72 +172,42 @@ export class Outbox {
     };
   }
 
-  /** An action submits and cancels durable jobs through the outbox. Any other call for such a job waits for its turn. */
   #createPool<Input, Output>(
     job: JobDefinition<Input, Output>,
     name: string | undefined,
     isInAction: () => boolean,
   ): Pool<Input, Output> {
-    const { router, clock } = this.#options;
-    const pool = this.calls.pool(job, name);
-    const addressOf = (id: string) => router.lastingPlace?.(`${pool.id}/${idPartOf(job.name, id)}`);
-    // Once the activation has ended, another process may be running the actor.
-    const unlessClosed = async <T>(call: () => Promise<T>): Promise<T> => (this.#isClosed ? neverSettle() : call());
-    const inTurn = async <T>(id: string | undefined, call: () => Promise<T>): Promise<T> => {
-      const mayWait = id !== undefined && (isInAction() || !this.isEmpty || this.#currentDispatchEntries.length > 0);
-      if (mayWait) await this.#waitForTurn(addressOf(id), isInAction());
-      return call();
-    };
-    const viaOutbox = (to: string, event: AnyEventObject): Promise<boolean> => {
-      const outcome = this.#add(to, valueToBytes(event, 'job', eventBytesMax), { isOutsideDispatch: false });
-      // The actor of a failed dispatch is no longer there to receive an error.
-      return outcome.then((isHandled) => (discardedOutcomes.has(outcome) ? neverSettle() : isHandled));
-    };
-    // This function is not async, so that a job which cannot be stored fails the action that submits it.
-    const afterSubmission = <T>(
-      input: unknown,
-      options: Partial<SubmitOptions> | undefined,
-      call: (isAccepted: boolean) => Promise<T>,
-    ): Promise<T> => {
-      const { id, delayMs } = options ?? {};
-      const start = (isAccepted = false) => unlessClosed(() => call(isAccepted));
-      if (id === undefined || !isInAction() || router.lastingPlace === undefined) return inTurn(id, start);
-      const to = addressOf(id);
-      if (to === undefined) throw poolNotDurableError(pool.id);
-      return viaOutbox(to, { ...submitEvent(input, clock.now(), delayMs), ...legacyKeepLetter }).then(start);
-    };
-    return {
-      ...pool,
-      submit: (input, options) => {
-        if (isInAction()) checkOptions('submit', options, optionTable.submit);
-        return afterSubmission(input, options, async (isAccepted) =>
-          isAccepted ? toSubmitResult('waiting') : pool.submit(input, options),
-        );
+    return createOutboxPool(job.name, this.calls.pool(job, name), {
+      clock: this.#options.clock,
+      router: this.#options.router,
+      isInAction,
+      isClosed: () => this.#isClosed,
+      hasEntries: () => !this.isEmpty || this.#currentDispatchEntries.length > 0,
+      waitForTurn: (to) => this.#waitForTurn(to, isInAction()),
+      holdLaterEntries: (to, call) => this.#holdLaterEntries(to, call),
+      send: (to, event) => {
+        const outcome = this.#add(to, valueToBytes(event, 'job', eventBytesMax), { isOutsideDispatch: false });
+        return outcome.then((isHandled) => (discardedOutcomes.has(outcome) ? neverSettle() : isHandled));
       },
-      run: (input, options) => afterSubmission(input, { ...options, delayMs: 0 }, () => pool.run(input, options)),
-      cancel: async (id) => {
-        const to = isInAction() ? addressOf(id) : undefined;
-        return to === undefined ? inTurn(id, () => pool.cancel(id)) : viaOutbox(to, { type: 'cancel' });
-      },
-      forget: (id) => {
-        if (isInAction()) warnAboutForgetInAction(job.name);
-        return inTurn(id, () => pool.forget(id));
-      },
-      statusOf: (id) => inTurn(id, () => pool.statusOf(id)),
-      resultOf: (id, options) => inTurn(id, () => pool.resultOf(id, options)),
-    };
+    });
   }
 
-  /**
-   * Holds a call that bypasses the outbox until it cannot overtake an earlier event to the same receiver. If the call
-   * comes from an action whose dispatch then fails, the promise never settles.
-   */
-  async #waitForTurn(receiver: string | undefined, isInAction: boolean): Promise<void> {
+  /** See `PoolOutbox.waitForTurn`. */
+  async #waitForTurn(receiver: string | undefined, isInAction: boolean): Promise<boolean> {
     if (isInAction) this.#currentDispatch ??= { hasFailed: false };
     const dispatch = isInAction ? this.#currentDispatch : undefined;
     // A dispatch is synchronous, so it has ended after this wait, even if there are no entries.
     await Promise.all(this.#pendingEntriesFor(receiver).map(({ outcome }) => outcome));
-    if (dispatch?.hasFailed) await neverSettle();
+    return dispatch?.hasFailed !== true;
+  }
+
+  #holdLaterEntries(receiver: string, call: Promise<unknown>): void {
+    this.#holds ??= new Map();
+    const holds = this.#holds;
+    const hold: Promise<unknown> = Promise.allSettled([holds.get(receiver), call]).then(
+      () => holds.get(receiver) === hold && holds.delete(receiver),
+    );
+    holds.set(receiver, hold);
   }
 
   #pendingEntriesFor(receiver: string | undefined): readonly OutboxEntry[] {
@@ -272,6 +226,7 @@ export class Outbox {
     const stored = [to, this.#senderId, ++this.#lastSequence, data] as const;
     const trace = currentCarrier(this.#options.tracing);
     const entry = new OutboxEntry(this, trace === undefined ? stored : [...stored, trace], 'new');
+    entry.hold = this.#holds?.get(to);
     this.#currentDispatchEntries.push(entry);
     this.calls.noteReceiver(this.#options.router.idOf(to));
     if (isOutsideDispatch) this.acceptDispatch();
@@ -359,7 +314,11 @@ export class Outbox {
     const wait = waits.begin(silenceReason);
     this.#deliveries?.set(to, wait);
     for (let failures = 0; ; ) {
-      const entries = this.#entriesByReceiver?.get(to)?.filter(({ phase }) => phase === 'stored') ?? [];
+      const pending = this.#entriesByReceiver?.get(to)?.filter(({ phase }) => phase === 'stored') ?? [];
+      const hold = pending[0]?.hold;
+      if (hold !== undefined) await hold;
+      const nextHoldIndex = pending.findIndex((entry) => entry.hold !== undefined && entry.hold !== hold);
+      const entries = nextHoldIndex < 0 ? pending : pending.slice(0, nextHoldIndex);
       if (entries.length === 0 || !this.mayLeave) break;
       // `bring` delivers the events, and tells whether each was handled. An undefined outcome needs a retry.
       const outcomes = await router.bring?.(to, entries).catch((error: unknown) => errorCode(error));
@@ -416,6 +375,8 @@ class OutboxEntry implements StoredEvent {
   readonly outcome: Promise<boolean>;
   readonly isRedelivered: boolean;
   phase: DeliveryPhase;
+  /** An earlier call that this entry must not overtake. */
+  hold: Promise<unknown> | undefined;
   readonly #outbox: Outbox;
   resolve: (isHandled: boolean) => void = () => {};
 

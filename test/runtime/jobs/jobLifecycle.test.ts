@@ -3,7 +3,7 @@
  * with a model. Nothing reads a job in between, because a read would wake one that has missed its time.
  */
 import fc from 'fast-check';
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { assign, createMachine, setup } from 'xstate';
 import { action, defineActor, defineJob, jobs, keyed, task } from '../../../index.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../support/durable/deployment.ts';
@@ -62,15 +62,16 @@ const open = async (kind: StorageKind) => {
 const id = fc.constantFrom('a', 'b');
 const submit = fc.record({ type: fc.constant('submit'), id, delayMs: fc.constantFrom(2_000, 20_000, 400_000) });
 const cancel = fc.record({ type: fc.constant('cancel'), id });
+const forget = fc.record({ type: fc.constant('forget'), id });
 const steps = fc.array(
   fc.oneof(
     submit,
     cancel,
-    fc.record({ type: fc.constant('forget'), id }),
+    forget,
     fc.record({ type: fc.constant('wait'), ms: fc.constantFrom(100, 3_000, 30_000) }),
     fc.record({
       type: fc.constant('act'),
-      calls: fc.array(fc.oneof(submit, cancel), { minLength: 1, maxLength: 3 }),
+      calls: fc.array(fc.oneof(submit, cancel, forget), { minLength: 1, maxLength: 4 }),
       fails: fc.boolean(),
     }),
   ),
@@ -100,7 +101,7 @@ describe.each(storageKinds)('on %s', (kind) => {
         else if (step.type === 'act') {
           if (!step.fails) step.calls.forEach(apply);
           await send(step);
-          await clock.advance(100);
+          await clock.advance(200);
         } else {
           apply(step);
           await call(step);
@@ -161,7 +162,6 @@ describe.each(storageKinds)('on %s', (kind) => {
   });
 
   test('a handler that fails sends no request and forgets no job', async () => {
-    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
     const { clock, runs, call, send, peekStock } = await open(kind);
     await call(submitA);
     for (const key of ['one', 'two']) {
@@ -175,7 +175,6 @@ describe.each(storageKinds)('on %s', (kind) => {
     }
     await send({ type: 'act', calls: [{ type: 'request', id: 'three' }] });
     await clock.advance(100);
-    warn.mockRestore();
     expect([runs.length, (await peekStock('three'))?.context]).toEqual([1, { count: 1 }]);
   });
 });
