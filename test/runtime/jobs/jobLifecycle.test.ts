@@ -4,31 +4,42 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { assign, createMachine, setup } from 'xstate';
-import { action, defineActor, defineJob, jobs, keyed, task } from '../../../index.ts';
+import { type AnyEventObject, assign, createMachine, setup } from 'xstate';
+import { action, defineActor, defineJob, jobs, keyed, type Pool, task } from '../../../index.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../support/durable/deployment.ts';
 
 const latenessMaxMs = 500;
+
+interface Call {
+  readonly type: string;
+  readonly id: string;
+  readonly delayMs?: number;
+}
+
+interface ModelJob {
+  readonly id: string;
+  readonly dueMs: number;
+}
 
 const open = async (kind: StorageKind) => {
   const { start, settle, clock } = createDeployment(kind);
   const runs: { id: string; atMs: number }[] = [];
   const mail = defineJob({ name: 'mail', run: (id: string) => void runs.push({ id, atMs: clock.elapsed() }) });
-  const perform = (pool, { type, id, delayMs }) =>
-    type === 'submit' ? pool.submit(id, { id, delayMs }) : pool[type](id);
+  const perform = (pool: Pool<string, undefined>, { type, id, delayMs = 0 }: Call): Promise<unknown> =>
+    type === 'submit' ? pool.submit(id, { id, delayMs }) : pool[type as 'cancel'](id);
   const results: unknown[] = [];
   const stock = defineActor({
     name: 'stock',
     durable: { version: 1 },
     machine: createMachine({ context: { count: 0 }, on: { add: { actions: assign({ count: 1 }) } } }),
   });
-  const throwIfAsked = ({ event }) => {
+  const throwIfAsked = ({ event }: { event: AnyEventObject }) => {
     if (event.fails) throw new Error('bug');
   };
   const order = defineActor({
     name: 'order',
     durable: { version: 1 },
-    machine: setup({ actions: { call: action() }, actors: { call: task() } }).createMachine({
+    machine: setup({ actions: { call: action<Call[]>() }, actors: { call: task<void, Call[]>() } }).createMachine({
       initial: 'idle',
       on: {
         act: { actions: [{ type: 'call', params: ({ event }) => event.calls }, throwIfAsked] },
@@ -40,8 +51,8 @@ const open = async (kind: StorageKind) => {
       },
     }),
     effects: (world) => ({
-      call: async (calls) => {
-        const call = (step) =>
+      call: async (calls: Call[]) => {
+        const call = (step: Call) =>
           step.type === 'request'
             ? world.actor(stock, step.id).request({ type: 'add' })
             : perform(world.pool(mail), step);
@@ -52,9 +63,14 @@ const open = async (kind: StorageKind) => {
   const children = [keyed(order), keyed(stock), jobs(mail, { isolation: 'inline', keepMs: 86_400_000 })];
   const { system, stop } = await start(children);
   return {
-    ...{ clock, runs, results, system, stop, pool: system.pool(mail) },
-    call: (step) => settle(perform(system.pool(mail), step)),
-    send: (event) => settle(system.actor(order, 'a').send(event)),
+    clock,
+    runs,
+    results,
+    system,
+    stop,
+    pool: system.pool(mail),
+    call: (step: Call) => settle(perform(system.pool(mail), step)),
+    send: (event: AnyEventObject) => settle(system.actor(order, 'a').send(event)),
     peekStock: (key: string) => settle(system.peek(stock, key)),
   };
 };
@@ -82,15 +98,16 @@ describe.each(storageKinds)('on %s', (kind) => {
   test('each job runs at its time, unless it was cancelled or forgotten', { tags: 'slow' }, async () => {
     const property = fc.asyncProperty(steps, async (steps) => {
       const { clock, runs, call, send, stop } = await open(kind);
-      const model = new Map<string, { id: string; dueMs: number }>();
-      const expected = new Set<{ id: string; dueMs: number }>();
-      const apply = ({ type, id, delayMs }) => {
+      const model = new Map<string, ModelJob>();
+      const expected = new Set<ModelJob>();
+      const apply = ({ type, id, delayMs = 0 }: Call) => {
         const job = model.get(id);
         if (type === 'submit' && job === undefined) {
-          model.set(id, { id, dueMs: clock.elapsed() + delayMs });
-          expected.add(model.get(id));
+          const newJob = { id, dueMs: clock.elapsed() + delayMs };
+          model.set(id, newJob);
+          expected.add(newJob);
         }
-        if (type !== 'submit' && job?.dueMs > clock.elapsed()) expected.delete(job);
+        if (type !== 'submit' && job !== undefined && job.dueMs > clock.elapsed()) expected.delete(job);
         if (type === 'forget') model.delete(id);
       };
       for (const step of steps) {
@@ -110,7 +127,9 @@ describe.each(storageKinds)('on %s', (kind) => {
       await clock.advance(401_000);
       for (const id of ['a', 'b']) {
         const dueTimes = [...expected].filter((job) => job.id === id).map(({ dueMs }) => dueMs);
-        const lateness = runs.filter((run) => run.id === id).map(({ atMs }, index) => atMs - dueTimes[index]);
+        const lateness = runs
+          .filter((run) => run.id === id)
+          .map(({ atMs }, index) => atMs - (dueTimes[index] ?? Number.NaN));
         expect(lateness.map((ms) => ms > -1 && ms < latenessMaxMs)).toEqual(dueTimes.map(() => true));
       }
       await stop();

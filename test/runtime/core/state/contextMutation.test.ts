@@ -110,14 +110,16 @@ describe.each<[keyof typeof kinds, StorageKind]>([
 });
 
 describe('a constant in `assign`', () => {
-  const collections = {
-    array: { createEmpty: () => [], add: (items, item) => items.push(item) },
-    object: { createEmpty: () => ({}), add: (items, item) => Object.assign(items, { [item]: true }) },
-    map: { createEmpty: () => new Map(), add: (items, item) => items.set(item, true) },
-    set: { createEmpty: () => new Set(), add: (items, item) => items.add(item) },
+  type Collection = { createEmpty: () => object; add: (items: never, item: string) => unknown };
+  const collections: Record<string, Collection> = {
+    array: { createEmpty: () => [], add: (items: string[], item) => items.push(item) },
+    object: { createEmpty: () => ({}), add: (items: object, item) => Object.assign(items, { [item]: true }) },
+    map: { createEmpty: () => new Map(), add: (items: Map<string, boolean>, item) => items.set(item, true) },
+    set: { createEmpty: () => new Set(), add: (items: Set<string>, item) => items.add(item) },
   };
 
-  const open = async (machine: AnyStateMachine) => {
+  const open = async (config: object, implementations?: object) => {
+    const machine: AnyStateMachine = createMachine(config as never, implementations as never);
     const cart = defineActor({ name: 'cart', machine, durable: { version: 1 } });
     const { start, settle } = createDeployment('a local store');
     const { system } = await start([keyed(cart)]);
@@ -129,13 +131,14 @@ describe('a constant in `assign`', () => {
 
   test.each(Object.entries(collections))('an empty %s is not shared', async (_name, { createEmpty, add }) => {
     const clear = assign({ items: createEmpty() });
-    const addItem = ({ context, event }) => add(context.items, event.item);
+    const addItem = ({ context, event }: { context: { items: never }; event: AnyEventObject }) =>
+      add(context.items, event.item);
     const on = { inline: { actions: clear }, named: { actions: 'clear' }, add: { actions: addItem } };
-    const send = await open(createMachine({ context: { items: null }, on }, { actions: { clear } }));
+    const send = await open({ context: { items: null }, on }, { actions: { clear } });
     for (const type of ['inline', 'named']) {
       for (const key of ['a', 'b']) {
         const expected = createEmpty();
-        add(expected, key);
+        add(expected as never, key);
         expect((await send(key, { type }, { type: 'add', item: key })).items).toEqual(expected);
       }
     }
@@ -143,7 +146,7 @@ describe('a constant in `assign`', () => {
 
   test.each([{ plan: { price: 10 } }, { plan: Object.freeze([]) }])('$plan keeps its identity', async ({ plan }) => {
     const choose = [assign({ plan }), assign({ isSame: ({ context }) => context.plan === plan })];
-    const send = await open(createMachine({ context: { plan: null }, on: { choose: { actions: choose } } }));
+    const send = await open({ context: { plan: null }, on: { choose: { actions: choose } } });
     expect((await send('a', { type: 'choose' })).isSame).toBe(true);
   });
 });
