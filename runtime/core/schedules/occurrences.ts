@@ -31,9 +31,9 @@ const computeNextOccurrence = (zonedTime: ZonedSchedule, afterMs: number): numbe
   const cron = parseCron(zonedTime);
   const date = cron.getOnce();
   if (date === null) return cron.nextRun(new Date(afterMs))?.getTime();
-  // croner ignores fractions of a second, which would make the event fire early.
-  const fractionalSeconds = Number(/:\d\d(\.\d+)/.exec(zonedTime.at)?.[1] ?? 0);
-  const atMs = date.getTime() + Math.ceil(fractionalSeconds * 1_000);
+  // With a time zone, croner drops fractions of a second, which would make the event fire early.
+  const [, fraction = '0'] = /:\d\d(\.\d+)/.exec(zonedTime.at) ?? [];
+  const atMs = date.getTime() - date.getUTCMilliseconds() + Math.ceil(Number(`${fraction}e3`));
   return atMs > afterMs ? atMs : undefined;
 };
 
