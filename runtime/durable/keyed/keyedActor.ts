@@ -74,6 +74,9 @@ export interface KeyedHost extends MachineHost, Omit<ResidencyHost, 'settings'> 
 /** After a failed load or commit, an actor that is due is activated again after this delay. */
 const retryMs = 5_000;
 
+/** However short `keepMs` is, a caller that awaits a result needs time to read it from an actor that has left memory. */
+const resultLifetimeMinMs = 1_000;
+
 const noTraces: readonly string[] = [];
 
 export class KeyedActor implements DrainableActor, ResidentActor {
@@ -361,7 +364,14 @@ export class KeyedActor implements DrainableActor, ResidentActor {
     if (partition.followsCrash) machine.planRecovery();
     // The activation has replaced the actor's scheduled wake-up, and a duplicate or refused batch starts no machine.
     if (machine.needsStart || record.isRemnant) this.#scheduleStart(0);
+    if (this.#residency.hasCaller && this.#hasExpired(machine)) machine.delete({ erases: false });
     return machine;
+  }
+
+  /** A caller can arrive before the wake-up that deletes an expired actor, above all after a downtime. */
+  #hasExpired({ record, dueMs }: KeyedMachine): boolean {
+    if (record.finalState === undefined || dueMs === undefined) return false;
+    return Math.max(dueMs, (record.finalState.atMs ?? 0) + resultLifetimeMinMs) <= this.partition.clock.now();
   }
 
   /** Returns how far this process's wall clock has been set back since it wrote a record to a local store. */

@@ -46,6 +46,8 @@ export class Residency implements Evictable {
   readonly #idleTimer: Timeout;
   #lastUsedMs: number;
   #hasCaller = false;
+  /** When an idle check first found that the actor's final state has expired. */
+  #expiryNoticedMs: number | undefined;
   #countedBytes = 0;
   /** The size of the record when it was last read or written. */
   #storedBytes = 0;
@@ -59,6 +61,10 @@ export class Residency implements Evictable {
     this.#idleTimer = new Timeout(clock);
     this.#lastUsedMs = clock.elapsed();
     this.#checkIdleAfter(host.settings.idleMs);
+  }
+
+  get hasCaller(): boolean {
+    return this.#hasCaller;
   }
 
   /** Notes an event, a read or a deletion. */
@@ -150,7 +156,11 @@ export class Residency implements Evictable {
     const hasExpiryTime = machine?.record.finalState?.untilMs !== undefined;
     const usualIdleMs = hasExpiryTime ? Math.min(settings.idleMs, finishedActorIdleMaxMs) : settings.idleMs;
     const idleMs = this.#leavesEarly ? Math.min(usualIdleMs, uncalledActorIdleMaxMs) : usualIdleMs;
-    const remainingMs = this.#lastUsedMs + idleMs - this.#clock.elapsed();
+    const hasExpired = hasExpiryTime && (machine.dueMs ?? Number.POSITIVE_INFINITY) <= this.#clock.now();
+    this.#expiryNoticedMs = hasExpired ? (this.#expiryNoticedMs ?? this.#clock.elapsed()) : undefined;
+    // Later calls must not keep an expired actor forever. It stays once more for the callers that await its result.
+    const lastUsedMs = Math.min(this.#lastUsedMs, this.#expiryNoticedMs ?? this.#lastUsedMs);
+    const remainingMs = lastUsedMs + idleMs - this.#clock.elapsed();
     const nextWorkAtMs = this.#nextTimerAtMs ?? (this.#leavesEarly ? this.#actor.startAtMs : undefined);
     if (this.#isImminent(nextWorkAtMs))
       this.#checkIdleAfter(Math.max(remainingMs, nextWorkAtMs - this.#clock.now() + idleMs));

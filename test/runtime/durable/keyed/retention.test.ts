@@ -1,7 +1,7 @@
 /** When finished actors expire, after a change of `keepMs` or a jump of the clock. */
 import { describe, expect, test, vi } from 'vitest';
 import { createMachine } from 'xstate';
-import { defineActor, keyed } from '../../../../index.ts';
+import { defineActor, defineJob, jobs, keyed } from '../../../../index.ts';
 import { RetentionSweep, retentionOf } from '../../../../runtime/durable/keyed/retention.ts';
 import { createDeployment, storageKinds } from '../../../support/durable/deployment.ts';
 
@@ -69,4 +69,46 @@ test('a takeover during a scan causes one more scan after it', async () => {
   expect(scan).toHaveBeenCalledTimes(1);
   await clock.advance(120_000);
   expect(scan).toHaveBeenCalledTimes(2);
+});
+
+describe.each(storageKinds)('a job id on %s', (kind) => {
+  const keepMs = 3_000;
+
+  const deploy = () => {
+    const deployment = createDeployment(kind);
+    const { clock, settle } = deployment;
+    deployment.server.shardCount = 1;
+    const stamp = defineJob({ name: 'stamp', run: () => clock.now() });
+    const start = () => {
+      const { starting, stop } = deployment.launch([jobs(stamp, { isolation: 'inline', keepMs })]);
+      const readResultAgeMs = async (): Promise<number> => {
+        const finishedMs = await settle(starting.then((system) => system.pool(stamp).run({}, { id: 'a' })));
+        return clock.now() - finishedMs;
+      };
+      return { stop, readResultAgeMs };
+    };
+    return { clock, start };
+  };
+
+  test('expires although it is in constant use', async () => {
+    const { clock, start } = deploy();
+    const { readResultAgeMs } = start();
+    const ages: number[] = [];
+    while (ages.length < 60) {
+      ages.push(await readResultAgeMs());
+      await clock.advance(300);
+    }
+    expect(Math.max(...ages)).toBeGreaterThan(keepMs - 500);
+    expect(Math.max(...ages)).toBeLessThan(keepMs + 2_500);
+  });
+
+  test('is free at once if it has expired while no process was running', async () => {
+    const { clock, start } = deploy();
+    for (let run = 0; run < 3; run++) {
+      const { readResultAgeMs, stop } = start();
+      expect(await readResultAgeMs()).toBeLessThan(keepMs);
+      await stop();
+      await clock.advance(4 * keepMs);
+    }
+  });
 });
