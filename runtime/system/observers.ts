@@ -44,6 +44,14 @@ export class Observers {
     this.#world = world;
     this.#directory = directory;
     this.#readView = readView;
+    directory.notices.hear(undefined, ({ type, id }) => type === 'started' && this.#restoreKeyedObservers(id));
+  }
+
+  /** A child asks for its own observers when it starts, but a keyed child cannot know which keys have some. */
+  #restoreKeyedObservers(hostId: string): void {
+    if (this.#directory.children.get(hostId)?.current?.unit?.byKey === undefined) return;
+    for (const id of this.#watchers.keys())
+      if (id !== hostId && this.#directory.hostIdOf(id) === hostId) this.#updateObservers(id);
   }
 
   /**

@@ -118,6 +118,11 @@ export class RunningTree {
     return this.directory.resolve(id);
   }
 
+  /** See `Directory.hostIdOf`. */
+  hostIdOf(id: string): string {
+    return this.directory.hostIdOf(id);
+  }
+
   /** Resolves an id to a keyed actor. */
   byKey(id: string): KeyedActorTarget | undefined {
     return this.resolve(id)?.keyed;

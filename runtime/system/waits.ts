@@ -185,6 +185,9 @@ export const waitFor = <T>(
       notices.hear(id, onNotice),
       () => idleTimer.cancel(),
     );
+    const hostId = tree.hostIdOf(id);
+    // Another process may have changed a keyed actor while its child was down in this one.
+    if (hostId !== id) wait.addCleanups(notices.hear(hostId, ({ type }) => type === 'started' && recheck()));
     recheck();
   });
 

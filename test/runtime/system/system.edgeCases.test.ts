@@ -273,6 +273,7 @@ test('waitFor releases its subscriptions on success, error and timeout', async (
     byKey: () => undefined,
     downFor: () => undefined,
     rests: async () => true,
+    hostIdOf: (id: string) => id,
   } as unknown as System;
   await createActorRef(refs, 'one').waitFor(() => true);
   await expect(createActorRef(refs, 'nobody').waitFor(() => true)).rejects.toThrow(UnitNotFoundError);
