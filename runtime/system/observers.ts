@@ -60,13 +60,18 @@ export class Observers {
   watch(id: string, observer: Observer, wantsEmitted = false): () => void {
     const watchers = this.#watchers.get(id) ?? new Set();
     let isWatching = true;
+    let lastVersion: number | undefined;
     const notify = guardListener(observer, (error) => {
       unwatch();
       this.#world.log.warn('observer_failed', { unit: id, error: errorText(error) });
     });
     const guardedObserver: Observer = (event, snapshot, taken, isEmitted = false, sentEvent = undefined) => {
       // A singleton's observation may arrive after the listener has unsubscribed.
-      if (isEmitted === wantsEmitted && isWatching) notify(event, snapshot, taken, isEmitted, sentEvent);
+      if (isEmitted !== wantsEmitted || !isWatching) return;
+      // A keyed child that has restarted on NATS reports the current state again. Release 0.4 stores no version.
+      if (!isEmitted && snapshot.version && snapshot.version === lastVersion) return;
+      lastVersion = snapshot.version;
+      notify(event, snapshot, taken, isEmitted, sentEvent);
     };
     const unwatch = (): void => {
       isWatching = false;

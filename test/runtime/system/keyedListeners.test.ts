@@ -33,6 +33,8 @@ describe.each(storageKinds)('on %s', (kind) => {
     const { ref, settle, clock, restart } = await open();
     const seen: unknown[] = [];
     ref.subscribe(({ value }) => seen.at(-1) !== value && seen.push(value));
+    const versions: unknown[] = [];
+    ref.subscribe(({ version }) => versions.push(version));
     ref.on('shut', ({ type }) => seen.push(type));
     for (let round = 0; round < 2; round++) {
       await settle(ref.send({ type: 'open' }));
@@ -40,6 +42,7 @@ describe.each(storageKinds)('on %s', (kind) => {
       await clock.advance(21_000);
     }
     expect(seen).toEqual(['open', 'closed', 'shut', 'open', 'closed', 'shut']);
+    expect(versions).toEqual([...new Set(versions)]);
   });
 
   test.each([0, 30_000])('a wait continues after a downtime of %i ms', async (downtimeMs) => {
