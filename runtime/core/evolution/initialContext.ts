@@ -3,6 +3,7 @@
  * checksum. An actor's input is not stored, so a context function is called with a dummy argument.
  */
 import type { AnyStateMachine } from 'xstate';
+import { runInEmptyContext } from '../../base/asyncContext.ts';
 import { originalOf } from '../state/actorSources.ts';
 import { isStorable } from '../state/values.ts';
 import { createDummy } from './dummies.ts';
@@ -41,7 +42,7 @@ export const evaluateInitialContext = (machine: AnyStateMachine): InitialContext
     },
   });
   try {
-    const values: Fields = { ...(typeof context === 'function' ? context(dummy) : context) };
+    const values: Fields = { ...(typeof context === 'function' ? runInEmptyContext(() => context(dummy)) : context) };
     return { values, usesArguments, spreadsInput, signature: hashFieldNames(Object.keys(values)) };
   } catch {
     // The function has rejected the dummy. `matchContext` then warns that it could not compare the fields.

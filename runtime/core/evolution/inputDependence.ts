@@ -11,6 +11,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { AnyStateMachine } from 'xstate';
 import { isMap, isSet } from '../../../protocol/valueTypes.ts';
+import { runInEmptyContext } from '../../base/asyncContext.ts';
 import { deepCopy } from '../machine/deepCopy.ts';
 import { originalOf } from '../state/actorSources.ts';
 import { createReadLimit } from './dummies.ts';
@@ -67,7 +68,9 @@ const trace = (machine: AnyStateMachine, { realValues, conversion }: TraceOption
     reads.set(dummy, read);
     return dummy;
   };
-  const values = { ...(machine.config.context as (args: unknown) => Fields)(createValue('')) };
+  const createContext = machine.config.context as (args: unknown) => Fields;
+  // A query may get here, and shares the result with later callers.
+  const values = { ...runInEmptyContext(() => createContext(createValue(''))) };
   return { values, reads, conversionCount };
 };
 
