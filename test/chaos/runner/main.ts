@@ -259,7 +259,7 @@ const countColumns = (name: string, count: string): readonly TableColumn<readonl
 ];
 
 const trendColumns: readonly TableColumn<Trend>[] = [
-  { title: 'MEAN IN EACH QUARTER', text: ({ name }) => name },
+  { title: 'MEDIAN IN EACH QUARTER', text: ({ name }) => name },
   ...['FIRST', 'SECOND', 'THIRD', 'LAST'].map(
     (title, index): TableColumn<Trend> => ({
       title,
