@@ -183,7 +183,11 @@ export class Outbox {
       isInAction,
       isClosed: () => this.#isClosed,
       hasEntries: () => !this.isEmpty || this.#currentDispatchEntries.length > 0,
-      waitForTurn: (to) => this.#waitForTurn(to, isInAction()),
+      waitForTurn: async (to) => {
+        const wasClosed = this.#isClosed;
+        // Closing ends the wait too, but the next activation has yet to deliver the entries.
+        return (await this.#waitForTurn(to, isInAction())) && wasClosed === this.#isClosed;
+      },
       holdLaterEntries: (to, call) => this.#holdLaterEntries(to, call),
       send: (to, event) => {
         const outcome = this.#add(to, valueToBytes(event, 'job', eventBytesMax), { isOutsideDispatch: false });
@@ -192,7 +196,7 @@ export class Outbox {
     });
   }
 
-  /** See `PoolOutbox.waitForTurn`. */
+  /** Waits for the earlier entries to this receiver. Resolves with false if the calling action's dispatch has failed. */
   async #waitForTurn(receiver: string | undefined, isInAction: boolean): Promise<boolean> {
     if (isInAction) this.#currentDispatch ??= { hasFailed: false };
     const dispatch = isInAction ? this.#currentDispatch : undefined;

@@ -28,7 +28,7 @@ interface PoolOutbox {
   hasEntries(): boolean;
   /**
    * Waits until a call that bypasses the outbox cannot overtake an earlier event to the same receiver. Resolves with
-   * false if the call comes from an action whose dispatch has failed.
+   * false if the call comes from an action whose dispatch has failed, or if the activation has ended during the wait.
    */
   waitForTurn(to: string | undefined): Promise<boolean>;
   /** Makes the events that are sent to this receiver from now on wait until the call has ended. */
@@ -44,7 +44,7 @@ const warnAboutForgetInAction = (jobName: string): void =>
   warnOnce(
     'ISOCHRON_FORGET_IN_ACTION',
     `An action called \`forget\` for a job of '${jobName}'.`,
-    'That call is not stored in the outbox, so a crash can lose it. Await it in a task, or call `cancel` and use a new id.',
+    'That call is not stored in the outbox, so a crash or a restart can lose it. Await it in a task, or call `cancel` and use a new id.',
   );
 
 export const createOutboxPool = <Input, Output>(

@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type AnyEventObject, assign, createMachine, setup } from 'xstate';
-import { action, defineActor, defineJob, jobs, keyed, type Pool, task } from '../../../index.ts';
+import { action, defineActor, defineJob, jobs, keyed, type Pool, singleton, task } from '../../../index.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../support/durable/deployment.ts';
 
 const latenessMaxMs = 500;
@@ -21,7 +21,7 @@ interface ModelJob {
   readonly dueMs: number;
 }
 
-const open = async (kind: StorageKind) => {
+const deploy = async (kind: StorageKind, sender: string) => {
   const { start, settle, clock } = createDeployment(kind);
   const runs: { id: string; atMs: number }[] = [];
   const mail = defineJob({ name: 'mail', run: (id: string) => void runs.push({ id, atMs: clock.elapsed() }) });
@@ -60,17 +60,23 @@ const open = async (kind: StorageKind) => {
       },
     }),
   });
-  const children = [keyed(order), keyed(stock), jobs(mail, { isolation: 'inline', keepMs: 86_400_000 })];
+  const children = [
+    sender === 'singleton' ? singleton(order) : keyed(order),
+    keyed(stock),
+    jobs(mail, { isolation: 'inline', keepMs: 86_400_000 }),
+  ];
   const { system, stop } = await start(children);
+  const ref = sender === 'singleton' ? system.actor(order) : system.actor(order, 'a');
   return {
     clock,
     runs,
     results,
     system,
     stop,
+    settle,
     pool: system.pool(mail),
     call: (step: Call) => settle(perform(system.pool(mail), step)),
-    send: (event: AnyEventObject) => settle(system.actor(order, 'a').send(event)),
+    send: (event: AnyEventObject) => settle(ref.send(event)),
     peekStock: (key: string) => settle(system.peek(stock, key)),
   };
 };
@@ -94,10 +100,14 @@ const steps = fc.array(
   { minLength: 6, maxLength: 14 },
 );
 
-describe.each(storageKinds)('on %s', (kind) => {
+const setups = storageKinds.flatMap((kind) => ['keyed actor', 'singleton'].map((sender) => [sender, kind] as const));
+
+describe.each(setups)('with a %s on %s', (sender, kind) => {
+  const open = () => deploy(kind, sender);
+
   test('each job runs at its time, unless it was cancelled or forgotten', { tags: 'slow' }, async () => {
     const property = fc.asyncProperty(steps, async (steps) => {
-      const { clock, runs, call, send, stop } = await open(kind);
+      const { clock, runs, call, send, stop } = await open();
       const model = new Map<string, ModelJob>();
       const expected = new Set<ModelJob>();
       const apply = ({ type, id, delayMs = 0 }: Call) => {
@@ -140,7 +150,7 @@ describe.each(storageKinds)('on %s', (kind) => {
   const submitA = { type: 'submit', id: 'a', delayMs: 2_000 };
 
   test('a job that is forgotten and submitted again runs at its new time', async () => {
-    const { clock, runs, call } = await open(kind);
+    const { clock, runs, call } = await open();
     await call({ ...submitA, delayMs: 3_600_000 });
     for (const count of [1, 2]) {
       await call({ type: 'forget', id: 'a' });
@@ -151,7 +161,7 @@ describe.each(storageKinds)('on %s', (kind) => {
   });
 
   test('an action learns whether its cancellation had an effect, and one without is no failure', async () => {
-    const { clock, runs, results, send, system } = await open(kind);
+    const { clock, runs, results, send, system } = await open();
     const cancelA = { type: 'cancel', id: 'a' };
     await send({ type: 'act', calls: [cancelA, submitA, cancelA, cancelA] });
     await clock.advance(3_000);
@@ -159,7 +169,7 @@ describe.each(storageKinds)('on %s', (kind) => {
   });
 
   test("an action's cancellation waits for a submission that is under way", async () => {
-    const { clock, runs, pool, send } = await open(kind);
+    const { clock, runs, pool, send } = await open();
     await send({ type: 'act', calls: [] });
     const submission = pool.submit('a', { id: 'a', delayMs: 2_000 });
     await send({ type: 'act', calls: [{ type: 'cancel', id: 'a' }] });
@@ -174,14 +184,25 @@ describe.each(storageKinds)('on %s', (kind) => {
     ['statusOf', expect.objectContaining({ state: 'waiting' })],
     ['resultOf', undefined],
   ])("a task's %s does not overtake the submission by an action", async (type, result) => {
-    const { clock, results, send } = await open(kind);
+    const { clock, results, send } = await open();
     await send({ type: 'work', calls: [submitA], taskCalls: [{ type, id: 'a' }] });
     await clock.advance(3_000);
     expect(results).toEqual([{ state: 'waiting' }, result]);
   });
 
+  test('a deletion that is waiting for the outbox ends with its actor', async () => {
+    const { clock, runs, call, send, settle, system } = await open();
+    await call({ ...submitA, delayMs: 60_000 });
+    await settle(system.terminateChild('mail'));
+    await send({ type: 'act', calls: [submitA, { type: 'forget', id: 'a' }] });
+    await settle(system.terminateChild('order'));
+    await settle(system.restartChild('mail'));
+    await clock.advance(61_000);
+    expect(runs).toHaveLength(1);
+  });
+
   test('a handler that fails sends no request and forgets no job', async () => {
-    const { clock, runs, call, send, peekStock } = await open(kind);
+    const { clock, runs, call, send, peekStock } = await open();
     await call(submitA);
     for (const key of ['one', 'two']) {
       const calls = [
