@@ -19,7 +19,6 @@ const children = [
 const system = await createSystem({
   tree: defineSupervisor({ name: 'clinic', strategy: 'one_for_one', children }),
   name: `clinic-${port}`,
-  strict: true,
   ...(servers ? { namespace: 'clinic', nats: { servers, whenAway: 'wait' } } : { store: 'clinic.db' }),
 });
 

@@ -77,7 +77,6 @@ export const defineJob = <Input, Output>(options: JobOptions<Input, Output>): Jo
     ...defineActor({ name, machine: workerMachine, effects, ...(module === undefined ? {} : { module }) }),
     retries,
     retriesErrors,
-    isRetriesErrorsImplicit: options.retriesErrors === undefined,
   };
 };
 

@@ -70,13 +70,7 @@ export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: 
     ...childOptions
   } = options;
   const { shutdown = workerShutdownMs } = options;
-  const implicitOptions = {
-    'defineJob.retriesErrors': job.retries > 0 && job.isRetriesErrorsImplicit === true,
-    'jobs.backoff': runsHere && job.retries > 0 && backoff === undefined,
-    'jobs.hungAfterMs': runsHere && isolation !== 'inline' && hungAfterMs === undefined,
-  };
   const poolOptions = {
-    implicitOptions,
     job: job as JobDefinition,
     workers,
     // An inline worker costs nothing while it is idle.
@@ -92,7 +86,7 @@ export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: 
   const start = (hooks: ChildHooks, _incarnation: number, context?: ProgramContext): ChildHandle =>
     new JobPool(poolOptions, context as ProgramContext, hooks);
   return program(
-    { name: job.name, start, isPool: true, implicitOptions, hasKeys: keepMs !== undefined },
+    { name: job.name, start, isPool: true, hasKeys: keepMs !== undefined },
     backoff === undefined ? childOptions : { ...childOptions, backoff },
   );
 };

@@ -35,7 +35,6 @@ import { decodeValue } from '../core/state/values.ts';
 import { hasBroker } from '../durable/openStorage.ts';
 import { getTransferList, transfer } from '../isolation/transfer.ts';
 import { type Backoff, backoffDelayMs } from '../options/backoff.ts';
-import { type ImplicitOptions, warnAboutDefault } from '../options/riskyDefaults.ts';
 import { startProgram } from '../supervisor/tree.ts';
 import type { JobReport } from './defineJob.ts';
 import { DurableJobs, type JobStorageOptions } from './durableJobs.ts';
@@ -67,7 +66,6 @@ interface PoolOptions extends Omit<WorkerOptions, 'context'> {
   /** The backoff for retrying a job, and for restarting a worker that failed without a job. */
   readonly backoff: Backoff;
   readonly attemptTimeoutMs: number;
-  readonly implicitOptions: ImplicitOptions;
   /** Undefined if the pool has no durable jobs. */
   readonly storage: JobStorageOptions | undefined;
 }
@@ -396,7 +394,6 @@ export class JobPool implements ChildHandle, WorkerHooks {
   }
 
   #onCallInterrupted(call: JobCall, reason: ExitReason): void {
-    if (reason.type === 'hung') this.#warnIfImplicit('jobs.hungAfterMs');
     if (!this.#isOpen) call.fail(new PoolStoppedError(this.id, this.#state.exit), 'stopped');
     else if (call.state === 'waiting' && this.#hasInput(call)) this.#queue.putBack(call);
     else if (call.isOverdue) this.#onAttemptTimedOut(call);
@@ -407,8 +404,6 @@ export class JobPool implements ChildHandle, WorkerHooks {
   #retryOrFail(call: JobCall, error: Error, outcome: JobCallOutcome, mayRetry = true): void {
     const isLastAttempt = ++call.failedAttempts > this.#options.job.retries;
     if (!mayRetry || isLastAttempt || call.state === 'settled' || !this.#isOpen || !this.#hasInput(call)) {
-      if (call.state !== 'settled' && (isLastAttempt || !mayRetry))
-        this.#warnIfImplicit(mayRetry ? 'jobs.backoff' : 'defineJob.retriesErrors');
       call.fail(error, outcome);
       return;
     }
@@ -422,11 +417,6 @@ export class JobPool implements ChildHandle, WorkerHooks {
       if (call.state !== 'settled') this.#queue.putBack(call);
       this.#assignCalls();
     });
-  }
-
-  #warnIfImplicit(option: Parameters<typeof warnAboutDefault>[0]): void {
-    const { implicitOptions, job } = this.#options;
-    if (implicitOptions[option] === true) warnAboutDefault(option, job.name);
   }
 
   /** Whether the call still has its input. Buffers that were transferred to a thread are lost with that thread. */

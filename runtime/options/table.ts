@@ -266,7 +266,6 @@ export const optionTable = {
     metered: lenient(flag),
     attributeErrors: lenient(flag),
     staysUp: lenient(flag),
-    strict: flag,
   },
   createVirtualWorld: {
     name: anything,

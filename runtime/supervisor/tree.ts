@@ -5,7 +5,6 @@ import type { ChildHandle, ChildHooks, Isolation, ProgramContext } from '../core
 import { type ActorDefinition, type AnyDefinition, anyDefinition } from '../core/definition/define.ts';
 import type { MailboxOptions } from '../core/messaging/mailbox.ts';
 import { type Backoff, defaultBackoff, withBackoffDefaults } from '../options/backoff.ts';
-import type { ImplicitOptions } from '../options/riskyDefaults.ts';
 import type { AutoShutdown, ChildRules, FailureRule, Restart, Shutdown, Strategy, SupervisorRules } from './model.ts';
 
 // ── Children ───────────────────────────────────────────────────────────────────
@@ -77,8 +76,6 @@ export interface ProgramDefinition {
   readonly actor?: AnyDefinition;
   /** @internal The definition of the keyed actors that the child hosts. */
   readonly keyedActor?: AnyDefinition;
-  /** @internal Whether the child relies on the risky default of each of its options. */
-  readonly implicitOptions?: ImplicitOptions;
   /**
    * Returns the error for a stop command if the child must not be stopped individually. It can still be restarted and
    * killed.

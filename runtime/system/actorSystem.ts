@@ -41,10 +41,9 @@ import type { ProgramWorld } from '../world/programWorld.ts';
 import { publishActorEvents } from './actorEvents.ts';
 import type { CreateSystemOptions } from './createSystemOptions.ts';
 import type { SystemInternals } from './internals.ts';
-import { warnIfStoreMissing } from './missingStore.ts';
+import { type SystemStorageOptions, warnIfStoreMissing } from './missingStore.ts';
 import { forceExitSoon, ignoreRepeatedSignals, isHandlingSignal, ProcessLifetime } from './processExit.ts';
 import { createActorRef } from './ref.ts';
-import { checkStrict, type StrictOptions } from './strict.ts';
 import { System } from './system.ts';
 
 /** Options for starting a child from a dynamic supervisor's template. */
@@ -94,7 +93,7 @@ const startAndWait = (
 export class ActorSystem {
   readonly #world: ProgramWorld;
   readonly #system: System;
-  readonly #checkedOptions: StrictOptions;
+  readonly #checkedOptions: SystemStorageOptions;
   readonly #exited: Promise<ExitReason>;
   readonly #lifetime: ProcessLifetime;
   readonly #stopController = new AbortController();
@@ -108,24 +107,14 @@ export class ActorSystem {
   /** @internal Use `createSystem`. */
   constructor(
     world: ProgramWorld,
-    {
-      tree,
-      world: customWorld,
-      store,
-      nats,
-      namespace,
-      strict,
-      log,
-      metered = true,
-      staysUp = false,
-    }: CreateSystemOptions,
+    { tree, world: customWorld, store, nats, log, metered = true, staysUp = false }: CreateSystemOptions,
     cleanUp: () => Promise<void>,
   ) {
     this.#lifetime = new ProcessLifetime(customWorld === undefined ? tree.name : undefined, staysUp, () =>
       this.stop({ withinMs: forcedStopMs }),
     );
     this.#world = world;
-    this.#checkedOptions = { store, nats, namespace, strict, world: customWorld };
+    this.#checkedOptions = { store, nats, world: customWorld };
     const system = new System({ world, tree, metered, onExit: () => {}, logsSlowDispatches: log !== undefined });
     // Without NATS, nothing could subscribe to the events.
     if (nats !== undefined) publishActorEvents(world, system.notices);
@@ -338,7 +327,6 @@ export class ActorSystem {
     if ('kind' in child) {
       // A malformed child may have no name, so the name is read only after `add` has checked it.
       const getId = (): string => this.#toFullId(childNameOf(child));
-      checkStrict(child, this.#checkedOptions);
       await startAndWait(getId, (onSettled) => supervisor.add(child, onSettled));
       warnIfStoreMissing(child, this.#checkedOptions);
       return createActorRef(this.#system, getId());
@@ -385,7 +373,6 @@ export class ActorSystem {
    * next start.
    */
   changeChildren(parent: SupervisorSelector, definition: SupervisorDefinition): void {
-    checkStrict(supervisorChild(definition), this.#checkedOptions);
     this.#findSupervisor(parent).change(definition);
     warnIfStoreMissing(supervisorChild(definition), this.#checkedOptions);
   }

@@ -13,7 +13,6 @@ import { findMissingInternals } from '../core/machine/xstatePrivate.ts';
 import { checkOptions } from '../options/check.ts';
 import { DefinitionError } from '../options/definitionError.ts';
 import { optionTable } from '../options/table.ts';
-import { warnOnce } from '../options/warnings.ts';
 import { checkNesting, checkSupervisor, defineSupervisor } from '../supervisor/defineSupervisor.ts';
 import { type ChildDefinition, type SupervisorDefinition, supervisor as supervisorChild } from '../supervisor/tree.ts';
 import { warnNotInspectable } from '../world/inspection.ts';
@@ -24,7 +23,6 @@ import { warnIfModuleMissing } from './missingModules.ts';
 import { warnIfNamespaceMissing } from './missingNamespace.ts';
 import { warnIfStoreMissing } from './missingStore.ts';
 import { trackSignals } from './processExit.ts';
-import { checkStrict } from './strict.ts';
 
 /** The short form of the options, with `children` instead of `tree`. */
 interface OptionsWithChildren extends Omit<CreateSystemOptions, 'tree'> {
@@ -46,7 +44,7 @@ export const createSystem = async (options: CreateSystemOptions | OptionsWithChi
 const resolveTree = (options: CreateSystemOptions | OptionsWithChildren): SupervisorDefinition => {
   if (options.tree !== undefined) {
     if ('children' in options && options.children !== undefined)
-      warnOnce('ISOCHRON_INVALID_OPTION', 'createSystem', 'ignores `children`, because it also has a `tree`');
+      throw new DefinitionError('createSystem', 'children', 'cannot be combined with `tree`; move them into the tree');
     return options.tree;
   }
   if (!Array.isArray(options.children))
@@ -56,7 +54,7 @@ const resolveTree = (options: CreateSystemOptions | OptionsWithChildren): Superv
       'must be a list, unless you pass a `tree` from defineSupervisor()',
     );
   const tree = defineSupervisor({ name: 'root', strategy: 'one_for_one', children: options.children });
-  if (options.strict !== true) warnIfNamespaceMissing(tree, options);
+  warnIfNamespaceMissing(tree, options);
   return tree;
 };
 
@@ -66,7 +64,6 @@ const startSystem = async (options: CreateSystemOptions): Promise<ActorSystem> =
   requireXStateParts(findMissingInternals(createActor(createMachine({}))));
   checkSupervisor(options.tree);
   checkNesting(options.tree);
-  checkStrict(supervisorChild(options.tree), options);
   warnIfStoreMissing(supervisorChild(options.tree), options);
   warnIfModuleMissing(supervisorChild(options.tree));
   const { world, close } = await resolveWorld(options);

@@ -28,9 +28,4 @@ export interface CreateSystemOptions extends LibraryWorldOptions {
    * exits when its event loop is empty.
    */
   readonly staysUp?: boolean;
-  /**
-   * Whether to refuse a tree that relies on a risky default, with an error that lists the lines to add. It changes no
-   * behaviour. Default: false, so each such default only causes a warning when it takes effect.
-   */
-  readonly strict?: boolean;
 }

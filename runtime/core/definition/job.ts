@@ -10,8 +10,6 @@ export interface JobDefinition<Input = never, Output = unknown> {
   readonly retries: number;
   /** Whether the job is also retried after it has thrown an error. */
   readonly retriesErrors: boolean;
-  /** @internal Whether `retriesErrors` was left to its default. */
-  readonly isRetriesErrorsImplicit?: boolean;
   readonly [jobTypeBrand]?: (input: Input) => Output;
 }
 

@@ -27,7 +27,6 @@ import { applyRepair, planRepair, type Repair } from '../state/failedTasks.ts';
 import { MachineState } from '../state/machineState.ts';
 import { Restoration, type RestorationHost, rootSnapshotOf, type StateToRestore } from '../state/restoration.ts';
 import { UnrestorableError } from '../state/restore.ts';
-import { warnAboutFailedTask, warnAboutInterruptedTask } from '../state/taskWarnings.ts';
 import { createEffectBinder, type EffectHost, EffectRunner, type TransitionScope } from './effects.ts';
 import { copyWithSafetyChecks } from './guardedMachine.ts';
 import { type EventPreview, previewEvent } from './preview.ts';
@@ -153,8 +152,6 @@ export class Engine {
           reason: 'crashed',
           error: orphanedText,
         });
-      if (source !== undefined && source !== target && event.type === `xstate.error.actor.${source.id}`)
-        warnAboutFailedTask(this.host.definition, source, event);
       if (target !== this.#actor && isMachine(logicOf(target))) this.mayHaveRunAction = true;
       this.#relay?.(source, target, event);
     }
@@ -186,7 +183,6 @@ export class Engine {
       step: (cause, run) => this.#runStep(run, cause),
       stepAfter: (delayMs, cause, run) => this.#runStepAfter(delayMs, run, cause),
       onReinvoked: (child) => this.host.idempotencyKeys?.adopt([child]),
-      onInterrupted: () => warnAboutInterruptedTask(this.host.definition),
       abandoned: (event) => this.host.onTaskAbandoned(event),
     };
     restoration.resumeWork(host, this.#clock.now());

@@ -76,8 +76,6 @@ export interface RestorationHost {
   stepAfter(delayMs: number, cause: DispatchCause, run: () => void): void;
   /** Called for a new child that continues the invocation of a placeholder. */
   onReinvoked(child: AnyActorRef): void;
-  /** Called when an interrupted task takes an `onError` transition. */
-  onInterrupted(): void;
   /** Called for an interrupted task that cannot be restarted, and whose machine has no handler for the error. */
   abandoned(event: AnyEventObject): void;
 }
@@ -285,7 +283,6 @@ export class Restoration {
         const event = interruptedEventOf(child.stored);
         if (!handlesErrorEvent(snapshotOf(child.owner), event)) continue;
         stopChildSilently(child.actor, { status: 'error', error: event.error });
-        if (work.stored.hasFailed !== true) host.onInterrupted();
         child.owner.send(event);
         return;
       }

@@ -72,12 +72,5 @@ export const keyedWithRunner = (
   const settings = toKeyedSettings(actor, options, runner);
   const start = (hooks: ChildHooks, _incarnation: number, context?: ProgramContext): ChildHandle =>
     new KeyedUnit(settings, context as ProgramContext, hooks);
-  const implicitOptions = {
-    'keyed.project': options.project === undefined,
-    'keyed.capacity': options.capacity === undefined,
-  };
-  return program(
-    { name, start, hasKeys: true, keyedActor: definition, implicitOptions },
-    shutdown === undefined ? {} : { shutdown },
-  );
+  return program({ name, start, hasKeys: true, keyedActor: definition }, shutdown === undefined ? {} : { shutdown });
 };

@@ -58,7 +58,7 @@ describe('the passed definition', () => {
   test('runs without a warning if it is the export, a copy with the same functions, or a reloaded export', async () => {
     const output = await runMain(`
       await report('export', runJob(mail));
-      await report('copy', runJob({ ...mail, retries: 2, retriesErrors: true, isRetriesErrorsImplicit: false }));
+      await report('copy', runJob({ ...mail, retries: 2, retriesErrors: true }));
       await report('same options', runJob(defineJob({ ...options })));
       await report('reloaded', runJob((await import('./mail.mjs?again')).plain));
       await report('actor', runActor(defineActor({ ...sender, operable: [] })));`);

@@ -39,7 +39,7 @@ const open = async () => {
     },
   });
   const options = {
-    ...{ job: job as JobDefinition, workers, permanentWorkers: 1, implicitOptions: {} },
+    ...{ job: job as JobDefinition, workers, permanentWorkers: 1 },
     isolation: 'inline',
     ...{ queue: defaultMailbox, backoff: defaultBackoff, attemptTimeoutMs: Number.POSITIVE_INFINITY },
     storage: { keepMs: 1_000, runsHere: true, shutdown: 1_000 },
