@@ -15,7 +15,7 @@ import { type KeyRequester, requestKeys } from '../protocol/identity/keyTranspor
 import { type DeriveRequest, type KeyRequest, measurementField } from '../protocol/identity/verbs.ts';
 import { clientCallOptions, clientOptions, tokenVerifierOptions } from '../protocol/libraryOptions.ts';
 import type { FeatureConfig } from '../protocol/messages.ts';
-import { warnAboutUnknownOptions } from '../protocol/optionNames.ts';
+import { refuseUnknownOptions } from '../protocol/optionNames.ts';
 import { featureConfigFromJson } from '../protocol/time/featureConfig.ts';
 import type { EpochReply } from '../protocol/time/verbs.ts';
 import { type Verb, type VerbReply, type VerbRequest, verbs } from '../protocol/verbs.ts';
@@ -58,7 +58,7 @@ export interface ClientOptions {
  * @throws LoginError, BusUnavailableError, BusDeniedError, TlsRequiredError
  */
 export const connectClient = async (options: ClientOptions): Promise<Client> => {
-  warnAboutUnknownOptions('connectClient', options, clientOptions);
+  refuseUnknownOptions('connectClient', options, clientOptions);
   const { login, nats, node, startOffline = false } = options;
   // In JavaScript `login` may be undefined, for example from an unset environment variable.
   if (!login) throw new LoginError('login', 'expected either keys or a directory created by isochron init');
@@ -214,7 +214,7 @@ export class Client {
    * tokens once it may have missed revocations for `maxAgeMs`, which defaults to half of the token lifetime.
    */
   tokenVerifier(options: { readonly maxAgeMs?: number } = {}): Promise<TokenVerifier> {
-    warnAboutUnknownOptions('tokenVerifier', options, tokenVerifierOptions);
+    refuseUnknownOptions('tokenVerifier', options, tokenVerifierOptions);
     const { membership, systemKey } = this.#credentials;
     const random = createRandom();
     return openTokenVerifier(this.#bus, {
@@ -249,7 +249,7 @@ export class Client {
     request: VerbRequest<V>,
     { node = this.#node, ...options }: CallOptions = {},
   ): Promise<VerbReply<V>> {
-    warnAboutUnknownOptions('Client', options, clientCallOptions);
+    refuseUnknownOptions('Client', options, clientCallOptions);
     const reply = verbs[verb].reply.safeParse(await this.#bus.ask(node, verb, request, options));
     if (!reply.success) throw new ReplyError(verb, reply.error.issues[0]?.message ?? 'invalid', reply.error);
     return reply.data as VerbReply<V>;

@@ -4,8 +4,9 @@
  */
 
 import { inspectOptions } from '../protocol/libraryOptions.ts';
-import { emitWarningOnce, warnAboutUnknownOptions } from '../protocol/optionNames.ts';
+import { refuseUnknownOptions } from '../protocol/optionNames.ts';
 import type { Program } from '../protocol/programs/reports.ts';
+import { emitWarningOnce } from '../protocol/warnings.ts';
 import type { Sanitize } from '../runtime/inspect/reportWriter.ts';
 import { type InspectionEvent, InspectorConnection } from './inspectorConnection.ts';
 
@@ -29,7 +30,7 @@ export type Inspect = (event: object) => void;
  * @throws TypeError if `url` is not an HTTP URL
  */
 export const createInspect = (options: InspectOptions = {}): Inspect => {
-  warnAboutUnknownOptions('createInspect', options, inspectOptions);
+  refuseUnknownOptions('createInspect', options, inspectOptions);
   const { url, name, sanitize } = options;
   const address = resolveWebUiUrl(url);
   if (address === undefined) return () => {};

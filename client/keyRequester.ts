@@ -5,7 +5,7 @@ import { type KeyRequester, OldFormRefusedError } from '../protocol/identity/key
 import { compareSnapshots } from '../protocol/membership/successor.ts';
 import type { Snapshot } from '../protocol/membership/types.ts';
 import { verifySnapshot } from '../protocol/membership/verify.ts';
-import { emitWarningOnce } from '../protocol/optionNames.ts';
+import { emitWarningOnce } from '../protocol/warnings.ts';
 import { createRandom } from '../runtime/world/random.ts';
 import { NoSealKeyError, ReplyError } from './errors.ts';
 import type { ClientCredentials } from './login.ts';

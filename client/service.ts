@@ -6,7 +6,7 @@ import { RemoteError } from '../bus/errors.ts';
 import { nodePaths } from '../cluster/files/nodeFiles.ts';
 import { toBase64, toHex } from '../protocol/bytes.ts';
 import { serviceOptions } from '../protocol/libraryOptions.ts';
-import { warnAboutUnknownOptions } from '../protocol/optionNames.ts';
+import { refuseUnknownOptions } from '../protocol/optionNames.ts';
 import {
   httpMethodOf,
   type ServiceMethodName,
@@ -55,7 +55,7 @@ export const askService = async <M extends ServiceMethodName>(
   request: ServiceCall<M>,
   options: ServiceOptions = {},
 ): Promise<ServiceReply<M>> => {
-  warnAboutUnknownOptions('askService', options, serviceOptions);
+  refuseUnknownOptions('askService', options, serviceOptions);
   const { timeoutMs = defaultTimeoutMs, signal } = options;
   const body = httpMethodOf(serviceMethods[method]) === 'GET' ? undefined : encodeRequest(request);
   const deadlineOptions = { what: method, ...(signal === undefined ? {} : { signal }) };

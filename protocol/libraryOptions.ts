@@ -1,7 +1,7 @@
 /**
- * The known option names of public functions, from which `optionNames.ts` warns about unknown options. These functions
+ * The known option names of public functions, by which `optionNames.ts` refuses unknown options. These functions
  * run in a browser or without the runtime, so they cannot use `runtime/options/table.ts`. Each list is a separate
- * export, so that bundlers can drop unused ones. `synonyms` are likely wrong names, for which the warning suggests that
+ * export, so that bundlers can drop unused ones. `synonyms` are likely wrong names, for which the error suggests that
  * option.
  */
 

@@ -4,7 +4,7 @@
  */
 import { IsochronError } from '../protocol/errors.ts';
 import { deadlineOptions } from '../protocol/libraryOptions.ts';
-import { warnAboutUnknownOptions } from '../protocol/optionNames.ts';
+import { refuseUnknownOptions } from '../protocol/optionNames.ts';
 import type { Clock, Timer } from './clock.ts';
 
 /** An operation timed out. `details.limitMs` holds the timeout. */
@@ -129,7 +129,7 @@ export const deadline = async <T>(
   work: (signal: AbortSignal) => Promise<T>,
   options: DeadlineOptions = {},
 ): Promise<T> => {
-  warnAboutUnknownOptions('deadline', options, deadlineOptions);
+  refuseUnknownOptions('deadline', options, deadlineOptions);
   const { what: operation = 'work', signal } = options;
   signal?.throwIfAborted();
   const controller = new AbortController();

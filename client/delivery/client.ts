@@ -42,7 +42,7 @@ import type { ContributionReply, DeliveryRecord, ShareReply } from '../../protoc
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { deliveryClientOptions } from '../../protocol/libraryOptions.ts';
 import { decodeNkeyPublic } from '../../protocol/nkeys.ts';
-import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
+import { refuseUnknownOptions } from '../../protocol/optionNames.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import type { Random } from '../../runtime/world/world.ts';
@@ -144,7 +144,7 @@ export class DeliveryClient {
   #verifiedServerKey = '';
 
   constructor(options: DeliveryClientOptions) {
-    warnAboutUnknownOptions('DeliveryClient', options, deliveryClientOptions);
+    refuseUnknownOptions('DeliveryClient', options, deliveryClientOptions);
     this.#options = options;
     this.#clock = options.clock ?? createClock();
     this.#random = options.random ?? createRandom();

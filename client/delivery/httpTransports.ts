@@ -22,7 +22,7 @@ import {
 } from '../../protocol/delivery/proto.ts';
 import { type ErrorDetails, errorText } from '../../protocol/errors.ts';
 import { serverTrustOptions } from '../../protocol/libraryOptions.ts';
-import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
+import { refuseUnknownOptions } from '../../protocol/optionNames.ts';
 import { checkForOctalAddress } from '../../protocol/text.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import {
@@ -87,7 +87,7 @@ const createRestTransport = (url: string, trust: ServerTrust): Required<Delivery
 
 /** Creates a REST transport. `urls` are servers of one cluster, such as `https://v1.example.com:7410`. */
 export const overRest = (urls: string | readonly string[], trust: ServerTrust = {}): DeliveryTransport => {
-  warnAboutUnknownOptions('overRest', trust, serverTrustOptions);
+  refuseUnknownOptions('overRest', trust, serverTrustOptions);
   return createFailoverTransport(validateUrls(urls).map((url) => createRestTransport(url, trust)));
 };
 
@@ -170,7 +170,7 @@ const clock = createClock();
 
 /** Creates a gRPC transport. `urls` are servers of one cluster, such as `https://v1.example.com:7411`. */
 export const overGrpc = (urls: string | readonly string[], trust: ServerTrust = {}): DeliveryTransport => {
-  warnAboutUnknownOptions('overGrpc', trust, serverTrustOptions);
+  refuseUnknownOptions('overGrpc', trust, serverTrustOptions);
   return createFailoverTransport(validateUrls(urls).map((url) => createGrpcTransport(url, trust)));
 };
 

@@ -18,7 +18,7 @@ export type {
 } from './types.ts';
 
 import { connectOptions } from '../../protocol/libraryOptions.ts';
-import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
+import { refuseUnknownOptions } from '../../protocol/optionNames.ts';
 
 /** The options of `connect`. */
 export interface ConnectOptions {
@@ -51,7 +51,7 @@ export const connect = <Actors extends Record<keyof Actors, Definition> = Record
   url: string | URL,
   options: ConnectOptions = {},
 ): RemoteClient<Actors> => {
-  warnAboutUnknownOptions('connect', options, connectOptions);
+  refuseUnknownOptions('connect', options, connectOptions);
   const baseUrl = String(url).replace(/\/+$/, '');
   // A relative URL is allowed even outside a browser, because pages are also rendered on servers.
   if (!/^(https?:\/\/[^/?#]+|(?=\/)|$)[^?#]*$/.test(baseUrl))

@@ -2,7 +2,7 @@
 import { type AnyEventObject, matchesState, type StateValue, type Subscription } from 'xstate';
 import type { WireView } from '../../protocol/keyed/messages.ts';
 import { remoteRequestOptions } from '../../protocol/libraryOptions.ts';
-import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
+import { refuseUnknownOptions } from '../../protocol/optionNames.ts';
 import { EventRequest } from './eventRequest.ts';
 import { type Listener, Observers } from './observers.ts';
 import { sleep } from './retry.ts';
@@ -43,7 +43,7 @@ export class RemoteActorRef {
   }
 
   readonly request = async (event: AnyEventObject, options: RemoteRequestOptions = {}): Promise<RemoteOutcome> => {
-    warnAboutUnknownOptions('request', options, remoteRequestOptions);
+    refuseUnknownOptions('request', options, remoteRequestOptions);
     const { id = randomId(), withinMs = defaultTimeoutMs } = options;
     // Construct `Headers` here so that an invalid request ID throws at once. The same error from `fetch` would be
     // mistaken for a network error and retried.

@@ -2,7 +2,7 @@
 
 import { toHex } from '../../protocol/bytes.ts';
 import { iqCsiOptions } from '../../protocol/libraryOptions.ts';
-import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
+import { refuseUnknownOptions } from '../../protocol/optionNames.ts';
 import { hostTimestampField, wifiChannelNumber } from '../csi/records.ts';
 import {
   type CaptureCounts,
@@ -41,7 +41,7 @@ export interface IqCsiOptions {
  * fraction of its values at the limit.
  */
 export const iqCsi = (source: SampleSource, options: IqCsiOptions = {}): CsiSource => {
-  warnAboutUnknownOptions('iqCsi', options, iqCsiOptions);
+  refuseUnknownOptions('iqCsi', options, iqCsiOptions);
   return new IqCsiSource(source, options);
 };
 

@@ -46,7 +46,7 @@ const requestIdReusedError: RequestError = {
 /** @throws TypeError if the event or an option is invalid */
 export const checkRequest = (event: AnyEventObject, options: RequestOptions): void => {
   checkEvent(event);
-  const [fault] = findOptionFaults('request', options, optionTable.request);
+  const [fault] = findOptionFaults(options, optionTable.request);
   if (fault !== undefined) throw new TypeError(`the ${fault.path} of a request ${fault.message}`);
 };
 

@@ -191,7 +191,7 @@ const buildGuestSpec = (
     module: module.href,
     outdatedBuild: module.outdatedBuild,
     passed: describePassedDefinition(definition),
-    load: planLoad(definition, Number(hungAfterMs)),
+    load: planLoad(definition, hungAfterMs),
     isTraced: world.tracing !== undefined,
     isolation,
     hungAfterMs,
@@ -274,7 +274,7 @@ export class IsolatedChild implements ChildHandle {
       id,
       clock: world.clock,
       heap: Math.floor(Number(heap)) || undefined,
-      hungAfterMs: Number(hungAfterMs),
+      hungAfterMs,
     };
     const option = linkOptions.heap && findHeapOverride(isolation, linkOptions.heap);
     if (option) world.log.warn('heap_limit_overridden', { unit: id, option });

@@ -50,7 +50,7 @@ export interface JobsOptions
  * @throws DefinitionError
  */
 export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: JobsOptions = {}): ChildDefinition => {
-  const faults = findOptionFaults(job.name, options, optionTable.jobs);
+  const faults = findOptionFaults(options, optionTable.jobs);
   if (options.isolation !== 'inline' && moduleOf(workerDefinition(job as JobDefinition)) === undefined)
     faults.push({ path: 'module', message: missingModuleMessage });
   if (options.runsHere === false && options.keepMs === undefined)

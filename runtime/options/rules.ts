@@ -5,22 +5,10 @@ export const rule = (expected: string, isValid: OptionRule['isValid']): OptionRu
 
 export const required = (base: OptionRule): OptionRule => ({ ...base, isRequired: true });
 
-/** Makes a rule warn instead of failing, for the invalid values that `isTolerated` accepts (by default, all). */
-export const lenient = (base: OptionRule, isTolerated: OptionRule['isValid'] = () => true): OptionRule => ({
-  ...base,
-  isTolerated,
-});
-
 export const withSynonyms = (base: OptionRule, ...synonyms: readonly string[]): OptionRule => ({ ...base, synonyms });
 
 export const numberMatching = (expected: string, predicate: (value: number) => boolean): OptionRule =>
   rule(expected, (value) => typeof value === 'number' && predicate(value));
-
-/**
- * Makes a numeric rule only warn about a numeric string, such as an environment variable, or about `null` (read as 0).
- */
-export const allowNumericString = (base: OptionRule): OptionRule =>
-  lenient(base, (value) => (typeof value === 'string' || value === null) && base.isValid(Number(value)));
 
 export const integerAtLeast = (min: number): OptionRule =>
   numberMatching(`must be a whole number, ${min} or more`, (value) => Number.isSafeInteger(value) && value >= min);
@@ -45,8 +33,8 @@ export const schema = rule('must be a Standard Schema, such as one from Zod', (v
 /** Accepts every value. It is used for application data, and for options that are validated where they are used. */
 export const anything = rule('may be any value', () => true);
 
-/** Returns the rule for an option that is an object with these fields. Any other value but `null` only warns. */
+/** Returns the rule for an option that is an object with these fields. */
 export const group = <Fields extends OptionRules>(fields: Fields): OptionRule & { readonly fields: Fields } => ({
-  ...lenient(object, (value) => value !== null),
+  ...object,
   fields,
 });

@@ -1,7 +1,6 @@
 /**
  * The validation rule for each option of the runtime's public functions. Checks that depend on the machine or on
- * another option are done by the functions themselves. `lenient` rules only warn about harmless invalid values that
- * versions up to 0.5 accepted.
+ * another option are done by the functions themselves.
  */
 
 import { shardCounts } from '../../storage/shardCounts.ts';
@@ -10,14 +9,12 @@ import { type Backoff, withBackoffDefaults } from './backoff.ts';
 import type { OptionRule, OptionRules } from './check.ts';
 import { overflowPolicies } from './overflow.ts';
 import {
-  allowNumericString,
   anything,
   callback,
   duration,
   flag,
   group,
   integerAtLeast,
-  lenient,
   numberMatching,
   object,
   oneOf,
@@ -48,57 +45,32 @@ const shutdown = rule(
   "must be 'kill', 'infinity' or milliseconds ≥ 0",
   (value) => value === 'kill' || value === 'infinity' || duration.isValid(value),
 );
-const hungAfterMs = allowNumericString(
-  numberMatching(
-    `must be above ${busyThresholdMs}: a shorter delay only means a busy event loop`,
-    (ms) => ms > busyThresholdMs,
-  ),
+const hungAfterMs = numberMatching(
+  `must be above ${busyThresholdMs}: a shorter delay only means a busy event loop`,
+  (ms) => ms > busyThresholdMs,
 );
-const withinMs = withSynonyms(lenient(duration), 'timeout', 'timeoutMs');
-const signal = lenient(object);
-const limit = lenient(numberMatching('must be a number, 0 or more', (value) => value >= 0));
+const withinMs = withSynonyms(duration, 'timeout', 'timeoutMs');
+const signal = object;
+const limit = numberMatching('must be a number, 0 or more', (value) => value >= 0);
 
-/**
- * The retention time of a result. Negative numbers, booleans and `null` only cause a warning, because they merely
- * expire the result at once. Strings and `NaN` are errors, because they would corrupt the stored expiry time.
- */
-const keepMs = lenient(
-  withSynonyms(
-    numberMatching('must be a number of milliseconds, 0 or more, or Infinity', (ms) => ms >= 0),
-    'ttl',
-    'retentionMs',
-  ),
-  (value) => value === null || typeof value === 'boolean' || Number.isFinite(value),
+const keepMs = withSynonyms(
+  numberMatching('must be a number of milliseconds, 0 or more, or Infinity', (ms) => ms >= 0),
+  'ttl',
+  'retentionMs',
 );
 
-const backoffMatching =
-  (predicate: (backoff: Backoff) => boolean) =>
-  (value: unknown): boolean =>
-    value !== null && predicate(withBackoffDefaults(value as Partial<Backoff>));
-
-const jitter = allowNumericString(
-  numberMatching('must be between 0 and 1', (fraction) => fraction >= 0 && fraction <= 1),
-);
-const resetAfterMs = allowNumericString(numberMatching('must be 0 or more', (ms) => ms >= 0));
-
-const backoff = {
-  ...rule(
-    'needs 0 ≤ minMs ≤ maxMs',
-    backoffMatching(({ minMs, maxMs }) => duration.isValid(minMs) && duration.isValid(maxMs) && minMs <= maxMs),
-  ),
-  fields: { minMs: anything, maxMs: anything, jitter, resetAfterMs },
+const isValidBackoff = (value: unknown): boolean => {
+  if (!object.isValid(value)) return false;
+  const { minMs, maxMs } = withBackoffDefaults(value as Partial<Backoff>);
+  return duration.isValid(minMs) && duration.isValid(maxMs) && minMs <= maxMs;
 };
 
-/**
- * Versions up to 0.5 did not validate the backoff of keyed actors. An invalid backoff therefore only causes a warning,
- * unless no valid delay can be computed from it.
- */
-const keyedBackoff: OptionRule = {
-  ...lenient(
-    backoff,
-    backoffMatching(({ minMs, maxMs }) => duration.isValid(Math.min(minMs, maxMs))),
-  ),
-  fields: { ...backoff.fields, resetAfterMs: lenient(resetAfterMs) },
+const jitter = numberMatching('must be between 0 and 1', (fraction) => fraction >= 0 && fraction <= 1);
+const resetAfterMs = numberMatching('must be 0 or more', (ms) => ms >= 0);
+
+const backoff = {
+  ...rule('needs 0 ≤ minMs ≤ maxMs', isValidBackoff),
+  fields: { minMs: anything, maxMs: anything, jitter, resetAfterMs },
 };
 
 const child = {
@@ -106,34 +78,30 @@ const child = {
   restart: oneOf('permanent', 'transient', 'temporary'),
   shutdown,
   backoff,
-  significant: lenient(flag, (value) => value === null),
+  significant: flag,
   failures: rule('must be a list of rules', Array.isArray),
   isolation,
   promoteAfter: count,
   mailbox,
-  heapMb: lenient(count, (value) => value === null || Number.isNaN(value) || Number(value) >= 1),
+  heapMb: count,
   hungAfterMs,
 };
-
-/** A function that may be switched off with `null`. */
-const optionalCallback = lenient(callback, (value) => value === null);
-const eventTypes = lenient(stringList, (value) => value === null);
 
 const durable = {
   ...object,
   fields: {
     version: required(count),
-    migrate: lenient(callback),
+    migrate: callback,
     renamed: object,
-    except: lenient(stringList, Array.isArray),
-    index: lenient(stringList),
+    except: stringList,
+    index: stringList,
     unreadable: oneOf('restart', 'refuse'),
-    recover: lenient(callback),
+    recover: callback,
   },
 };
 
 const restore = group({
-  delays: lenient(object),
+  delays: object,
   idempotent: rule('must be true or a list of actor names', (value) => value === true || Array.isArray(value)),
   attempts: count,
   retriesErrors: flag,
@@ -158,44 +126,44 @@ const nats: OptionRule = {
     tls: anything,
     insecure: anything,
     inboxPrefix: anything,
-    whenAway: lenient(oneOf('wait', 'fail')),
+    whenAway: oneOf('wait', 'fail'),
     replicas: anything,
     maxBytes: anything,
     domain: anything,
   },
 };
 
-const customSubject = { subject: lenient(text), summary: lenient(text) };
-const sendOptions = { to: lenient(text), format: lenient(oneOf('json', 'cbor')), traceparent: lenient(text) };
+const customSubject = { subject: text, summary: text };
+const sendOptions = { to: text, format: oneOf('json', 'cbor'), traceparent: text };
 
 export const optionTable = {
   // ── Definitions ──
   defineActor: {
     name: required(name),
     machine: anything,
-    input: lenient(callback),
-    effects: optionalCallback,
-    receives: optionalCallback,
-    hears: optionalCallback,
-    states: optionalCallback,
-    answers: optionalCallback,
-    serves: optionalCallback,
-    defers: eventTypes,
+    input: callback,
+    effects: callback,
+    receives: callback,
+    hears: callback,
+    states: callback,
+    answers: callback,
+    serves: callback,
+    defers: stringList,
     accepts: schema,
-    operable: eventTypes,
-    module: lenient(text),
+    operable: stringList,
+    module: text,
     durable,
-    every: lenient(object),
+    every: object,
     restore,
-    replies: lenient(object),
-    errors: lenient(object),
+    replies: object,
+    errors: object,
   },
   defineJob: {
     name: required(name),
-    module: lenient(text),
+    module: text,
     run: required(callback),
     retries: integerAtLeast(0),
-    retriesErrors: lenient(flag),
+    retriesErrors: flag,
   },
   defineSupervisor: {
     name: required(name),
@@ -206,9 +174,9 @@ export const optionTable = {
     children: anything,
     template: anything,
   },
-  defineVerb: { ...customSubject, request: lenient(schema), reply: lenient(schema) },
-  defineMessage: { ...customSubject, payload: lenient(schema) },
-  fact: { same: lenient(callback), orphaned: anything },
+  defineVerb: { ...customSubject, request: schema, reply: schema },
+  defineMessage: { ...customSubject, payload: schema },
+  fact: { same: callback, orphaned: anything },
 
   // ── Children ──
   child,
@@ -220,7 +188,7 @@ export const optionTable = {
     queue: mailbox,
     keepMs,
     shards,
-    runsHere: lenient(flag),
+    runsHere: flag,
     attemptTimeoutMs: withSynonyms(
       numberMatching('must be a positive number of milliseconds, or Infinity', (ms) => ms > 0),
       'timeout',
@@ -229,16 +197,14 @@ export const optionTable = {
   },
   keyed: {
     shutdown,
-    backoff: keyedBackoff,
+    backoff,
     idleMs: numberMatching('must be a positive number of milliseconds', (ms) => Number.isFinite(ms) && ms > 0),
     keepMs,
-    historyMs: allowNumericString(
-      numberMatching(`must be a number of milliseconds, at least ${historyMsMin}`, (ms) => ms >= historyMsMin),
-    ),
-    sanitize: lenient(callback),
-    subject: lenient(text),
+    historyMs: numberMatching(`must be a number of milliseconds, at least ${historyMsMin}`, (ms) => ms >= historyMsMin),
+    sanitize: callback,
+    subject: text,
     project: callback,
-    runsHere: lenient(flag),
+    runsHere: flag,
     hungAfterMs,
     capacity: count,
     shards,
@@ -255,41 +221,41 @@ export const optionTable = {
   createSystem: {
     tree: anything,
     children: withSynonyms(anything, 'actors'),
-    inspect: lenient(flag),
+    inspect: flag,
     world: object,
     name: anything,
     store: withSynonyms(anything, 'storage', 'database', 'db'),
     nats,
     namespace: rule('must be at most 32 letters, digits or - _', (value) => /^[\w-]{0,32}$/.test(String(value))),
-    log: lenient(object),
-    metrics: lenient(object),
-    metered: lenient(flag),
-    attributeErrors: lenient(flag),
-    staysUp: lenient(flag),
+    log: object,
+    metrics: object,
+    metered: flag,
+    attributeErrors: flag,
+    staysUp: flag,
   },
   createVirtualWorld: {
     name: anything,
     seed: anything,
-    startMs: lenient(duration),
-    log: lenient(object),
-    clock: lenient(object),
-    hub: lenient(object),
+    startMs: duration,
+    log: object,
+    clock: object,
+    hub: object,
   },
   createLog: {
-    node: lenient(text),
-    clock: lenient(object),
+    node: text,
+    clock: object,
     level: anything,
     destination: anything,
-    onError: lenient(callback),
-    onLine: lenient(callback),
+    onError: callback,
+    onLine: callback,
   },
   serveHealth: {
-    host: lenient(text),
+    host: text,
     port: anything,
-    clock: lenient(object),
-    metrics: lenient(object),
-    checks: lenient(callback),
-    about: lenient(object),
+    clock: object,
+    metrics: object,
+    checks: callback,
+    about: object,
   },
   httpHandler: {
     authorize: required(rule('is missing: return true for each access that you allow', callback.isValid)),
@@ -319,7 +285,7 @@ export const optionTable = {
     ),
   },
   wait: { withinMs, signal },
-  run: { withinMs, signal, onProgress: lenient(callback), id: withSynonyms(anything, 'idempotencyKey', 'jobId') },
+  run: { withinMs, signal, onProgress: callback, id: withSynonyms(anything, 'idempotencyKey', 'jobId') },
   submit: {
     withinMs,
     signal,
@@ -328,22 +294,22 @@ export const optionTable = {
   },
   fromJob: { pool: text, cancels: withSynonyms(flag, 'cancel') },
   resultOf: { withinMs, signal, onProgress: callback },
-  ask: { ...sendOptions, timeoutMs: withSynonyms(anything, 'withinMs'), signal, also: lenient(callback) },
-  say: { ...sendOptions, offline: lenient(oneOf('drop', 'keep')) },
+  ask: { ...sendOptions, timeoutMs: withSynonyms(anything, 'withinMs'), signal, also: callback },
+  say: { ...sendOptions, offline: oneOf('drop', 'keep') },
   startChild: { name: anything, input: anything },
   stop: { withinMs },
   keys: {
     state: anything,
-    status: lenient(oneOf('active', 'done', 'unreadable')),
+    status: oneOf('active', 'done', 'unreadable'),
     abandoned: flag,
-    where: lenient(object),
-    search: lenient(text),
-    order: lenient(oneOf('oldest', 'newest')),
-    after: lenient(text),
+    where: object,
+    search: text,
+    order: oneOf('oldest', 'newest'),
+    after: text,
     limit,
   },
   history: { before: limit, limit },
-  deadLetters: { id: lenient(text), limit },
+  deadLetters: { id: text, limit },
   listDeadLetters: { key: anything, after: limit, limit },
-  resendAll: { key: anything, mend: lenient(callback) },
+  resendAll: { key: anything, mend: callback },
 } as const satisfies Readonly<Record<string, OptionRules>>;

@@ -1,10 +1,9 @@
 /** Warnings about mistakes in an application's code. They are process warnings, because a definition has no log yet. */
 
-import { emitWarningOnce } from '../../protocol/optionNames.ts';
+import { emitWarningOnce } from '../../protocol/warnings.ts';
 import { isModuleLoading } from '../base/builtModule.ts';
 
 export type WarningCode =
-  | 'ISOCHRON_INVALID_OPTION'
   | 'ISOCHRON_NO_STORE'
   | 'ISOCHRON_NO_NAMESPACE'
   | 'ISOCHRON_NO_PROJECTION'

@@ -133,10 +133,10 @@ const withPathPrefix = (prefix: string, faults: readonly DefinitionFault[]): Def
 
 /** Validates a supervisor and its descendants. `path` is either empty or ends in a dot. */
 const validateSupervisor = (definition: SupervisorDefinition, path: string): DefinitionFault[] => {
-  const { name, strategy, autoShutdown, children, template } = definition;
+  const { strategy, autoShutdown, children, template } = definition;
   const isDynamic = strategy === 'dynamic';
   return [
-    ...withPathPrefix(path, findOptionFaults(name, definition, optionTable.defineSupervisor)),
+    ...withPathPrefix(path, findOptionFaults(definition, optionTable.defineSupervisor)),
     ...checkCondition(
       !isDynamic || children.length === 0,
       `${path}children`,
@@ -187,7 +187,7 @@ const validateChild = (supervisor: SupervisorDefinition, child: ChildDefinition,
   const rules = child.kind === 'actor' ? optionTable.actor : optionTable.child;
   return [
     ...validateChildKind(child, path),
-    ...withPathPrefix(`${path}.`, findOptionFaults<ChildOptions>(definition.name, optionsWithName, rules)),
+    ...withPathPrefix(`${path}.`, findOptionFaults<ChildOptions>(optionsWithName, rules)),
     ...validateFailureRules(child, path),
     ...validateSignificance(supervisor, options, path),
   ];
@@ -274,7 +274,7 @@ const validateFailureRules = (child: ChildDefinition, path: string): DefinitionF
 };
 
 const validateFailureRule = (child: ChildDefinition, rule: FailureRule, path: string): DefinitionFault[] => {
-  const faults = findOptionFaults(child.definition.name, rule, optionTable.failureRule);
+  const faults = findOptionFaults(rule, optionTable.failureRule);
   if (faults.length > 0) return withPathPrefix(`${path}.`, faults);
   const machine =
     child.kind === 'actor' && findMachineProblem(child.definition.machine) === undefined

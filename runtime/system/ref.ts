@@ -1,6 +1,5 @@
 /** Actor references: typed handles with which an application reaches an actor, in any isolation and across restarts. */
 import type { AnyEventObject, AnyStateMachine, EmittedFrom, EventFromLogic } from 'xstate';
-import { emitWarningOnce } from '../../protocol/optionNames.ts';
 import { UnitStateError } from '../core/errors.ts';
 import { type MachineView, publicView, type View } from '../core/machine/view.ts';
 import type { ActorRef, EmittedEvent, WaitOptions } from '../core/messaging/actorRef.ts';
@@ -16,11 +15,7 @@ import { ask, waitFor, withTimeout } from './waits.ts';
 const notKeyedMessage =
   "is not a keyed actor: pass a key, as in `system.actor(order, 'A 7')`, or use `ask` for an actor without a key";
 
-const warnAboutSendOptions = (options: object): void => {
-  const problem =
-    'is not an option and is ignored; `send` has no options. To deduplicate retries to a keyed actor, use `request(event, { id })`';
-  for (const name of Object.keys(options)) emitWarningOnce('ISOCHRON_UNKNOWN_OPTION', `send: ${name}`, problem);
-};
+const sendOptionsMessage = 'send has no options. To deduplicate retries to a keyed actor, use `request(event, { id })`';
 
 /**
  * Implements `ActorRef`. It is a class so that its methods are shared, because there may be as many references as
@@ -39,7 +34,8 @@ class TreeActorRef<M extends AnyStateMachine> implements ActorRef<M> {
 
   /** As a callback of `forEach` or `map`, this receives a key and the collection, which are not options. */
   send(event: EventFromLogic<M>, options?: unknown, collection?: unknown): SendResult {
-    if (typeof options === 'object' && options !== null && collection === undefined) warnAboutSendOptions(options);
+    if (typeof options === 'object' && options !== null && collection === undefined)
+      throw new TypeError(sendOptionsMessage);
     const result = this.#tree.send(this.id, event as AnyEventObject);
     if (result === false && this.#definitionName !== undefined)
       this.#tree.warnIfMisaddressed(this.#definitionName, this.id);

@@ -109,21 +109,23 @@ export const administration: Cases = {
       const many = h.child('a', { restart: 'sometimes', shutdown: -1 } as object);
       expectDefinitionError(() => group({ children: [many] }), /restart.*; .*shutdown/);
     },
-  'sup_flags: An invalid strategy, intensity, period or autoShutdown is rejected, and unknown fields are ignored.':
-    async (h) => {
-      const wrong: readonly (readonly [flags: object, fault: RegExp])[] = [
-        [{ strategy: 'none_for_one' }, /strategy/],
-        [{ intensity: -1 }, /intensity/],
-        [{ intensity: 1.5 }, /intensity/],
-        [{ intensity: 'five' }, /intensity/],
-        [{ periodMs: 0 }, /periodMs/],
-        [{ periodMs: Number.NaN }, /periodMs/],
-        [{ autoShutdown: 'sometimes' }, /autoShutdown/],
-        [{ name: '' }, /name/],
-      ];
-      for (const [flags, fault] of wrong) expectDefinitionError(() => group(flags as Group), fault);
-      const inner = group({ name: 'inner', children: h.children('a'), colour: 'red' } as Group);
-      const run = await h.start({ children: [supervisor(inner)] });
-      assert.equal(run.up('inner'), 'a1');
-    },
+  'sup_flags: An invalid strategy, intensity, period or autoShutdown is rejected, and so is an unknown field.': async (
+    h,
+  ) => {
+    const wrong: readonly (readonly [flags: object, fault: RegExp])[] = [
+      [{ strategy: 'none_for_one' }, /strategy/],
+      [{ intensity: -1 }, /intensity/],
+      [{ intensity: 1.5 }, /intensity/],
+      [{ intensity: 'five' }, /intensity/],
+      [{ periodMs: 0 }, /periodMs/],
+      [{ periodMs: Number.NaN }, /periodMs/],
+      [{ autoShutdown: 'sometimes' }, /autoShutdown/],
+      [{ name: '' }, /name/],
+      [{ colour: 'red' }, /colour is not an option/],
+    ];
+    for (const [flags, fault] of wrong) expectDefinitionError(() => group(flags as Group), fault);
+    const inner = group({ name: 'inner', children: h.children('a') });
+    const run = await h.start({ children: [supervisor(inner)] });
+    assert.equal(run.up('inner'), 'a1');
+  },
 };

@@ -121,7 +121,7 @@ export const start: Cases = {
     assert.deepEqual(template?.options.restart, 'transient');
     assert.equal(run.status('many-0'), 'gone');
   },
-  'sup_start_map_faulty_specs: An incomplete or malformed specification is rejected, and unknown fields are ignored.':
+  'sup_start_map_faulty_specs: An incomplete or malformed specification is rejected, and so is an unknown field.':
     async (h) => {
       const { a } = children;
       const nameless = { kind: 'actor', definition: { ...a, name: undefined }, options: {} } as unknown;
@@ -131,7 +131,6 @@ export const start: Cases = {
       for (const junk of ['junk', 7, null, {}])
         expectDefinitionError(() => group({ children: [junk as unknown as ChildDefinition] }), /must be created with/);
       const unknown = h.child('a', { colour: 'red' } as object);
-      const run = await h.start({ children: [unknown] });
-      assert.equal(run.up(), 'a1');
+      expectDefinitionError(() => group({ children: [unknown] }), /colour is not an option/);
     },
 };

@@ -10,7 +10,7 @@ import { strategies } from '../../../protocol/ledger/syncStrategies.ts';
 import { questionSchema, type SyncPeerReply, type SyncPeerRequest } from '../../../protocol/ledger/verbs.ts';
 import { syncManagerOptions } from '../../../protocol/libraryOptions.ts';
 import { loadCbor } from '../../../protocol/loadCbor.cjs';
-import { warnAboutUnknownOptions } from '../../../protocol/optionNames.ts';
+import { refuseUnknownOptions } from '../../../protocol/optionNames.ts';
 import type { View } from '../../../runtime/core/machine/view.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { actor } from '../../../runtime/supervisor/tree.ts';
@@ -433,7 +433,7 @@ const openChain = (options: SyncManagerOptions, world: World): SyncContext => {
  * @throws SyncArgumentError, SyncConfigError, WireError for an invalid validator set, StoreError
  */
 export const createSyncManager = async (options: SyncManagerOptions): Promise<SyncManager> => {
-  warnAboutUnknownOptions('createSyncManager', options, syncManagerOptions);
+  refuseUnknownOptions('createSyncManager', options, syncManagerOptions);
   checkOptions(options);
   // On first use, this load would block during the first download, and that peer would be rated as slow.
   loadCbor();

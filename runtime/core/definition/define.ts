@@ -43,7 +43,7 @@ import {
   type RestoreOptions,
   type RestorePolicy,
 } from '../state/restore.ts';
-import { warnAboutUnknownFields } from '../state/unstoredFields.ts';
+import { checkUnstoredFields } from '../state/unstoredFields.ts';
 import {
   type ActorNameOf,
   type CheckedKeys,
@@ -482,7 +482,7 @@ const checkDefinition = (definition: AnyDefinition): void => {
   checkSchedules(definition.name, definition.every as EventSchedules | undefined, eventTypesOf(definition.machine));
   const { context } = definition.machine.config;
   // The fields of a context function are checked when it first runs with a real input.
-  if (typeof context !== 'function') warnAboutUnknownFields(definition.machine, definition.durable?.except, context);
+  if (typeof context !== 'function') checkUnstoredFields(definition.machine, definition.durable?.except, context);
   checkRenamedStates(definition.name, definition.machine, definition.durable?.renamed);
   checkRestoreOptions(definition.name, definition.machine, definition.restore as RestoreOptions);
   registerDefinition(definition, readUptimeMs());

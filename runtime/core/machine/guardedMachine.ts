@@ -7,7 +7,7 @@ import { isMap, isPlainObject, isSet } from '../../../protocol/valueTypes.ts';
 import { warnOnce } from '../../options/warnings.ts';
 import { isMachine, stateNodesOf } from '../definition/machineNames.ts';
 import { originalMachines } from '../state/actorSources.ts';
-import { warnAboutUnknownFields } from '../state/unstoredFields.ts';
+import { checkUnstoredFields } from '../state/unstoredFields.ts';
 import { isStorable } from '../state/values.ts';
 import { deepCopy } from './deepCopy.ts';
 import { builtInActionOf, mapLogicOfChildren, replaceInlineParts } from './xstatePrivate.ts';
@@ -98,7 +98,7 @@ const createContextFactory =
     const isFactory = typeof context === 'function';
     const copies = new Map<unknown, unknown>();
     const fields = (isFactory ? context(args) : context) ?? {};
-    if (isFactory) warnAboutUnknownFields(machine, unstoredFields, fields);
+    if (isFactory) checkUnstoredFields(machine, unstoredFields, fields);
     return mapFields(fields, (value, name) => {
       const isShared = typeof value !== 'object' || (isFactory && unstoredFields.includes(name)) || !isStorable(value);
       return isShared ? value : deepCopy(value, copies);

@@ -1,7 +1,6 @@
 /** The schedules that a definition declares in `every`, and their evaluation for a state. */
 import { errorText } from '../../../protocol/errors.ts';
-import { warnAboutUnknownOptions } from '../../../protocol/optionNames.ts';
-import { isModuleLoading } from '../../base/builtModule.ts';
+import { findUnknownOptions } from '../../../protocol/optionNames.ts';
 import { DefinitionError } from '../../options/definitionError.ts';
 import { nextOccurrenceAfter, type ZonedSchedule } from './occurrences.ts';
 
@@ -29,8 +28,9 @@ export const toZonedSchedule = (time: ScheduleTime): ZonedSchedule => (typeof ti
 const scheduleFields = { at: { synonyms: ['cron', 'pattern', 'date'] }, timeZone: { synonyms: ['tz', 'zone'] } };
 
 /** A misspelt `timeZone` would silently move an event by hours. */
-export const warnAboutScheduleFields = (actor: string, type: string, schedule: ZonedSchedule): void => {
-  if (!isModuleLoading()) warnAboutUnknownOptions(actor, schedule, scheduleFields, `every.${type}.`);
+export const checkScheduleFields = (actor: string, type: string, schedule: ZonedSchedule): void => {
+  const faults = findUnknownOptions(schedule, scheduleFields, `every.${type}.`);
+  if (faults.length > 0) throw DefinitionError.of(actor, faults);
 };
 
 /** @throws DefinitionError for an unknown event type, or a time that is neither a pattern nor a date */
@@ -39,7 +39,7 @@ export const checkSchedules = (actor: string, times: EventSchedules | undefined,
     if (!events.includes(type)) throw new DefinitionError(actor, 'every', `'${type}' is not an event of its machine`);
     if (typeof time === 'function') continue;
     const schedule = toZonedSchedule(time ?? '');
-    warnAboutScheduleFields(actor, type, schedule);
+    checkScheduleFields(actor, type, schedule);
     withDefinitionErrors(actor, type, () => nextOccurrenceAfter(schedule, 0));
   }
 };

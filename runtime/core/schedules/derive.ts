@@ -6,10 +6,10 @@
  * monthly invoice moves from 06:00 to 07:00 at half past six. A schedule that was removed and added again counts as edited.
  */
 import {
+  checkScheduleFields,
   type EventSchedules,
   resolveSchedules,
   type ScheduleState,
-  warnAboutScheduleFields,
   withDefinitionErrors,
 } from './declared.ts';
 import {
@@ -67,7 +67,7 @@ const deriveForEvent = (
     return inheritFrom(predecessor, schedule, deployedAtMs, { inheritsMissed: addedCount <= replaced.length });
   };
   return zonedTimes.map((zonedTime) => {
-    if (typeof time === 'function') warnAboutScheduleFields(actorName, type, zonedTime);
+    if (typeof time === 'function') checkScheduleFields(actorName, type, zonedTime);
     const kept = stored.find((candidate) => isSameTime(candidate, zonedTime) && candidate.removedMs === undefined);
     const schedule = kept ?? add(zonedTime);
     // Only the search for an occurrence reveals an unknown time zone.

@@ -80,7 +80,7 @@ export type KeyedSettings = Readonly<ReturnType<typeof toKeyedSettings>>;
 
 export const toKeyedSettings = (definition: AnyDefinition, options: KeyedOptions, runner?: CustomRunner) => {
   const { idleMs = defaultIdleMs, hungAfterMs = defaultHungAfterMs, runsHere = true } = options;
-  const { shutdown = workerShutdownMs, historyMs, backoff } = options;
+  const { shutdown = workerShutdownMs, backoff } = options;
   const tasksMs = taskTimeoutMsOf(shutdown);
   return {
     ...copyOptions(options),
@@ -89,9 +89,7 @@ export const toKeyedSettings = (definition: AnyDefinition, options: KeyedOptions
     idleMs,
     runsHere,
     backoff: withBackoffDefaults(backoff),
-    // The rules for these two options tolerate a numeric string.
-    historyMs: historyMs && Number(historyMs),
-    hungAfterMs: Number(hungAfterMs),
+    hungAfterMs,
     /** How long before its timer an actor is loaded. A job's timer only moves it to the backlog, so it can be late. */
     preloadMs: runner === undefined ? preloadMs : 0,
     /** How long a stop or a handover waits for running tasks. */

@@ -1,7 +1,6 @@
 /** Which sequences of responses give a certain result. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../client/remote/index.ts';
-import { captureWarnings } from '../../support/runtime/warnings.ts';
 
 const ours = (status: number, code: string) => Response.json({ error: { code, message: '', details: {} } }, { status });
 const foreign = (status: number, headers = {}) => new Response('<h1>Error</h1>', { status, headers });
@@ -61,11 +60,11 @@ test.each([
   expect(await result).toMatchObject({ outcome });
 });
 
-test('an unknown option is reported with the nearest one', async () => {
-  const warnings = captureWarnings();
-  const options = { fetch: async () => Response.json({ outcome: 'handled' }), fetcher: 1 };
-  await connect('/actors', options)
-    .actor('counter', 'a')
-    .request({ type: 'add' }, { idempotency_key: 'x' } as object);
-  expect(warnings).toEqual([expect.stringMatching(/fetcher.* fetch$/), expect.stringMatching(/idempotency_key.* id$/)]);
+test('an unknown option is refused with the nearest one', async () => {
+  const fetch = async () => Response.json({ outcome: 'handled' });
+  expect(() => connect('/actors', { fetcher: fetch } as object)).toThrow(/fetcher.* fetch$/);
+  const counter = connect('/actors', { fetch }).actor('counter', 'a');
+  await expect(counter.request({ type: 'add' }, { idempotency_key: 'x' } as object)).rejects.toThrow(
+    /idempotency_key.* id$/,
+  );
 });

@@ -1,4 +1,4 @@
-/** Mistakes in options, keys and delays are visible, and do not stop a program that used to run. */
+/** Mistakes in options, keys and delays are refused. */
 
 import { expect, test } from 'vitest';
 import { createMachine, raise } from 'xstate';
@@ -35,8 +35,7 @@ const machine = createMachine({});
 const treeOf = (...children: ChildDefinition[]) => defineSupervisor({ name: 'app', strategy: 'one_for_one', children });
 const durableNamed = (name: string) => defineActor({ name, machine, durable: { version: 1 } });
 
-test('every function in the table warns once about an unknown option', async () => {
-  const warnings = captureWarnings();
+test('every function in the table refuses an unknown option', async () => {
   const { start, settle, clock } = createDeployment('a local store');
   const { world } = createVirtualWorld();
   const job = defineJob({ name: 'job', run: () => 1 });
@@ -95,10 +94,10 @@ test('every function in the table warns once about an unknown option', async () 
     resendAll: (extra) => system.deadLettersOf(counter).resendAll(extra),
     stop: (extra) => settle(system.stop(extra)),
   };
-  for (const [name, call] of Object.entries(calls)) {
-    for (const _ of ['first call', 'second call']) await call({ [`${name}Typo`]: 1 });
-    expect(warnings.splice(0)).toEqual([expect.stringContaining(`${name}Typo is not an option`)]);
-  }
+  for (const [name, call] of Object.entries(calls))
+    await expect(async () => call({ [`${name}Typo`]: 1 }), name).rejects.toThrow(
+      new RegExp(`${name}Typo.* is not an option`),
+    );
 });
 
 test.each([
@@ -108,9 +107,22 @@ test.each([
   ['createSystem', { storage: 'a.db' }, 'store'],
   ['keys', { states: 'done' }, 'state'],
 ] as const)('%s with %o suggests %s', (name, options, nearest) => {
-  const warnings = captureWarnings();
-  expect(findOptionFaults<object>('suggestion', options, optionTable[name])).toEqual([]);
-  expect(warnings.map((text) => text.split(' ').at(-1))).toEqual([nearest]);
+  const faults = findOptionFaults<object>(options, optionTable[name]);
+  expect(faults.map(({ message }) => message)).toEqual([`is not an option; the nearest option is ${nearest}`]);
+});
+
+test('an option without a similar name is to be removed', async () => {
+  await expect(createSystem({ children: [], strict: true } as never)).rejects.toThrow(
+    'strict is not an option; remove it',
+  );
+});
+
+test('options that are not an object are refused', () => {
+  expect(() => keyed(counter, 60_000 as never)).toThrow('options must be an object');
+});
+
+test('a tree cannot be combined with children', async () => {
+  await expect(createSystem({ tree: treeOf(), children: [] } as never)).rejects.toThrow('cannot be combined');
 });
 
 test("a durable actor without a store gets a warning, unless the store is ':memory:'", async () => {

@@ -6,10 +6,8 @@ import { DefinitionError } from '../../../index.ts';
 import { defineSubject, generateCombinations, kinds, listFactors } from '../../support/matrix/matrix.ts';
 import { checkGuarantees, combinationTitle } from '../../support/matrix/scenario.ts';
 import { valuesOf } from '../../support/matrix/subjects.mjs';
-import { captureWarnings } from '../../support/runtime/warnings.ts';
 
-test.each(kinds)('%s: each value is accepted, warned about once, or refused by name', (kind) => {
-  const warnings = captureWarnings();
+test.each(kinds)('%s: each value is accepted or refused by name', (kind) => {
   for (const { group, path, row } of listFactors(kind))
     for (const [index, value] of valuesOf(row).entries()) {
       const define = () =>
@@ -19,7 +17,6 @@ test.each(kinds)('%s: each value is accepted, warned about once, or refused by n
         expect(define, label).toThrow(DefinitionError);
         expect(define, label).toThrow(path.split('.')[0]);
       } else expect(define, label).not.toThrow();
-      expect(warnings.splice(0), label).toEqual(row.warns?.includes(value) ? [expect.stringContaining(path)] : []);
     }
 });
 

@@ -25,7 +25,6 @@ test.each([
   ['a timer without a policy', timer, {}, ['restore.delays']],
   ['a timer with a policy', timer, { delays: { '*': 'restart' } }, []],
   ['a task without onError', { invoke: { src: endlessTask } }, {}, ['restore.idempotent']],
-  ['a task with onError', { invoke: { src: endlessTask, onError: 'second' } }, {}, ['restore.idempotent']],
   ['a task that is explicitly not idempotent', { invoke: { src: endlessTask, onError: {} } }, { idempotent: [] }, []],
   ['an idempotent task', { invoke: { src: endlessTask } }, { idempotent: true }, []],
   ['a callback', { invoke: { src: fromCallback(() => {}) } }, {}, []],
@@ -82,12 +81,13 @@ test('the inspector warns if it is enabled in production', () => {
   expect(warnings).toEqual(containing(['ISOCHRON_VIZ=off']));
 });
 
-test.each(['fixed', 'computed'])('a misspelt field of a %s schedule causes a warning', async (kind) => {
-  const warnings = captureWarnings();
+test.each(['fixed', 'computed'])('a misspelt field of a %s schedule is refused', async (kind) => {
   const time = { at: '0 7 * * *', timezone: 'UTC' };
-  const definition = defineDurable({ on: { tick: {} } }, { every: { tick: kind === 'fixed' ? time : () => time } });
-  await createDeployment('a local store').start([actor(definition)]);
-  expect(warnings).toEqual(containing(['the nearest option is every.tick.timeZone']));
+  const start = async () => {
+    const definition = defineDurable({ on: { tick: {} } }, { every: { tick: kind === 'fixed' ? time : () => time } });
+    await createDeployment('a local store').start([actor(definition)]);
+  };
+  await expect(start()).rejects.toThrow('the nearest option is every.tick.timeZone');
 });
 
 test('an event for a missing definition, or for a key of a plain actor, causes a warning', async () => {
@@ -100,8 +100,7 @@ test('an event for a missing definition, or for a key of a plain actor, causes a
 });
 
 test('a bare machine and a misplaced option are explained', () => {
-  const warnings = captureWarnings();
-  const { machine } = defineDurable({}, { historyMs: 1_000 });
-  expect(warnings).toEqual(containing(['it belongs in keyed(']));
+  const { machine } = defineDurable({});
+  expect(() => defineDurable({}, { historyMs: 1_000 })).toThrow('it belongs in keyed(');
   expect(() => keyed(machine as never)).toThrow('wrap it in defineActor');
 });

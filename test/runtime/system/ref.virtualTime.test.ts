@@ -4,7 +4,6 @@ import { fromPromise, setup } from 'xstate';
 import { actor, createSystem, createVirtualWorld, defineActor, defineSupervisor, keyed } from '../../../index.ts';
 import { MemoryBroker } from '../../support/broker/broker.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
-import { captureWarnings } from '../../support/runtime/warnings.ts';
 
 const order = defineActor({
   name: 'order',
@@ -70,15 +69,12 @@ test('the namespace applies to a supplied World', async () => {
   expect(await settle(books.peek(order, 'a'))).toBeUndefined();
 });
 
-test('send warns once about an option, but not about the arguments of forEach', async () => {
+test('send refuses an option, but not the arguments of forEach', async () => {
   const { system, ref } = await open();
-  const warnings = captureWarnings();
   const send: (event: { type: string }, ...rest: unknown[]) => unknown = ref.send.bind(ref);
   const events = [{ type: 'pay' }];
   events.forEach(send);
   new Set(events).forEach(send);
-  expect(warnings).toEqual([]);
-  for (let count = 0; count < 2; count++) await send({ type: 'pay' }, { id: 'same' });
-  expect(warnings).toEqual([expect.stringMatching(/^send: id is not an option.*`request\(event, \{ id \}\)`/)]);
+  expect(() => send({ type: 'pay' }, { id: 'same' })).toThrow('`request(event, { id })`');
   await system.stop();
 });

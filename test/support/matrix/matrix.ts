@@ -46,27 +46,27 @@ const optionRows: Rows = {
   'backoff.minMs': { works: [0, 100], refused: [-1, notANumber] },
   'backoff.maxMs': { works: [1_000, largest], refused: [-1, notANumber] },
   'backoff.jitter': { works: [0, 1], refused: [2, notANumber] },
-  'backoff.resetAfterMs': { works: [0, infinity], warns: ['5'] },
+  'backoff.resetAfterMs': { works: [0, infinity], refused: ['5'] },
   significant: { works: [false], refused: [true, 'yes'] },
   failures: { works: [[{ remedy: 'resume' }]], refused: [{}, [{ remedy: 'retry' }]], refusedBy: programs },
   isolation: { works: ['inline', 'thread', 'process'], refused: ['worker'], isNotRun: true },
   promoteAfter: { works: [2], refused: [0, notANumber], refusedBy: programs },
   'mailbox.capacity': count,
   'mailbox.overflow': overflow,
-  heapMb: { works: [64], warns: ['64', notANumber], refused: [0, -1] },
-  hungAfterMs: { works: [infinity, largest], warns: ['600000'], refused: [0, 200, notANumber] },
+  heapMb: { works: [64], refused: ['64', notANumber, 0, -1] },
+  hungAfterMs: { works: [infinity, largest], refused: ['600000', 0, 200, notANumber] },
   capacity: count,
   shards: { works: [2, 32], refused: [0, 3, 64, notANumber] },
   workers: { works: [1], refused: [0, notANumber, infinity] },
   'queue.capacity': count,
   'queue.overflow': overflow,
-  keepMs: { works: [0, Number.MAX_VALUE, infinity], warns: [-1], refused: [notANumber, '1000', -infinity] },
+  keepMs: { works: [0, Number.MAX_VALUE, infinity], refused: [-1, notANumber, '1000', -infinity] },
   idleMs: { works: [1, Number.MAX_VALUE], refused: [0, notANumber, infinity] },
-  historyMs: { works: [1_000, infinity], warns: ['60000'], refused: [999, notANumber] },
+  historyMs: { works: [1_000, infinity], refused: ['60000', 999, notANumber] },
   sanitize: { works: [(value: unknown) => value, () => undefined, () => JSON.parse('a sanitize that throws')] },
   subject: { works: ['shop.subject'] },
   project: { works: [() => ({ context: {} })], refused: [['count']] },
-  runsHere: { works: [true, false], warns: [1] },
+  runsHere: { works: [true, false], refused: [1] },
   attemptTimeoutMs: { works: [largest, infinity], refused: [0, notANumber, '1000'] },
 };
 
@@ -153,7 +153,7 @@ export const generateCombinations = (
   const factors = listFactors(kind).filter(({ row }) => !row.isNotRun && !row.refusedBy?.includes(kind));
   // The other kinds of actor never use a broker.
   const stores = ['singleton', 'keyed', 'durable job'].includes(kind) ? storageKinds : storageKinds.slice(0, 1);
-  const sizes = factors.map(({ row: { works = [], warns = [] } }) => 1 + works.length + warns.length);
+  const sizes = factors.map(({ row: { works = [] } }) => 1 + works.length);
   const isWanted = (first: number, second: number): boolean =>
     second < dimensions.length || pairedWith.includes(dimensions[first] ?? 'other options');
   return pairwise([isolations.length, stores.length, interruptions.length, ...sizes], isWanted).map(

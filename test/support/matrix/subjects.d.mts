@@ -1,8 +1,6 @@
 /** The boundary values of one option. */
 export interface Row {
   readonly works?: readonly unknown[];
-  /** Values that work, with a warning. */
-  readonly warns?: readonly unknown[];
   readonly refused?: readonly unknown[];
   /** The kinds of actor that refuse every value. */
   readonly refusedBy?: readonly string[];

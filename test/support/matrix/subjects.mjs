@@ -37,7 +37,7 @@ const liveOnly = ['keyed'];
 export const fieldRows = {
   name: { refused: ['', 'a/b', 7] },
   machine: { refused: [{}] },
-  module: { warns: [7], isNotRun: true },
+  module: { refused: [7], isNotRun: true },
   effects: { refused: [{}] },
   input: { works: [() => 'from the definition'] },
   receives: { works: [() => ({})], refused: [{}], refusedBy: liveOnly },
@@ -59,12 +59,12 @@ export const fieldRows = {
   replies: { works: [{ add: ({ event }) => event.item }], refused: [{ add: 1 }] },
   errors: { works: [{ later: () => ({ code: 'CLOSED' }) }], refused: [{ later: 1 }] },
   'durable.version': { works: [Number.MAX_SAFE_INTEGER], refused: [0, 1.5, Number.NaN, '1'] },
-  'durable.migrate': { works: [(old) => old], warns: [{}] },
+  'durable.migrate': { works: [(old) => old], refused: [{}] },
   'durable.renamed': { works: [{ shut: 'closed' }], refused: ['closed', { shut: 'gone' }, { open: 'closed' }] },
   'durable.except': { works: [[], ['scratch']], refused: ['scratch'] },
   'durable.index': { works: [[], ['items']] },
   'durable.unreadable': { works: ['restart', 'refuse'], refused: ['ignore'] },
-  'durable.recover': { works: [(setAside) => setAside], warns: [true] },
+  'durable.recover': { works: [(setAside) => setAside], refused: [true] },
   'restore.delays': { works: [{ '*': 'deadline' }, { '*': 'remaining' }], refused: [{ '*': 'never' }] },
   'restore.idempotent': { works: [true, []], refused: [false, ['unknown']] },
   'restore.attempts': { works: [1], refused: [0, Number.NaN, '3'] },
@@ -80,10 +80,10 @@ export const jobRows = {
   module: fieldRows.module,
   run: { refused: [{}] },
   retries: { works: [0, 2], refused: [-1, Number.NaN, Number.POSITIVE_INFINITY] },
-  retriesErrors: { works: [true, false], warns: [1] },
+  retriesErrors: { works: [true, false], refused: [1] },
 };
 
-export const valuesOf = ({ works = [], warns = [], refused = [] }) => [...works, ...warns, ...refused];
+export const valuesOf = ({ works = [], refused = [] }) => [...works, ...refused];
 
 const withField = (object, [name, ...rest], value) => ({
   ...object,
