@@ -157,6 +157,7 @@ export const generateClusterMaterial = async (plan: ClusterPlan): Promise<Cluste
       deltaTMs,
       groupKey: dealtGroupKey.groupKey,
       settings: plan.settings,
+      signsAlone: threshold === 1,
       members: nodes.map((node, index) => ({ ...toPublicMember(node), addresses: plan.addresses?.[index] ?? [] })),
     },
     adminProof,

@@ -128,7 +128,7 @@ export class SimulatedOperator {
     return snapshot.seq;
   }
 
-  /** Revokes the keys of a stopped node and gives it new ones, as `isochron replace --revoke` does. */
+  /** Revokes the keys of a stopped node and gives it new ones, as `isochron replace` does. */
   replaceKeys(name: string): void {
     // Remove the spare member, because it never starts and ledger recovery needs a vote from every validator. From now
     // on, it is added as a device instead.

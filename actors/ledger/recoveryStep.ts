@@ -23,7 +23,7 @@ export type RecoveryPlan = Pick<RecoveryFields, 'chain' | 'set' | 'afterHeight' 
 export interface Survivors {
   /** Those that have their stored votes. Only they can vouch that no committed block is missing. */
   readonly withVotes: RecoveryFields['voters'];
-  /** The names of the others, for example after `replace` without `--revoke`. */
+  /** The names of the others, for example after the loss of `data.sqlite`. */
   readonly withoutVotes: readonly string[];
 }
 

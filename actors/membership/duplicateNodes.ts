@@ -316,5 +316,5 @@ export const tryResume = (world: DuplicateWorld): string | undefined => {
 /** Describes a duplicate node and the command that resolves it. */
 export const duplicateNodeText = (name: string, machines: readonly DuplicateMachine[]): string => {
   const locations = machines.map(({ isStopped, place: location }) => `${location}${isStopped ? ' (inactive)' : ''}`);
-  return `two machines are running as ${name}: ${locations.join(' and ')}; switch off the wrong one, or give the right one new keys: isochron replace ${name} --revoke`;
+  return `two machines are running as ${name}: ${locations.join(' and ')}; switch off the wrong one, or give the right one new keys: isochron replace ${name}`;
 };

@@ -1,5 +1,5 @@
 /**
- * Measures the time from the start of `isochron replace --revoke` until every remaining validator, and an offline
+ * Measures the time from the start of `isochron replace` until every remaining validator, and an offline
  * verifier, reject the revoked member's token. The baseline is `isochron membership show`, which starts the same
  * process and reads the same membership without changing it.
  */
@@ -61,7 +61,7 @@ const measureRevocation = async (cluster: RealCluster, verifier: TokenVerifier, 
   const [verifierMs, validatorTimes] = await Promise.all([
     timeRejection(async () => verifier.verify(token).reason),
     Promise.all(remaining.map((name) => timeRejection(() => verdictOf(cluster, name, token)))),
-    runCommand(cluster, 'replace', member, '--revoke'),
+    runCommand(cluster, 'replace', member),
   ]);
   return { validatorsMs: Math.max(...validatorTimes), verifierMs };
 };

@@ -10,8 +10,8 @@ import { type CheckResult, ok, warn } from './checkResult.ts';
 const namedDevicesMax = 10;
 
 /**
- * A validator's other keys stay useful: `replace` reuses them, they open its delivery backups, and a restored backup logs
- * in with them if the operator key has changed.
+ * A validator's other keys stay useful: they open its delivery backups, and a restored backup logs in with them
+ * if the operator key has changed.
  * @param isRunning whether the cluster has responded. Until then, the directories may not have been copied yet.
  */
 export const deployedKeysCheck = (

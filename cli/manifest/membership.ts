@@ -36,7 +36,7 @@ const membershipSubcommands = [
   {
     name: 'add',
     summary: 'add a validator, or one or more devices',
-    description: `Given a name, it generates the keys and directory of a new node, or reuses those of a removed node with that name. Given the join request printed by isochron join, it adds a device that generated its own keys. Several devices are added in one change, or not at all. ${confirmationNote}`,
+    description: `Given a name, it generates the keys and directory of a new node. The keys are new even if the name was used before. Given the join request printed by isochron join, it adds a device that generated its own keys. Several devices are added in one change, or not at all. ${confirmationNote}`,
     json: changeJsonHelp,
     args: [{ name: 'names', summary: 'the names of the new nodes, or their join requests', variadic: true }],
     options: [
@@ -59,7 +59,7 @@ const membershipSubcommands = [
       },
       {
         name: 'threshold',
-        summary: 'number of validators required to sign a token from now on',
+        summary: 'number of validators required to sign a token (default: a majority of three or more)',
         value: integerInRange(1, validatorsMax),
       },
       ...signingOptions,
@@ -72,7 +72,7 @@ const membershipSubcommands = [
   {
     name: 'remove',
     summary: 'remove a member',
-    description: `Removes a member and disconnects it. Removing a validator also moves its stored data to the other validators, replaces the token signing key and the route secret, and lets the ledger continue without it. The command says when the machine may be switched off, and exits 1 if the data is still moving after 90 seconds. ${confirmationNote}`,
+    description: `Removes a member, disconnects it and revokes its keys. A validator first hands over its stored data, and the ledger continues without it. Its revocation ends all tokens, so the devices obtain new ones. The command says when the machine may be switched off, and exits 1 if the data is still moving after 90 seconds. ${confirmationNote}`,
     json: changeJsonHelp,
     args: [memberArgument],
     options: [...signingOptions, acceptLossOption],
@@ -80,8 +80,8 @@ const membershipSubcommands = [
   },
   {
     name: 'revoke',
-    summary: 'remove a member and permanently revoke its keys',
-    description: `Removes a member and revokes its keys, so that they can never be added again. Its epoch keys and tokens become invalid at once. Revoking a validator invalidates those of all devices, which then obtain new ones. ${confirmationNote}`,
+    summary: 'lock out a member at once',
+    description: `Removes a member and revokes its keys, without waiting for a validator to hand over its data. Its epoch keys and tokens become invalid at once. Revoking a validator invalidates those of all devices, which then obtain new ones. ${confirmationNote}`,
     json: changeJsonHelp,
     args: [memberArgument],
     options: [...signingOptions, acceptLossOption],
@@ -91,7 +91,7 @@ const membershipSubcommands = [
     name: 'apply',
     summary: 'finish an interrupted or incomplete change',
     description:
-      "Performs the steps that are still due: it delivers a saved membership, authorises the validators to continue the ledger, and replaces the route secret once a removed validator's data has moved. It waits up to a minute for each step, and exits 1 unless the change is complete. You can safely repeat it. On a terminal it asks for confirmation.",
+      'Performs the steps that are still due: it delivers a saved membership, authorises the validators to continue the ledger, and revokes a removed validator once its data has moved. It waits up to a minute for each step, and exits 1 unless the change is complete. You can safely repeat it. On a terminal it asks for confirmation.',
     json: '{cluster, complete, reason}',
     options: [{ name: 'wait', summary: 'wait without a timeout' }, ...signingOptions],
     examples: { 'isochron membership apply': 'do what isochron status reports as due' },
@@ -221,11 +221,12 @@ export const membershipCommands = [
   {
     name: 'replace',
     summary: 'rebuild a node on a new disk or machine',
-    description: `Rebuilds the node's directory inside the cluster directory. It reuses the node's keys if they are there, and otherwise generates new ones and revokes the old ones. A validator also gets a new token key share and certificate. Under isochron up, a validator, or a device with new keys, restarts immediately. For a remote node, the command prints what to copy and run. If it is interrupted before that, run it again; afterwards, run isochron membership apply --wait. ${confirmationNote}`,
+    description: `Rebuilds the node's directory inside the cluster directory with new keys, and revokes the old ones. A validator also gets a new token key share and certificate, and its revocation ends all tokens. Under isochron up, the node restarts immediately. For a remote node, the command prints what to copy and run. If it is interrupted before that, run it again; afterwards, run isochron membership apply --wait. ${confirmationNote}`,
     json: changeJsonHelp,
     args: [{ name: 'node', summary: 'the node name', required: true, value: text('node', 'node') }],
     options: [
-      { name: 'revoke', summary: 'generate new keys and permanently revoke the old ones' },
+      { name: 'revoke', summary: 'permanently revoke the old keys (the default)' },
+      { name: 'no-revoke', summary: 'keep the tokens and the CA, because the old disk is known to be destroyed' },
       { name: 'wait', summary: 'wait until the new validator is running, and then finish the change' },
       acceptLossOption,
       {
@@ -237,7 +238,7 @@ export const membershipCommands = [
     ],
     examples: {
       'isochron replace validator-3': 'recover from a lost disk',
-      'isochron replace device-2 --revoke': 'replace a stolen device',
+      'isochron replace device-2': 'replace a failed or stolen device',
     },
   },
   {

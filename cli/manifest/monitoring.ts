@@ -71,7 +71,7 @@ const ledgerSubcommands = [
       'Signs an authorisation for the current validators to continue a ledger that has too few of its validator keys left for a quorum, and waits until they have committed a block. Every validator must be running. If no recovery is needed, nothing changes.',
     json: '{cluster, recovered, height}',
     options: [adminKeyOption, deputyOption],
-    examples: { 'isochron ledger recover': 'resume the ledger after replace --revoke' },
+    examples: { 'isochron ledger recover': 'resume the ledger after replace' },
   },
 ] as const satisfies readonly SubcommandSpec[];
 

@@ -2,10 +2,9 @@
  * Creates the directory of a node that joins an existing cluster, either on the admin workstation or on the node
  * itself.
  *
- * A node on a new disk reuses its keys if there is a copy. The ledger identifies validators by key, and with fewer than
- * four it needs every one of them to commit a block. The node still gets a new rank, because it may have forgotten
- * election terms that it claimed, and JetStream does not readmit a server that has lost its log. A rank is a
- * validator's unique number, which is encoded in its terms.
+ * Every node gets new keys, even under a name that was in use before. A validator also gets a new rank, because it may
+ * have forgotten election terms that it claimed, and JetStream does not readmit a server that has lost its log. A rank
+ * is a validator's unique number, which is encoded in its terms.
  */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,7 +19,7 @@ import type { MemberRole } from '../../protocol/roles.ts';
 import type { Random } from '../../runtime/world/world.ts';
 import { FileError, TargetNotEmptyError } from '../errors.ts';
 import { fingerprintsFile, joinRequestFile } from '../membership/joining.ts';
-import { type ClusterFiles, clusterPaths, readKexKey, readNkey } from './clusterFiles.ts';
+import { type ClusterFiles, clusterPaths } from './clusterFiles.ts';
 import { type ClusterConfigJson, type NodeConfigJson, nodeConfigSchema } from './configSchema.ts';
 import { nodePaths, tlsFiles } from './nodeFiles.ts';
 import { readText, readValidatedJson } from './read.ts';
@@ -33,24 +32,17 @@ interface PlannedNode {
   readonly role: Exclude<MemberRole, 'client'>;
   /** The radio's MAC address. */
   readonly mac?: Uint8Array | undefined;
-  /** Whether to generate new keys even if the node directory already has some. */
-  readonly hasNewKeys?: boolean;
 }
 
-/**
- * Returns the keys for a joining node. A removed member rejoins with the keys in its directory unless they were
- * revoked.
- * @throws FileError
- */
-export const loadOrGenerateKeys = (
-  { dir }: ClusterFiles,
+/** Returns new keys for a node, and a rank and a MAC address that no member has. */
+export const generateNodeKeys = (
   snapshot: Snapshot,
-  { name, role, mac, hasNewKeys: forceNewKeys = false }: PlannedNode,
+  { name, role, mac }: PlannedNode,
   random: Random,
-): NodeMaterial & { readonly isReused?: true } => {
+): NodeMaterial => {
   const usedMacs = new Set(snapshot.members.map((member) => toHex(member.mac)));
   const rank = role === 'validator' ? nextRank(snapshot) : undefined;
-  const newKeyMaterial = generateNodeMaterial(
+  return generateNodeMaterial(
     {
       name,
       role,
@@ -61,12 +53,6 @@ export const loadOrGenerateKeys = (
     },
     (length) => random.bytes(length),
   );
-  const paths = nodePaths(clusterPaths(dir).node(name));
-  if (forceNewKeys || !existsSync(paths.memberKey)) return newKeyMaterial;
-  const member = readNkey(paths.memberKey);
-  const nats = readNkey(paths.natsKey);
-  if (snapshot.revoked?.includes(member.publicKey)) return newKeyMaterial;
-  return { ...newKeyMaterial, member, nats, kex: readKexKey(paths.kexKey), isReused: true };
 };
 
 /**

@@ -4,13 +4,13 @@
  * token key is the threshold key for admission tokens, and dealing it gives each validator a share.
  */
 
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { fromBase64, fromUtf8, toHex } from '../../protocol/bytes.ts';
 import type { IsochronError } from '../../protocol/errors.ts';
 import { type Nkey, nkeyOf } from '../../protocol/identity/identity.ts';
 import { issueAdminProof } from '../../protocol/material.ts';
 import { type Envelope, envelopeSchema } from '../../protocol/membership/envelope.ts';
-import { isCaExposed } from '../../protocol/membership/plan.ts';
+import { isCaExposed, plannedFields } from '../../protocol/membership/plan.ts';
 import { nextRebuild } from '../../protocol/membership/rebuild.ts';
 import {
   type AdminBundle,
@@ -27,8 +27,8 @@ import { groupKeyOverlapEpochs, validatorsOf } from '../../protocol/tokens/group
 import { FileError } from '../errors.ts';
 import type { VerifiedMembership } from '../membership/heldMembership.ts';
 import { type ClusterFiles, clusterPaths, readNkey } from './clusterFiles.ts';
+import { withFormerMembersRevoked } from './formerMembers.ts';
 import { readLoginPublicKeys } from './membershipFiles.ts';
-import { nodePaths } from './nodeFiles.ts';
 import { readText, withFileErrors } from './read.ts';
 import { type CertificateOptions, nextCertificates } from './servers/nextCertificates.ts';
 import { configuredServerNames } from './servers/serverFile.ts';
@@ -86,6 +86,8 @@ interface SigningRequest extends CertificateOptions {
   readonly people?: LoginKeys;
   /** Replaces the CA as a hand-over does. The token key must come with a new route secret. */
   readonly replacesCa?: boolean;
+  /** Leaves the keys that the change replaces unrevoked, because their disk is known to be destroyed. */
+  readonly areOldKeysDestroyed?: boolean;
   /** A new token signing key, split into one share for each validator of the next membership. */
   readonly tokenKey?: DealtShares | undefined;
 }
@@ -98,13 +100,17 @@ interface SigningRequest extends CertificateOptions {
 export const signNextMembership = (request: SigningRequest, change: Partial<SnapshotFields>): SignedMembership => {
   const { admin, files, nowMs, people: userKeys, currentMembership, tokenKey } = request;
   const paths = clusterPaths(files.dir);
-  const changedFields = {
+  const plannedChange = {
     ...change,
+    ...(tokenKey && plannedFields(tokenKey, { ...currentMembership.snapshot, ...change })),
+  };
+  const changedFields = {
+    ...plannedChange,
     ...(tokenKey && { groupKey: tokenKey.groupKey, tokenShares: tokenKey.tokenShares }),
-    ...credentialFields(request, change),
+    ...credentialFields(request, plannedChange),
     ...(request.isRebuild && { rebuild: nextRebuild(currentMembership.snapshot, nowMs) }),
   };
-  const fields = nextSnapshot(currentMembership.snapshot, nowMs, changedFields);
+  const fields = nextSnapshot(currentMembership.snapshot, nowMs, changedFields, request.areOldKeysDestroyed);
   const newProof = renewAdminProof(request, fields);
   const proof = newProof ?? admin.proof ?? extractAdminProof(paths.membership, currentMembership.envelope);
   const certificates = planCertificates(request, fields);
@@ -324,21 +330,6 @@ interface RedealRequest {
 }
 
 /**
- * Adds the keys of removed validators to the revoked keys. The stolen share may be theirs, and `membership add` would
- * otherwise give these keys to the next node of the same name.
- */
-const withFormerValidatorKeys = (dir: string, { members, revoked = [] }: SnapshotFields): readonly string[] => {
-  const { node, nodes } = clusterPaths(dir);
-  const currentKeys = members.flatMap(({ natsKey, peerId }) => [natsKey, peerId]);
-  const formerKeys = (existsSync(nodes) ? readdirSync(nodes) : [])
-    .filter((name) => members.every((member) => member.name !== name))
-    .map((name) => nodePaths(node(name)))
-    .flatMap(({ matShare, memberKey, natsKey }) => (existsSync(matShare) ? [memberKey, natsKey] : []))
-    .flatMap((file) => (existsSync(file) ? readNkey(file).publicKey : []));
-  return [...new Set([...revoked, ...formerKeys.filter((key) => !currentKeys.includes(key))])];
-};
-
-/**
  * Prepares a membership with a new token key, without writing anything.
  * @throws FileError without the admin key
  */
@@ -352,7 +343,7 @@ export const redealCluster = ({
   const { dir, config, parameters } = files;
   const { snapshot } = currentMembership;
   const admin = readNkey(clusterPaths(dir).key('admin'));
-  const change = isRevoked ? withRevokedGroupKey({ ...snapshot, revoked: withFormerValidatorKeys(dir, snapshot) }) : {};
+  const change = isRevoked ? withRevokedGroupKey({ ...snapshot, ...withFormerMembersRevoked(dir, snapshot) }) : {};
   const next = signNextMembership({ files, currentMembership, admin, nowMs, tokenKey }, change);
   const validators = validatorsOf(snapshot.members).map(({ name }) => name);
   const redealResult = {

@@ -217,8 +217,7 @@ const assertKeysExist = (
 ): void => {
   const file = [memberKey, natsKey, kexKey].find((path) => !existsSync(path));
   if (file === undefined) return;
-  // Without --revoke, `replace` would try to reuse the incomplete set of keys.
-  const words = ['replace', name, ...(file === memberKey ? [] : ['--revoke'])];
+  const words = ['replace', name];
   const remedy =
     clusterDir !== undefined && isClusterDir(clusterDir)
       ? `to generate new keys, run ${commandText([...words, '--dir', clusterDir])}`

@@ -24,7 +24,9 @@ import { readBytes } from './read.ts';
 import { routeSecretBytes } from './servers/serverPlan.ts';
 import { type PendingFile, secretFile } from './write.ts';
 
-export interface DealtShares extends DealtTokenKey, Pick<SecretsPlan, 'keepsRouteSecret'> {
+export interface DealtShares
+  extends DealtTokenKey,
+    Pick<SecretsPlan, 'keepsRouteSecret' | 'revokedKeys' | 'signsAlone'> {
   /** The previous threshold, or undefined if it is unknown. */
   readonly thresholdBefore: number | undefined;
   /**
@@ -58,8 +60,8 @@ export const dealShares = async (
     .filter(({ name }) => existsSync(clusterPaths(dir).node(name)))
     .map(({ name }) => secretFile(shareFile(dir, name), tokenKey.shares.get(name) ?? ''));
   const routeSecret = tokenShares.routes === tokenKey.tokenShares.routes ? dealtSecret : undefined;
-  const { keepsRouteSecret, thresholdBefore } = plan;
-  return { ...tokenKey, tokenShares, keepsRouteSecret, thresholdBefore, drafts, routeSecret };
+  const { keepsRouteSecret, revokedKeys, signsAlone, thresholdBefore } = plan;
+  return { ...tokenKey, tokenShares, keepsRouteSecret, revokedKeys, signsAlone, thresholdBefore, drafts, routeSecret };
 };
 
 const shareFile = (dir: string, name: string): string => nodePaths(clusterPaths(dir).node(name)).matShare;
@@ -73,6 +75,12 @@ export const thresholdAdvice = (
   if (threshold >= majority) return undefined;
   const command = formatCommand(['mat', 'redeal', '--threshold', String(majority)]);
   return `the token threshold is ${threshold} of ${validators} validators, so both sides of a network partition could issue tokens; raise it to a majority with: ${command}`;
+};
+
+/** Returns the threshold to which `mat redeal` should raise a threshold of 1 that no administrator has asked for. */
+export const findDueThreshold = (snapshot: Snapshot, threshold: number | undefined): number | undefined => {
+  const majority = defaultThreshold(validatorsOf(snapshot.members).length);
+  return threshold === 1 && majority > 1 && !snapshot.signsAlone ? majority : undefined;
 };
 
 /** Reads the threshold from a share in the cluster directory. A damaged share is skipped, so that it can be replaced. */

@@ -345,7 +345,7 @@ const checkInheritedRevocations = ({ memory }: NodeSystem): readonly HealthCheck
     const reason = `${name} was revoked after the backup from which this cluster was rebuilt`;
     const check =
       role === 'validator'
-        ? lostRevocationCheck(`${reason}, and is using the revoked keys`, ['replace', name, '--revoke'])
+        ? lostRevocationCheck(`${reason}, and is using the revoked keys`, ['replace', name])
         : lostRevocationCheck(`${reason}; it is locked out, but still listed`, ['membership', 'revoke', name]);
     return { ...check, needsAdministrator: true, revokedMember: name };
   });

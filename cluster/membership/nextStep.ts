@@ -65,20 +65,15 @@ export const findDueChange = (checks: readonly ValidatorCheck[]): string | undef
 export interface Replacement {
   readonly name: string;
   readonly rank: number;
-  /** Whether its old node is running with the same keys and address, so that only its directory differs. */
-  readonly hasTwin: boolean;
 }
 
-/** The old node adopts its successor's rank. Releases up to 0.8 do not report which directory they run from. */
+/** The old node can report until it learns that it has been replaced. */
 export const replacementStep = (
-  { hasTwin, name, rank }: Replacement,
+  { name, rank }: Replacement,
   checks: readonly ValidatorCheck[],
 ): MembershipStep | undefined => {
-  const ownChecks = checks.filter(({ reporter }) => reporter === name);
-  const [installedRank] = ownChecks.flatMap((check) => check.installedRank ?? []);
-  const isOld = installedRank === undefined ? hasTwin && ownChecks.length > 0 : installedRank < rank;
-  const alternative = installedRank === undefined ? ', or on an earlier release' : '';
-  return isOld ? { type: 'wait', reason: `${name} is still running from its old directory${alternative}` } : undefined;
+  const isOld = checks.some(({ installedRank = rank, reporter }) => reporter === name && installedRank < rank);
+  return isOld ? { type: 'wait', reason: `${name} is still running from its old directory` } : undefined;
 };
 
 /** @param validators the validators whose reports are required */

@@ -103,7 +103,7 @@ const defaultFix = (check: string, node: string): Fix => {
   if (check.startsWith(duplicateNameCheckPrefix))
     return {
       advice: 'switch off the duplicate machine, or give the legitimate one new keys',
-      command: ['replace', check.slice(duplicateNameCheckPrefix.length), '--revoke'],
+      command: ['replace', check.slice(duplicateNameCheckPrefix.length)],
     };
   if (check === 'disk') return { advice: 'free up disk space; the node then recovers automatically' };
   if (check === 'tree') return { advice: 'see why the actors exited', command: ['tree'] };

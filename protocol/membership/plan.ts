@@ -6,10 +6,11 @@ import { changeNeedsRecovery } from '../ledger/recovery.ts';
 import { encodeNkeyPublic } from '../nkeys.ts';
 import { adjustThreshold, GroupKeyError, thresholdOfShares, validatorsOf } from '../tokens/groupKey.ts';
 import { assertKeepsServer, validatorSetId, validatorsWithServer } from './servers.ts';
-import type { SnapshotFields, TokenShares } from './types.ts';
+import { loginKeysOf } from './successor.ts';
+import type { Member, SnapshotFields, TokenShares } from './types.ts';
 
 export interface ChangeIntent extends Pick<SnapshotFields, 'members' | 'revoked'> {
-  /** The number of validators that must sign a token. By default, a majority remains a majority. */
+  /** The number of validators that must sign a token. By default, it follows the number of validators. */
   readonly threshold?: number | undefined;
   /** Replaces the token key and the route secret even if the validators stay the same. */
   readonly rotatesSecrets?: boolean;
@@ -22,6 +23,8 @@ export interface ChangeFacts {
   readonly observedThreshold: number | undefined;
   /** Whether the validators run on the administrator's machine, so that a removal takes no secret anywhere. */
   readonly isLocal: boolean;
+  /** The threshold to use if the current one is unknown. */
+  readonly fallbackThreshold?: number | undefined;
 }
 
 export interface SecretsPlan {
@@ -30,6 +33,12 @@ export interface SecretsPlan {
   readonly keepsRouteSecret: boolean;
   /** The former validators that still know the route secret after the change. */
   readonly formerHolders: readonly string[];
+  /** Their keys, which a later change revokes. */
+  readonly formerKeys: readonly string[];
+  /** The keys that this change revokes, because their validators have left and have nothing more to hand over. */
+  readonly revokedKeys: readonly string[];
+  /** Whether an administrator has asked for a threshold of 1. */
+  readonly signsAlone: boolean;
 }
 
 export interface ChangePlan {
@@ -67,9 +76,45 @@ export const isCaExposed = (
     revokesValidator(current, change) ||
     change.revoked?.includes(encodeNkeyPublic(current.groupKey)) === true);
 
+/**
+ * Decides when the validators that leave are revoked. A revocation replaces the route secret and the CA, which would
+ * cut a validator off before it has handed over its data. The membership therefore lists such a validator as a former
+ * holder, and the change that replaces the route secret revokes its keys and the token key.
+ */
+const planRevocations = (
+  current: SnapshotFields,
+  { members }: ChangeIntent,
+  leaving: readonly Member[],
+  isDeferred: boolean,
+): Pick<SecretsPlan, 'formerHolders' | 'formerKeys' | 'revokedKeys'> => {
+  const { formerHolders = [], formerKeys = [] } = current.tokenShares ?? {};
+  const keys = [...formerKeys, ...leaving.flatMap(loginKeysOf)];
+  if (isDeferred) {
+    const names = new Set([...formerHolders, ...leaving.map(({ name }) => name)]);
+    return { formerHolders: [...names], formerKeys: keys, revokedKeys: [] };
+  }
+  // A hand-over can return to a membership that still lists one of them.
+  const memberKeys = new Set(members.flatMap(loginKeysOf));
+  const groupKeys = formerHolders.length > 0 ? [encodeNkeyPublic(current.groupKey)] : [];
+  return {
+    formerHolders: [],
+    formerKeys: [],
+    revokedKeys: [...keys.filter((key) => !memberKeys.has(key)), ...groupKeys],
+  };
+};
+
+/** Returns the fields that a membership with a newly dealt token key takes from its plan. */
+export const plannedFields = (
+  { revokedKeys, signsAlone }: Pick<SecretsPlan, 'revokedKeys' | 'signsAlone'>,
+  { revoked = [] }: Pick<SnapshotFields, 'revoked'>,
+): Pick<SnapshotFields, 'revoked' | 'signsAlone'> => ({
+  signsAlone,
+  ...(revokedKeys.length > 0 && { revoked: [...new Set([...revoked, ...revokedKeys])] }),
+});
+
 /** @throws MembershipError if no nats-server would remain; GroupKeyError if the threshold is needed but unknown */
 export const planChange = (current: SnapshotFields, intent: ChangeIntent, facts: ChangeFacts): ChangePlan => {
-  const { configuredNames, isLocal, observedThreshold } = facts;
+  const { configuredNames, fallbackThreshold, isLocal, observedThreshold } = facts;
   if (!intent.rotatesSecrets) assertKeepsServer(configuredNames, current, intent);
   const needsLedgerRecovery = changeNeedsRecovery(current, intent);
   if (!intent.rotatesSecrets && validatorSetId(current) === validatorSetId(intent))
@@ -78,9 +123,10 @@ export const planChange = (current: SnapshotFields, intent: ChangeIntent, facts:
   const validatorsBefore = validatorsOf(current.members);
   const validators = validatorsOf(intent.members);
   const thresholdBefore = currentThreshold(current, observedThreshold);
-  const threshold =
-    intent.threshold ??
-    (thresholdBefore && adjustThreshold(thresholdBefore, validatorsBefore.length, validators.length));
+  const signsAlone = intent.threshold === undefined ? current.signsAlone === true : intent.threshold === 1;
+  const adjustedThreshold =
+    thresholdBefore && adjustThreshold(thresholdBefore, validatorsBefore.length, validators.length);
+  const threshold = signsAlone ? 1 : (intent.threshold ?? adjustedThreshold ?? fallbackThreshold);
   if (threshold === undefined) throw new GroupKeyError('threshold', 'no validator has reported it; start one');
 
   const leaving = validatorsBefore.filter(({ name }) => !validators.some((validator) => validator.name === name));
@@ -89,10 +135,11 @@ export const planChange = (current: SnapshotFields, intent: ChangeIntent, facts:
   // A revocation never waits for a handover, and a validator without a server has nothing to hand over.
   const keepsRouteSecret =
     !intent.rotatesSecrets && !isRevocation && (leaving.length === 0 || leavingServers.length > 0);
-  const holders = [...(current.tokenShares?.formerHolders ?? []), ...leaving.map(({ name }) => name)];
-  const formerHolders = keepsRouteSecret && !isLocal ? [...new Set(holders)] : [];
+  // On one machine and without a CA, the keys can be revoked at once, because the routes can stay as they are.
+  const isDeferred = keepsRouteSecret && (!isLocal || current.settings?.ca !== undefined);
+  const revocations = planRevocations(current, intent, leaving, isDeferred);
   return {
-    secrets: { threshold, thresholdBefore, keepsRouteSecret, formerHolders },
+    secrets: { threshold, thresholdBefore, signsAlone, keepsRouteSecret, ...revocations },
     draining: keepsRouteSecret ? leavingServers : [],
     needsLedgerRecovery,
   };
@@ -106,15 +153,16 @@ export const planChange = (current: SnapshotFields, intent: ChangeIntent, facts:
 export const withPlannedRoutes = (
   current: SnapshotFields,
   { members }: Pick<SnapshotFields, 'members'>,
-  { formerHolders, keepsRouteSecret }: SecretsPlan,
+  { formerHolders, formerKeys, keepsRouteSecret }: SecretsPlan,
   dealtShares: TokenShares,
   hasCurrentSecret = false,
 ): TokenShares => {
   if (!keepsRouteSecret) return dealtShares;
-  if (hasCurrentSecret) return { ...dealtShares, formerHolders };
+  if (hasCurrentSecret) return { ...dealtShares, formerHolders, formerKeys };
   const knownPeerIds = new Set(validatorsOf(current.members).map(({ peerId }) => peerId));
-  if (validatorsOf(members).some(({ peerId }) => !knownPeerIds.has(peerId))) return dealtShares;
+  if (validatorsOf(members).some(({ peerId }) => !knownPeerIds.has(peerId)))
+    return { ...dealtShares, formerHolders, formerKeys };
   const currentRoutes = current.tokenShares?.routes;
   const routes = currentRoutes && new Map([...currentRoutes].filter(([name]) => dealtShares.sealed.has(name)));
-  return { ...dealtShares, routes, formerHolders };
+  return { ...dealtShares, routes, formerHolders, formerKeys };
 };

@@ -53,6 +53,7 @@ const memberJson = (member: Member): MemberJson => ({
 
 const sharesJson = ({
   formerHolders,
+  formerKeys,
   routes,
   sealed,
   template,
@@ -61,6 +62,7 @@ const sharesJson = ({
   sealed: sealedJson(sealed),
   ...(routes === undefined ? {} : { routes: sealedJson(routes) }),
   ...(formerHolders?.length ? { former_holders: [...formerHolders] } : {}),
+  ...(formerKeys?.length ? { former_keys: [...formerKeys] } : {}),
 });
 
 const settingsJson = ({ caKeys, isCaExposed, ...settings }: Settings): NonNullable<SnapshotJson['settings']> => ({
@@ -90,6 +92,7 @@ export const signSnapshot = (fields: SnapshotFields, adminProof: Envelope, admin
     members: fields.members.map(memberJson),
     ...(fields.revoked?.length ? { revoked: [...fields.revoked] } : {}),
     ...(fields.rankMax === undefined ? {} : { rank_max: fields.rankMax }),
+    ...(fields.signsAlone ? { signs_alone: true } : {}),
     ...(fields.rebuild === undefined ? {} : { rebuild: fields.rebuild }),
     ...(fields.logins === undefined ? {} : { logins: fields.logins }),
     ...(fields.tokenShares === undefined ? {} : { token_shares: sharesJson(fields.tokenShares) }),

@@ -18,8 +18,19 @@ import { type Member, MembershipError, type Snapshot, type SnapshotFields } from
 const nsPerMs = 1_000_000n;
 const highestRank = 255;
 
-/** Returns the fields of the snapshot that follows `current`, with `change` applied, ready for signing. */
-export const nextSnapshot = (current: Snapshot, nowMs: number, change: Partial<SnapshotFields>): SnapshotFields => {
+/** Returns the two public keys with which a member logs in and signs, which are revoked together. */
+export const loginKeysOf = ({ natsKey, peerId }: Member): readonly string[] => [peerId, natsKey];
+
+/**
+ * Returns the fields of the snapshot that follows `current`, with `change` applied, ready for signing.
+ * @param areOldKeysDestroyed whether the keys that the change replaces no longer exist, and need no revocation
+ */
+export const nextSnapshot = (
+  current: Snapshot,
+  nowMs: number,
+  change: Partial<SnapshotFields>,
+  areOldKeysDestroyed = false,
+): SnapshotFields => {
   const { adminProof: _proof, hash: prevHash, issuerPeerId: _issuer, weight: _weight, ...fields } = current;
   const nowNs = BigInt(Math.floor(nowMs)) * nsPerMs;
   const issuedAtNs = nowNs > fields.issuedAtNs ? nowNs : fields.issuedAtNs + 1n;
@@ -27,11 +38,11 @@ export const nextSnapshot = (current: Snapshot, nowMs: number, change: Partial<S
   const { expiresAtNs } = fields;
   const expiry = expiresAtNs === undefined ? {} : { expiresAtNs: issuedAtNs + expiresAtNs - fields.issuedAtNs };
   const next = { ...fields, ...expiry, issuedAtNs, seq: current.seq + 1, prevHash, ...change };
-  return { ...next, ...withReplacedKeysRevoked(current, next) };
+  return areOldKeysDestroyed ? next : { ...next, ...withReplacedKeysRevoked(current, next) };
 };
 
 /**
- * New keys always end the old ones. Whichever command or edit gives a member's name other keys, the previous keys are
+ * New keys end the old ones. Whichever command or edit gives a member's name other keys, the previous keys are
  * revoked, because the disk that holds them is no longer accounted for.
  */
 const withReplacedKeysRevoked = (
@@ -39,9 +50,9 @@ const withReplacedKeysRevoked = (
   { members, revoked = [] }: Pick<SnapshotFields, 'members' | 'revoked'>,
 ): Pick<SnapshotFields, 'revoked'> => {
   const names = new Set(members.map(({ name }) => name));
-  const keptKeys = new Set(members.flatMap(({ natsKey, peerId }) => [peerId, natsKey]));
+  const keptKeys = new Set(members.flatMap(loginKeysOf));
   const replacedKeys = current.members
-    .flatMap(({ name, natsKey, peerId }) => (names.has(name) ? [peerId, natsKey] : []))
+    .flatMap((member) => (names.has(member.name) ? loginKeysOf(member) : []))
     .filter((key) => !keptKeys.has(key));
   return replacedKeys.length === 0 ? {} : { revoked: [...new Set([...revoked, ...replacedKeys])] };
 };
@@ -89,7 +100,7 @@ export const withMember = ({ members }: SnapshotFields, member: Member): MemberC
 });
 
 /**
- * Removes a member, which may rejoin with the same keys.
+ * Takes a member off the list, and revokes nothing.
  * @throws MembershipError for an unknown name or the last validator
  */
 export const withoutMember = (current: SnapshotFields, name: string): MemberChanges => {
@@ -104,9 +115,16 @@ export const withoutMember = (current: SnapshotFields, name: string): MemberChan
  * @throws MembershipError for an unknown name or the last validator
  */
 export const withRevokedMember = (current: SnapshotFields, name: string): MemberChanges => {
-  const { natsKey, peerId } = getMemberByName(current, name);
-  return { ...withoutMember(current, name), revoked: [...(current.revoked ?? []), peerId, natsKey] };
+  const keys = loginKeysOf(getMemberByName(current, name));
+  return { ...withoutMember(current, name), revoked: [...(current.revoked ?? []), ...keys] };
 };
+
+/**
+ * Removes a member permanently. A validator's keys are revoked by the plan of the change (`plan.ts`), once its data is safe.
+ * @throws MembershipError for an unknown name or the last validator
+ */
+export const withRemovedMember = (current: SnapshotFields, name: string): MemberChanges =>
+  (getMemberByName(current, name).role === 'validator' ? withoutMember : withRevokedMember)(current, name);
 
 /**
  * Replaces a member's keys or addresses. Replaced keys are permanently revoked.

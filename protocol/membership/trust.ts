@@ -28,16 +28,14 @@ export const trustedKeysOf = ({ adminProof, devices, groupKey, validators }: Mem
 });
 
 /**
- * Checks whether the secrets that validators share are exposed. They are if a validator was revoked or got new keys,
- * and after a hand-over, because the former administrator dealt the token key and could have added a validator. Merely
- * removing a validator is a routine change, and revoking the token key declares afterwards that it was not.
+ * Checks whether the secrets that validators share are exposed. They are if a validator was revoked, and after a
+ * hand-over, because the former administrator dealt the token key and could have added a validator. Revoking the token
+ * key declares the same of a validator that has already left.
  */
 export const exposesValidatorSecrets = (before: TrustedKeys, members: Members): boolean =>
   (members.adminProof?.generation ?? 0) > before.adminGeneration ||
   members.revoked.has(before.groupKey) ||
-  Object.entries(before.validators).some(
-    ([name, peerId]) => members.revoked.has(peerId) || (members.byName(name)?.peerId ?? peerId) !== peerId,
-  );
+  Object.values(before.validators).some((peerId) => members.revoked.has(peerId));
 
 /** Returns the devices that have left the membership or have a new key. */
 export const formerDevices = (before: TrustedKeys, members: Members) =>

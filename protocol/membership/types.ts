@@ -132,6 +132,7 @@ export const snapshotSchema = z.object({
   members: z.array(memberSchema).min(1),
   revoked: z.array(nkeySchema).max(revokedKeysMax).nullish(),
   rank_max: rankSchema.nullish(),
+  signs_alone: z.boolean().nullish(),
   rebuild: z.object({ base: z.int().nonnegative(), generation: z.int().nonnegative() }).nullish(),
   logins: z.object({ operator: nkeySchema, viewer: nkeySchema, host: nkeySchema.exactOptional() }).nullish(),
   token_shares: z
@@ -140,6 +141,7 @@ export const snapshotSchema = z.object({
       sealed: sealedByValidatorSchema,
       routes: sealedByValidatorSchema.nullish(),
       former_holders: z.array(nameSchema).nullish(),
+      former_keys: z.array(nkeySchema).nullish(),
     })
     .nullish(),
   settings: z
@@ -201,6 +203,8 @@ export interface SnapshotFields {
   readonly revoked?: readonly string[];
   /** The highest rank that any validator has had. It is recorded because ranks are never reused. */
   readonly rankMax?: number;
+  /** Whether an administrator has asked for a token threshold of 1, which then survives the cluster's growth. */
+  readonly signsAlone?: boolean | undefined;
   /** The administrator generations from which the last rebuild started (`base`), and which it began. */
   readonly rebuild?: { readonly base: number; readonly generation: number };
   /**
@@ -249,6 +253,8 @@ export interface TokenShares {
   readonly routes?: ReadonlyMap<string, Uint8Array> | undefined;
   /** The removed validators that still know the route secret. Releases up to 0.7 do not record them. */
   readonly formerHolders?: readonly string[] | undefined;
+  /** Their public keys (`U…`), which are revoked when the route secret is replaced. */
+  readonly formerKeys?: readonly string[] | undefined;
 }
 
 /** A verified membership. */

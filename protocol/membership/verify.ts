@@ -256,6 +256,7 @@ const parseSnapshot = (json: SnapshotJson, adminProof: AdminProof): Omit<Snapsho
       members,
       ...(revoked.length === 0 ? {} : { revoked }),
       ...(typeof json.rank_max === 'number' ? { rankMax: json.rank_max } : {}),
+      ...(json.signs_alone ? { signsAlone: true } : {}),
       ...(json.rebuild ? { rebuild: json.rebuild } : {}),
       ...(json.logins ? { logins: validateOperatorKeys(json.logins, members, revoked) } : {}),
       ...(json.token_shares ? { tokenShares: parseTokenShares(json.token_shares) } : {}),
@@ -291,6 +292,7 @@ const validateOperatorKeys = (logins: Logins, members: readonly Member[], revoke
 
 const parseTokenShares = ({
   former_holders: formerHolders,
+  former_keys: formerKeys,
   routes,
   sealed,
   template,
@@ -299,6 +301,7 @@ const parseTokenShares = ({
   sealed: parseSealedValues(sealed),
   ...(routes ? { routes: parseSealedValues(routes) } : {}),
   ...(formerHolders ? { formerHolders } : {}),
+  ...(formerKeys ? { formerKeys } : {}),
 });
 
 const parseSealedValues = (sealed: Readonly<Record<string, string>>): ReadonlyMap<string, Uint8Array> =>

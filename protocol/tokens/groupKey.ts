@@ -46,11 +46,12 @@ export const defaultThreshold = (validators: number): number => (validators <= 2
 const majorityOf = (validators: number): number => Math.floor(validators / 2) + 1;
 
 /**
- * Returns the signing threshold for a new number of validators. A majority threshold remains a majority. A threshold of
- * 1 is raised only on request, because a validator that is cut off could then no longer issue tokens.
+ * Returns the signing threshold for a new number of validators. A majority remains a majority, and the default of a pair
+ * becomes one. A lower threshold in a larger cluster was chosen deliberately, so it is kept.
  */
 export const adjustThreshold = (oldThreshold: number, validatorsBefore: number, validators: number): number => {
-  if (oldThreshold === 1 || oldThreshold < majorityOf(validatorsBefore)) return Math.min(oldThreshold, validators);
+  if (oldThreshold === 1 && validatorsBefore <= 2) return defaultThreshold(validators);
+  if (oldThreshold < majorityOf(validatorsBefore)) return Math.min(oldThreshold, validators);
   if (oldThreshold === majorityOf(validatorsBefore)) return majorityOf(validators);
   return Math.min(validators, Math.max(oldThreshold, majorityOf(validators)));
 };

@@ -6,7 +6,8 @@ import { commandText } from '../../../cluster/commandText.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { type ClusterFiles, clusterPaths } from '../../../cluster/files/clusterFiles.ts';
 import { normalizeServerUrl } from '../../../cluster/files/configSchema.ts';
-import { loadOrGenerateKeys, prepareNewNodeFiles } from '../../../cluster/files/newNode.ts';
+import { withFormerMembersRevoked } from '../../../cluster/files/formerMembers.ts';
+import { generateNodeKeys, prepareNewNodeFiles, preparePreviousKeyFiles } from '../../../cluster/files/newNode.ts';
 import type { Administrator } from '../../../cluster/files/nextMembership.ts';
 import { readText } from '../../../cluster/files/read.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
@@ -19,24 +20,15 @@ import { IsochronError } from '../../../protocol/errors.ts';
 import { toPublicMember } from '../../../protocol/material.ts';
 import { decodeJoinRequest, isJoinRequest } from '../../../protocol/membership/joinRequest.ts';
 import { withMember } from '../../../protocol/membership/successor.ts';
-import { type Member, membersMax, type Snapshot, validatorNamesOf } from '../../../protocol/membership/types.ts';
+import { type Member, membersMax, type Snapshot } from '../../../protocol/membership/types.ts';
 import { isName, reservedNames } from '../../../protocol/roles.ts';
 import { splitLines } from '../../../protocol/text.ts';
-import { defaultThreshold } from '../../../protocol/tokens/groupKey.ts';
 import type { Arguments } from '../../arguments.ts';
-import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import type { ExitCode } from '../../exitCodes.ts';
 import { parseMacOption } from '../../manifest/values.ts';
 import { confirmAndApplyMembership, type MembershipChange } from './signedChange.ts';
-import {
-  findOutdatedNodes,
-  loadAdministrator,
-  observeThreshold,
-  planValidatorChange,
-  rejectIfOutdated,
-  signChange,
-} from './signing.ts';
+import { loadAdministrator, planValidatorChange, rejectIfOutdated, signChange } from './signing.ts';
 
 /** @throws UsageError if the name is invalid, reserved or already in use */
 const assertNameAvailable = (name: string, { members }: Pick<Snapshot, 'members'>): void => {
@@ -117,20 +109,14 @@ const readJoiningMember = ({ config }: ClusterFiles, args: AddArguments, request
   return member;
 };
 
-/** @throws UsageError, FileError */
-const generateKeys = (context: Context, files: ClusterFiles, snapshot: Snapshot, args: AddArguments, name: string) => {
+/** @throws UsageError */
+const generateKeys = (context: Context, snapshot: Snapshot, args: AddArguments, name: string) => {
   const { role } = args;
   if (role === undefined) throw new UsageError('membership add needs --role validator or --role device');
   assertNameAvailable(name, snapshot);
   const macHex = parseMacOption('--mac', args.mac);
   const mac = macHex === undefined ? undefined : fromHex(macHex);
-  const nodeKeys = loadOrGenerateKeys(files, snapshot, { name, role, mac }, context.random);
-  const dir = clusterPaths(files.dir).node(name);
-  if (nodeKeys.isReused)
-    context.output.warn(
-      `${name} gets its earlier keys from ${dir}, so its earlier machine can log in again. If that machine is not trusted, use another name, or follow up with: ${commandFor(context, files.dir, ['replace', name, '--revoke'])}`,
-    );
-  return nodeKeys;
+  return generateNodeKeys(snapshot, { name, role, mac }, context.random);
 };
 
 /** Says how to start the nodes whose directories were created here. */
@@ -174,11 +160,14 @@ const planDevices = (
     snapshot = { ...snapshot, ...withMember(snapshot, member) };
   }
   const nodeFiles = names.flatMap((name) => {
-    const nodeKeys = generateKeys(context, files, snapshot, args, name);
+    const nodeKeys = generateKeys(context, snapshot, args, name);
     snapshot = { ...snapshot, ...withMember(snapshot, { ...toPublicMember(nodeKeys), addresses: [] }) };
     return prepareNewNodeFiles(files, nodeKeys);
   });
-  const nextMembership = signChange(context, membership, admin, { members: snapshot.members });
+  const nextMembership = signChange(context, membership, admin, {
+    members: snapshot.members,
+    ...withFormerMembersRevoked(files.dir, membership.currentMembership.snapshot, allNames),
+  });
   return { ...nextMembership, drafts: [...nextMembership.drafts, ...nodeFiles], ...startInstructions(files, names) };
 };
 
@@ -191,15 +180,14 @@ const planValidator = async (
   name: string,
 ): Promise<MembershipChange> => {
   const { files, currentMembership } = membership;
-  const nodeKeys = generateKeys(context, files, currentMembership.snapshot, args, name);
+  const nodeKeys = generateKeys(context, currentMembership.snapshot, args, name);
   const server = await planServer(context, args, membership, name);
-  const change = withMember(currentMembership.snapshot, {
-    ...toPublicMember(nodeKeys),
-    addresses: server?.addresses ?? [],
-  });
-  await rejectIfOutdated(membership, 'token_shares');
-  const threshold = await chooseThreshold(context, membership, args.threshold);
-  const { plan, tokenKey } = await planValidatorChange(context, membership, { ...change, threshold });
+  const change = {
+    ...withMember(currentMembership.snapshot, { ...toPublicMember(nodeKeys), addresses: server?.addresses ?? [] }),
+    ...withFormerMembersRevoked(files.dir, currentMembership.snapshot, [name]),
+  };
+  await rejectIfOutdated(membership, 'storage');
+  const { plan, tokenKey } = await planValidatorChange(context, membership, { ...change, threshold: args.threshold });
   const nextMembership = signChange(context, membership, admin, change, { servers: server && [server], tokenKey });
   const node = { ...nodeKeys, groupShare: tokenKey.shares.get(name) };
   const signers = { threshold: tokenKey.threshold, validators: tokenKey.shares.size };
@@ -207,27 +195,16 @@ const planValidator = async (
   const { next = [], nodesToStart = [] } = startInstructions(files, [name], server?.url);
   return {
     ...nextMembership,
-    drafts: [...nextMembership.drafts, ...prepareNewNodeFiles(files, node, server)],
+    drafts: [
+      ...nextMembership.drafts,
+      ...prepareNewNodeFiles(files, node, server),
+      ...preparePreviousKeyFiles(files, node, context.clock.now()),
+    ],
     next: [...next, ...(thresholdHint === undefined ? [] : [`once ${name} is running: ${thresholdHint}`])],
     followUp: { admin, plan, newValidator: name },
     nodesToStart,
     notes: [`Tokens are now signed by ${signers.threshold} of ${signers.validators} validators.`],
   };
-};
-
-/** On a terminal, offers to raise a threshold of 1 once there are enough validators to tolerate a failure. */
-const chooseThreshold = async (context: Context, membership: Membership, requestedThreshold: number | undefined) => {
-  if (requestedThreshold === 1 || (await observeThreshold(membership)) !== 1) return requestedThreshold;
-  if (requestedThreshold !== undefined) {
-    await rejectIfOutdated(membership, 'storage');
-    return requestedThreshold;
-  }
-  const validatorCount = validatorNamesOf(membership.currentMembership.snapshot).length + 1;
-  const majority = defaultThreshold(validatorCount);
-  if (majority === 1 || context.globals.yes || context.stdin.isTTY !== true) return undefined;
-  if ((await findOutdatedNodes(membership, 'storage')).length > 0) return undefined;
-  const offer = `Any one validator can sign tokens alone. Require ${majority} of ${validatorCount} from now on?`;
-  return (await confirm(context, offer)) ? majority : undefined;
 };
 
 /**

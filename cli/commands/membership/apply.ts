@@ -50,9 +50,11 @@ const rotateRouteSecret = async (context: Context, observed: Membership, admin: 
   // Another administrator may have removed a validator since the observation, and its data has not moved yet.
   if (validatorSetId({ members }) !== validatorSetId(observed.currentMembership.snapshot)) return;
   if (!tokenShares?.formerHolders?.length && !settings?.isCaExposed) return;
-  context.output.message(`Replacing the route secret${settings?.isCaExposed ? ' and the CA' : ''}.`);
   const { tokenKey } = await planValidatorChange(context, membership, { members, rotatesSecrets: true });
   const next = signChange(context, membership, admin, {}, { tokenKey });
+  const names = tokenShares?.formerHolders?.join(', ');
+  if (names) context.output.message(`Revoking ${names}.`);
+  context.output.message(`Replacing the route secret${next.hasNewCa ? ' and the CA' : ''}.`);
   const { nodes } = await replaceMembership(context, membership, next);
   const warnings = certificateWarnings(next, nodes);
   if (next.snapshot.settings?.isCaExposed) throw new UsageError(warnings.join('; '));
@@ -155,7 +157,7 @@ export const applyDueSteps = async (context: Context, args: Arguments<'membershi
   const { connection, currentMembership, files } = membership;
   const admin = loadAdministrator(context, args, membership);
   const names = validatorNamesOf(currentMembership.snapshot).join(', ');
-  const question = `Deliver the membership, replace the route secret and continue the ledger with ${names}, as needed?`;
+  const question = `Deliver the membership, revoke removed validators and continue the ledger with ${names}, as needed?`;
   if (connection !== undefined && !(await confirm(context, question))) {
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;

@@ -69,7 +69,7 @@ const performFollowUp = async (
   context: Context,
   membership: Membership,
   { admin, newValidator, plan, replacement, waits = false }: FollowUp,
-  { nodes, runningValidators = [] }: ReplaceResult,
+  { hasHost, nodes, runningValidators = [] }: ReplaceResult,
 ): Promise<ChangeOutcome> => {
   const { dir } = membership.files;
   if (nodes.some(({ ignores, node }) => ignores?.includes('storage') && isValidator(membership, node))) {
@@ -83,13 +83,14 @@ const performFollowUp = async (
     return { hasFailed: false, lines: [] };
   const { connection, currentMembership } = membership;
   const checks = connection === undefined ? [] : await fetchChecks(connection.bus, currentMembership.snapshot);
-  // A script starts the missing validators only after this command has returned. One that fails during the command
-  // is probably restarting, so it is worth waiting for.
+  // A script starts the missing validators only after this command has returned, whereas `up` restarts a replaced one
+  // at once. One that fails during the command is probably restarting, so it is worth waiting for.
   const isUp = (name: string): boolean =>
-    name !== newValidator &&
-    (runningValidators.includes(name) ||
-      checks.some(({ reporter }) => reporter === name) ||
-      nodes.some(({ error, node }) => node === name && error === null));
+    name === newValidator
+      ? hasHost && replacement !== undefined
+      : runningValidators.includes(name) ||
+        checks.some(({ reporter }) => reporter === name) ||
+        nodes.some(({ error, node }) => node === name && error === null);
   const absentNames = validatorNamesOf(membership.currentMembership.snapshot).filter((name) => !isUp(name));
   const command = commandFor(context, dir, ['membership', 'apply']);
   if (absentNames.length > 0 && !waits)

@@ -24,7 +24,7 @@ import { envelopeSchema } from '../../../protocol/membership/envelope.ts';
 import {
   assertExtendsSnapshot,
   isSuccessor,
-  withoutMember,
+  withRemovedMember,
   withRevokedMember,
 } from '../../../protocol/membership/successor.ts';
 import { MembershipError, type Snapshot } from '../../../protocol/membership/types.ts';
@@ -65,8 +65,8 @@ const assertStillMember = async (
       : (await findUndeliveredMembership(connection)) !== undefined;
   const lockoutText = mayBeUndelivered
     ? `An earlier revocation may not have reached the validators; send it with ${commandFor(context, files.dir, pushCommandWords(files.dir))}`
-    : 'A revoked member and a removed device are already locked out';
-  const advice = `${lockoutText}. If a validator was only removed, and may be in the wrong hands, run: ${command}`;
+    : 'A removed member is already locked out';
+  const advice = `${lockoutText}. If a validator's removal is unfinished or was made with version 0.10 or earlier, revoke it at once with: ${command}`;
   throw new MembershipError(
     'MEMBERSHIP_UNKNOWN_MEMBER',
     'members',
@@ -94,7 +94,7 @@ const removeOrRevoke = async (
       `${name} is already removed; finish the removal with: ${commandFor(context, files.dir, ['membership', 'apply'])}`,
     );
   if (isRevoked) await assertStillMember(context, membership, name);
-  const fields = (isRevoked ? withRevokedMember : withoutMember)(currentMembership.snapshot, name);
+  const fields = (isRevoked ? withRevokedMember : withRemovedMember)(currentMembership.snapshot, name);
   const admin = loadAdministrator(context, args, membership);
   if (currentMembership.snapshot.members.every((member) => member.name !== name || member.role !== 'validator'))
     return confirmAndApplyMembership(context, membership, signChange(context, membership, admin, fields));
@@ -108,7 +108,7 @@ const removeOrRevoke = async (
     (node) => node !== 'host' && node !== name,
   );
   if (outdatedNodes.length > 0) {
-    const followUp = `${outdatedNodes.join(', ')}: restart with this version, then rotate the secrets that ${name} knows with ${commandText(['mat', 'redeal', files.dir])}`;
+    const followUp = `${outdatedNodes.join(', ')}: restart with this version, then rotate the secrets that ${name} knows with ${commandText(['mat', 'redeal', files.dir, '--revoke'])}`;
     return confirmAndApplyMembership(context, membership, {
       ...signChange(context, membership, admin, fields),
       next: [followUp],

@@ -15,7 +15,7 @@ import {
   readClusterFiles,
   readClusterMembership,
 } from '../../../cluster/files/clusterFiles.ts';
-import { loadOrGenerateKeys } from '../../../cluster/files/newNode.ts';
+import { generateNodeKeys } from '../../../cluster/files/newNode.ts';
 import { loadSystemKey } from '../../../cluster/files/nextMembership.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { listOrRecreateServers } from '../../../cluster/files/servers/newServer.ts';
@@ -97,7 +97,7 @@ const replaceValidators = async (
   let next = base;
   for (const member of base.members.filter(({ role }) => role === 'validator')) {
     const { mac, name } = member;
-    const keys = loadOrGenerateKeys(files, next, { name, role: 'validator', mac, hasNewKeys: true }, context.random);
+    const keys = generateNodeKeys(next, { name, role: 'validator', mac }, context.random);
     const relocation = await relocateServer(context, membership, member, addresses.get(name), servers);
     if (relocation === undefined && addresses.has(name))
       throw new UsageError(`--server: ${explainMissingServer(member, files.config)}`);

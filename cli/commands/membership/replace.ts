@@ -6,7 +6,7 @@ import { isLoopback } from '../../../bus/nats/servers.ts';
 import { commandText } from '../../../cluster/commandText.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths } from '../../../cluster/files/clusterFiles.ts';
-import { loadOrGenerateKeys } from '../../../cluster/files/newNode.ts';
+import { generateNodeKeys } from '../../../cluster/files/newNode.ts';
 import { hasSystemKey } from '../../../cluster/files/nextMembership.ts';
 import { tlsFiles } from '../../../cluster/files/nodeFiles.ts';
 import { clearRestoreRecord, readRestoredRank } from '../../../cluster/files/restoreRecord.ts';
@@ -47,10 +47,10 @@ const completesRebuild = ({ output }: Context, { files }: Membership, departure:
 };
 
 /**
- * Rebuilds a node's directory. Its existing keys are reused if they are available, because the ledger identifies the
- * node by them. Replacing a validator also gives every validator a new token key share.
+ * Rebuilds a node's directory with new keys. Replacing a validator also gives every validator a new token key share.
  */
 export const replaceNode = async (context: Context, args: Arguments<'replace'>): Promise<ExitCode> => {
+  if (args.revoke && args.noRevoke) throw new UsageError('pass only one of --revoke and --no-revoke');
   const membership = await openMembership(context);
   const { files, currentMembership } = membership;
   const { snapshot } = currentMembership;
@@ -59,21 +59,26 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
   const { addresses, mac, name, role } = member;
   if (role === 'client') throw new UsageError(`${name} is a client application, not a node`);
   if (args.wait && role !== 'validator') throw new UsageError('--wait applies only when you replace a validator');
-  const nodeKeys = loadOrGenerateKeys(files, snapshot, { name, role, mac, hasNewKeys: args.revoke }, context.random);
+  const nodeKeys = generateNodeKeys(snapshot, { name, role, mac }, context.random);
   const relocation = await relocateServer(context, membership, member, args.server);
   if (relocation === undefined && args.server !== undefined)
     context.output.warn(`--server has no effect: ${explainMissingServer(member, files.config)}`);
   const departure = role === 'validator' ? await observeDeparture(context, membership, 'replace', name) : undefined;
   if (departure !== undefined) assertKeepsData(context, departure, args.acceptLoss);
+  if (args.noRevoke && departure?.isLocal === false && departure.checks.some(({ reporter }) => reporter === name))
+    throw new UsageError(`${name} is still running, so its disk is not destroyed; omit --no-revoke`);
   const updatedMember = { ...toPublicMember(nodeKeys), addresses: relocation?.server.addresses ?? addresses };
-  const change = withUpdatedMember(snapshot, updatedMember);
-  const isRevoked = change.revoked !== undefined;
-  if (role === 'validator') await rejectIfOutdated(membership, isRevoked ? 'routes' : 'token_shares');
+  const change = {
+    ...withUpdatedMember(snapshot, updatedMember),
+    ...(args.noRevoke && { revoked: snapshot.revoked ?? [] }),
+  };
+  if (role === 'validator') await rejectIfOutdated(membership, 'routes');
   const isRebuild = departure !== undefined && completesRebuild(context, membership, departure);
   const servers = relocation ? [relocation.server] : [];
   const signReplacement = async () => {
     const { plan, tokenKey } = role === 'validator' ? await planValidatorChange(context, membership, change) : {};
-    return { ...signChange(context, membership, admin, change, { servers, tokenKey }), admin, plan, tokenKey };
+    const options = { servers, tokenKey, areOldKeysDestroyed: args.noRevoke };
+    return { ...signChange(context, membership, admin, change, options), admin, plan, tokenKey };
   };
   const { plan, tokenKey, ...signed } = isRebuild
     ? await signHandOver(context, membership, change, { isRebuild, servers })
@@ -84,9 +89,7 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
     expectsActors: departure !== undefined && mayHaveActors(departure),
     nowMs: context.clock.now(),
   });
-  const isRunning = departure?.checks.some(({ reporter }) => reporter === name) === true;
-  const hasTwin = isRunning && !departure.isLocal && !isRevoked && !relocation?.moves.length;
-  const replacement = { name, rank: nodeKeys.rank ?? 0, hasTwin };
+  const replacement = { name, rank: nodeKeys.rank ?? 0 };
   const dir = clusterPaths(files.dir).node(name);
   if (role === 'validator' && validatorNamesOf(snapshot).length === 1)
     context.output.warn(`${name} has the only copy of the ledger; without its data.sqlite, it starts a new ledger`);
@@ -100,12 +103,6 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
       `copy ${dir}/ to ${name}'s machine, replacing its old directory; add machine-specific settings, such as health ports, to its isochron.json`,
       isRebuild ? recoverySteps(context, files, signed.snapshot) : [],
     ),
-    // `up` restarts only the nodes whose membership entry has changed. A validator always gets a new rank.
-    ...(membership.connection?.record !== undefined &&
-      role !== 'validator' &&
-      !isRevoked && {
-        closingLine: `${name} keeps its keys. To restart it, run: ${commandText(['restart', name])}`,
-      }),
   });
 };
 

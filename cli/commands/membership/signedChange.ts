@@ -69,7 +69,9 @@ const planLines = ({ draining, needsLedgerRecovery, secrets }: ChangePlan): read
   ...(secrets?.keepsRouteSecret === false ? ['  ~ the route secret of the nats-servers'] : []),
   ...draining.map((name) => `  then: move the stored data off ${name}`),
   ...(needsLedgerRecovery ? ['  then: authorise the current validators to continue the ledger'] : []),
-  ...(secrets?.formerHolders.length ? ['  then: replace the route secret of the nats-servers'] : []),
+  ...(secrets?.formerHolders.length
+    ? [`  then: revoke ${secrets.formerHolders.join(', ')}, and replace the route secret, the CA and all tokens`]
+    : []),
 ];
 
 /** Explains how absent members find the cluster again after a validator's address has gone. */

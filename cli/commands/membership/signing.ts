@@ -37,20 +37,19 @@ export const planValidatorChange = async (
   const { files } = membership;
   const { snapshot } = membership.currentMembership;
   const observedThreshold = await observeThreshold(membership);
-  let { threshold } = intent;
   // A refusal would block a revocation, and a recovery from the custodians' files.
-  if (observedThreshold === undefined && threshold === undefined) {
-    threshold = defaultThreshold(validatorNamesOf(intent).length);
+  const fallbackThreshold = defaultThreshold(validatorNamesOf(intent).length);
+  if (observedThreshold === undefined && intent.threshold === undefined && !snapshot.signsAlone)
     output.warn(
-      `the current token threshold is unknown, because no validator or node directory is available. This change sets it to ${threshold}; to choose another, run isochron mat redeal --threshold`,
+      `the current token threshold is unknown, because no validator or node directory is available. This change sets it to ${fallbackThreshold}; to choose another, run isochron mat redeal --threshold`,
     );
-  }
   const facts = {
     configuredNames: configuredServerNames(files),
     isLocal: runsFromDirectory(files, snapshot),
     observedThreshold,
+    fallbackThreshold,
   };
-  const plan = planChange(snapshot, { ...intent, threshold }, facts);
+  const plan = planChange(snapshot, intent, facts);
   if (plan.secrets === undefined) throw new Error('the change affects no validator');
   return { plan, tokenKey: await dealShares(membership, intent.members, random, plan.secrets) };
 };

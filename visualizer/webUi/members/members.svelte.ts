@@ -19,7 +19,7 @@ import {
   isSuccessor,
   nextSnapshot,
   withMember,
-  withoutMember,
+  withRemovedMember,
   withRevokedMember,
 } from '../../../protocol/membership/successor.ts';
 import type { Member, SnapshotFields } from '../../../protocol/membership/types.ts';
@@ -164,7 +164,7 @@ export interface Edit {
 export const removeEdit = (name: string): Edit => ({
   name,
   kind: 'remove',
-  apply: (fields) => withoutMember(fields, name),
+  apply: (fields) => withRemovedMember(fields, name),
 });
 export const revokeEdit = (name: string): Edit => ({
   name,
@@ -204,7 +204,7 @@ interface SigningOptions extends Pick<SnapshotFields, 'settings'> {
   /** The signing time, in Unix ms. */
   readonly nowMs: number;
   /** A new token key for the remaining validators. */
-  readonly tokenKey?: Pick<SnapshotFields, 'groupKey' | 'tokenShares'> | undefined;
+  readonly tokenKey?: Pick<SnapshotFields, 'groupKey' | 'revoked' | 'signsAlone' | 'tokenShares'> | undefined;
 }
 
 /** Signs the next membership version, and verifies it as the nodes will. @throws MembershipError */

@@ -6,7 +6,7 @@ import {
   type VerifiedMembership,
 } from '../../../cluster/membership/heldMembership.ts';
 import { fetchChecks } from '../../../cluster/membership/placement.ts';
-import { isCaExposed, planChange, withPlannedRoutes } from '../../../protocol/membership/plan.ts';
+import { isCaExposed, planChange, plannedFields, withPlannedRoutes } from '../../../protocol/membership/plan.ts';
 import { diffMemberships } from '../../../protocol/membership/successor.ts';
 import type { SnapshotFields } from '../../../protocol/membership/types.ts';
 import { dealTokenKey, validatorsOf } from '../../../protocol/tokens/groupKey.ts';
@@ -46,11 +46,13 @@ export const planEdits = async (
   const plan = planChange(snapshot, next, { configuredNames, isLocal, observedThreshold });
   const draining = isLocal ? [] : plan.draining;
   const outdatedNodes = (await listOutdatedNodes(bus, current, auditName, 'routes')).filter((name) => name !== 'host');
+  const planned = plan.secrets && plannedFields(plan.secrets, next);
   // A browser cannot issue certificates, so it leaves the new CA to `membership apply`.
-  const needsNewCa = snapshot.settings?.ca !== undefined && isCaExposed(snapshot, next, configuredNames);
+  const needsNewCa =
+    snapshot.settings?.ca !== undefined && isCaExposed(snapshot, { ...next, ...planned }, configuredNames);
   const settings = snapshot.settings && { ...snapshot.settings, isCaExposed: needsNewCa };
   if (plan.secrets === undefined || outdatedNodes.length > 0) return { draining, outdatedNodes, settings };
   const { groupKey, tokenShares } = await dealTokenKey(next.members, randomBytes, plan.secrets.threshold);
-  const tokenKey = { groupKey, tokenShares: withPlannedRoutes(snapshot, next, plan.secrets, tokenShares) };
+  const tokenKey = { ...planned, groupKey, tokenShares: withPlannedRoutes(snapshot, next, plan.secrets, tokenShares) };
   return { draining, outdatedNodes, settings, tokenKey };
 };

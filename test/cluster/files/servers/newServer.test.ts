@@ -142,6 +142,9 @@ it('the route secret changes only when a validator that knows it leaves', async 
         thresholdBefore: 1,
         keepsRouteSecret,
         formerHolders: [],
+        formerKeys: [],
+        revokedKeys: [],
+        signsAlone: false,
       })
     ).routeSecret;
   expect(await secretAfter(true)).toBe(own?.routes.secret);

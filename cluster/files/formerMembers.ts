@@ -1,0 +1,43 @@
+/**
+ * Finds the former members whose keys are not revoked. Releases up to 0.10 removed a member without revoking it, and
+ * left no record of it except its directory in `nodes/`.
+ */
+import { existsSync, readdirSync } from 'node:fs';
+import { loginKeysOf } from '../../protocol/membership/successor.ts';
+import type { SnapshotFields } from '../../protocol/membership/types.ts';
+import { clusterPaths, readNkey } from './clusterFiles.ts';
+import { nodePaths } from './nodeFiles.ts';
+
+export interface FormerMember {
+  readonly name: string;
+  readonly role: 'validator' | 'device';
+  /** Its public keys that are not revoked. */
+  readonly keys: readonly string[];
+}
+
+/** Omits a validator that is still handing over its data, because the last step of its removal revokes it. @throws FileError */
+export const findUnrevokedMembers = (dir: string, snapshot: SnapshotFields): readonly FormerMember[] => {
+  const { members, revoked = [], tokenShares } = snapshot;
+  const { node, nodes } = clusterPaths(dir);
+  const knownKeys = new Set([...members.flatMap(loginKeysOf), ...revoked, ...(tokenShares?.formerKeys ?? [])]);
+  const names = new Set(members.map(({ name }) => name));
+  return (existsSync(nodes) ? readdirSync(nodes) : []).flatMap((name): readonly FormerMember[] => {
+    if (names.has(name)) return [];
+    const { matShare, memberKey, natsKey } = nodePaths(node(name));
+    const keys = [memberKey, natsKey]
+      .flatMap((file) => (existsSync(file) ? readNkey(file).publicKey : []))
+      .filter((key) => !knownKeys.has(key));
+    return keys.length === 0 ? [] : [{ name, role: existsSync(matShare) ? 'validator' : 'device', keys }];
+  });
+};
+
+/** @param names the former members to revoke. Default: all. */
+export const withFormerMembersRevoked = (
+  dir: string,
+  snapshot: SnapshotFields,
+  names?: readonly string[],
+): Pick<SnapshotFields, 'revoked'> => {
+  const formerMembers = findUnrevokedMembers(dir, snapshot).filter(({ name }) => names?.includes(name) ?? true);
+  const keys = formerMembers.flatMap(({ keys }) => keys);
+  return keys.length === 0 ? {} : { revoked: [...new Set([...(snapshot.revoked ?? []), ...keys])] };
+};
