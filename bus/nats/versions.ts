@@ -136,11 +136,14 @@ export const versionWithout = (problems: readonly ServerProblem[]): string =>
 
 export const recommendedServerVersion = versionWithout(Object.values(serverProblems));
 
+/** The oldest nats-server without a known loss of acknowledged writes. */
+export const losslessVersionMin = serverProblems.unsyncedCompaction.fixedIn;
+
 /** Returns the warning for a cluster on several machines, or undefined if the version is fit for production. */
 export const productionWarning = (version: string): string | undefined =>
-  isAtLeast(version, recommendedServerVersion)
+  isAtLeast(version, losslessVersionMin)
     ? undefined
-    : `nats-server ${version} is too old for production: ${serverProblems.unsyncedCompaction.risk}; install ${recommendedServerVersion} or later (docs/install.md#nats-server-versions)`;
+    : `nats-server ${version} is too old for production: ${serverProblems.unsyncedCompaction.risk}; install ${losslessVersionMin} or later (docs/install.md#nats-server-versions)`;
 
 /**
  * The oldest nats-server whose deletions survive a crash. Older versions may serve a deleted message again, unless it

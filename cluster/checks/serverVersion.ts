@@ -1,17 +1,18 @@
-/** Warns if a cluster on several machines uses a nats-server that is too old for production. */
+/** Reports a nats-server that can lose acknowledged writes, in a cluster on several machines. */
 import { isLoopback } from '../../bus/nats/servers.ts';
 import { productionWarning } from '../../bus/nats/versions.ts';
 import type { HealthCheck } from '../../protocol/health.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { hostAndPort } from '../files/servers/addresses.ts';
 import { probeServerInfo } from '../host/servers/serverInfo.ts';
+import { upgradeAdvice } from '../install/findNatsServer.ts';
 import { checkResultBuilders, type Monitor } from './monitor.ts';
 
 const probeTimeoutMs = 2_000;
 /** The version changes only when the server restarts, so it is read rarely. */
 const versionAgeMaxMs = 60_000;
 
-const { ok } = checkResultBuilders('server version');
+const { ok, problem } = checkResultBuilders('server version');
 
 /** Returns no monitor for a loopback address, which other machines cannot use. */
 export const serverVersionMonitors = (url: string, clock: Clock): readonly Monitor[] => {
@@ -26,6 +27,7 @@ export const serverVersionMonitors = (url: string, clock: Clock): readonly Monit
     warning = productionWarning(info.version);
     nextProbeMs = clock.elapsed() + versionAgeMaxMs;
   };
-  const check = (): HealthCheck => ({ ...ok(), ...(warning !== undefined && { warning }) });
+  const advice = `on the server's machine, ${upgradeAdvice(process.env)}. Then restart the validators one at a time`;
+  const check = (): HealthCheck => (warning === undefined ? ok() : problem('warning', warning, { advice }));
   return [{ probe, check }];
 };

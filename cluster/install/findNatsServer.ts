@@ -13,6 +13,8 @@ const versionTimeoutMs = 30_000;
 /** Maps Node.js architecture names to the names used in NATS release archives. */
 const releaseArchitectures: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64', arm: 'arm7' };
 
+type Machine = Pick<NodeJS.Process, 'platform' | 'arch'>;
+
 export const cachedNatsServer = (env: Env): string => join(userCacheDirectory(env), 'bin', 'nats-server');
 
 /**
@@ -53,15 +55,26 @@ export const hasApt = (directories: readonly string[]): boolean =>
   ['apt-get', 'dpkg-deb'].every((name) => findExecutable(name, directories) !== undefined);
 
 /** Returns the command with which the user can install nats-server, given the package managers in `directories`. */
-export const installCommand = (
-  env: Env,
-  directories: readonly string[],
-  { platform, arch }: Pick<NodeJS.Process, 'platform' | 'arch'> = process,
-): string => {
+export const installCommand = (env: Env, directories: readonly string[], machine: Machine = process): string => {
   if (hasApt(directories)) return 'sudo apt-get update && sudo apt-get install nats-server';
   if (findExecutable('brew', directories) !== undefined) return 'brew install nats-server';
+  return downloadCommand(dirname(cachedNatsServer(env)), machine);
+};
+
+/** This directory precedes those of the distribution's package, in the usual `PATH` and in the systemd units. */
+const systemDirectory = '/usr/local/bin';
+
+/** Says how to replace this machine's nats-server with a maintained release, which distributions may not package. */
+export const upgradeAdvice = (env: Env, binary?: string): string => {
+  const isCached = binary === cachedNatsServer(env);
+  const command = downloadCommand(isCached ? dirname(binary) : systemDirectory, process);
+  const remainder = env.NATS_SERVER_BIN && !isCached ? `, and set NATS_SERVER_BIN=${systemDirectory}/nats-server` : '';
+  return `to get nats-server ${suggestedServerVersion}, run \`${command}\`${remainder}`;
+};
+
+const downloadCommand = (directory: string, { platform, arch }: Machine): string => {
   const architecture = releaseArchitectures[arch];
-  const target = shellQuote(dirname(cachedNatsServer(env)));
+  const target = shellQuote(directory);
   if ((platform !== 'linux' && platform !== 'darwin') || architecture === undefined)
     return `GOBIN=${target} go install github.com/nats-io/nats-server/v2@latest`;
   // The release binaries are statically linked, so one command serves every distribution.
@@ -71,8 +84,9 @@ export const installCommand = (
     'cd "$(mktemp -d)"',
     `curl -fsSL -O ${release}/${archive} -O ${release}/SHA256SUMS`,
     `grep ' ${archive}$' SHA256SUMS | ${platform === 'darwin' ? 'shasum -a 256' : 'sha256sum'} -c -`,
-    `mkdir -p ${target}`,
-    `tar -xzf ${archive} --strip-components=1 -C ${target}`,
+    ...(directory === systemDirectory
+      ? [`tar -xzf ${archive} --strip-components=1`, `sudo install nats-server ${target}`]
+      : [`mkdir -p ${target}`, `tar -xzf ${archive} --strip-components=1 -C ${target}`]),
   ];
   return `(${steps.join(' && ')})`;
 };

@@ -4,14 +4,18 @@ import { existsSync } from 'node:fs';
 import { createConnector } from '../../bus/nats/credentials.ts';
 import { isServerNamed, serverName } from '../../bus/nats/serverConfig.ts';
 import { fetchServerStats, type ServerStats } from '../../bus/nats/serverStats.ts';
+import { isLoopback } from '../../bus/nats/servers.ts';
+import { productionWarning } from '../../bus/nats/versions.ts';
 import { IsochronError, ignoreIsochronError } from '../../protocol/errors.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { type ClusterFiles, clusterPaths, readNkey, resolveTlsFiles } from '../files/clusterFiles.ts';
 import { nodePaths } from '../files/nodeFiles.ts';
+import { hostAndPort } from '../files/servers/addresses.ts';
 import { serverUrlsOf } from '../files/servers/currentServers.ts';
 import { deriveSystemAccountKey } from '../files/servers/serverFile.ts';
 import { probeServerInfo, type ServerInfoMessage } from '../host/servers/serverInfo.ts';
+import { upgradeAdvice } from '../install/findNatsServer.ts';
 import { natsServerName } from './view.ts';
 
 export interface ServerView {
@@ -58,6 +62,23 @@ const expectedServers = (
 };
 
 const serverInfoTimeoutMs = 2_000;
+
+/**
+ * Describes each server on a non-loopback address that can lose acknowledged writes, with the remedy. It asks the
+ * servers themselves, so it also works before the validators are upgraded.
+ */
+export const findLossyServers = async (
+  files: ClusterFiles,
+  membership: Pick<Snapshot, 'members'>,
+  clock: Clock,
+): Promise<readonly string[]> => {
+  const servers = expectedServers(files, membership).filter(({ url }) => !isLoopback(hostAndPort(url).host));
+  const infos = await Promise.all(servers.map(({ url }) => probeServerInfo(url, clock, serverInfoTimeoutMs)));
+  return servers.flatMap(({ name }, index) => {
+    const warning = infos[index] && productionWarning(infos[index].version);
+    return warning === undefined ? [] : [`${name}: ${warning}. On its machine, ${upgradeAdvice({})}`];
+  });
+};
 
 /**
  * Probes every server that should exist, and reports those that are missing or lack a route.

@@ -1,5 +1,6 @@
 /** Generates the section of docs/install.md that lists the versions of nats-server. */
 import {
+  losslessVersionMin,
   recommendedServerVersion,
   type ServerProblem,
   serverProblems,
@@ -20,7 +21,7 @@ const section = (): string =>
     '',
     '<!-- `npm run docs` generates this section from bus/nats/versions.ts. -->',
     '',
-    `Use nats-server ${recommendedServerVersion} or later in production, preferably a release that NATS still maintains, such as ${suggestedServerVersion}. Isochron runs on ${serverVersionMin} or later, which is enough for development and the tutorials. Older servers have the problems below, and \`isochron doctor\` warns about the risks to your cluster. If a cluster on several machines uses an older server, \`init\` and \`status\` warn too.`,
+    `Use nats-server ${recommendedServerVersion} or later in production, preferably a release that NATS still maintains, such as ${suggestedServerVersion}. Isochron runs on ${serverVersionMin} or later, which is enough for development and the tutorials. Older servers have the problems below, and \`isochron doctor\` warns about the risks to your cluster. A validator with a non-loopback address refuses to create its store on a server before ${losslessVersionMin}, and prints the command that downloads a maintained release. A validator that already has a store keeps running, but \`isochron status --check\` fails until you have upgraded its server.`,
     '',
     '| Fixed in | Affected setup | Problem |',
     '|---|---|---|',

@@ -10,6 +10,7 @@ import { checkResultBuilders } from '../../checks/monitor.ts';
 import { reloadCheckName } from '../../membership/nextStep.ts';
 import { JetStreamServers, type JetStreamServersOptions } from './jetStreamServers.ts';
 import { type ManagedServer, startNatsServer } from './natsServer.ts';
+import { assertMayCreateStore } from './storeGuard.ts';
 import { parseLogLine } from './supervisedServer.ts';
 
 const { problem, unknown } = checkResultBuilders(reloadCheckName);
@@ -45,9 +46,10 @@ export class HostedServer {
     return url.startsWith('tls://') ? url : (this.#process?.url ?? url);
   }
 
-  /** @throws the errors of `startNatsServer` */
+  /** @throws the errors of `assertMayCreateStore` and `startNatsServer` */
   async start(): Promise<ManagedServer> {
-    const { clock, directory, onLog } = this.#options;
+    const { clock, directory, onLog, url } = this.#options;
+    assertMayCreateStore(url, this.config.storeDirectory);
     this.#process = await startNatsServer({
       directory,
       config: this.config,

@@ -37,14 +37,12 @@ test.each<[string, string, object[]]>([
 });
 
 test.each([
-  ['the original directory', true, 0, true],
-  ['the directory of an earlier replacement', true, 4, false],
-  ['the new directory', false, 5, true],
-  ['an earlier release that was already running', true, undefined, true],
-  ['an earlier release that has started since', false, undefined, false],
-])('a replacement that finds %s keeps waiting: %s', (_, waits, installedRank, hasTwin) => {
+  ['the original directory', true, 0],
+  ['the directory of an earlier replacement', true, 4],
+  ['the new directory', false, 5],
+])('a replacement that finds %s keeps waiting: %s', (_, waits, installedRank) => {
   const checks = [{ name: 'member', ready: true, reporter: 'validator-2', installedRank }];
-  expect(replacementStep({ name: 'validator-2', rank: 5, hasTwin }, checks)?.type === 'wait').toBe(waits);
+  expect(replacementStep({ name: 'validator-2', rank: 5 }, checks)?.type === 'wait').toBe(waits);
 });
 
 test('a further change that is due is reported, but does not fail the current one', () => {
