@@ -42,15 +42,20 @@ const assertNameAvailable = (name: string, { members }: Pick<Snapshot, 'members'
 type AddArguments = Arguments<'membership'>;
 
 /** The usual column titles are valid names too, and would become devices. */
-const titlePattern = /^(name|id|device|node|member|host|hostname|sensor)s?$/i;
+const titlePattern =
+  /^([a-z]+[-_ ])*(device|node|member|host|sensor|machine)?(name|id|identifier|label|serial|number|list|request)s?$|^(device|node|member|host|sensor|machine)s?$/i;
+/** Concatenated lists have titles further down. Only unmistakable ones count there, so `sensor` is a device. */
+const laterTitlePattern = /^((device|node|member|host|sensor|machine)[-_ ]?)?(name|id)s?$/i;
 
 /** @throws FileError, or the error of the first malformed entry with its line number */
-const readEntryFile = (file: string): readonly string[] =>
-  splitLines(readText(file)).flatMap((line, index) => {
-    const entry = line.trim();
-    if (entry === '' || entry.startsWith('#')) return [];
+const readEntryFile = (file: string): readonly string[] => {
+  const lines = splitLines(readText(file)).map((line) => line.trim());
+  const isEntry = (line: string): boolean => line !== '' && !line.startsWith('#');
+  const firstIndex = lines.findIndex(isEntry);
+  return lines.flatMap((entry, index) => {
+    if (!isEntry(entry)) return [];
     try {
-      if (index === 0 && titlePattern.test(entry))
+      if ((index === firstIndex ? titlePattern : laterTitlePattern).test(entry))
         throw new UsageError(`'${entry}' looks like a title row; remove it, or pass that name as an argument`);
       if (isJoinRequest(entry)) decodeJoinRequest(entry);
       else assertNameAvailable(entry, { members: [] });
@@ -60,6 +65,7 @@ const readEntryFile = (file: string): readonly string[] =>
     }
     return entry;
   });
+};
 
 /** Returns the names and join requests on the command line and in the files. @throws UsageError, FileError */
 const readEntries = ({ cwd }: Context, { file: files, mac, more, operand, role }: AddArguments): readonly string[] => {

@@ -54,6 +54,11 @@ test.each<[string, Values]>([
 test.each([
   ['b\n\nisochron-join://abc\n', 'devices.txt:3: join request'],
   ['name\nb\n', "devices.txt:1: 'name' looks like a title row"],
+  ['# north site\n\nname\nb\n', "devices.txt:3: 'name' looks like a title row"],
+  ['\ndevices\nb\n', "devices.txt:2: 'devices' looks like a title row"],
+  ['device-name\nb\n', "devices.txt:1: 'device-name' looks like a title row"],
+  ['Serial Number\nb\n', "devices.txt:1: 'Serial Number' looks like a title row"],
+  ['b\nsensor\nhostname\nc\n', "devices.txt:3: 'hostname' looks like a title row"],
 ])('a wrong entry in the file %j is reported with its line', async (text, message) => {
   const file = join(temporaryDirectory(), 'devices.txt');
   writeFileSync(file, text);
