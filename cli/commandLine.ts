@@ -47,11 +47,10 @@ export const runCommandLine = async (argv: readonly string[], environment: Proce
   const createOutput = (json: boolean, quiet: boolean): Output =>
     new Output({ stdout, stderr, json, quiet, env, program });
   try {
-    const { globals, request, warnings } = parseCommandLine(argv);
+    const { globals, request } = parseCommandLine(argv);
     const output = createOutput(globals.json, globals.quiet);
     const runsCommand = !('text' in request);
     onOutput?.(output, runsCommand && request.spec.runsUntilSignal === true);
-    for (const warning of warnings) output.warn(warning);
     if (!runsCommand) output.write(request.text);
     const code = runsCommand ? await executeCommand({ ...request, argv }, globals, output, environment) : exitCodes.ok;
     // Flushing ensures that a stream error is handled before the process exits.
@@ -94,7 +93,6 @@ interface Invocation {
   readonly globals: GlobalArguments;
   /** The command to run, or the help or version text to print. */
   readonly request: ParsedCommand | { readonly text: string };
-  readonly warnings: ReadonlySet<string>;
 }
 
 /**
@@ -105,7 +103,6 @@ export const parseCommandLine = (argv: readonly string[]): Invocation => {
   checkMangledArguments(argv);
   let text = '';
   let call: ParsedCommand | undefined;
-  const warnings = new Set<string>();
   const program = new Command('isochron')
     .description(
       'Isochron is a fault-tolerant actor runtime and a cluster built on it.\nRun `isochron up` to start a local cluster, or `isochron help <command>` for details.',
@@ -125,9 +122,9 @@ export const parseCommandLine = (argv: readonly string[]): Invocation => {
       writeErr: () => undefined,
       outputError: () => undefined,
     });
-  for (const option of globalOptions) program.addOption(buildOption(option, warnings));
+  const globalValues = addOptions(program, globalOptions);
   for (const spec of manifest) {
-    const command = buildCommand(spec, warnings, (parsedCommand) => {
+    const command = buildCommand(spec, (parsedCommand) => {
       call = parsedCommand;
     });
     program.addCommand(command.copyInheritedSettings(program), { hidden: spec.hidden === true });
@@ -138,8 +135,8 @@ export const parseCommandLine = (argv: readonly string[]): Invocation => {
     if (!(error instanceof CommanderError)) throw error;
     if (error.exitCode !== 0) throw new UsageError(commanderMessageText(error, program.args), { cause: error });
   }
-  const globals = withDefaults({ options: globalOptions }, explicitOptionValues(globalOptions, program));
-  return { globals: globals as GlobalArguments, request: call ?? { text }, warnings };
+  const globals = withDefaults({ options: globalOptions }, globalValues);
+  return { globals: globals as GlobalArguments, request: call ?? { text } };
 };
 
 const optionNames = new Set([...globalOptions, ...manifest.flatMap(collectOptions)].map(({ name }) => name));
@@ -201,9 +198,8 @@ const expandListAlias = (argv: readonly string[]): readonly string[] => {
     : argv;
 };
 
-const buildCommand = (spec: ManifestEntry, warnings: Set<string>, onParsed: (call: ParsedCommand) => void): Command => {
+const buildCommand = (spec: ManifestEntry, onParsed: (call: ParsedCommand) => void): Command => {
   const { args = [] } = spec;
-  const options = collectOptions(spec);
   const command = new Command(spec.name).summary(spec.summary).helpGroup(`${spec.group}:`);
   for (const argumentSpec of args) {
     const { name, value, variadic } = argumentSpec;
@@ -212,10 +208,9 @@ const buildCommand = (spec: ManifestEntry, warnings: Set<string>, onParsed: (cal
     if (variadic !== true && name !== 'action') argument.argParser(createValueParser(`<${name}>`, value));
     command.addArgument(argument);
   }
-  for (const option of options.flatMap(withAliases)) command.addOption(buildOption(option, warnings));
+  const values = addOptions(command, collectOptions(spec));
   if (spec.hidden === true) command.allowUnknownOption();
   return command.action(() => {
-    const values = explicitOptionValues(options, command);
     for (const [index, { name }] of args.entries()) values[name] = command.processedArgs[index];
     if (takesOnlySubcommands(spec)) values.action = resolveSubcommand(spec, command.args[0], values);
     onParsed({ spec, args: withDefaults(spec, values) });
@@ -251,33 +246,39 @@ const withAliases = (spec: OptionSpec): readonly OptionSpec[] => {
   return [spec, ...aliases.map((name) => ({ ...sharedFields, name }))];
 };
 
-const buildOption = (spec: OptionSpec, warnings: Set<string>): Option => {
-  const option = new Option(optionFlags(spec), spec.summary);
-  if (spec.value === undefined) return option;
-  const parse = createValueParser(`--${spec.name}`, spec.value);
-  const isRepeatable = spec.repeatable === true;
-  option.argParser<ArgumentValue>((text, previousValues) => {
-    if (spec.selectsOne === true && previousValues !== undefined)
-      warnings.add(`--${spec.name} takes one value, so only the last is used; run the command once for each value`);
-    return isRepeatable ? [...(Array.isArray(previousValues) ? previousValues : []), String(parse(text))] : parse(text);
-  });
-  return option;
+/**
+ * Declares the options, and returns the object that receives their values by camelCase name during parsing. Commander's
+ * own values are not used, because it keeps only the last one, also between `--x` and `--no-x`.
+ */
+const addOptions = (command: Command, specs: readonly OptionSpec[]): Record<string, ArgumentValue | undefined> => {
+  const values: Record<string, ArgumentValue | undefined> = {};
+  for (const spec of specs) {
+    const key = toCamelCase(spec.name);
+    const oppositeName = spec.name.startsWith('no-') ? spec.name.slice('no-'.length) : `no-${spec.name}`;
+    for (const spelling of withAliases(spec)) {
+      command.addOption(new Option(optionFlags(spelling), spec.summary));
+      command.on(`option:${spelling.name}`, (text: string) => {
+        if (values[toCamelCase(oppositeName)] !== undefined)
+          throw new UsageError(`--${spec.name} contradicts --${oppositeName}; remove one of them`);
+        const value = spec.value === undefined || createValueParser(`--${spelling.name}`, spec.value)(text);
+        values[key] = combineValues(spec, values[key], value);
+      });
+    }
+  }
+  return values;
 };
 
-/** Returns the options that appear on the command line, by camelCase name. */
-const explicitOptionValues = (
-  specs: readonly OptionSpec[],
-  command: Command,
-): Record<string, ArgumentValue | undefined> => {
-  const readOption = (name: string): ArgumentValue | undefined => {
-    if (!name.startsWith('no-')) return command.getOptionValue(toCamelCase(name));
-    // commander stores `--no-x` as `x`, which is true until the option is given.
-    return readOption(name.slice('no-'.length)) === false ? true : undefined;
-  };
-  const values: Record<string, ArgumentValue | undefined> = {};
-  for (const { name, aliases = [] } of specs)
-    values[toCamelCase(name)] = [...aliases, name].map(readOption).find((value) => value !== undefined);
-  return values;
+/**
+ * Adds a value to those that an option has already received.
+ * @throws UsageError if one of the values would be lost
+ */
+const combineValues = (spec: OptionSpec, previous: ArgumentValue | undefined, value: ArgumentValue): ArgumentValue => {
+  if (spec.repeatable === true) return [...(Array.isArray(previous) ? previous : []), String(value)];
+  if (previous === undefined || previous === value) return value;
+  if (spec.value?.kind === 'text' && spec.value.isCommaList === true) return `${previous},${value}`;
+  // The values are not quoted, because a URL may contain a password.
+  const names = withAliases(spec).map(({ name }) => `--${name}`);
+  throw new UsageError(`${names.join(' or ')} takes one value, but was repeated with a different one`);
 };
 
 // ── Run ─────────────────────────────────────────────────────────────────────

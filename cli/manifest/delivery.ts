@@ -3,7 +3,7 @@
 import { sharesMax, sharesMin } from '../../protocol/delivery/limits.ts';
 import { adminKeyOption } from './shared.ts';
 import { type ArgumentSpec, actionArgument, type CommandSpec, type OptionSpec, type SubcommandSpec } from './spec.ts';
-import { choice, integerInRange, text } from './values.ts';
+import { choice, commaList, integerInRange, text } from './values.ts';
 
 const backupArgument = {
   name: 'backup',
@@ -44,7 +44,11 @@ const splitOptions = [
     summary: 'number of shares required to recover the secret',
     value: integerInRange(sharesMin, sharesMax),
   },
-  { name: 'to', summary: 'the holders, separated by commas or with one name per line', value: text('clients') },
+  {
+    name: 'to',
+    summary: 'the holders, separated by commas or with one name per line; may be repeated',
+    value: commaList('clients'),
+  },
 ] as const satisfies readonly OptionSpec[];
 
 const holderOptions = [

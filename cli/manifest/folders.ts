@@ -9,7 +9,7 @@ import {
   type SubcommandSpec,
   subcommandWords,
 } from './spec.ts';
-import { duration, integerInRange, text } from './values.ts';
+import { integerInRange, retentionPeriod, text } from './values.ts';
 
 const portMax = 65_535;
 
@@ -67,7 +67,7 @@ const syncOptions = [
     name: 'keep',
     summary:
       'how long to retain old versions, such as 90d; the setting is saved (default: 30d, using at most 10% of the disk)',
-    value: duration,
+    value: retentionPeriod,
   },
   {
     name: 'only',

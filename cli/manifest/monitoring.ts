@@ -231,7 +231,6 @@ export const monitoringCommands = [
         name: 'resend',
         summary: 'resend a stored dead letter by number, or all of them',
         value: text('number|all'),
-        selectsOne: true,
       },
       {
         name: 'data',
@@ -242,7 +241,6 @@ export const monitoringCommands = [
         name: 'discard',
         summary: 'delete a stored dead letter by number, or all of them',
         value: text('number|all'),
-        selectsOne: true,
       },
     ],
     examples: {

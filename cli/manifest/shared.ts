@@ -14,7 +14,6 @@ export const keyOption = {
   name: 'key',
   summary: 'the key of a keyed actor',
   value: text('key'),
-  selectsOne: true,
 } as const satisfies OptionSpec;
 
 export const deputyOption = {

@@ -61,8 +61,6 @@ export interface OptionSpec {
   readonly default?: string;
   /** May be given several times. The command receives a list. */
   readonly repeatable?: true;
-  /** Selects what the command acts on. Repeating it prints a warning, because only the last value is used. */
-  readonly selectsOne?: true;
 }
 
 export const findSubcommand = ({ subcommands }: CommandSpec, word: string | undefined): SubcommandSpec | undefined =>

@@ -4,7 +4,7 @@ import { dnsServerOption, presetOption } from './cluster.ts';
 import { randomRunsDefault } from './defaults.ts';
 import { monitorOption } from './shared.ts';
 import type { CommandSpec } from './spec.ts';
-import { choice, duration, integerInRange, text } from './values.ts';
+import { choice, commaList, duration, integerInRange, text } from './values.ts';
 
 const framesMax = 999_999_999;
 /** Maximum samples per second. No supported radio is faster. */
@@ -141,7 +141,7 @@ export const toolCommands = [
       {
         name: 'only',
         summary: 'include only frames that match a filter, such as core=0,modulation=HE,from=5s,to=20s',
-        value: text('list'),
+        value: commaList('list'),
       },
       { name: 'frames', summary: 'stop after this many frames', value: integerInRange(1, framesMax) },
       { name: 'for', summary: 'stop after this duration', value: duration },

@@ -16,10 +16,12 @@ export type ValueSpec =
       readonly completes?: CompletionKind;
       /** Words with a special meaning, such as subcommand names, which shell completion offers first. */
       readonly words?: readonly string[];
+      /** The text is a comma-separated list, which a repeated option extends. */
+      readonly isCommaList?: true;
     }
   | { readonly kind: 'count'; readonly min: number; readonly max: number }
   /** A duration such as `500ms`, `30s`, `5m` or `2h`, parsed to milliseconds. */
-  | { readonly kind: 'duration' }
+  | { readonly kind: 'duration'; readonly refusesMinutes?: true }
   /** A size such as `500MB`, parsed to bytes. As in the configuration of nats-server, 1 KB is 1,024 bytes. */
   | { readonly kind: 'size' }
   | { readonly kind: 'choice'; readonly choices: readonly string[] };
@@ -30,12 +32,17 @@ export type CompletionKind = 'cluster' | 'directory' | 'file' | 'node';
 export const text = (placeholder: string, completes?: CompletionKind) =>
   ({ kind: 'text', placeholder, ...(completes === undefined ? {} : { completes }) }) as const;
 
+export const commaList = (placeholder: string) => ({ kind: 'text', placeholder, isCommaList: true }) as const;
+
 export const integerInRange = (min: number, max: number) => ({ kind: 'count', min, max }) as const;
 
 export const choice = <const Choice extends string>(...choices: readonly Choice[]) =>
   ({ kind: 'choice', choices }) as const;
 
 export const duration = { kind: 'duration' } as const;
+
+/** A duration without the unit `m`, which backup tools such as restic read as months. */
+export const retentionPeriod = { kind: 'duration', refusesMinutes: true } as const;
 
 /** Matches the placeholder of an option whose value is a network address, such as `<url>` or `<address:port>`. */
 const addressPlaceholder = /\b(?:address|host|url)\b/;
@@ -54,6 +61,8 @@ export const parseValue = (
     }
     case 'duration': {
       const value = parseDuration(text);
+      if (spec.refusesMinutes === true && (value === undefined || text.endsWith('m')))
+        return { expected: 'days or hours, such as 180d or 12h (m could mean minutes or months)' };
       return value === undefined ? { expected: 'a duration such as 500ms, 30s, 5m or 2h' } : { value };
     }
     case 'size': {

@@ -2,13 +2,14 @@
 
 import { readFileSync } from 'node:fs';
 import { describe, expect, expectTypeOf, it } from 'vitest';
-import type { Arguments } from '../../cli/arguments.ts';
+import { type Arguments, toCamelCase } from '../../cli/arguments.ts';
 import { type ParsedCommand, parseCommandLine } from '../../cli/commandLine.ts';
+import { parameterChanges } from '../../cli/commands/cluster/parameterChanges.ts';
 import { renderCliReference } from '../../cli/docs.ts';
 import { globalOptions } from '../../cli/manifest/globalOptions.ts';
 import { commandGroups } from '../../cli/manifest/groups.ts';
 import { collectOptions, type OptionSpec } from '../../cli/manifest/spec.ts';
-import { parseValue } from '../../cli/manifest/values.ts';
+import { parseValue, type ValueSpec } from '../../cli/manifest/values.ts';
 import { type CommandName, manifest } from '../../cli/manifest.ts';
 import { synonymsByCommand } from '../../cli/synonyms.ts';
 import { parseDuration } from '../../cli/times.ts';
@@ -46,6 +47,8 @@ describe('a command line', () => {
     ['camelCase names', 'send a/b go --dry-run', { dryRun: true }],
     ['a flag that starts with no-', 'sim --no-shrink', { noShrink: true }],
     ['durations as milliseconds', 'up --for 30s', { for: 30_000 }],
+    ['minutes', 'up --for 6m', { for: 360_000 }],
+    ['a retention period', 'replicate x --keep 2h', { keep: 7_200_000 }],
   ])('yields %s', (_, line, expected) => {
     const { spec, args } = callOf(...line.split(' '));
     expect(spec.name).toBe(line.split(' ')[0]);
@@ -58,17 +61,6 @@ describe('a command line', () => {
   ])('accepts global options %s the command', (_, argv) => {
     const { globals } = parse(...argv);
     expect([globals.json, globals.dir]).toEqual([true, 'x']);
-  });
-
-  it.each([
-    ['stop order --delete', '--key'],
-    ['dead-letters order', '--key'],
-    ['dead-letters order', '--resend'],
-    ['dead-letters order', '--discard'],
-  ])('warns that %s uses only the last %s', (command, option) => {
-    const once = [...command.split(' '), option, '1'];
-    expect([...parse(...once).warnings]).toEqual([]);
-    expect([...parse(...once, option, '2').warnings]).toEqual([expect.stringContaining(`${option} takes one value`)]);
   });
 
   it('passes everything after -- through as arguments', () => {
@@ -86,6 +78,7 @@ describe('a command line', () => {
     ['an extra argument', ['up', 'a', 'b'], /too many arguments/],
     ['a bad number', ['init', 'x', '--validators', '0'], /^--validators: expected a number from 1 to 255, got '0'$/],
     ['a bad duration', ['up', '--for', '30'], /expected a duration such as/],
+    ['a retention period in m', ['replicate', 'x', '--keep', '6m'], /^--keep: .*180d.*minutes or months.*got '6m'$/],
     ['an empty argument', ['init', ''], /^<dir>: expected at least one character, got ''$/],
     ['an empty option', ['ps', '--dir', ''], /^--dir: expected at least one character, got ''$/],
     ['help of an unknown command', ['help', 'dwon'], /unknown command 'dwon'.*Did you mean down/],
@@ -248,6 +241,82 @@ describe('a value', () => {
 
   it.each(['', '-1', '1.5', '0x10', '1e2', '9999999999'])('%j is not a count', (text) => {
     expect(parseValue({ kind: 'count', min: 0, max: 1_000 }, text)).toHaveProperty('expected');
+  });
+});
+
+describe('a repeated option', () => {
+  /** Returns two different valid values, or fewer if the option has no more. */
+  const samplesOf = (value: ValueSpec): readonly string[] => {
+    if (value.kind === 'count') return [...new Set([value.min, Math.min(value.max, value.min + 1)])].map(String);
+    if (value.kind === 'choice') return value.choices.slice(0, 2);
+    return { text: ['north', 'south'], duration: ['1h', '2h'], size: ['1MB', '2MB'] }[value.kind];
+  };
+
+  const spellingsOf = ({ name, aliases = [], short }: OptionSpec): readonly string[] => [
+    ...[name, ...aliases].map((word) => `--${word}`),
+    ...(short === undefined ? [] : [`-${short}`]),
+  ];
+
+  const usages = manifest.flatMap((spec) => {
+    const operands = (spec.args ?? []).filter(({ required }) => required).map(() => 'x');
+    return [
+      { words: [spec.name, ...operands], options: spec.options ?? [] },
+      ...(spec.subcommands ?? []).map(({ name, options = [] }) => ({
+        words: [spec.name, name, ...operands.slice(1)],
+        options,
+      })),
+    ];
+  });
+
+  it.each([{ words: ['status'], options: globalOptions as readonly OptionSpec[] }, ...usages])(
+    'of $words keeps both values or is refused',
+    { tags: 'slow' },
+    ({ words, options }) => {
+      for (const option of options) {
+        const { name, repeatable, value } = option;
+        const parsedValue = (...argv: string[]) =>
+          ({ ...parse(...words, ...argv).globals, ...callOf(...words, ...argv).args })[toCamelCase(name)];
+        const [first = '', second] = value === undefined ? [] : samplesOf(value);
+        if (second === undefined) continue;
+        for (const spelling of spellingsOf(option)) {
+          const repeated = [`--${name}`, first, spelling, second];
+          if (repeatable) expect(parsedValue(...repeated)).toEqual([first, second]);
+          else if (value?.kind === 'text' && value.isCommaList)
+            expect(parsedValue(...repeated)).toBe(`${first},${second}`);
+          else {
+            expect(errorOf(...words, ...repeated).message).toMatch(new RegExp(`^--${name} .*takes one value`));
+            expect(parsedValue(`--${name}`, first, spelling, first)).toBe(parsedValue(spelling, first));
+          }
+        }
+      }
+    },
+  );
+
+  it('extends the holders of a secret and the filter of a capture', () => {
+    expect(callOf('delivery', 'create', 'x', '--to', 'north', '--to=south,west').args.to).toBe('north,south,west');
+    expect(callOf('capture', 'x', '--only', 'core=0', '--only', 'to=5s').args.only).toBe('core=0,to=5s');
+  });
+
+  it('is refused across the command name, without showing a password', () => {
+    expect(errorOf('--nats', 'nats://ann:secret@a', 'ps', '--nats', 'nats://b').message).toBe(
+      '--nats takes one value, but was repeated with a different one',
+    );
+  });
+
+  it('is accepted if it is a flag, or has the same value in another unit', () => {
+    expect(callOf('up', '--wait', '--wait', '--for', '60s', '--for', '1m').args).toMatchObject({
+      wait: true,
+      for: 60_000,
+    });
+  });
+
+  it.each([
+    [['epochTolerance=2', 'epochTolerance=3'], 'epochTolerance'],
+    [['pilotPlan.pilotSlots=0', 'pilotPlan.pilotSlots=5'], 'pilotPlan.pilotSlots'],
+    [['pilotPlan.pilotSlots=0', 'pilotPlan={}'], 'pilotPlan'],
+  ])('cannot set one parameter to two values: %j', (settings, path) => {
+    expect(() => parameterChanges('lab', settings)).toThrow(`expected one value for ${path}, got two`);
+    expect(parameterChanges('lab', ['matTtlMs=2s', 'matTtlMs=2000'])).toEqual({ matTtlMs: 2_000 });
   });
 });
 

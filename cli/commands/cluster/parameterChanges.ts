@@ -16,6 +16,7 @@ interface Schema {
  */
 export const parameterChanges = (preset: Preset, settings: readonly string[]): Partial<Parameters> => {
   const changes: Record<string, unknown> = {};
+  const valuesByPath = new Map<string, string>();
   for (const setting of settings) {
     const [, name, field, text] = /^(\w+)(?:\.(\w+))?=(.*)$/s.exec(setting) ?? [];
     if (name === undefined || text === undefined)
@@ -27,6 +28,12 @@ export const parameterChanges = (preset: Preset, settings: readonly string[]): P
       throw new UsageError(`--set: expected a parameter listed by ${configCommand}, got '${setting}'`);
     }
     const value = parseParameterValue(field ?? name, text, schema);
+    const path = field === undefined ? name : `${name}.${field}`;
+    const json = JSON.stringify(value);
+    // A whole object would also replace the fields that were set before it.
+    if (valuesByPath.has(path) ? valuesByPath.get(path) !== json : path in changes)
+      throw new UsageError(`--set: expected one value for ${path}, got two`);
+    valuesByPath.set(path, json);
     const currentValue = (changes[name] ?? presets[preset][name as keyof Parameters]) as object;
     changes[name] = field === undefined ? value : { ...currentValue, [field]: value };
   }
