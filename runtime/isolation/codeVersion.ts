@@ -5,6 +5,7 @@
 import { findRecord } from '../base/definitionOrigins.ts';
 import { readUptimeMs } from '../clock/realTimers.ts';
 import type { AnyDefinition } from '../core/definition/define.ts';
+import { hungAfterMsDefault } from '../watchdog/activityBoard.ts';
 import type { GuestSpec, LoadedCode } from './messages.ts';
 
 /** A module may take this many times as long to load as it did the first time, because the machine may be busy. */
@@ -22,9 +23,10 @@ const keyOf = (definition: AnyDefinition): object => findRecord(definition) ?? d
 /** Returns what the next guest must know about earlier ones. */
 export const planLoad = (definition: AnyDefinition, hungAfterMs: number): GuestSpec['load'] => {
   const firstLoad = firstLoads.get(keyOf(definition));
+  const blockedMs = Number.isFinite(hungAfterMs) ? hungAfterMs : hungAfterMsDefault;
   return {
     paths: firstLoad?.files.map(({ path }) => path),
-    timeoutMs: loadTimeoutMinMs + hungAfterMs + loadSlowdownMax * (firstLoad?.loadMs ?? firstLoadMs),
+    timeoutMs: loadTimeoutMinMs + blockedMs + loadSlowdownMax * (firstLoad?.loadMs ?? firstLoadMs),
   };
 };
 

@@ -23,7 +23,7 @@ export const loadDefinition = async (spec: GuestSpec, port: GuestPort, clock: Cl
   const { module, load } = spec;
   const startedAtMs = clock.elapsed();
   const run = () => loadPassedDefinition(spec, (problem) => port.send({ type: 'unverified', problem }));
-  const hasTimeout = Number.isFinite(load.timeoutMs) && !isInspectorOpen();
+  const hasTimeout = !isInspectorOpen();
   const definition = await (hasTimeout ? deadline(clock, load.timeoutMs, run, { what: `loading ${module}` }) : run());
   const loadMs = clock.elapsed() - startedAtMs;
   port.send({ type: 'loaded', code: { files: describeFiles(load.paths ?? listLoadedPaths(module)), loadMs } });

@@ -44,11 +44,11 @@ export interface JobOptions<Input, Output> {
   /** The function that a worker runs for each input. */
   readonly run: JobRun<Input, Output>;
   /**
-   * How many times the job is retried after its worker has died or its attempt has timed out, possibly halfway through
-   * the job. The default is 0.
+   * How many times the job is retried after it has thrown an error, its worker has died or its attempt has timed out,
+   * possibly halfway through the job. The default is 0.
    */
   readonly retries?: number;
-  /** Whether the job is also retried after it has thrown an error. The default is `false`. */
+  /** With `false`, an error that the job throws is not retried. The default is `true`. */
   readonly retriesErrors?: boolean;
 }
 
@@ -69,7 +69,7 @@ const workerMachine = setup({
 
 /** Defines a job. @throws DefinitionError */
 export const defineJob = <Input, Output>(options: JobOptions<Input, Output>): JobDefinition<Input, Output> => {
-  const { name, module, run, retries = 0, retriesErrors = false } = options;
+  const { name, module, run, retries = 0, retriesErrors = true } = options;
   checkOptions(name, options, optionTable.defineJob);
   const effects = (world: ActorWorld) => createWorkerEffects(run as JobRun<unknown, unknown>, world);
   jobFunctions.set(effects, run);

@@ -12,6 +12,7 @@ import { AttemptWriteBudget } from './attempts.ts';
 import { withoutInternals } from './failures.ts';
 import { describeJobs, type JobContext } from './jobChart.ts';
 import { type JobHost, JobRun } from './jobRun.ts';
+import { refuseSubmission } from './refusals.ts';
 import type { Submissions } from './submissions.ts';
 
 /** How long a job's actor stays in memory while it is finished or waiting. */
@@ -85,6 +86,7 @@ export class DurableJobs implements JobHost {
             startedMs === undefined ? [] : [[token, startedMs] as const],
           ),
         findPendingSubmission: (token) => submissions.findPending(token),
+        refuseEvent: refuseSubmission,
         createRun: (owner) => new JobRun(this, owner),
       },
     );

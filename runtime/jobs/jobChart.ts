@@ -12,6 +12,8 @@ import type { StoredFailure } from './failures.ts';
 
 export interface JobContext {
   readonly input?: unknown;
+  /** Identifies the input even after it has been dropped. A job that release 0.10 or earlier stored has no hash. */
+  readonly inputHash?: number | undefined;
   readonly progress?: unknown;
   readonly result?: unknown;
   /** Why the job has failed or, if it is done, why its result could not be stored. */
@@ -46,7 +48,7 @@ export const jobChart = setup({
     },
     done: { type: 'final' },
     failed: { type: 'final', tags: restartableTag },
-    cancelled: { type: 'final' },
+    cancelled: { type: 'final', tags: restartableTag },
   },
 });
 

@@ -5,9 +5,9 @@ import { backoffMs } from '../../timing/backoff.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { DeadlineError, deadline } from '../../timing/waiting.ts';
 import {
-  isRetryOfFailedJob,
+  internalOptionsOf,
+  type JobRequest,
   type JobStatus,
-  notifyStored,
   type RunOptions,
   type SubmitOptions,
   type SubmitResult,
@@ -20,13 +20,13 @@ import type { ActorRef } from '../core/messaging/actorRef.ts';
 import { isHandled } from '../core/messaging/envelope.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { decodeValue } from '../core/state/values.ts';
-import { syntheticSenderId } from '../durable/activation/outcomes.ts';
+import { hashJobInput, syntheticSenderId } from '../durable/activation/outcomes.ts';
 import { eventTimeoutMs } from '../durable/activation/retryBudget.ts';
 import { encodeWithSizeLimit } from '../durable/record.ts';
-import { warnOnce } from '../options/warnings.ts';
 import type { DurableJobs } from './durableJobs.ts';
 import { errorOfFailure } from './failures.ts';
 import { type JobContext, type jobChart, runningTag, valueBytesMax } from './jobChart.ts';
+import { findRefusal, findReuse } from './refusals.ts';
 import { type Submissions, tryReadJob } from './submissions.ts';
 
 export type JobRef = ActorRef<typeof jobChart>;
@@ -57,28 +57,25 @@ export class JobClient {
 
   /** Stores the job unless it exists. */
   async submit(input: unknown, options: SubmitOptions): Promise<ReturnType<typeof toSubmitResult>> {
-    const view = await this.#withSubmission(input, options, (stored) => stored, options.delayMs);
-    const state = view === undefined ? 'waiting' : (toStatus(view).state as SubmitResult['state']);
-    if (state === 'failed' || state === 'cancelled')
-      warnOnce(
-        'ISOCHRON_JOB_ID_ENDED',
-        `A job of '${this.#job.actors.definition.name}'`,
-        'was submitted with the id of a failed or cancelled job, so it will not run. Check the `state` that `submit` returns. To use an id again, call `pool.forget` first.',
-      );
-    return toSubmitResult(state);
+    const request = { ...createRequest(input, options), delayMs: options.delayMs };
+    const view = await this.#withSubmission(request, options, (stored) => stored);
+    if (view === undefined) return toSubmitResult('waiting');
+    const refusal = findRefusal(this.#job.id, request, view);
+    if (refusal !== undefined) throw refusal;
+    return toSubmitResult(toStatus(view).state as SubmitResult['state']);
   }
 
   /** Stores the job unless it exists, and waits for its result. */
   run(input: unknown, options: RunOptions): Promise<unknown> {
-    const submitAndWait = () =>
-      this.#withSubmission(input, options, (stored, signal) => this.#awaitResult(stored, options, signal));
-    return isRetryOfFailedJob(options) ? this.#forgetIfCancelled().then(submitAndWait) : submitAndWait();
+    const request = createRequest(input, options);
+    return this.#withSubmission(request, options, (stored, signal) =>
+      this.#awaitResult(stored, request, options, signal),
+    );
   }
 
-  /** A resent task that needs the result of a cancelled job would otherwise fail until that job expires. */
-  async #forgetIfCancelled(): Promise<void> {
-    const { actors, token, key } = this.#job;
-    if ((await actors.lookAt(token, key)).value === 'cancelled') await actors.forget(token, key);
+  #checkInput(request: JobRequest, existing: JobRequest): void {
+    const reuse = findReuse(this.#job.id, request, existing);
+    if (reuse !== undefined) throw reuse;
   }
 
   /** Waits for the result of a job that exists. */
@@ -89,7 +86,7 @@ export class JobClient {
       if (view.value !== 'unknown') return view;
       throw new IsochronError('NOT_FOUND', 404, `the job '${this.#job.id}' does not exist, or has expired`);
     };
-    return this.#withTimeout(options, (signal) => this.#awaitResult(readExistingJob(signal), options, signal));
+    return this.#withTimeout(options, (signal) => this.#awaitResult(readExistingJob(signal), {}, options, signal));
   }
 
   async status(): Promise<JobStatus<unknown>> {
@@ -123,20 +120,19 @@ export class JobClient {
   }
 
   async #withSubmission<T>(
-    input: unknown,
+    request: JobRequest,
     options: RunOptions,
     wait: (stored: Promise<MachineView | undefined>, signal: AbortSignal | undefined) => Promise<T>,
-    delayMs?: number,
   ): Promise<T> {
-    // The input is copied, because the caller may change it before the job is stored.
-    const inputCopy = decodeValue(encodeWithSizeLimit(input, 'input', valueBytesMax));
+    const { restartsJob, onStored } = internalOptionsOf(options);
     options.signal?.throwIfAborted();
-    if (isRetryOfFailedJob(options)) await this.#restartIfFailed(inputCopy);
-    const submission = this.#job.submissions.submit(this.#job, { input: inputCopy, delayMs });
+    if (restartsJob) await this.#restartIfEnded(request);
+    const submission = this.#job.submissions.submit(this.#job, request);
     this.#isUnconfirmed = true;
     const stored = submission.stored.then((view) => {
       this.#isUnconfirmed = false;
-      notifyStored(options);
+      this.#checkInput(request, (view?.context as JobContext | undefined) ?? submission.request);
+      onStored?.();
       return view;
     });
     try {
@@ -163,6 +159,7 @@ export class JobClient {
   /** The final state is read from the job's owner, because observers may see uncommitted states. */
   async #awaitResult(
     stored: Promise<MachineView | undefined>,
+    request: JobRequest,
     { onProgress }: RunOptions,
     signal: AbortSignal | undefined,
   ): Promise<unknown> {
@@ -182,6 +179,8 @@ export class JobClient {
           continue;
         await (localEnd ?? this.#watch(backoffMs(checks++, existenceCheckBackoff), signal));
       }
+      // The id may have been freed and used again during the wait.
+      this.#checkInput(request, view.context as JobContext);
       return unwrapResult(view);
     } finally {
       unsubscribe?.();
@@ -228,24 +227,37 @@ export class JobClient {
   }
 
   /**
-   * Starts the job again if it has failed, and removes the dead letters of that failure.
-   * @param newInput replaces the stored input if the job has expired, or had no space for it beside its dead letter
+   * Starts the job again if it has failed or was cancelled, and removes its dead letters. A resent task would otherwise
+   * fail until the job expires.
+   * @param request replaces the stored input if the job has expired, or had no space for it beside its dead letter
    */
-  async #restartIfFailed(newInput: unknown): Promise<void> {
+  async #restartIfEnded(request: JobRequest): Promise<void> {
     const { actors, token, key, clock } = this.#job;
     const { value, context } = await actors.lookAt(token, key);
+    const job = context as JobContext;
+    this.#checkInput(request, job);
+    if (value === 'cancelled') await actors.forget(token, key);
     if (value !== 'failed' && value !== 'unknown') return;
     // The list is read first, because the new run may add a dead letter of its own.
     const { letters } = await actors.letters.list(token);
     if (value === 'unknown' && letters.length === 0) return;
-    const input = value === 'failed' && 'input' in (context as JobContext) ? (context as JobContext).input : newInput;
+    const input = value === 'failed' && 'input' in job ? job.input : request.input;
     const atMs = clock.now();
     // Only a resent dead letter can restart a finished actor.
     const sender = syntheticSenderId('letter', `${key}/${atMs}`);
-    const outcome = await actors.post(token, key, submitEvent(input, atMs), { sender });
+    const outcome = await actors.post(token, key, submitEvent({ input, inputHash: request.inputHash }, atMs), {
+      sender,
+    });
     if (isHandled(outcome)) for (const { number } of letters) await actors.letters.remove(number);
   }
 }
+
+/** The input is copied, because the caller may change it before the job is stored. */
+const createRequest = (input: unknown, options: RunOptions): JobRequest => {
+  const encoded = encodeWithSizeLimit(input, 'input', valueBytesMax);
+  const inputHash = internalOptionsOf(options).acceptsAnyInput ? undefined : hashJobInput(encoded);
+  return { input: decodeValue(encoded), inputHash };
+};
 
 const toStatus = ({ value, context, tags }: MachineView): JobStatus<unknown> => {
   const { progress, result, error, failedAttempts, lastError, dueMs } = context as JobContext;

@@ -2,12 +2,11 @@
  * One durable job while its actor is in memory. It implements the statechart in jobChart.ts without XState, which would
  * take half of a short job's CPU time. The activation loop of keyed actors loads and commits its record.
  */
-import { isDeepStrictEqual } from 'node:util';
 import { errorText } from '../../protocol/errors.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import type { DrainableTasks, RunningWork } from '../core/child/draining.ts';
 import type { ExitReason } from '../core/child/exitReason.ts';
-import { legacyKeepLetter, submitEvent } from '../core/definition/job.ts';
+import { type JobRequest, legacyKeepLetter, submitEvent } from '../core/definition/job.ts';
 import { errorStack } from '../core/errorStack.ts';
 import type { StateEntry } from '../core/evolution/matchStored.ts';
 import type { DispatchResult } from '../core/instance/dispatch.ts';
@@ -36,6 +35,7 @@ import {
   storedTasks,
   valueBytesMax,
 } from './jobChart.ts';
+import { refuseSubmission } from './refusals.ts';
 
 /** Progress is throttled, because each report is committed so that other processes can see it. */
 const progressIntervalMs = 500;
@@ -157,24 +157,21 @@ export class JobRun implements MachineRun, DrainableTasks {
   dispatch({ event }: Envelope): DispatchResult {
     const isUnknown = this.#phase === 'unknown';
     if (event.type === 'submit' && isUnknown)
-      return this.#submit(event.input, Number.isFinite(event.delayMs) ? event.delayMs : 0);
-    // A sender reads the job first and compares the inputs itself, unless it uses the outbox or loses a race.
-    if (event.type === 'submit' && 'input' in event && !isDeepStrictEqual(event.input, this.#context.input))
-      this.#host.log.warn('job_input_differs', { unit: this.#owner.id, reason: 'duplicate_id' });
-    if (event.type !== 'cancel' || (isUnknown && event.preventsSubmission !== true))
-      return { outcome: event.type === 'submit' ? handled : ignored };
+      return this.#submit(event as JobRequest, Number.isFinite(event.delayMs) ? event.delayMs : 0);
+    if (event.type === 'submit') return refuseSubmission(this.#owner.id, event, this.look()) ?? { outcome: handled };
+    if (event.type !== 'cancel' || (isUnknown && event.preventsSubmission !== true)) return { outcome: ignored };
     this.#finish('cancelled', this.#context);
     return { outcome: handled, report: { effect: 'transition', from: 'working', to: 'cancelled' } };
   }
 
-  #submit(input: unknown, delayMs: number): DispatchResult {
+  #submit({ input, inputHash }: JobRequest, delayMs: number): DispatchResult {
     const atMs = Math.round(this.#owner.partition.clock.now());
     const trace = currentCarrier(this.#host.tracing);
     const position = this.#host.backlog.nextPosition(atMs);
     const storedBy = this.#owner.partition.processId;
     this.#submission = { position, atMs, storedBy, ...legacyKeepLetter, ...(trace && { trace }) };
     try {
-      this.#save({ input }, delayMs);
+      this.#save({ input, ...(inputHash && { inputHash }) }, delayMs);
     } catch (error) {
       return { outcome: failed('crashed'), error: errorText(error) };
     }
@@ -413,7 +410,7 @@ export class JobRun implements MachineRun, DrainableTasks {
     this.#host.log.warn('job_failed', { unit: this.#host.poolId, key, ...failure });
     record.store.delete(record.stateKey);
     this.#owner.addDeadLetter({
-      event: submitEvent(this.#context.input, partition.clock.now()),
+      event: submitEvent(this.#context, partition.clock.now()),
       reason: 'failed',
       ...failure,
       thrown: error,
@@ -426,7 +423,11 @@ export class JobRun implements MachineRun, DrainableTasks {
 
   /** Stores the first of these contexts that fits into the record. */
   #finish(value: 'done' | 'failed' | 'cancelled', ...contexts: readonly JobContext[]): void {
-    const states = [...contexts, {}].map((context) => ({ value, context }));
+    const { inputHash } = this.#context;
+    const states = [...contexts, {}].map((context) => ({
+      value,
+      context: { ...context, ...(inputHash && { inputHash }) },
+    }));
     const letterBytes = this.#owner.record.letters.bytes;
     storeWithFallbacks(states, ({ context }) => this.#owner.storeResult(finalViewOf(value, context), letterBytes));
     this.#onFinished();

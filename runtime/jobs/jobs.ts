@@ -12,8 +12,16 @@ import { type ChildDefinition, type ChildOptions, program, workerShutdownMs } fr
 import { workerDefinition } from './defineJob.ts';
 import { JobPool } from './pool.ts';
 
-export interface JobsOptions
-  extends Pick<ChildOptions, 'name' | 'restart' | 'shutdown' | 'backoff' | 'heapMb' | 'hungAfterMs'> {
+const retryBackoff = { minMs: 1_000, maxMs: 60_000 };
+
+export interface JobsOptions extends Pick<ChildOptions, 'name' | 'restart' | 'shutdown' | 'heapMb'> {
+  /**
+   * The delay before a job is retried, which doubles from 1 to 60 seconds by default. An explicit value also applies to
+   * restarts of the pool and its workers.
+   */
+  readonly backoff?: ChildOptions['backoff'];
+  /** Kills a worker thread or process whose event loop is blocked for this many milliseconds. By default, none is. */
+  readonly hungAfterMs?: number;
   /**
    * How many jobs run at once. That many workers start with the pool, and keep running. By default, a pool starts one
    * worker, adds more while jobs are waiting, up to the number of CPU cores, and stops those after ten idle seconds.
@@ -62,7 +70,7 @@ export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: 
     queue = {},
     backoff,
     heapMb,
-    hungAfterMs,
+    hungAfterMs = Number.POSITIVE_INFINITY,
     keepMs,
     shards,
     runsHere = true,
@@ -77,7 +85,12 @@ export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: 
     permanentWorkers: options.workers === undefined && isolation !== 'inline' ? 1 : workers,
     isolation,
     queue: resolveMailboxOptions(queue),
-    backoff: withBackoffDefaults(backoff),
+    restartBackoff: withBackoffDefaults(backoff),
+    retryBackoff: withBackoffDefaults({
+      ...backoff,
+      minMs: backoff?.minMs ?? retryBackoff.minMs,
+      maxMs: backoff?.maxMs ?? retryBackoff.maxMs,
+    }),
     heapMb,
     hungAfterMs,
     attemptTimeoutMs,

@@ -63,8 +63,9 @@ interface PoolOptions extends Omit<WorkerOptions, 'context'> {
   /** How many of the workers start with the pool and never retire. */
   readonly permanentWorkers: number;
   readonly queue: MailboxOptions;
-  /** The backoff for retrying a job, and for restarting a worker that failed without a job. */
-  readonly backoff: Backoff;
+  readonly retryBackoff: Backoff;
+  /** The backoff for restarting a worker that failed without a job. */
+  readonly restartBackoff: Backoff;
   readonly attemptTimeoutMs: number;
   /** Undefined if the pool has no durable jobs. */
   readonly storage: JobStorageOptions | undefined;
@@ -409,7 +410,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
     }
     this.#meters.retried();
     if (call.isDurable) {
-      call.retryLater(error, this.#backoffMs(call.failedAttempts));
+      call.retryLater(error, this.#backoffMs(call.failedAttempts, call));
       return;
     }
     call.state = 'waiting';
@@ -439,12 +440,13 @@ export class JobPool implements ChildHandle, WorkerHooks {
       );
   }
 
-  #backoffMs(failures: number): number {
-    return backoffDelayMs(this.#options.backoff, failures, this.#context.world.random.fraction());
+  #backoffMs(failures: number, call: JobCall | undefined): number {
+    const backoff = call === undefined ? this.#options.restartBackoff : this.#options.retryBackoff;
+    return backoffDelayMs(backoff, failures, this.#context.world.random.fraction());
   }
 
   #backOff(failures: number, call: JobCall | undefined, run: () => void): void {
-    const timer = this.clock.after(this.#backoffMs(failures), () => {
+    const timer = this.clock.after(this.#backoffMs(failures, call), () => {
       this.#backoffTimers.delete(timer);
       run();
     });

@@ -2,14 +2,13 @@
  * Stores the durable jobs that this process submits. A submission is independent of its callers: it is retried through
  * an outage, even after they have stopped waiting.
  */
-import { isDeepStrictEqual } from 'node:util';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { deferred } from '../../timing/promises.ts';
 import { settlesWithin } from '../../timing/waiting.ts';
 import { whenStalled } from '../clock/virtualClock.ts';
 import { stalledClockTimeoutMs } from '../core/child/draining.ts';
-import { legacyKeepLetter, submitEvent } from '../core/definition/job.ts';
+import { type JobRequest, legacyKeepLetter, submitEvent } from '../core/definition/job.ts';
 import { UnitStateError } from '../core/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import { isHandled } from '../core/messaging/envelope.ts';
@@ -17,7 +16,6 @@ import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import type { RuntimeWorld } from '../core/runtimeWorld.ts';
 import { type BurstLog, createBurstLog } from '../observability/log/logBurst.ts';
 import { PoolStoppedError } from './jobCall.ts';
-import type { JobContext } from './jobChart.ts';
 
 const retryMs = 500;
 /** How long a submission is retried after its last caller has left. The limit bounds the memory in a long outage. */
@@ -36,20 +34,13 @@ export const tryReadJob = ({ actors, token, key }: KeyedActorTarget): Promise<Ma
     return undefined;
   });
 
-/** A job drops its input when it succeeds, or when it fails and the record has no space for the input. */
-const findStoredInput = ({ value, context }: MachineView): JobContext | undefined =>
-  value !== 'done' && 'input' in (context as JobContext) ? (context as JobContext) : undefined;
-
 export interface Submission {
   /** Resolves once the job is stored, with its state if it already existed. */
   readonly stored: Promise<MachineView | undefined>;
+  /** The request that is being stored, which is that of the first caller. */
+  readonly request: JobRequest;
   /** Must be called when the caller stops waiting. */
   readonly leave: () => void;
-}
-
-interface JobRequest {
-  readonly input: unknown;
-  readonly delayMs: number | undefined;
 }
 
 interface Callers {
@@ -58,10 +49,7 @@ interface Callers {
   leftAtMs: number;
 }
 
-interface PendingSubmission {
-  readonly stored: Submission['stored'];
-  /** The request of the first caller. */
-  readonly request: JobRequest;
+interface PendingSubmission extends Omit<Submission, 'leave'> {
   readonly callers: Callers;
 }
 
@@ -93,19 +81,12 @@ export class Submissions {
   /** Stores a job unless it exists. Callers with the same id share one submission. */
   submit(job: KeyedActorTarget, request: JobRequest): Submission {
     const { stored, callers, request: firstRequest } = this.#pending.get(job.token) ?? this.#start(job, request);
-    const compareInputs = (view: MachineView | undefined): void => {
-      const existing = view === undefined ? firstRequest : findStoredInput(view);
-      if (existing !== undefined && !isDeepStrictEqual(existing.input, request.input))
-        this.#log.warn('job_input_differs', { unit: `${this.#poolId}/${job.token}`, reason: 'duplicate_id' });
-    };
-    // `#start` and the callers handle a failure.
-    stored.then(compareInputs, () => undefined);
     const leave = (): void => {
       callers.count--;
       callers.leftAtMs = this.#clock.elapsed();
     };
     callers.count++;
-    return { stored, leave };
+    return { stored, request: firstRequest, leave };
   }
 
   #start(job: KeyedActorTarget, request: JobRequest): PendingSubmission {
@@ -124,20 +105,20 @@ export class Submissions {
   }
 
   /** The job is read first, so that an outage does not fill the event queues with inputs. */
-  async #store(job: KeyedActorTarget, { input, delayMs }: JobRequest, callers: Callers): Submission['stored'] {
+  async #store(job: KeyedActorTarget, request: JobRequest, callers: Callers): Submission['stored'] {
     const { actors, token, key } = job;
     const clock = this.#clock;
     for (;;) {
       const retryAtMs = clock.elapsed() + retryMs;
       const view = await tryReadJob(job);
       if (view !== undefined && view.value !== 'unknown') return view;
-      const event = { ...submitEvent(input, clock.now(), delayMs), ...legacyKeepLetter };
+      const event = { ...submitEvent(request, clock.now()), ...legacyKeepLetter };
       const outcome = view && (await actors.post(token, key, event));
       if (isHandled(outcome)) return undefined;
       if (outcome?.reason === 'crashed' || outcome?.reason === 'unsendable')
         throw new UnitStateError(`${this.#poolId}/${token}`, 'cannot be stored: its input is too large for the server');
-      // The job has been submitted and has finished since it was read.
-      if (outcome?.reason !== 'stopped' && clock.elapsed() < retryAtMs) await this.pause(retryAtMs - clock.elapsed());
+      const isStoredSinceRead = outcome?.reason === 'stopped' || outcome?.reason === 'invalid';
+      if (!isStoredSinceRead && clock.elapsed() < retryAtMs) await this.pause(retryAtMs - clock.elapsed());
       if (this.#isClosed) throw new PoolStoppedError(this.#poolId, undefined, { isSubmissionUnconfirmed: true });
       if (callers.count === 0 && clock.elapsed() - callers.leftAtMs > abandonedRetryMs)
         throw new UnitStateError(`${this.#poolId}/${token}`, 'could not be stored within ten minutes');

@@ -116,7 +116,7 @@ const findCompletion = async (
   // A singleton has no state while it restarts after another failure, whose dead letter the next poll finds.
   const view = actors === undefined ? await readSingleton().catch(() => undefined) : stored?.view;
   // The dead letter of a job that has failed again is about to arrive.
-  if (view === undefined || view.tags.has(restartableTag)) return undefined;
+  if (view === undefined || (view.value === 'failed' && view.tags.has(restartableTag))) return undefined;
   const hasMoved = report !== undefined && stateText(view.value) !== stateText(report.from);
   const hasFinished = view.status === 'done' || hasMoved || stored?.pending?.children.length === 0;
   return hasFinished ? { status: 'finished', value: view.value } : undefined;

@@ -6,9 +6,9 @@ declare const jobTypeBrand: unique symbol;
 export interface JobDefinition<Input = never, Output = unknown> {
   /** The job's name, which is also the default name of its pool. */
   readonly name: string;
-  /** How many times the job is retried after its worker has died. */
+  /** How many times the job is retried after a failed attempt. */
   readonly retries: number;
-  /** Whether the job is also retried after it has thrown an error. */
+  /** Whether an error that the job throws is retried too. */
   readonly retriesErrors: boolean;
   readonly [jobTypeBrand]?: (input: Input) => Output;
 }
@@ -24,7 +24,8 @@ export interface RunOptions {
   readonly onProgress?: (progress: unknown) => void;
   /**
    * Makes the job durable, so that it survives the death of any process. The pool needs the option `keepMs`. All
-   * callers with the same id get the same result. `signal` and `withinMs` then end only the wait, and not the job.
+   * callers with the same id and input get the same result, and another input is refused with `JOB_ID_REUSED`. `signal`
+   * and `withinMs` then end only the wait, and not the job.
    */
   readonly id?: string;
 }
@@ -39,11 +40,8 @@ export interface SubmitOptions extends Pick<RunOptions, 'signal' | 'withinMs'> {
 
 /** The result of `Pool.submit`. */
 export interface SubmitResult {
-  /**
-   * `waiting` for a new job, and otherwise the state of the job that already has this id. With `done`, `failed` or
-   * `cancelled`, nothing will run.
-   */
-  readonly state: 'waiting' | 'running' | 'done' | 'failed' | 'cancelled';
+  /** `waiting` for a new job, and otherwise the state of the job that already has this id. */
+  readonly state: 'waiting' | 'running' | 'done';
 }
 
 /** The status of a durable job. A job is `unknown` if it was never submitted, has expired or was forgotten. */
@@ -68,29 +66,26 @@ export type JobStatus<Output> =
     }
   | { readonly state: 'failed'; readonly error: Error; readonly progress?: unknown };
 
-/** This option is a symbol, because only the runtime sets it. */
-const retriesFailedJob = Symbol('retriesFailedJob');
+/** @internal The options of a durable job's call that only the runtime sets. */
+export interface InternalRunOptions {
+  /** Starts the job again if it has failed or was cancelled. */
+  readonly restartsJob?: boolean;
+  /** The id belongs to one invocation of a task, whose input a migration may have changed since. */
+  readonly acceptsAnyInput?: boolean;
+  readonly onStored?: () => void;
+}
 
-/** @internal Makes `run` start a durable job again if it has failed. */
-export const withRetryOfFailedJob = <Options extends RunOptions>(options: Options): Options => ({
-  ...options,
-  ...{ [retriesFailedJob]: true },
-});
-
-/** @internal */
-export const isRetryOfFailedJob = (options: RunOptions): boolean => retriesFailedJob in options;
-
-const storedListener = Symbol('storedListener');
-
-/** @internal Makes `run` call `onStored` once its durable job is stored. */
-export const withStoredListener = (options: RunOptions, onStored: () => void): RunOptions => ({
-  ...options,
-  ...{ [storedListener]: onStored },
-});
+const internalOptionsKey = Symbol('internalOptions');
 
 /** @internal */
-export const notifyStored = (options: RunOptions): void =>
-  (options as { readonly [storedListener]?: () => void })[storedListener]?.();
+export const internalOptionsOf = (options: RunOptions): InternalRunOptions =>
+  Reflect.get(options, internalOptionsKey) ?? {};
+
+/** @internal */
+export const withInternalOptions = <Options extends RunOptions>(
+  options: Options,
+  internal: InternalRunOptions,
+): Options => ({ ...options, [internalOptionsKey]: { ...internalOptionsOf(options), ...internal } });
 
 /** The current status of a pool. */
 export interface PoolStatus {
@@ -127,9 +122,9 @@ export interface Pool<Input, Output> {
    */
   run(input: Input, options?: RunOptions): Promise<Output>;
   /**
-   * Stores a durable job unless its id exists, and resolves once it is stored, without waiting for it to run. The
-   * result tells you if a job with this id has already ended.
-   * @throws PoolStoppedError, DeadlineError, or the reason of `signal`
+   * Stores a durable job unless its id exists, and resolves once it is stored, without waiting for it to run.
+   * @throws PoolStoppedError, DeadlineError, the reason of `signal`, an error with the code `JOB_ID_REUSED` if the id's
+   * job has another input, or one with the code `JOB_ID_ENDED` if that job has failed or was cancelled
    */
   // biome-ignore lint/suspicious/noConfusingVoidType: Existing programs use the result as a `Promise<void>`.
   submit(input: Input, options: SubmitOptions): Promise<SubmitResult & void>;
@@ -145,6 +140,7 @@ export interface Pool<Input, Output> {
   /**
    * Cancels a durable job if it is running, and deletes it with its result, which frees its id. Returns false if it
    * does not exist.
+   * @throws TypeError in an action of a keyed actor or a singleton
    */
   forget(id: string): Promise<boolean>;
   /**
@@ -165,9 +161,17 @@ export const toSubmitResult = (state: SubmitResult['state']) =>
 /** Without this field in its submission, release 0.8 may evict a job's dead letter. */
 export const legacyKeepLetter = { isFromOutbox: true } as const;
 
+/** @internal What a caller submits. */
+export interface JobRequest {
+  readonly input?: unknown;
+  /** A submission without a hash is never refused. `fromJob` and releases up to 0.10 send none. */
+  readonly inputHash?: number | undefined;
+  readonly delayMs?: number | undefined;
+}
+
 /** Returns the event that submits a durable job. The time makes each submission a distinct event. */
-export const submitEvent = (input: unknown, atMs: number, delayMs = 0) =>
-  ({ type: 'submit', input, atMs, ...(delayMs > 0 && { delayMs }) }) as const;
+export const submitEvent = ({ input, inputHash, delayMs = 0 }: JobRequest, atMs: number) =>
+  ({ type: 'submit', input, atMs, ...(inputHash && { inputHash }), ...(delayMs > 0 && { delayMs }) }) as const;
 
 /** Cancels a durable job even if its submission has not arrived yet. Releases up to 0.9 ignore it in that case. */
 export const cancelEvent = { type: 'cancel', preventsSubmission: true } as const;

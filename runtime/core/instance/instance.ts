@@ -595,7 +595,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** The effect that is running synchronously: a task's path, or `''` for an action. */
   get effect(): string | undefined {
-    return this.#parts.engine.effectRunner.running?.path;
+    return this.#parts?.engine.effectRunner.running?.path;
   }
 
   get isObserved(): boolean {

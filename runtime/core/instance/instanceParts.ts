@@ -5,7 +5,7 @@
 import type { Log } from '../../world/world.ts';
 import type { ChildHooks } from '../child/child.ts';
 import { type AnyDefinition, checkEffects } from '../definition/define.ts';
-import { type RunOptions, withRetryOfFailedJob } from '../definition/job.ts';
+import { type RunOptions, withInternalOptions } from '../definition/job.ts';
 import type { Effects } from '../machine/effects.ts';
 import { Engine, type EngineHost, withBoundEffects } from '../machine/engine.ts';
 import { withJobWaits } from '../machine/jobWaits.ts';
@@ -59,6 +59,8 @@ type Incarnation = Subscriber &
   ScopeOwner & {
     getIdempotencyKey(): Promise<string>;
     readonly wantsEmitted: boolean;
+    /** See `Instance.effect`. */
+    readonly effect: string | undefined;
     /** See `Engine.claimJobRetry`. */
     claimJobRetry(job: string): boolean;
   };
@@ -115,7 +117,8 @@ const createActorWorld = (
   { world, log, router = nullRouter, transaction }: InstanceEnvironment,
   scope: Scope,
 ) => {
-  const recipients = createRecipients({ id: owner.id, router, scope, incarnation: owner });
+  const isInTransaction = () => transaction !== undefined && owner.effect === '';
+  const recipients = createRecipients({ id: owner.id, router, scope, incarnation: owner, isInTransaction });
   const findPool = withJobRetries(recipients.pool, owner);
   const pool: PoolFinder =
     transaction === undefined ? findPool : (job, name) => withJobWaits(findPool(job, name), scope);
@@ -137,7 +140,7 @@ const withJobRetries =
     const pool = findPool(job, name);
     const withRetry = <Options extends RunOptions>(options: Options): Options =>
       options?.id !== undefined && owner.claimJobRetry(`${pool.id}/${options.id}`)
-        ? withRetryOfFailedJob(options)
+        ? withInternalOptions(options, { restartsJob: true })
         : options;
     return {
       ...pool,

@@ -9,11 +9,11 @@ import {
   type JobDefinition,
   legacyKeepLetter,
   submitEvent,
-  withRetryOfFailedJob,
+  withInternalOptions,
 } from '../definition/job.ts';
 import { throwPoolUnavailable } from '../messaging/recipient.ts';
 import { engineOf } from './engine.ts';
-import { withJobLogic } from './taskLogic.ts';
+import { type JobEvent, withJobLogic } from './taskLogic.ts';
 import { recordOf } from './taskRecord.ts';
 import { findTimeoutMs } from './timeLimit.ts';
 import { fromPromise } from './xstate.ts';
@@ -22,7 +22,7 @@ import { fromPromise } from './xstate.ts';
 export interface FromJobOptions {
   /** The name of the pool, if it differs from the job's. */
   readonly pool?: string;
-  /** Whether leaving the invoking state cancels the job. The default is `true`. */
+  /** Whether leaving the invoking state, or deleting the actor, cancels the job. The default is `true`. */
   readonly cancels?: boolean;
 }
 
@@ -71,8 +71,13 @@ export const fromJob = <Input, Output>(
     // The key is committed with the state, so a restored task finds the same job.
     const runOptions = { id: await idempotencyKeys.get(task), signal };
     const stopExpediting = expediteBeforeTimeout(task, engine.host.router.idOfDurable?.(poolName, runOptions.id));
-    const isResent = record.retriedJobs !== undefined;
-    return pool.run(input, isResent ? withRetryOfFailedJob(runOptions) : runOptions).finally(stopExpediting);
+    const internalOptions = { restartsJob: record.retriedJobs !== undefined, acceptsAnyInput: true };
+    return pool.run(input, withInternalOptions(runOptions, internalOptions)).finally(stopExpediting);
+  };
+
+  const createAbandonment = (id: string, input: unknown, nowMs: number): JobEvent => {
+    const event = cancels ? cancelEvent : { ...submitEvent({ input }, nowMs), ...legacyKeepLetter };
+    return { pool: poolName, id, event };
   };
 
   /** The job may not be stored yet, so the decision about it is committed with the transition, in the outbox. */
@@ -80,12 +85,12 @@ export const fromJob = <Input, Output>(
     const { host, effectRunner } = engineOf(task.system);
     const id = recordOf(task).idempotencyKey;
     const jobId = id && host.router.idOfDurable?.(poolName, id);
-    if (jobId === undefined) return;
+    if (!id || jobId === undefined) return;
     const input = inputs.has(task) ? inputs.get(task) : task.getSnapshot().input;
-    const event = cancels ? cancelEvent : { ...submitEvent(input, host.scope.now()), ...legacyKeepLetter };
+    const { event } = createAbandonment(id, input, host.scope.now());
     effectRunner.runAsAction(() => host.router.send(jobId, event));
   };
 
   const logic = fromPromise<Output, Input>(({ self, input, signal }) => run(self, input, signal));
-  return withJobLogic(logic, { onAbandoned });
+  return withJobLogic(logic, { createAbandonment, onAbandoned });
 };

@@ -6,7 +6,7 @@
 import { serialize } from 'node:v8';
 import type { AnyActorRef } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
-import { type Pool, type RunOptions, withStoredListener } from '../definition/job.ts';
+import { type Pool, type RunOptions, withInternalOptions } from '../definition/job.ts';
 import { decodeValue, encodeWithSizeEstimate, isStorable } from '../state/values.ts';
 import type { AwaitedJob } from './persistedState.ts';
 import { findRecord, type JobWait, recordOf } from './taskRecord.ts';
@@ -48,7 +48,7 @@ export const withJobWaits = <Input, Output>(pool: Pool<Input, Output>, clock: Cl
         wait.isStored = true;
         wait.submission = undefined;
       };
-      return register(pool.run(input, withStoredListener(options, onStored)), wait, options);
+      return register(pool.run(input, withInternalOptions(options, { onStored })), wait, options);
     },
     resultOf: (id, options = {}) => register(pool.resultOf(id, options), createWait(id, options, true), options),
   };

@@ -15,7 +15,16 @@ export const effectFailedType = 'effect.failed';
 export const createFailureEvent = (logic: AnyActorLogic, error?: unknown): AnyEventObject =>
   placeholderKind(logic) === 'task' ? { type: effectFailedType, error } : createRejectionEvent(error);
 
+/** An event for a durable job. */
+export interface JobEvent {
+  readonly pool: string;
+  readonly id: string;
+  readonly event: AnyEventObject;
+}
+
 interface JobLogic {
+  /** Returns what to tell the job of a task that has stopped waiting for it. */
+  createAbandonment(id: string, input: unknown, nowMs: number): JobEvent;
   /** Called when the state of the task has ended before its job. */
   onAbandoned(task: AnyActorRef): void;
 }

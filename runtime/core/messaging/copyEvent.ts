@@ -21,14 +21,12 @@ const copyStorableFields = <T extends object>(source: T): T => {
   return copy as T;
 };
 
-/**
- * Returns a deep copy of an event, with its caller hidden. A field that cannot be stored, such as a client or a stream,
- * stays shared.
- */
-export const copyEvent = (event: AnyEventObject): AnyEventObject => {
-  if (!isPlainObject(event)) return hideCaller(event);
-  return hideCaller(withCaller(copyStorableFields(event), callerOf(event)));
-};
+/** Returns a deep copy of an event. A field that cannot be stored, such as a client or a stream, stays shared. */
+export const copyQueuedEvent = (event: AnyEventObject): AnyEventObject =>
+  isPlainObject(event) ? withCaller(copyStorableFields(event), callerOf(event)) : event;
+
+/** Returns a deep copy of an event for a machine, with its caller hidden. */
+export const copyEvent = (event: AnyEventObject): AnyEventObject => hideCaller(copyQueuedEvent(event));
 
 /**
  * Returns a deep copy of the input of a task or a job. As in an event, a field that cannot be stored stays shared. An

@@ -138,7 +138,12 @@ interface SendingIncarnation {
   readonly scope: { readonly open: boolean };
   /** Counts sends that happen after the exit. */
   readonly incarnation: { onLateResult(): void };
+  /** Whether an action of a keyed actor or a singleton is running. */
+  readonly isInTransaction?: () => boolean;
 }
+
+const requestInActionMessage =
+  '`request` is not allowed in an action of a keyed actor or a singleton, because a crash could lose it. Call `send`, which uses the outbox, or await the request in a task';
 
 class ActorAddress implements Recipient {
   readonly id: string;
@@ -164,7 +169,13 @@ class ActorAddress implements Recipient {
     return result;
   }
 
-  async request<Reply, Refusal>(
+  /** This method is not async, so that an action fails even if it ignores the result. */
+  request<Reply, Refusal>(event: AnyEventObject, options?: RequestOptions) {
+    if (this.#sender.isInTransaction?.()) throw new TypeError(requestInActionMessage);
+    return this.#request<Reply, Refusal>(event, options);
+  }
+
+  async #request<Reply, Refusal>(
     event: AnyEventObject,
     options?: RequestOptions,
   ): Promise<RequestOutcome<AnyStateMachine, Reply, Refusal>> {

@@ -57,6 +57,9 @@ const wrapWithExactType = (as: string, value: unknown): Fields => ({ [typeField]
 export const isExactTypeWrapper = (value: object): boolean =>
   (value as Fields)[typeField] === 'Object' && 'as' in value;
 
+export const isEncodedCollection = (value: object): value is { readonly value: readonly unknown[] } =>
+  (value as Fields)[typeField] === 'Map' || (value as Fields)[typeField] === 'Set';
+
 /**
  * Copies a value to plain data. The fast path `encodeIfPlain` (storage/cborWriter.ts) must refuse every value that this
  * class would change or reject.

@@ -68,6 +68,8 @@ export const failureOf = (
   if (isHandled(outcome)) return undefined;
   const isReceived = outcome.type === 'failed' && isStoredReason(outcome.reason);
   if (!isReceived && (origins === undefined || dropsLateEvents(definition.machine))) return undefined;
+  // The caller of a job learns of a refusal, and has nothing to resend.
+  if (outcome.reason === 'invalid' && origins === undefined && dropsLateEvents(definition.machine)) return undefined;
   const id = eventIdOf(batch, index);
   const { event, source, receiver, isResent } = envelopeOf(batch, index);
   const letter = { event, id, receiver, originalId: resent?.originalId, isInternal: source === 'internal' };

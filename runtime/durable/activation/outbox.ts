@@ -26,6 +26,8 @@ import { Timeout } from '../../../timing/timeout.ts';
 import { delay } from '../../../timing/waiting.ts';
 import type { JobDefinition, Pool } from '../../core/definition/job.ts';
 import { errorCode } from '../../core/errors.ts';
+import type { JobEvent } from '../../core/machine/taskLogic.ts';
+import { copyInput, copyQueuedEvent } from '../../core/messaging/copyEvent.ts';
 import type { ActorRouter, EventOrigin, PoolFinder, StoredEvent } from '../../core/messaging/recipient.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import type { World } from '../../world/world.ts';
@@ -78,10 +80,6 @@ export class Outbox {
   #entries: OutboxEntry[];
   /** The entries of the current dispatch, which may still fail. */
   #currentDispatchEntries: OutboxEntry[] = [];
-  /** The current dispatch, if one of its actions has made a call that bypasses the outbox. */
-  #currentDispatch: { hasFailed: boolean } | undefined;
-  /** The calls for which new entries must wait, by their receiver. */
-  #holds: Map<string, Promise<unknown>> | undefined;
   /** The entries that the commit in progress adds to the stored outbox or removes from it. */
   #committingEntries: readonly OutboxEntry[] = [];
   /** The entries that were committed and undelivered at the last flush, by their receiver. */
@@ -156,8 +154,10 @@ export class Outbox {
     };
     const pool: PoolFinder = (job, name) => this.#createPool(job, name, isInAction);
     const request: ActorRouter['request'] = async (id, event, options) => {
-      if (!(await this.#waitForTurn(router.lastingPlace?.(id), isInAction()))) return neverSettle();
-      return this.#isClosed ? { outcome: 'failed', reason: 'stopped' } : this.calls.request(id, event, options);
+      // The caller may change its objects during the wait.
+      const request = [id, copyQueuedEvent(event), options && { ...options, input: copyInput(options.input) }] as const;
+      if (!(await this.#waitForTurn(router.lastingPlace?.(id)))) return neverSettle();
+      return this.#isClosed ? { outcome: 'failed', reason: 'stopped' } : this.calls.request(...request);
     };
     return {
       request,
@@ -186,9 +186,8 @@ export class Outbox {
       waitForTurn: async (to) => {
         const wasClosed = this.#isClosed;
         // Closing ends the wait too, but the next activation has yet to deliver the entries.
-        return (await this.#waitForTurn(to, isInAction())) && wasClosed === this.#isClosed;
+        return (await this.#waitForTurn(to)) && wasClosed === this.#isClosed;
       },
-      holdLaterEntries: (to, call) => this.#holdLaterEntries(to, call),
       send: (to, event) => {
         const outcome = this.#add(to, valueToBytes(event, 'job', eventBytesMax), { isOutsideDispatch: false });
         return outcome.then((isHandled) => (discardedOutcomes.has(outcome) ? neverSettle() : isHandled));
@@ -196,22 +195,18 @@ export class Outbox {
     });
   }
 
-  /** Waits for the earlier entries to this receiver. Resolves with false if the calling action's dispatch has failed. */
-  async #waitForTurn(receiver: string | undefined, isInAction: boolean): Promise<boolean> {
-    if (isInAction) this.#currentDispatch ??= { hasFailed: false };
-    const dispatch = isInAction ? this.#currentDispatch : undefined;
-    // A dispatch is synchronous, so it has ended after this wait, even if there are no entries.
-    await Promise.all(this.#pendingEntriesFor(receiver).map(({ outcome }) => outcome));
-    return dispatch?.hasFailed !== true;
+  /** Waits for the earlier entries to this receiver. Resolves with false if the dispatch of one of them has failed. */
+  async #waitForTurn(receiver: string | undefined): Promise<boolean> {
+    const outcomes = this.#pendingEntriesFor(receiver).map(({ outcome }) => outcome);
+    await Promise.all(outcomes);
+    return !outcomes.some((outcome) => discardedOutcomes.has(outcome));
   }
 
-  #holdLaterEntries(receiver: string, call: Promise<unknown>): void {
-    this.#holds ??= new Map();
-    const holds = this.#holds;
-    const hold: Promise<unknown> = Promise.allSettled([holds.get(receiver), call]).then(
-      () => holds.get(receiver) === hold && holds.delete(receiver),
-    );
-    holds.set(receiver, hold);
+  /** Adds the events that end a deleted actor's waits for jobs, so that they are committed with the deletion. */
+  addJobEvents(events: readonly JobEvent[]): void {
+    const router = this.createRouter(() => '');
+    for (const { pool, id, event } of events) void router.send(router.idOfDurable?.(pool, id) ?? id, event);
+    if (events.length > 0) this.acceptDispatch();
   }
 
   #pendingEntriesFor(receiver: string | undefined): readonly OutboxEntry[] {
@@ -230,7 +225,6 @@ export class Outbox {
     const stored = [to, this.#senderId, ++this.#lastSequence, data] as const;
     const trace = currentCarrier(this.#options.tracing);
     const entry = new OutboxEntry(this, trace === undefined ? stored : [...stored, trace], 'new');
-    entry.hold = this.#holds?.get(to);
     this.#currentDispatchEntries.push(entry);
     this.calls.noteReceiver(this.#options.router.idOf(to));
     if (isOutsideDispatch) this.acceptDispatch();
@@ -239,7 +233,6 @@ export class Outbox {
 
   /** Accepts the entries of a dispatch that succeeded. */
   acceptDispatch(): void {
-    this.#currentDispatch = undefined;
     if (this.#currentDispatchEntries.length === 0) return;
     this.#entries.push(...this.#currentDispatchEntries);
     this.#currentDispatchEntries = [];
@@ -252,8 +245,6 @@ export class Outbox {
   }
 
   discardDispatch(): void {
-    if (this.#currentDispatch !== undefined) this.#currentDispatch.hasFailed = true;
-    this.#currentDispatch = undefined;
     for (const entry of this.#currentDispatchEntries) {
       discardedOutcomes.add(entry.outcome);
       entry.complete(false);
@@ -318,11 +309,7 @@ export class Outbox {
     const wait = waits.begin(silenceReason);
     this.#deliveries?.set(to, wait);
     for (let failures = 0; ; ) {
-      const pending = this.#entriesByReceiver?.get(to)?.filter(({ phase }) => phase === 'stored') ?? [];
-      const hold = pending[0]?.hold;
-      if (hold !== undefined) await hold;
-      const nextHoldIndex = pending.findIndex((entry) => entry.hold !== undefined && entry.hold !== hold);
-      const entries = nextHoldIndex < 0 ? pending : pending.slice(0, nextHoldIndex);
+      const entries = this.#entriesByReceiver?.get(to)?.filter(({ phase }) => phase === 'stored') ?? [];
       if (entries.length === 0 || !this.mayLeave) break;
       // `bring` delivers the events, and tells whether each was handled. An undefined outcome needs a retry.
       const outcomes = await router.bring?.(to, entries).catch((error: unknown) => errorCode(error));
@@ -379,8 +366,6 @@ class OutboxEntry implements StoredEvent {
   readonly outcome: Promise<boolean>;
   readonly isRedelivered: boolean;
   phase: DeliveryPhase;
-  /** An earlier call that this entry must not overtake. */
-  hold: Promise<unknown> | undefined;
   readonly #outbox: Outbox;
   resolve: (isHandled: boolean) => void = () => {};
 

@@ -12,11 +12,13 @@ import {
   toSubmitResult,
 } from '../../core/definition/job.ts';
 import { poolNotDurableError } from '../../core/errors.ts';
+import { copyInput } from '../../core/messaging/copyEvent.ts';
 import type { ActorRouter } from '../../core/messaging/recipient.ts';
+import { decodeValue, encodeValue } from '../../core/state/values.ts';
 import { checkOptions } from '../../options/check.ts';
 import { optionTable } from '../../options/table.ts';
-import { warnOnce } from '../../options/warnings.ts';
 import { idPartOf } from '../record.ts';
+import { hashJobInput } from './outcomes.ts';
 
 /** What the pool needs from the outbox. */
 interface PoolOutbox {
@@ -28,11 +30,9 @@ interface PoolOutbox {
   hasEntries(): boolean;
   /**
    * Waits until a call that bypasses the outbox cannot overtake an earlier event to the same receiver. Resolves with
-   * false if the call comes from an action whose dispatch has failed, or if the activation has ended during the wait.
+   * false if that event's dispatch has failed, or if the activation has ended during the wait.
    */
   waitForTurn(to: string | undefined): Promise<boolean>;
-  /** Makes the events that are sent to this receiver from now on wait until the call has ended. */
-  holdLaterEntries(to: string, call: Promise<unknown>): void;
   /** Adds an event to the current dispatch, and resolves with whether it was handled. */
   send(to: string, event: AnyEventObject): Promise<boolean>;
 }
@@ -40,12 +40,8 @@ interface PoolOutbox {
 /** The result for a caller whose dispatch has failed or whose activation has ended, and which cannot take an error. */
 export const neverSettle = (): Promise<never> => new Promise(() => {});
 
-const warnAboutForgetInAction = (jobName: string): void =>
-  warnOnce(
-    'ISOCHRON_FORGET_IN_ACTION',
-    `An action called \`forget\` for a job of '${jobName}'.`,
-    'That call is not stored in the outbox, so a crash or a restart can lose it. Await it in a task, or call `cancel` and use a new id.',
-  );
+const forgetInActionMessage =
+  '`pool.forget` is not allowed in an action of a keyed actor or a singleton, because a crash could lose the call. Await it in a task, or call `pool.cancel` and use a new id';
 
 export const createOutboxPool = <Input, Output>(
   jobName: string,
@@ -55,49 +51,54 @@ export const createOutboxPool = <Input, Output>(
   const { clock, router } = outbox;
   const addressOf = (id: string) => router.lastingPlace?.(`${pool.id}/${idPartOf(jobName, id)}`);
 
-  const inTurn = async <T>(id: string | undefined, call: () => Promise<T>): Promise<T> => {
-    const mayWait = id !== undefined && (outbox.isInAction() || outbox.hasEntries());
-    return !mayWait || (await outbox.waitForTurn(addressOf(id))) ? call() : neverSettle();
-  };
+  const mayWait = (id: string | undefined): id is string => id !== undefined && outbox.hasEntries();
+  const inTurn = async <T>(id: string | undefined, call: () => Promise<T>): Promise<T> =>
+    !mayWait(id) || (await outbox.waitForTurn(addressOf(id))) ? call() : neverSettle();
 
   // This function is not async, so that a job which cannot be stored fails the action that submits it.
   const afterSubmission = <T>(
     input: unknown,
     options: Partial<SubmitOptions> | undefined,
-    call: (isAccepted: boolean) => Promise<T>,
+    call: (input: unknown, isAccepted: boolean) => Promise<T>,
   ): Promise<T> => {
     const { id, delayMs } = options ?? {};
-    const start = async (isAccepted = false) => (outbox.isClosed() ? neverSettle() : call(isAccepted));
-    if (id === undefined || !outbox.isInAction() || router.lastingPlace === undefined) return inTurn(id, start);
+    const start = async (copy: unknown, isAccepted = false) =>
+      outbox.isClosed() ? neverSettle() : call(copy, isAccepted);
+    if (id === undefined || !outbox.isInAction() || router.lastingPlace === undefined) {
+      const copy = mayWait(id) ? copyInput(input) : input;
+      return inTurn(id, () => start(copy));
+    }
     const to = addressOf(id);
     if (to === undefined) throw poolNotDurableError(pool.id);
-    return outbox.send(to, { ...submitEvent(input, clock.now(), delayMs), ...legacyKeepLetter }).then(start);
-  };
-
-  /** A deletion stays out of the outbox, because its redelivery could delete a newer job with the same id. */
-  const forget = async (id: string): Promise<boolean> => {
-    const to = addressOf(id);
-    if (to === undefined) return pool.forget(id);
-    if (outbox.isInAction()) warnAboutForgetInAction(jobName);
-    const deletion = outbox.waitForTurn(to).then((mayRun) => (mayRun ? pool.forget(id) : undefined));
-    outbox.holdLaterEntries(to, deletion);
-    return (await deletion) ?? neverSettle();
+    const encoded = encodeValue(input, 'job.input');
+    const request = { input: decodeValue(encoded), inputHash: hashJobInput(encoded), delayMs };
+    const result = outbox
+      .send(to, { ...submitEvent(request, clock.now()), ...legacyKeepLetter })
+      .then((isAccepted) => start(request.input, isAccepted));
+    // An action may ignore the result, because a refused submission and a failed job both leave a dead letter.
+    result.catch(() => undefined);
+    return result;
   };
 
   return {
     ...pool,
     submit: (input, options) => {
       if (outbox.isInAction()) checkOptions('submit', options, optionTable.submit);
-      return afterSubmission(input, options, async (isAccepted) =>
-        isAccepted ? toSubmitResult('waiting') : pool.submit(input, options),
+      return afterSubmission(input, options, async (copy, isAccepted) =>
+        isAccepted ? toSubmitResult('waiting') : pool.submit(copy as Input, options),
       );
     },
-    run: (input, options) => afterSubmission(input, { ...options, delayMs: 0 }, () => pool.run(input, options)),
+    run: (input, options) =>
+      afterSubmission(input, { ...options, delayMs: 0 }, (copy) => pool.run(copy as Input, options)),
     cancel: async (id) => {
       const to = outbox.isInAction() ? addressOf(id) : undefined;
       return to === undefined ? inTurn(id, () => pool.cancel(id)) : outbox.send(to, { type: 'cancel' });
     },
-    forget,
+    // A deletion cannot use the outbox, because its redelivery could delete a newer job with the same id.
+    forget: (id) => {
+      if (outbox.isInAction()) throw new TypeError(forgetInActionMessage);
+      return inTurn(id, () => pool.forget(id));
+    },
     statusOf: (id) => inTurn(id, () => pool.statusOf(id)),
     resultOf: (id, options) => inTurn(id, () => pool.resultOf(id, options)),
   };

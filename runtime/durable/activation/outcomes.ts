@@ -17,7 +17,7 @@ import {
   ignored,
   isHandled,
 } from '../../core/messaging/envelope.ts';
-import { decodeValue, isExactTypeWrapper } from '../../core/state/values.ts';
+import { decodeValue, isEncodedCollection, isExactTypeWrapper } from '../../core/state/values.ts';
 import { parseScopeTag } from './requestScopes.ts';
 import { fingerprintBytes, hashBytes } from './requests/requestRow.ts';
 
@@ -91,6 +91,9 @@ export const expiredReply = new Uint8Array();
 /** Returns a checksum of an encoded event that does not depend on the order of its fields. It is never 0. */
 export const fingerprintOf = (event: unknown): number => hashValue(event) >>> (32 - 8 * fingerprintBytes) || 1;
 
+/** Like `fingerprintOf`, for the input of a job. It is longer, and also ignores the order within maps and sets. */
+export const hashJobInput = (encoded: unknown): number => hashValue(encoded, true) >>> 0 || 1;
+
 /**
  * One round of a non-cryptographic hash. That suffices, because fingerprints only detect accidental reuse of a request
  * id.
@@ -107,18 +110,20 @@ const hashText = (seed: number, text: string): number => {
 };
 
 /**
- * Hashes a value recursively. Each type has its own seed (1 to 7), and fields are summed so that their order is
+ * Hashes a value recursively. Each type has its own seed (1 to 8), and fields are summed so that their order is
  * irrelevant.
  */
-const hashValue = (value: unknown): number => {
+const hashValue = (value: unknown, ignoresOrder = false): number => {
   if (typeof value !== 'object' || value === null) return hashText(typeof value === 'string' ? 1 : 2, String(value));
   if (isBytes(value)) return value.reduce(mixHash, 3);
-  if (Array.isArray(value)) return value.map(hashValue).reduce(mixHash, 4);
+  if (Array.isArray(value)) return value.reduce((hash, item) => mixHash(hash, hashValue(item, ignoresOrder)), 4);
   // Hash a `Buffer`, a negative zero or ill-formed text without its type tag, to match the fingerprints of release 0.5.
   if (isExactTypeWrapper(value)) return hashValue(decodeValue(value));
+  if (ignoresOrder && isEncodedCollection(value))
+    return value.value.reduce<number>((sum, item) => (sum + mixHash(8, hashValue(item, true))) | 0, 8);
   let sum = 5;
   for (const [name, field] of Object.entries(value))
-    if (field !== undefined) sum = (sum + mixHash(hashText(6, name), hashValue(field))) | 0;
+    if (field !== undefined) sum = (sum + mixHash(hashText(6, name), hashValue(field, ignoresOrder))) | 0;
   return mixHash(7, sum);
 };
 

@@ -11,12 +11,14 @@ import type { Clock } from '../../../timing/clock.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { findBlockingFinding } from '../../core/evolution/findings.ts';
 import { matchForRestore, type StateEntry } from '../../core/evolution/matchStored.ts';
-import { type TaskKeys, taskKeysSuffix } from '../../core/evolution/taskKeys.ts';
+import { attachIdempotencyKeys, type TaskKeys, taskKeysSuffix } from '../../core/evolution/taskKeys.ts';
 import { findReleasedEvent } from '../../core/instance/deferredEvents.ts';
 import type { DelayedEvent, PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
+import type { JobEvent } from '../../core/machine/taskLogic.ts';
 import { type Envelope, internalEnvelope } from '../../core/messaging/envelope.ts';
 import type { EventSchedules } from '../../core/schedules/declared.ts';
 import { findDueScheduledEvent, nextScheduledMs } from '../../core/schedules/pending.ts';
+import { listAbandonments } from '../../core/state/abandonedJobs.ts';
 import { type ActorPath, pathKey } from '../../core/state/actorRefs.ts';
 import { deferredEventsSuffix, type StagingStore } from '../../core/state/durable.ts';
 import { policiesOf, restoredDelayMs } from '../../core/state/restore.ts';
@@ -128,6 +130,21 @@ export class StoredMachine {
     const entry = this.#stateEntry;
     if (entry.state === undefined || this.#record.finalState !== undefined) return undefined;
     return findBlockingFinding(matchForRestore(this.#definition, entry, this.#idempotencyKeys).findings)?.why;
+  }
+
+  /** The events that end the machine's waits for jobs. A state that does not match the machine is read as it is. */
+  get jobEventsOnDeletion(): readonly JobEvent[] {
+    try {
+      const keys = this.#idempotencyKeys;
+      if (this.#record.finalState !== undefined || Object.keys(keys).length === 0) return [];
+      const state =
+        matchForRestore(this.#definition, this.#stateEntry, keys).state ??
+        attachIdempotencyKeys(decodeState(this.#stateEntry.state as PersistedState), keys);
+      return listAbandonments(this.#definition.machine, state.invoked, this.#clock.now());
+    } catch {
+      // A damaged state names no jobs, and must not prevent its own deletion.
+      return [];
+    }
   }
 
   /** Writes an entry, and tracks the due time if it is the state. With `bytesMax`, its encoding may be deferred. */

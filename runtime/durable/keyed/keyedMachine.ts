@@ -275,7 +275,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     this.#lastExit = undefined;
     const instance = this.#startAndCatchUp();
     this.#currentDispatch = { id, event, reply };
-    const result = instance?.dispatch(envelope, reply) ?? this.#resultWithoutMachine();
+    const result = instance?.dispatch(envelope, reply) ?? this.#resultWithoutMachine(event);
     this.#currentDispatch = undefined;
     // After a crash, `exited` has already counted the failure and added a history step with the error.
     if (result.outcome.reason === 'crashed') return result;
@@ -285,8 +285,10 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
   }
 
   /** Returns the result of an event for an actor that has finished or cannot start. */
-  #resultWithoutMachine(): DispatchResult {
-    return this.record.finalState === undefined ? toCrashResult(this.#lastExit) : { outcome: failed('stopped') };
+  #resultWithoutMachine(event: AnyEventObject): DispatchResult {
+    if (this.record.finalState === undefined) return toCrashResult(this.#lastExit);
+    const { host, id } = this.#options;
+    return host.settings.runner?.refuseEvent(id, event, this.view()) ?? { outcome: failed('stopped') };
   }
 
   /** Returns the final or the current state, and starts the machine if necessary. @throws if it cannot start */
@@ -315,10 +317,12 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
   /** Deletes the actor's state, so that the next event starts it from scratch. `erases` also wipes it from disk. */
   delete({ erases }: { readonly erases: boolean }): void {
     const { host, token, partition } = this.#options;
+    const { jobEventsOnDeletion } = this.stored;
     this.kill();
     host.settings.runner?.backlog.remove(partition, token);
     this.record = this.record.createSuccessor(erases);
     this.stored = this.#createStoredMachine();
+    this.record.outbox.addJobEvents(jobEventsOnDeletion);
     this.#restarts.reset();
     this.#mayReplay = false;
     this.#input = undefined;

@@ -1,4 +1,5 @@
 /** The interface between a keyed actor and what runs it: an XState `Instance`, or the run of a durable job. */
+import type { AnyEventObject } from 'xstate';
 import type { Partition } from '../../../storage/actorStorage.ts';
 import type { ChildHooks } from '../../core/child/child.ts';
 import type { DrainableTasks } from '../../core/child/draining.ts';
@@ -57,5 +58,7 @@ export interface CustomRunner {
   listRunning(): RunningJobs;
   /** See `Submissions.findPending`. */
   findPendingSubmission(token: string): Promise<unknown> | undefined;
+  /** Returns the result of an event for a finished actor, unless it is a harmless duplicate. */
+  refuseEvent(id: string, event: AnyEventObject, finalView: MachineView): DispatchResult | undefined;
   createRun(owner: RunOwner): MachineRun;
 }
