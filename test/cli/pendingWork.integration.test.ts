@@ -26,7 +26,7 @@ const definitions = `
   const states = { placed, charging: { invoke: { src: 'charge', onError: 'declined' } }, declined: {} };
   const machine = setup({ actors: { charge: fromPromise(hang) } }).createMachine({ initial: 'placed', states });
   const every = { remind: { at: '17 12 29 2 *', timeZone: 'Europe/Berlin' } };
-  export const order = defineActor({ name: 'order', module, machine, every, durable: { version: 1 }, operable: ['pay', 'crash'] });`;
+  export const order = defineActor({ name: 'order', module, machine, every, durable: { version: 1 }, restore: { idempotent: [] }, operable: ['pay', 'crash'] });`;
 const application = `
   import { actor, createSystem, jobs, keyed, singleton } from 'isochron';
   import { fax, mail, order } from './defs.mjs';

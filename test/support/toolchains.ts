@@ -31,7 +31,7 @@ export const charge = defineJob({
 const onDone = { target: 'paid', actions: assign({ receipt: ({ event }) => event.output }) };
 export const order = defineActor({
   name: 'order',
-  durable: { version: 1 },
+  durable: { version: 1 }, restore: { idempotent: [] },
   machine: setup({ actors: { pay: task() } }).createMachine({
     initial: 'placed',
     states: { placed: { on: { pay: 'paying' } }, paying: { invoke: { src: 'pay', onDone } }, paid: {} },

@@ -26,6 +26,7 @@ export const order = isochron.defineActor({
   name: 'order',
   machine,
   durable: { version: 1 },
+  restore: { idempotent: [] },
   every: { remind: '0 7 * * *' },
   replies: { add: ({ context }) => context.total },
   errors: { add: () => ({ code: 'FULL' }) },

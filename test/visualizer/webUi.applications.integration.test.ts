@@ -113,6 +113,7 @@ it('shows the stack of a crash in the steps, the supervision tree and the dead l
     name: 'bill',
     machine: createMachine({ initial: 'idle', states }),
     durable: { version: 1 },
+    restore: { idempotent: [] },
   });
   const tree = defineSupervisor({ name: 'bank', strategy: 'one_for_one', children: [actor(poller), keyed(bill)] });
   const system = await createSystem({ name: 'bank', nats: { servers: server.url }, tree });

@@ -44,6 +44,7 @@ import {
   type RestorePolicy,
 } from '../state/restore.ts';
 import { checkUnstoredFields } from '../state/unstoredFields.ts';
+import { requireNoTasks } from './durableRules.ts';
 import {
   type ActorNameOf,
   type CheckedKeys,
@@ -485,6 +486,8 @@ const checkDefinition = (definition: AnyDefinition): void => {
   if (typeof context !== 'function') checkUnstoredFields(definition.machine, definition.durable?.except, context);
   checkRenamedStates(definition.name, definition.machine, definition.durable?.renamed);
   checkRestoreOptions(definition.name, definition.machine, definition.restore as RestoreOptions);
+  if (definition.durable !== undefined && definition.restore?.idempotent === undefined)
+    requireNoTasks(definition.name, definition.machine);
   registerDefinition(definition, readUptimeMs());
 };
 

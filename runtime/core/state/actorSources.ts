@@ -3,7 +3,7 @@
  * called its *source*, from which the next process finds the logic.
  */
 import type { AnyActorLogic, AnyActorRef, AnyStateMachine } from 'xstate';
-import { stateNodesOf } from '../definition/machineNames.ts';
+import { isMachine, stateNodesOf } from '../definition/machineNames.ts';
 import { builtInActionOf } from '../machine/xstatePrivate.ts';
 
 /** The source of a child whose logic was created or chosen inside a function, where no later process can find it. */
@@ -61,6 +61,14 @@ export const logicByName = (machine: AnyStateMachine): ReadonlyMap<string, AnyAc
       if (typeof src !== 'string') logics.set(`xstate.invoke.${index}.${id}`, src);
   logicByNameCache.set(machine, logics);
   return logics;
+};
+
+/** Returns a machine and all machines that it can start by name, at any depth. */
+export const machinesWithin = (machine: AnyStateMachine): readonly AnyStateMachine[] => {
+  const machines = new Set([machine]);
+  for (const member of machines)
+    for (const logic of logicByName(member).values()) if (isMachine(logic)) machines.add(logic);
+  return [...machines];
 };
 
 export const findLogic = (machine: AnyStateMachine, source: string): AnyActorLogic | undefined =>

@@ -116,7 +116,7 @@ test("the dead letter of a task's result holds the output that the task returned
           packed: {},
         },
       });
-      const order = defineActor({ name: 'order', machine, durable: { version: 1 } });
+      const order = defineActor({ name: 'order', machine, durable: { version: 1 }, restore: { idempotent: [] } });
       const { start, settle, clock } = createDeployment(storage);
       const { system, stop } = await start([isKeyed ? keyed(order) : singleton(order)]);
       await settle((isKeyed ? system.actor(order, 'a') : system.actor(order)).send({ type: 'pay' }));

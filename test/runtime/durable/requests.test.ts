@@ -55,6 +55,7 @@ const stock = defineActor({
 const order = defineActor({
   name: 'order',
   durable: { version: 1 },
+  restore: { idempotent: [] },
   machine: setup({
     types: { context: {} as { left: unknown }, events: {} as { type: 'place' | 'ship' } },
     actors: { reserve: task<unknown>() },

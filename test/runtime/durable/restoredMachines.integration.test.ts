@@ -81,7 +81,12 @@ test.each(['keyed', 'singleton'] as const)(
   'a %s workflow continues in another process and stays finished',
   async (kind) => {
     const steps: string[] = [];
-    const order = defineActor({ name: `order-${kind}`, machine: workflow(steps), durable: { version: 1 } });
+    const order = defineActor({
+      name: `order-${kind}`,
+      machine: workflow(steps),
+      durable: { version: 1 },
+      restore: { idempotent: [] },
+    });
     // The first shipment never finishes, so the stop waits for all of this time.
     const shutdown = 1_000;
     const child = kind === 'keyed' ? keyed(order, { shutdown }) : singleton(order, { restart: 'transient', shutdown });

@@ -39,6 +39,7 @@ const deploy = async (kind: StorageKind, sender: string) => {
   const order = defineActor({
     name: 'order',
     durable: { version: 1 },
+    restore: { idempotent: [] },
     machine: setup({ actions: { call: action<Call[]>() }, actors: { call: task<void, Call[]>() } }).createMachine({
       initial: 'idle',
       on: {

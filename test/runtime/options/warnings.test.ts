@@ -1,13 +1,12 @@
 /** A released default that can surprise causes a warning when it takes effect, unless the application has chosen. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { createMachine, fromCallback, fromPromise } from 'xstate';
+import { createMachine, fromPromise } from 'xstate';
 import { createInspect } from '../../../client/inspect.ts';
 import { actor, defineActor, keyed } from '../../../index.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
 import { captureWarnings } from '../../support/runtime/warnings.ts';
 
 const endlessTask = fromPromise(() => new Promise(() => {}));
-const timer = { after: { 60000: {} } };
 let definitionCount = 0;
 
 /** Each definition has a new name, because a warning is emitted only once for each name. */
@@ -20,25 +19,6 @@ const defineDurable = (state: object, options: object = {}) =>
   });
 
 const containing = (texts: readonly string[]) => texts.map((text) => expect.stringContaining(text));
-
-test.each([
-  ['a timer without a policy', timer, {}, ['restore.delays']],
-  ['a timer with a policy', timer, { delays: { '*': 'restart' } }, []],
-  ['a task without onError', { invoke: { src: endlessTask } }, {}, ['restore.idempotent']],
-  ['a task that is explicitly not idempotent', { invoke: { src: endlessTask, onError: {} } }, { idempotent: [] }, []],
-  ['an idempotent task', { invoke: { src: endlessTask } }, { idempotent: true }, []],
-  ['a callback', { invoke: { src: fromCallback(() => {}) } }, {}, []],
-])('restoring %s', async (_, state, restore, expected) => {
-  const warnings = captureWarnings();
-  const { start, clock } = createDeployment('a local store');
-  const children = [actor(defineDurable(state, { restore }))];
-  const { kill } = await start(children);
-  await clock.advance(1_000);
-  kill();
-  expect(warnings).toEqual([]);
-  await start(children);
-  expect(warnings).toEqual(containing(expected));
-});
 
 test.each([
   ['a failing guard', { guard: () => false }, {}, ['`errors`']],
@@ -59,7 +39,7 @@ test('a snapshot warns only if it starts the task of an unknown key', async () =
   const warnings = captureWarnings();
   const { start, settle } = createDeployment('a local store');
   const passive = defineDurable({});
-  const working = defineDurable({ invoke: { src: endlessTask }, on: { go: {} } });
+  const working = defineDurable({ invoke: { src: endlessTask }, on: { go: {} } }, { restore: { idempotent: [] } });
   const { system } = await start([keyed(passive), keyed(working)]);
   await settle(system.actor(passive, 'unknown').snapshot());
   await settle(system.actor(working, 'known').send({ type: 'go' }));

@@ -63,6 +63,7 @@ test('a task that takes half of its timeout, again and again, does not prolong a
   const repeater = defineActor({
     name: 'repeater',
     durable: { version: 1 },
+    restore: { idempotent: [] },
     machine: setup({ actors: { step: task() } }).createMachine({
       initial: 'working',
       states: { working: { on: { go: {} }, invoke: { src: 'step', onDone: again }, after: { 2000: again } } },
@@ -111,7 +112,7 @@ test('a task that times out while it is held is logged', async () => {
   const twoSteps = defineActor({
     name: 'steps',
     durable: { version: 1 },
-    restore: { delays: { '*': 'deadline' } },
+    restore: { idempotent: [], delays: { '*': 'deadline' } },
     machine: setup({ actors: { step: task() } }).createMachine({
       initial: 'first',
       states: {
@@ -137,6 +138,7 @@ const defineOrder = (step: (world: ActorWorld, signal: AbortSignal) => Promise<u
   defineActor({
     name: 'order',
     durable: { version: 1 },
+    restore: { idempotent: [] },
     machine: setup({ actors: { step: task() } }).createMachine({
       initial: 'new',
       states: {

@@ -59,7 +59,7 @@ const machine = createMachine({
   },
 });
 const operable = ['crash', 'refuse', 'tolerate'];
-const rates = defineActor({ name: 'rates', machine, durable: { version: 1 }, operable });
+const rates = defineActor({ name: 'rates', machine, durable: { version: 1 }, restore: { idempotent: [] }, operable });
 const convert = defineJob({ name: 'convert', run: readRate });
 
 const setUp = async (children: Parameters<ReturnType<typeof createDeployment>['start']>[0], kind?: StorageKind) => {
@@ -147,7 +147,13 @@ describe.each(storageKinds)('on %s', (kind) => {
   });
 
   it('a keyed actor that crashes at the start logs and stores its stack', async () => {
-    const broken = defineActor({ name: 'broken', machine, durable: { version: 1 }, effects: readRate });
+    const broken = defineActor({
+      name: 'broken',
+      machine,
+      durable: { version: 1 },
+      restore: { idempotent: [] },
+      effects: readRate,
+    });
     const { system, settle, loggedStacks } = await setUp([keyed(broken)], kind);
     await settle(system.actor(broken, 'a').send({ type: 'work' }));
     expect(loggedStacks()[0]).toMatch(fullStack);

@@ -35,7 +35,14 @@ const createShop = () => {
   return {
     shop,
     charge,
-    order: defineActor({ name: 'order', machine, operable, defers: ['ship'], durable: { version: 1 } }),
+    order: defineActor({
+      name: 'order',
+      machine,
+      operable,
+      defers: ['ship'],
+      durable: { version: 1 },
+      restore: { idempotent: [] },
+    }),
   };
 };
 

@@ -8,6 +8,7 @@ import { createDeployment } from '../../support/durable/deployment.ts';
 const order = defineActor({
   name: 'order',
   durable: { version: 1 },
+  restore: { idempotent: [] },
   machine: setup({
     actors: { pay: fromPromise(async () => 'ok'), hang: fromPromise(() => new Promise(() => {})) },
   }).createMachine({

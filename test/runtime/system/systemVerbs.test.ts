@@ -21,6 +21,7 @@ const setUp = async () => {
     name: 'tenant',
     operable: ['password'],
     durable: { version: 1, index: ['login'] },
+    restore: { idempotent: [] },
     machine: createMachine({
       invoke: { src: fromPromise(async () => void tasks++) },
       on: {

@@ -7,6 +7,7 @@ export const invoice = defineActor({
   name: 'invoice',
   module: import.meta.url,
   durable: { version: 1 },
+  restore: { idempotent: [] },
   accepts: z.object({ type: z.enum(['start', 'cancel']) }),
   machine: setup({ actors: { charge: task() } }).createMachine({
     initial: 'new',

@@ -11,6 +11,7 @@ const [name, servers] = process.argv.slice(2);
 const order = defineActor({
   name: 'order',
   durable: { version: 1 },
+  restore: { idempotent: [] },
   machine: setup({ actors: { pay: task() } }).createMachine({
     initial: 'open',
     states: {

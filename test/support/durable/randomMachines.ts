@@ -115,8 +115,6 @@ const readChildOutput = (slot: string, { context, self }: Untyped): unknown => {
 };
 
 class Generator {
-  /** Whether any `invoke` has an `onError`, which would get an `InterruptedError` unless its work is idempotent. */
-  hasOnError = false;
   readonly #random: ReturnType<typeof createSeededRandom>;
   readonly #outside: Surroundings;
   #count = 0;
@@ -233,7 +231,6 @@ class Generator {
     const kind = this.#pick([...Object.keys(scope.actors), 'promise', ...(scope.actors.machine ? ['machine'] : [])]);
     const id = this.#name('i');
     const hasOnError = kind !== 'reducer' && this.#chance(0.15);
-    this.hasOnError ||= hasOnError;
     return {
       id,
       src: this.#chance(0.25) ? scope.actors[kind] : kind,
@@ -295,8 +292,5 @@ class Generator {
 }
 
 /** The same seed always gives the same machine. */
-export const randomMachine = (seed: number, outside: Surroundings, revise?: Revise) => {
-  const generator = new Generator(seed, outside);
-  const machine = generator.machine(0, revise);
-  return { machine, hasOnError: generator.hasOnError };
-};
+export const randomMachine = (seed: number, outside: Surroundings, revise?: Revise) =>
+  new Generator(seed, outside).machine(0, revise);

@@ -38,7 +38,10 @@ export const restartable = async (
     return result;
   };
   const open = async (machine: AnyStateMachine, changes: Partial<AnyDefinition>): Promise<void> => {
-    definition = anyDefinition(defineActor({ name: 'it', machine, durable: { version: 1 }, ...changes } as never));
+    const restore = { idempotent: [], ...changes.restore };
+    definition = anyDefinition(
+      defineActor({ name: 'it', machine, durable: { version: 1 }, ...changes, restore } as never),
+    );
     const child = { durable: actor, singleton, keyed: () => keyed(definition, { shutdown }) }[kind](definition, {
       shutdown,
       ...options,

@@ -21,6 +21,7 @@ const ship = defineJob({
 const order = defineActor({
   name: 'order',
   durable: { version: 1 },
+  restore: { idempotent: [] },
   machine: setup({ actors: { pay: task(), ship: task() } }).createMachine({
     initial: 'new',
     states: {

@@ -73,7 +73,7 @@ export const plainRunner = (seed: number, revise?: Revise): Runner & { readonly 
   const emitted: unknown[] = [];
   const clock = createVirtualClock({ startMs: 0 });
   const timers = clock.clockOf();
-  const running = createActor(randomMachine(seed, outside, revise).machine, {
+  const running = createActor(randomMachine(seed, outside, revise), {
     clock: { setTimeout: (run, ms) => timers.after(ms, run), clearTimeout: (timer: Timer) => timers.cancel(timer) },
   });
   // An error shows in the status of the snapshot.
@@ -122,14 +122,13 @@ export const isochronRunner = async (
   const ref = () => system.actor(kind === 'keyed' ? `node-1/m${seed}/key` : `m${seed}`);
   const defineRelease = ({ revise, durable, every }: Release) => {
     // A new process has new machine objects, so nothing can be found by identity.
-    const { machine, hasOnError } = randomMachine(seed, outside, revise);
-    const restore = hasOnError ? ({ idempotent: true } as const) : ({ delays: { '*': 'deadline' } } as const);
+    const machine = randomMachine(seed, outside, revise);
     return anyDefinition(
       defineActor({
         name: `m${seed}`,
         machine,
         durable: { version: 1, ...durable },
-        restore,
+        restore: { idempotent: true },
         ...(every && { every }),
       } as never),
     );

@@ -54,6 +54,7 @@ export const relay = defineActor({
   name: 'relay',
   module,
   durable: { version: 1 },
+  restore: { idempotent: [] },
   machine: setup({ actors: { work: task() } }).createMachine({
     initial: 'first',
     states: {

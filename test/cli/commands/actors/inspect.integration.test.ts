@@ -22,7 +22,7 @@ const module = import.meta.url;
 const define = (name) => defineActor({ name, module, machine: createMachine({
   on: { crash: { actions: () => fail(name) }, text: { actions: () => { throw 'only text'; } } } }) });
 export const [inline, thread, child, plain] = ['inline', 'thread', 'child', 'plain'].map(define);
-const durable = (name) => defineActor({ name, module, durable: { version: 1 }, machine: createMachine({ initial: 'idle',
+const durable = (name) => defineActor({ name, module, durable: { version: 1 }, restore: { idempotent: [] }, machine: createMachine({ initial: 'idle',
   states: { idle: { on: { work: 'working', touch: {} } }, working: { invoke: { src: fromPromise(async () => fail(name)) } } } }) });
 export const [order, sole] = ['order', 'sole'].map(durable);
 export const convert = defineJob({ name: 'convert', module, run: () => fail('convert') });

@@ -20,7 +20,7 @@ const onOneStore = () => {
     const effects = () => ({ work: () => new Promise(() => {}) });
     const hasWork = 'work' in (machine.implementations.actors as object);
     const definition = anyDefinition(
-      defineActor({ name: 'one', machine, durable, ...(hasWork && { effects }) } as never),
+      defineActor({ name: 'one', machine, durable, restore: { idempotent: [] }, ...(hasWork && { effects }) } as never),
     );
     const tree = defineSupervisor({
       name: 'app',

@@ -63,7 +63,13 @@ describe('a durable actor resumes', () => {
       states: { charging: { invoke: { src: charge, onDone: 'paid' } }, paid: {} },
     });
     const definition = anyDefinition(
-      defineActor({ name: 'order', machine, effects: () => ({}), durable: { version: 1 } }),
+      defineActor({
+        name: 'order',
+        machine,
+        effects: () => ({}),
+        durable: { version: 1 },
+        restore: { idempotent: [] },
+      }),
     );
     const before = startIncarnation(world, definition);
     await vi.waitFor(() => expect(before.state()).toBe('paid'));

@@ -59,7 +59,7 @@ const defineOrder = (
   return defineActor({
     name: 'order',
     durable: { version: 1 },
-    restore: { delays: { '*': 'deadline' } },
+    restore: { idempotent: [], delays: { '*': 'deadline' } },
     machine,
   } as never);
 };

@@ -9,6 +9,7 @@ type Event = { type: 'pay'; ms: number } | { type: 'ping' | 'watch' | 'hang' };
 const order = defineActor({
   name: 'order',
   durable: { version: 1 },
+  restore: { idempotent: [] },
   machine: setup({
     types: { events: {} as Event },
     actors: {
@@ -174,6 +175,7 @@ const pack = defineJob({
 const parcel = defineActor({
   name: 'parcel',
   durable: { version: 1 },
+  restore: { idempotent: [] },
   machine: setup({ actions: { submit: action() }, actors: { wait: task<void, void>() } }).createMachine({
     initial: 'open',
     states: {

@@ -25,6 +25,7 @@ const clock = createClock();
 const counter = defineActor({
   name: 'counter',
   durable: { version: 1 },
+  restore: { idempotent: [] },
   machine: setup({
     types: {
       context: {} as { readonly sum: number },

@@ -150,6 +150,7 @@ test('a receiver never runs inside the dispatch of its sender', async () => {
   const caller = defineActor({
     name: 'bell',
     durable: { version: 1 },
+    restore: { idempotent: [] },
     machine: setup({ actors: { call: task() }, actions: { ring: action() } }).createMachine({
       initial: 'open',
       on: { ring: { actions: 'ring' } },

@@ -52,6 +52,7 @@ const order = defineActor({
   name: 'order',
   machine,
   durable: { version: 1 },
+  restore: { idempotent: [] },
   input: (_, key = '') => key,
   effects: () => {
     starts++;

@@ -18,6 +18,7 @@ const defineOrder = (shippingInput: unknown, onRun: (processName: string) => voi
   defineActor({
     name: 'order',
     durable: { version: 1 },
+    restore: { idempotent: [] },
     machine: setup({ actors: { work: task<void, unknown>() } }).createMachine({
       initial: 'open',
       states: {

@@ -20,6 +20,7 @@ const deploy = async (storage: StorageKind, residentBytesMax?: number) => {
   const alarm: AnyDefinition = defineActor({
     name: 'alarm',
     durable: { version: 1 },
+    restore: { idempotent: [] },
     machine: setup({ actors: { work: task() } }).createMachine({
       context: { rings: 0 },
       initial: 'idle',
@@ -92,6 +93,7 @@ test('an actor whose dead letter is waiting is evicted only after its outbox has
   const order = defineActor({
     name: 'order',
     durable: { version: 1 },
+    restore: { idempotent: [] },
     machine: setup({ actions: { book: action() }, actors: { charge: task() } }).createMachine({
       initial: 'open',
       on: { book: { actions: 'book' } },

@@ -92,6 +92,7 @@ const payments = () => {
       thank: () => void done.push('thanked'),
     }),
     durable: { version: 1 },
+    restore: { idempotent: [] },
   });
   return { done, payer };
 };

@@ -88,4 +88,9 @@ const effects = (world) => {
 };
 
 export const caller = defineActor({ name: 'caller', module: import.meta.url, machine, effects, defers: ['run'] });
-export const durableCaller = defineActor({ ...caller, name: 'durable', durable: { version: 1 } });
+export const durableCaller = defineActor({
+  ...caller,
+  name: 'durable',
+  durable: { version: 1 },
+  restore: { idempotent: [] },
+});

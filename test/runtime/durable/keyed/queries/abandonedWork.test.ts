@@ -27,7 +27,7 @@ const setUp = async (kind: StorageKind) => {
       handled: { invoke: { src: task, onError: { actions: () => {} } } },
     },
   });
-  const order = defineActor({ name: 'order', machine, durable: { version: 1 } });
+  const order = defineActor({ name: 'order', machine, durable: { version: 1 }, restore: { idempotent: [] } });
   const deployment = createDeployment(kind);
   const { settle, clock } = deployment;
   const process = await deployment.start([keyed(order)]);

@@ -7,7 +7,7 @@ import { type ActorWorld, defineActor, delay, now, task } from '../../../../../i
 
 export const timeoutMs = 4_000;
 const quickMs = 50;
-const options = { durable: { version: 1 }, restore: { delays: { '*': 'deadline' } } } as const;
+const options = { durable: { version: 1 }, restore: { idempotent: [], delays: { '*': 'deadline' } } } as const;
 const quick = setup({ actors: { quick: task() } });
 
 const effectsWith = (onDone: (key: string) => void) => (world: ActorWorld, key: string) => ({
