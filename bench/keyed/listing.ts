@@ -70,7 +70,7 @@ const measurePages = async (url: string, rounds: number) => {
   for (let round = 0; round < rounds; round++) {
     const children = [keyed(meter, { runsHere: false })];
     const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children });
-    const system = await createSystem({ tree, name: 'office', nats: { servers: url } });
+    const system = await createSystem({ tree, name: 'office', namespace: '', nats: { servers: url } });
     const limit = pageSize;
     samples.first.push(await medianDurationMs(1, () => system.keys(meter, { limit })));
     samples.next.push(await medianDurationMs(10, (i) => system.keys(meter, { limit, after: meterKey(i * limit) })));

@@ -4,8 +4,6 @@ import { emitWarningOnce } from '../../protocol/warnings.ts';
 import { isModuleLoading } from '../base/builtModule.ts';
 
 export type WarningCode =
-  | 'ISOCHRON_NO_STORE'
-  | 'ISOCHRON_NO_NAMESPACE'
   | 'ISOCHRON_NO_PROJECTION'
   | 'ISOCHRON_LONG_QUEUE'
   | 'ISOCHRON_OUTBOX_EVENT_IGNORED'

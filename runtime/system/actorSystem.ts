@@ -21,6 +21,7 @@ import { DeadLetterQueue } from '../durable/requests.ts';
 import { checkOptions } from '../options/check.ts';
 import { nameLengthMax, optionTable } from '../options/table.ts';
 import type { ChildOutcome } from '../supervisor/child.ts';
+import { checkChild, checkSupervisor } from '../supervisor/defineSupervisor.ts';
 import type { RunningSupervisor } from '../supervisor/supervisor.ts';
 import {
   type ActorChild,
@@ -41,9 +42,15 @@ import type { ProgramWorld } from '../world/programWorld.ts';
 import { publishActorEvents } from './actorEvents.ts';
 import type { CreateSystemOptions } from './createSystemOptions.ts';
 import type { SystemInternals } from './internals.ts';
-import { type SystemStorageOptions, warnIfStoreMissing } from './missingStore.ts';
 import { forceExitSoon, ignoreRepeatedSignals, isHandlingSignal, ProcessLifetime } from './processExit.ts';
 import { createActorRef } from './ref.ts';
+import {
+  checkHasStore,
+  lacksNamespace,
+  missingNamespaceError,
+  refuseMissingNamespace,
+  type StorageOptions,
+} from './storageOptions.ts';
 import { System } from './system.ts';
 
 /** Options for starting a child from a dynamic supervisor's template. */
@@ -73,16 +80,13 @@ const isFailure = (reason: ExitReason): boolean =>
  * Runs a command that starts a child, and waits for the outcome.
  * @throws the command's errors; ChildStartError
  */
-const startAndWait = (
-  getId: () => string,
-  command: (onSettled: (outcome: ChildOutcome) => void) => void,
-): Promise<void> =>
+const startAndWait = (id: string, command: (onSettled: (outcome: ChildOutcome) => void) => void): Promise<void> =>
   new Promise((resolve, reject) => {
     command((outcome) => {
       const { type } = outcome;
       // A child that declined to start, or finished immediately, has not failed.
       if (type === 'up' || type === 'declined' || outcome.reason?.type === 'normal') resolve();
-      else reject(new ChildStartError(getId(), outcome.reason ?? { type: 'shutdown' }));
+      else reject(new ChildStartError(id, outcome.reason ?? { type: 'shutdown' }));
     });
   });
 
@@ -93,7 +97,7 @@ const startAndWait = (
 export class ActorSystem {
   readonly #world: ProgramWorld;
   readonly #system: System;
-  readonly #checkedOptions: SystemStorageOptions;
+  readonly #storageOptions: StorageOptions;
   readonly #exited: Promise<ExitReason>;
   readonly #lifetime: ProcessLifetime;
   readonly #stopController = new AbortController();
@@ -105,16 +109,13 @@ export class ActorSystem {
   #lastChildNumber = 0;
 
   /** @internal Use `createSystem`. */
-  constructor(
-    world: ProgramWorld,
-    { tree, world: customWorld, store, nats, log, metered = true, staysUp = false }: CreateSystemOptions,
-    cleanUp: () => Promise<void>,
-  ) {
+  constructor(world: ProgramWorld, options: CreateSystemOptions, cleanUp: () => Promise<void>) {
+    const { tree, world: customWorld, nats, log, metered = true, staysUp = false } = options;
     this.#lifetime = new ProcessLifetime(customWorld === undefined ? tree.name : undefined, staysUp, () =>
       this.stop({ withinMs: forcedStopMs }),
     );
     this.#world = world;
-    this.#checkedOptions = { store, nats, world: customWorld };
+    this.#storageOptions = options;
     const system = new System({ world, tree, metered, onExit: () => {}, logsSlowDispatches: log !== undefined });
     // Without NATS, nothing could subscribe to the events.
     if (nats !== undefined) publishActorEvents(world, system.notices);
@@ -325,19 +326,18 @@ export class ActorSystem {
   ): Promise<ActorRef> {
     const supervisor = this.#findSupervisor(parent);
     if ('kind' in child) {
-      // A malformed child may have no name, so the name is read only after `add` has checked it.
-      const getId = (): string => this.#toFullId(childNameOf(child));
-      await startAndWait(getId, (onSettled) => supervisor.add(child, onSettled));
-      warnIfStoreMissing(child, this.#checkedOptions);
-      return createActorRef(this.#system, getId());
+      checkChild(supervisor.definition, child);
+      const options = this.#storageOptions;
+      checkHasStore(child, options);
+      if (lacksNamespace(child, options)) await refuseMissingNamespace(child, options.tree.name, this.#world);
+      const id = this.#toFullId(childNameOf(child));
+      await startAndWait(id, (onSettled) => supervisor.add(child, onSettled));
+      return createActorRef(this.#system, id);
     }
     checkOptions('startChild', child, optionTable.startChild);
     const { name = this.#generateChildName(supervisor.definition), ...input } = child;
     const id = this.#toFullId(name);
-    await startAndWait(
-      () => id,
-      (onSettled) => supervisor.addFromTemplate(name, input, onSettled),
-    );
+    await startAndWait(id, (onSettled) => supervisor.addFromTemplate(name, input, onSettled));
     return createActorRef(this.#system, id);
   }
 
@@ -355,10 +355,7 @@ export class ActorSystem {
    */
   async restartChild(id: string): Promise<void> {
     const { supervisor, name, id: fullId } = this.#system.child(this.#toFullId(id));
-    await startAndWait(
-      () => fullId,
-      (onSettled) => supervisor.command('command.start', name, onSettled),
-    );
+    await startAndWait(fullId, (onSettled) => supervisor.command('command.start', name, onSettled));
   }
 
   /** Removes a child that is not running (OTP `delete_child`). @throws CommandRefusedError (`RUNNING`, `RESTARTING`) */
@@ -373,8 +370,13 @@ export class ActorSystem {
    * next start.
    */
   changeChildren(parent: SupervisorSelector, definition: SupervisorDefinition): void {
-    this.#findSupervisor(parent).change(definition);
-    warnIfStoreMissing(supervisorChild(definition), this.#checkedOptions);
+    const supervisor = this.#findSupervisor(parent);
+    checkSupervisor(definition);
+    checkHasStore(supervisorChild(definition), this.#storageOptions);
+    // This method cannot wait for the server, but a value that would hide stored data is refused with the right one.
+    if (lacksNamespace(supervisorChild(definition), this.#storageOptions))
+      throw missingNamespaceError("Pass the application's name, or namespace: '' if it has stored actors without one");
+    supervisor.change(definition);
   }
 
   /** Lists a supervisor's children in reverse start order (OTP `which_children`). `parent` defaults to the root. */

@@ -20,9 +20,8 @@ import { ActorSystem } from './actorSystem.ts';
 import type { CreateSystemOptions } from './createSystemOptions.ts';
 import { openWorld, type WorldHandle } from './libraryWorld.ts';
 import { warnIfModuleMissing } from './missingModules.ts';
-import { warnIfNamespaceMissing } from './missingNamespace.ts';
-import { warnIfStoreMissing } from './missingStore.ts';
 import { trackSignals } from './processExit.ts';
+import { checkHasStore, lacksNamespace, refuseMissingNamespace, sharedDefinitionsOf } from './storageOptions.ts';
 
 /** The short form of the options, with `children` instead of `tree`. */
 interface OptionsWithChildren extends Omit<CreateSystemOptions, 'tree'> {
@@ -53,9 +52,7 @@ const resolveTree = (options: CreateSystemOptions | OptionsWithChildren): Superv
       'children',
       'must be a list, unless you pass a `tree` from defineSupervisor()',
     );
-  const tree = defineSupervisor({ name: 'root', strategy: 'one_for_one', children: options.children });
-  warnIfNamespaceMissing(tree, options);
-  return tree;
+  return defineSupervisor({ name: 'root', strategy: 'one_for_one', children: options.children });
 };
 
 const startSystem = async (options: CreateSystemOptions): Promise<ActorSystem> => {
@@ -64,9 +61,11 @@ const startSystem = async (options: CreateSystemOptions): Promise<ActorSystem> =
   requireXStateParts(findMissingInternals(createActor(createMachine({}))));
   checkSupervisor(options.tree);
   checkNesting(options.tree);
-  warnIfStoreMissing(supervisorChild(options.tree), options);
-  warnIfModuleMissing(supervisorChild(options.tree));
+  const root = supervisorChild(options.tree);
+  checkHasStore(root, options);
+  warnIfModuleMissing(root);
   const { world, close } = await resolveWorld(options);
+  if (lacksNamespace(root, options)) await refuseMissingNamespace(root, options.tree.name, world).finally(close);
   autoRunDueCallbacks(world.clock);
   const stopAttributingErrors = options.attributeErrors === false ? doNothing : attributeUncaughtErrors();
   const untrackSignals = options.world === undefined ? trackSignals() : doNothing;
@@ -89,9 +88,9 @@ const doNothing = (): void => {};
 const resolveWorld = async (options: CreateSystemOptions): Promise<WorldHandle> => {
   const { tree, namespace, world: customWorld } = options;
   if (customWorld !== undefined && options.inspect) warnNotInspectable('it has a custom World');
-  // Use the caller's World unchanged, unless `namespace` overrides the service that it belongs to.
-  if (customWorld !== undefined && namespace === undefined) return { world: customWorld, close: doNothing };
   const { world, close } =
     customWorld === undefined ? await openWorld(options) : { world: customWorld, close: doNothing };
-  return { world: { ...world, service: { tree: tree.name, namespace } }, close };
+  if (namespace === undefined) return { world, close };
+  const service = { tree: tree.name, namespace, definitions: sharedDefinitionsOf(supervisorChild(tree)) };
+  return { world: { ...world, service }, close };
 };

@@ -11,9 +11,8 @@ export interface CreateSystemOptions extends LibraryWorldOptions {
    */
   readonly world?: ProgramWorld;
   /**
-   * Separates unrelated services that use the same actor names on one NATS server. Processes with the same namespace
-   * share their actors; `''` selects the actors of the first service. Default: derived from the tree and the stored
-   * states.
+   * Separates this application's keyed actors, singletons and durable jobs from those of others on a NATS server, and
+   * is required for them. Processes with the same namespace share their actors.
    */
   readonly namespace?: string;
   /** Whether to record dispatch and mailbox metrics, which adds about 10 % to a small dispatch. Default: true. */

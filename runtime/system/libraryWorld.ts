@@ -70,8 +70,8 @@ export interface LibraryWorldOptions {
    */
   readonly name?: string;
   /**
-   * The path of a SQLite file for the state of durable actors, or `':memory:'` to keep that state in memory. Default:
-   * memory, with a warning if an actor is durable.
+   * The path of a SQLite file for the state of durable actors, or `':memory:'` to keep that state in memory. It is
+   * required for durable children, except those that `nats` stores.
    */
   readonly store?: string;
   /** Connects the bus to a NATS server. Default: an in-memory bus with only this node. */

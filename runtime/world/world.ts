@@ -6,6 +6,7 @@
 import type { Bus } from '../../bus/bus.ts';
 import type { BusTracing } from '../../bus/traced.ts';
 import type { Broker } from '../../storage/broker.ts';
+import type { Service } from '../../storage/distributed/namespaces.ts';
 import type { JetStreamAccess } from '../../storage/jetstream/connection.ts';
 import type { Store } from '../../storage/store.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -171,12 +172,6 @@ export interface Tracing extends BusTracing {
   apart(run: () => void): void;
 }
 
-export interface Service {
-  /** The name of the service's root supervisor. */
-  readonly tree: string;
-  readonly namespace: string | undefined;
-}
-
 /** The injected environment that every system has. A cluster node extends it (actors/world.ts). */
 export interface World {
   readonly clock: Clock;
@@ -191,7 +186,7 @@ export interface World {
   readonly residentBytesMax?: number | undefined;
   /** @internal Is told about the storage of keyed actors and singletons, on a cluster node. */
   readonly storageHealth?: StorageHealthObserver | undefined;
-  /** Identifies the service when several services share a server. Undefined on cluster nodes. */
+  /** Identifies the service when several services share a server. Undefined without a `namespace`. */
   readonly service?: Service | undefined;
   readonly identity: Identity;
   readonly log: Log;

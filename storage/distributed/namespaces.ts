@@ -1,174 +1,205 @@
 /**
- * Resolves the namespace in which a definition (a named kind of actor) stores its data, so that two services on one
- * server can both have an actor named `cart`.
+ * Resolves the name under which a definition (a named kind of actor) stores its data, so that two services on one
+ * server can both have an actor named `cart`. That is normally the name within the service's namespace.
  *
- * An explicit `namespace` option always decides. Without one, keyed actors and durable jobs belong to the service with
- * the same tree name. A registry in the actors bucket maps tree names to namespaces. The first service has the empty
- * namespace, which is also where release 0.3 stored everything.
- *
- * Version 0.4 also treated processes as one service if most state and event names of their machines matched. That
- * heuristic remains only for registry entries that 0.4 or an earlier version left behind, so their data is still found.
+ * Data that a service stored before it had a namespace (`formerNamespaces.ts`) is never moved, because older processes
+ * may still be using it. A namespace that was assigned to the service *adopts* that data where it is, and a namespace
+ * that would hide it is refused. The first start records these decisions as *claims*, so that they do not depend on the
+ * tree's name any longer.
  */
 import { z } from 'zod';
-import { utf8 } from '../../protocol/bytes.ts';
+import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
+import { IsochronError } from '../../protocol/errors.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { type Broker, isBrokerFailure } from '../broker.ts';
+import { registeredStates } from '../commitLog/registry.ts';
 import { retry } from '../retry.ts';
-import { Bucket, escapeKeyPart } from './bucket.ts';
-import { actorsBucket, qualifiedName } from './layout.ts';
+import { Bucket } from './bucket.ts';
+import {
+  type FormerUse,
+  findAssignedTrees,
+  findFormerUse,
+  type SharedDefinition,
+  singletonOwnerKey,
+} from './formerNamespaces.ts';
+import { actorsBucket, namespaceOf, parseStreamName, qualifiedName, withoutNamespace } from './layout.ts';
+import { inboxStream, stateKey } from './singleton/singletonRecord.ts';
 
-export interface DefinitionIdentity {
+/** An application's identity on a broker. */
+export interface Service {
+  /** The name of the service's root supervisor. */
+  readonly tree: string;
+  readonly namespace: string;
+  /** The shared definitions with which its tree starts. */
+  readonly definitions: readonly SharedDefinition[];
+}
+
+export interface Server {
   readonly broker: Broker;
   readonly clock: Clock;
   readonly cluster: string;
-  /** The name of the definition. */
-  readonly name: string;
-  readonly namespace: string | undefined;
 }
 
-export interface KeyedIdentity extends DefinitionIdentity {
-  /** The name of this process's supervision tree. */
-  readonly tree: string;
-  /** Whether this process runs the actors. A process that only sends to them joins the service that runs them. */
-  readonly runsActors: boolean;
-  /** The state and event names of the machine. */
-  readonly words: readonly string[];
-  /** Called once for each other service that has actors with the same name. */
-  readonly onCollision: (otherServiceName: string, ownNamespace: string) => void;
-}
+/** Says that the definition `name` of `namespace` has its data in the namespace `storedIn`. */
+const claimSchema = z.object({ namespace: z.string(), kind: z.string(), name: z.string(), storedIn: z.string() });
+type Claim = z.infer<typeof claimSchema>;
 
-const serviceSchema = z.object({
-  namespace: z.string(),
-  /** The names of the supervision trees that belong to the service. */
-  trees: z.array(z.string()),
-  /** The state and event names of the machine. */
-  words: z.array(z.string()),
-  /**
-   * The name of the supervision tree that runs the actors. It is empty if only senders have registered. Release 0.4
-   * omits it.
-   */
-  owner: z.string().optional(),
-});
-type Service = z.infer<typeof serviceSchema>;
-
-const stateAndEventNamesMax = 500;
+const claimsKey = 'services.claims';
+/** `createSystem({ children })` gives this name to every tree, so it does not identify a service. */
+const defaultTreeName = 'root';
 const registerTimeoutMs = 30_000;
 
-const openRegistry = async ({ broker, cluster }: DefinitionIdentity): Promise<Bucket> => {
-  await broker.createBucket(actorsBucket(cluster));
-  return new Bucket(broker, actorsBucket(cluster));
+const bucketOf = ({ broker, cluster }: Server): Bucket => new Bucket(broker, actorsBucket(cluster));
+const isSame = (a: Pick<Claim, 'kind' | 'name'>, b: SharedDefinition): boolean =>
+  a.kind === b.kind && a.name === b.name;
+
+/** Returns the namespaces that hold data of a definition, as a function of that definition. */
+const listStoredNamespaces = async ({ broker, cluster }: Server) => {
+  const streams = await broker.streamNames();
+  const inboxPrefix = inboxStream({ cluster, name: '' });
+  const legacyStreams = streams.flatMap((stream) => parseStreamName(cluster, stream) ?? []);
+  const names = {
+    keyed: [
+      ...(await registeredStates(broker, cluster)).keys(),
+      ...legacyStreams.flatMap(({ kind, actor }) => (kind === 'record' ? actor : [])),
+    ],
+    singleton: streams.flatMap((stream) => (stream.startsWith(inboxPrefix) ? stream.slice(inboxPrefix.length) : [])),
+  };
+  return ({ kind, name }: SharedDefinition): readonly string[] =>
+    names[kind].filter((stored) => withoutNamespace(stored) === name).map(namespaceOf);
 };
 
-/** Retries a registration after a conflicting write or a timeout. This is safe because each attempt rereads the key. */
-const retryRegistration = <T>({ clock }: DefinitionIdentity, attempt: () => Promise<T>): Promise<T> =>
-  retry(attempt, {
-    clock,
+/** Reads where a tree stored each definition before it had a namespace. */
+const readFormerUses = async (server: Server, { tree, definitions }: Omit<Service, 'namespace'>) => {
+  const uses = await Promise.all(
+    definitions.map(async (each) => ({ ...each, ...(await findFormerUse(bucketOf(server), tree, each)) })),
+  );
+  const keyedUses = uses.filter(({ kind }) => kind === 'keyed');
+  // A singleton may be any tree's, but not that of a tree whose keyed definitions only other trees have used.
+  const isNewTree = keyedUses.some(({ others }) => others.length > 0) && !keyedUses.some(hasFormerData);
+  return isNewTree ? [] : uses.filter(hasFormerData);
+};
+
+const hasFormerData = <Use extends FormerUse>(use: Use): use is Use & { readonly namespace: string } =>
+  use.namespace !== undefined;
+
+/** An assigned namespace adopts the data in the empty one, so it keeps everything. */
+const namespaceThatKeeps = (uses: readonly { readonly namespace: string }[]): string =>
+  uses.find(({ namespace }) => namespace !== '')?.namespace ?? '';
+
+/** Tells an application without a namespace which value to pass. */
+export const adviseNamespace = async (server: Server, service: Omit<Service, 'namespace'>): Promise<string> => {
+  const uses = await readFormerUses(server, service);
+  const newService = 'a name of its own, which is the same in all its processes';
+  const candidates =
+    uses.length > 0 ? [namespaceThatKeeps(uses)] : service.definitions.flatMap(await listStoredNamespaces(server));
+  const values = [...new Set(candidates)].map((namespace) => `namespace: '${namespace}'`).join(' or ');
+  if (values === '') return `Nothing is stored for these actors yet, so give the application ${newService}`;
+  return uses.length > 0
+    ? `To keep the actors that this application has stored, pass ${values}`
+    : `If this is a new application, give it ${newService}. If it has stored actors, they need ${values}`;
+};
+
+class NamespaceHidesDataError extends IsochronError {
+  constructor({ tree, namespace }: Service, { kind, name }: SharedDefinition, keeping: string) {
+    const newName = kind === 'keyed' ? `its root supervisor a name other than '${tree}'` : 'the singleton another name';
+    const message =
+      `the namespace '${namespace}' would hide the stored data of '${name}'. To keep it, pass namespace: '${keeping}' ` +
+      `to createSystem. If that data belongs to another application, give ${newName}`;
+    super('NAMESPACE_HIDES_DATA', 409, message, { details: { actor: name, namespace: keeping } });
+  }
+}
+
+/**
+ * Decides where each of the service's definitions with former data is stored.
+ * @throws NamespaceHidesDataError
+ */
+const planClaims = async (server: Server, service: Service, claims: readonly Claim[]): Promise<readonly Claim[]> => {
+  const { tree, namespace } = service;
+  const uses = await readFormerUses(server, service);
+  const assignedTrees = await findAssignedTrees(bucketOf(server), namespace);
+  const storedNamespacesOf = await listStoredNamespaces(server);
+  const ownClaims = claims.filter((claim) => claim.namespace === namespace);
+  const decide = (use: (typeof uses)[number]): string | undefined => {
+    if (use.namespace === namespace) return namespace;
+    if (use.others.includes(namespace)) return undefined;
+    // The service has already run with this namespace.
+    if (storedNamespacesOf(use).includes(namespace)) return namespace;
+    const isClaimed = claims.some((claim) => isSame(claim, use) && claim.storedIn === use.namespace);
+    if (use.kind === 'keyed') {
+      if (assignedTrees.includes(tree)) return use.namespace;
+      return isClaimed && tree === defaultTreeName ? namespace : undefined;
+    }
+    // Services that have shared a singleton continue to do so, but one that is added after the upgrade is separate.
+    if (assignedTrees.length > 0 && !(isClaimed && ownClaims.length > 0)) return use.namespace;
+    return isClaimed ? namespace : undefined;
+  };
+  return uses
+    .filter((use) => !ownClaims.some((claim) => isSame(claim, use)))
+    .map((use) => {
+      const storedIn = decide(use);
+      if (storedIn === undefined) throw new NamespaceHidesDataError(service, use, namespaceThatKeeps(uses));
+      return { namespace, kind: use.kind, name: use.name, storedIn };
+    });
+};
+
+/** Returns the namespace that holds a definition's data, and records the service's claims if it has former data. */
+const resolveNamespace = async (server: Server, service: Service, definition: SharedDefinition): Promise<string> => {
+  const { tree, namespace } = service;
+  const bucket = bucketOf(server);
+  const entry = await bucket.get(claimsKey);
+  const claims = z.array(claimSchema).parse(entry?.value ? JSON.parse(fromUtf8(entry.value)) : []);
+  const isOwn = (claim: Claim): boolean => claim.namespace === namespace && isSame(claim, definition);
+  const knownClaim = claims.find(isOwn);
+  if (knownClaim !== undefined) return knownClaim.storedIn;
+  if (!hasFormerData(await findFormerUse(bucket, tree, definition))) return namespace;
+  const definitions = [definition, ...service.definitions.filter((other) => !isSame(other, definition))];
+  const newClaims = await planClaims(server, { ...service, definitions }, claims);
+  if (newClaims.length > 0)
+    await bucket
+      .put(claimsKey, utf8(JSON.stringify([...claims, ...newClaims])), entry?.revision ?? 0)
+      .catch((error) => {
+        // A full server must not prevent a start that could free space. The next start decides again.
+        if (!isBrokerFailure(error, 'full')) throw error;
+      });
+  return newClaims.find(isOwn)?.storedIn ?? namespace;
+};
+
+/**
+ * Returns whether a singleton's unqualified name belongs to this namespace. Version 0.4 and backups record no owner, so
+ * the first namespace that finds state under that name becomes the owner.
+ */
+const ownsUnqualifiedName = async (server: Server, name: string, namespace: string): Promise<boolean> => {
+  const bucket = bucketOf(server);
+  const entry = await bucket.get(singletonOwnerKey(name));
+  if (entry?.value !== undefined) return fromUtf8(entry.value) === `=${namespace}`;
+  const hasState = async (stored: string) => (await bucket.get(stateKey({ ...server, name: stored }))) !== undefined;
+  if (namespace !== '' && ((await hasState(qualifiedName(namespace, name))) || !(await hasState(name)))) return false;
+  await bucket.put(singletonOwnerKey(name), utf8(`=${namespace}`), entry?.revision ?? 0);
+  return true;
+};
+
+/**
+ * Returns a definition's name, qualified with the namespace that holds its data.
+ * @param service is undefined on a cluster node, whose actors have no namespace
+ * @throws NamespaceHidesDataError, BrokerError
+ */
+export const resolveStoredName = async (
+  server: Server,
+  service: Service | undefined,
+  definition: SharedDefinition,
+): Promise<string> => {
+  const { kind, name } = definition;
+  await server.broker.createBucket(actorsBucket(server.cluster));
+  // An attempt can be repeated after a conflicting write or a timeout, because it rereads everything.
+  const attempt = async (): Promise<string> => {
+    const isOwner = kind === 'singleton' && (await ownsUnqualifiedName(server, name, service?.namespace ?? ''));
+    if (service === undefined || (isOwner && service.namespace !== '')) return name;
+    return qualifiedName(await resolveNamespace(server, service, definition), name);
+  };
+  return retry(attempt, {
+    clock: server.clock,
     withinMs: registerTimeoutMs,
     isTransient: (error) => isBrokerFailure(error, 'conflict', 'timeout', 'unavailable'),
   });
-
-/**
- * Returns the name of keyed actors, qualified with their namespace, and reports other services that use the same name.
- * `close` stops listening for services that start later.
- */
-export const resolveKeyedName = async (identity: KeyedIdentity): Promise<{ name: string; close: () => void }> => {
-  const { broker, cluster, name, tree, onCollision } = identity;
-  const registry = await openRegistry(identity);
-  const subject = `iso.v1.${cluster}.keyed.${name}.namesake`;
-  const services =
-    identity.namespace === undefined
-      ? await retryRegistration(identity, () => registerService(registry, identity))
-      : [];
-  const namespace = identity.namespace ?? findService(services, identity)?.namespace ?? '';
-  const reportedServiceNames = new Set([tree]);
-  const reportCollision = (otherTree = '', otherNamespace = ''): void => {
-    if (otherNamespace === namespace || reportedServiceNames.has(otherTree)) return;
-    reportedServiceNames.add(otherTree);
-    onCollision(otherTree, namespace);
-  };
-  for (const service of services) reportCollision(service.trees[0], service.namespace);
-  const announcements = broker.subscribe(subject, ({ data }) =>
-    reportCollision(...Buffer.from(data).toString().split(' ')),
-  );
-  broker.publish(subject, utf8(`${tree} ${namespace}`));
-  return { name: qualifiedName(namespace, name), close: () => announcements.unsubscribe() };
-};
-
-/** Adds this process to the registry by compare-and-set, and returns all services that have actors of this name. */
-const registerService = async (registry: Bucket, identity: KeyedIdentity): Promise<readonly Service[]> => {
-  const key = `services.keyed.${escapeKeyPart(identity.name)}`;
-  const entry = await registry.get(key);
-  const storedJson = entry?.value && Buffer.from(entry.value).toString();
-  const services = withService(storedJson ? z.array(serviceSchema).parse(JSON.parse(storedJson)) : [], identity);
-  const text = JSON.stringify(services);
-  if (text !== storedJson) await registry.put(key, utf8(text), entry?.revision ?? 0);
-  return services;
-};
-
-/** Whether more than half of a machine's state and event names are among those of a registered service. */
-const isSimilar = (stateAndEventNames: readonly string[], registeredNames: readonly string[]): boolean =>
-  stateAndEventNames.length === 0 ||
-  2 * stateAndEventNames.filter((word) => registeredNames.includes(word)).length > stateAndEventNames.length;
-
-/** Finds this process's registry entry, preferring entries with its tree name and then those with a similar machine. */
-const findService = (
-  services: readonly Service[],
-  { tree, words: machineNames, runsActors }: KeyedIdentity,
-): Service | undefined => {
-  const servicesWithSameName = services.filter(({ trees, owner }) =>
-    runsActors && owner ? owner === tree : trees.includes(tree),
-  );
-  const joinableServices = services.filter(({ owner }) => !owner || !runsActors);
-  const hasSimilarMachine = (service: Service): boolean => isSimilar(machineNames, service.words);
-  return (
-    servicesWithSameName.find(hasSimilarMachine) ??
-    servicesWithSameName.find(({ owner }) => owner) ??
-    joinableServices.find(hasSimilarMachine) ??
-    servicesWithSameName[0]
-  );
-};
-
-/** Returns the registry with this process's service added or updated. */
-const withService = (services: readonly Service[], identity: KeyedIdentity): readonly Service[] => {
-  const { tree, words: machineNames, runsActors } = identity;
-  const owner = runsActors ? tree : '';
-  const ownService = findService(services, identity);
-  if (ownService === undefined) {
-    const sanitizedTreeName = tree.replace(/[^\w-]/g, '-');
-    const isTaken = services.some(({ namespace }) => namespace === sanitizedTreeName);
-    const uniqueName = isTaken ? `${sanitizedTreeName}-${services.length}` : sanitizedTreeName;
-    const namespace = services.length === 0 ? '' : uniqueName;
-    return [...services, { namespace, trees: [tree], words: machineNames.slice(0, stateAndEventNamesMax), owner }];
-  }
-  const updatedService = {
-    ...ownService,
-    trees: [...new Set([...ownService.trees, tree])],
-    words: [...new Set([...ownService.words, ...machineNames])].slice(0, stateAndEventNamesMax),
-    ...(ownService.owner === '' && { owner }),
-  };
-  return services.map((service) => (service === ownService ? updatedService : service));
-};
-
-/**
- * Returns the qualified name of a singleton. Without an explicit namespace, all trees share it. Up to version 0.4,
- * singletons ignored the namespace, so the first namespace that finds state under the bare name adopts that state.
- */
-export const resolveSingletonName = async (identity: DefinitionIdentity): Promise<string> => {
-  const { name, namespace = '' } = identity;
-  const registry = await openRegistry(identity);
-  const key = escapeKeyPart(name);
-  // Returns the namespace that uses the bare name, if any. The stored value is that namespace after an equals sign.
-  const resolveBareNameOwner = async (): Promise<string | undefined> => {
-    const entry = await registry.get(`${key}.namespace`);
-    if (entry?.value !== undefined) return Buffer.from(entry.value).toString().slice(1);
-    if (namespace !== '') {
-      const hasOwnState = (await registry.get(`${qualifiedName(namespace, key)}.state`)) !== undefined;
-      if (hasOwnState || (await registry.get(`${key}.state`)) === undefined) return undefined;
-    }
-    await registry.put(`${key}.namespace`, utf8(`=${namespace}`), entry?.revision ?? 0);
-    return namespace;
-  };
-  return (await retryRegistration(identity, resolveBareNameOwner)) === namespace
-    ? name
-    : qualifiedName(namespace, name);
 };

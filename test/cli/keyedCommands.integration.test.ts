@@ -65,7 +65,7 @@ const startProcesses = async (kind: 'nats' | 'local', processes: readonly (reado
   for (const [name, namespace] of processes) {
     const children = [keyed(order, { hungAfterMs: Number.POSITIVE_INFINITY })];
     const storage = kind === 'nats' ? { namespace, nats: { servers: server.url } } : { store: ':memory:' };
-    const system = await createSystem({ name, children, attributeErrors: false, ...storage });
+    const system = await createSystem({ name, children, attributeErrors: false, namespace: '', ...storage });
     systems.push(system);
     await system.actor(order, 'A').send({ type: 'pay' });
   }
@@ -186,7 +186,13 @@ test('kill does not promise a restart that the supervisor will not make', async 
   const idle = defineActor({ name: 'idle', machine: createMachine({}) });
   const strict = defineSupervisor({ name: 'strict', strategy: 'one_for_one', intensity: 0, children: [actor(idle)] });
   const children = [actor(idle, { name: 'once', restart: 'temporary' }), supervisor(strict)];
-  const system = await createSystem({ name: 'mill', children, attributeErrors: false, nats: { servers: server.url } });
+  const system = await createSystem({
+    name: 'mill',
+    children,
+    attributeErrors: false,
+    namespace: '',
+    nats: { servers: server.url },
+  });
   onTestFinished(async () => void (await system.stop()));
   const kill = async (id: string) => (await cli.call('kill', id, '--nats', server.url)).stdout;
   expect(await kill('mill/once')).toBe('mill/once was killed; its supervisor will not restart it\n');

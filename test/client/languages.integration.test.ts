@@ -78,7 +78,7 @@ test('the Go example calls a discoverable keyed actor', { tags: ['go', 'go-nats'
   const nats = { servers: server.url };
   const children = [keyed(counter, { subject: 'demo.counter', hungAfterMs: Number.POSITIVE_INFINITY })];
   const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children });
-  const system = await createSystem({ tree, nats, attributeErrors: false });
+  const system = await createSystem({ tree, namespace: '', nats, attributeErrors: false });
   onTestFinished(async () => void (await system.stop()));
   const { stdout } = await promisify(execFile)('./ask', [server.url], { cwd: buildDir });
   expect(stdout).toBe('send: handled\nsend: handled\nchanged: 2\nget: 2\nreset: NOT_OPERABLE\n');

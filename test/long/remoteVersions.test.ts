@@ -34,7 +34,7 @@ const start = async (version: Version, options: Omit<Isochron.CreateSystemOption
     strategy: 'one_for_one',
     children: [library.keyed(counter, { runsHere })],
   });
-  const system = await library.createSystem({ ...options, tree, attributeErrors: false });
+  const system = await library.createSystem({ namespace: '', ...options, tree, attributeErrors: false });
   onTestFinished(async () => void (await system.stop()));
   const handler = library.httpHandler(system, { counter }, { authorize: ({ key }) => key !== 'private' });
   const connect = async (clientVersion = version) => {

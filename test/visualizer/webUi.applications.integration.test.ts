@@ -61,7 +61,12 @@ it('shows the error and the Retry button of a dead letter with a long key and ev
   const type = `payment.provider.${'callback.'.repeat(8)}received`;
   const machine = createMachine({ on: { [type]: { actions: failWith('the card was declined') } } });
   const order = defineActor({ name: 'order', machine, durable: { version: 1 } });
-  const system = await createSystem({ name: 'shop', nats: { servers: server.url }, children: [keyed(order)] });
+  const system = await createSystem({
+    name: 'shop',
+    namespace: '',
+    nats: { servers: server.url },
+    children: [keyed(order)],
+  });
   await system.actor(order, `tenant-${'0123456789'.repeat(10)}`).send({ type, note: 'x'.repeat(500) });
   const page = await open('actors&actor=shop/order');
   for (const width of [1_400, 390]) {
@@ -116,7 +121,7 @@ it('shows the stack of a crash in the steps, the supervision tree and the dead l
     restore: { idempotent: [] },
   });
   const tree = defineSupervisor({ name: 'bank', strategy: 'one_for_one', children: [actor(poller), keyed(bill)] });
-  const system = await createSystem({ name: 'bank', nats: { servers: server.url }, tree });
+  const system = await createSystem({ name: 'bank', namespace: '', nats: { servers: server.url }, tree });
   system.actor(poller).send({ type: 'poll' });
   await system.actor(bill, 'A 7').send({ type: 'pay' });
   const page = await open('actors&actor=bank/poller');

@@ -257,7 +257,7 @@ it.concurrent('lists keyed actors on a plain NATS server, and shows the opened o
   });
   const meter = defineActor({ name: 'meter', machine, effects: () => ({}), durable: { version: 1 } });
   const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [keyed(meter)] });
-  const system = await createSystem({ name: 'one', nats: { servers: server.url }, tree });
+  const system = await createSystem({ name: 'one', namespace: '', nats: { servers: server.url }, tree });
   const send = (kWh: number) => system.actor(meter, 'Hill Road 7/north').send({ type: 'read', kWh });
   await send(3);
   const viz = cli.start(['viz', '--nats', server.url, '--port', '0', '--json']);
@@ -316,7 +316,7 @@ it.concurrent('shows the deadline of a durable timer that started before the act
   });
   const booking = defineActor({ name: 'booking', machine, effects: () => ({}), durable: { version: 1 } });
   const tree = defineSupervisor({ name: 'clinic', strategy: 'one_for_one', children: [keyed(booking)] });
-  const system = await createSystem({ name: 'clinic', nats: { servers: server.url }, tree });
+  const system = await createSystem({ name: 'clinic', namespace: '', nats: { servers: server.url }, tree });
   await system.actor(booking, 'ann').send({ type: 'note' });
   const viz = cli.start(['viz', '--nats', server.url, '--port', '0', '--json']);
   const page = await open(`${(await viz.line('console')).console}&view=actors&actor=clinic/booking/ann`);

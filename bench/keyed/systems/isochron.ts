@@ -33,7 +33,11 @@ export const passivatingCart = defineCart('sleepy');
 const passivationDelayMs = 500;
 
 export const startSystem = (location: StorageLocation, children: readonly ChildDefinition[]): Promise<ActorSystem> =>
-  createSystem({ ...location, tree: defineSupervisor({ name: 'shop', strategy: 'one_for_one', children }) });
+  createSystem({
+    namespace: '',
+    ...location,
+    tree: defineSupervisor({ name: 'shop', strategy: 'one_for_one', children }),
+  });
 
 export const startShop = (
   location: StorageLocation,

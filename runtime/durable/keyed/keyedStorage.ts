@@ -20,8 +20,6 @@ interface StorageClient<T> {
   readonly monitor: StorageMonitor;
   /** Whether the child is still starting. Timeouts are retried only while this returns true. */
   readonly isWanted: () => boolean;
-  /** Registers a function to call when the child exits. */
-  readonly onCleanup: (cleanup: () => void) => void;
   /** Starts using the storage. On a broker, it is called again after a timeout. */
   readonly join: (storage: ActorStorage, storageId: string) => Promise<T>;
 }
@@ -49,7 +47,7 @@ const openSharedStorage = async <T>(broker: Broker, settings: KeyedSettings, cli
       isWanted,
       isTransient: (error) => isBrokerFailure(error, 'timeout'),
     });
-  const address = { cluster: bus.cluster, name: await retryOnTimeout(() => resolveName(broker, settings, client)) };
+  const address = { cluster: bus.cluster, name: await retryOnTimeout(() => resolveName(broker, settings, world)) };
   const restoreGeneration = await retryOnTimeout(() => checkIsRestored(broker, address));
   const beforeOpen = world.jetStream?.beforeOpen;
   if (beforeOpen !== undefined)
@@ -61,25 +59,11 @@ const openSharedStorage = async <T>(broker: Broker, settings: KeyedSettings, cli
 };
 
 /** Returns the definition's name, qualified with the namespace of its service. */
-const resolveName = async (
-  broker: Broker,
-  { definition, runsHere }: KeyedSettings,
-  { id, world, onCleanup }: StorageClient<unknown>,
-): Promise<string> => {
-  const { service, bus, log, clock } = world;
+const resolveName = async (broker: Broker, { definition }: KeyedSettings, world: RuntimeWorld): Promise<string> => {
+  const { service, bus, clock } = world;
   const { name, machine } = definition;
   if (service === undefined) return name;
-  const { resolveKeyedName } = await import('../../../storage/distributed/namespaces.ts');
-  const resolution = await resolveKeyedName({
-    ...service,
-    broker,
-    clock,
-    cluster: bus.cluster,
-    name,
-    runsActors: runsHere,
-    words: legacyServiceSignature(machine),
-    onCollision: (otherService, namespace) => log.warn('name_shared', { unit: id, other: otherService, namespace }),
-  });
-  onCleanup(resolution.close);
-  return resolution.name;
+  const { resolveStoredName } = await import('../../../storage/distributed/namespaces.ts');
+  const words = legacyServiceSignature(machine);
+  return resolveStoredName({ broker, clock, cluster: bus.cluster }, service, { kind: 'keyed', name, words });
 };

@@ -165,7 +165,6 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
       world: this.#context.world,
       monitor: this.#monitor,
       isWanted: () => this.#exitReason === undefined,
-      onCleanup: (cleanup) => this.#cleanups.push(cleanup),
       join: (storage, storageId) => this.#join(storage, storageId),
     });
     storageOpening.then(

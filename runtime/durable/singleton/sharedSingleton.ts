@@ -174,21 +174,13 @@ export class SharedSingleton implements ChildHandle {
   async #open(broker: Broker): Promise<OpenedStorage> {
     const { world } = this.#context;
     const { clock, random, identity, bus, service } = world;
-    const [{ SingletonStore }, { resolveSingletonName }, { checkIsRestored, singletonDeadLetters }] = await Promise.all(
-      [
-        import('../../../storage/distributed/singleton/singletonStore.ts'),
-        import('../../../storage/distributed/namespaces.ts'),
-        import('../../../storage/distributed/actorStorage.ts'),
-      ],
-    );
+    const [{ SingletonStore }, { resolveStoredName }, { checkIsRestored, singletonDeadLetters }] = await Promise.all([
+      import('../../../storage/distributed/singleton/singletonStore.ts'),
+      import('../../../storage/distributed/namespaces.ts'),
+      import('../../../storage/distributed/actorStorage.ts'),
+    ]);
     const { cluster } = bus;
-    const name = await resolveSingletonName({
-      broker,
-      clock,
-      cluster,
-      name: this.#name,
-      namespace: service?.namespace,
-    });
+    const name = await resolveStoredName({ broker, clock, cluster }, service, { kind: 'singleton', name: this.#name });
     const restoreGeneration = await retry(() => checkIsRestored(broker, { cluster, name }), {
       clock,
       withinMs: eventTimeoutMs,

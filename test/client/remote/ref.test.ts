@@ -9,7 +9,7 @@ type Fault = (response: Response) => Response;
 const setUp = async () => {
   const children = [keyed(counter, { hungAfterMs: Number.POSITIVE_INFINITY })];
   const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children });
-  const system = await createSystem({ tree, attributeErrors: false });
+  const system = await createSystem({ tree, attributeErrors: false, store: ':memory:' });
   onTestFinished(async () => void (await system.stop()));
   const handler = httpHandler(system, { counter }, { authorize: ({ key }) => key !== 'private' });
   const faults: Fault[] = [];

@@ -82,7 +82,13 @@ const storages = {
 
 describe.each(['SQLite', 'NATS'] as const)('on %s', (kind) => {
   const open = async () => {
-    const system = await createSystem({ name: 'one', tree, ...storages[kind](), attributeErrors: false });
+    const system = await createSystem({
+      name: 'one',
+      tree,
+      namespace: '',
+      ...storages[kind](),
+      attributeErrors: false,
+    });
     onTestFinished(async () => {
       await system.stop();
     });
@@ -200,7 +206,7 @@ test('replies from an earlier release, which have no reasons, are understood', a
     strategy: tree.strategy,
     children: [keyed({ ...flight, name: 'old' }, { runsHere: false })],
   });
-  const system = await createSystem({ name: 'office', tree: office, nats: { servers: server.url } });
+  const system = await createSystem({ name: 'office', tree: office, namespace: '', nats: { servers: server.url } });
   const old = await connectNats({ servers: server.url });
   onTestFinished(async () => {
     await system.stop();
@@ -234,7 +240,7 @@ test('replies from an earlier release, which have no reasons, are understood', a
 });
 
 test('the CLI lists, resends and discards stored dead letters', async () => {
-  const system = await createSystem({ name: 'desk', tree, nats: { servers: server.url } });
+  const system = await createSystem({ name: 'desk', tree, namespace: '', nats: { servers: server.url } });
   const cli = createCli();
   onTestFinished(async () => {
     await cli.close();

@@ -125,16 +125,6 @@ test('a tree cannot be combined with children', async () => {
   await expect(createSystem({ tree: treeOf(), children: [] } as never)).rejects.toThrow('cannot be combined');
 });
 
-test("a durable actor without a store gets a warning, unless the store is ':memory:'", async () => {
-  const warnings = captureWarnings();
-  const nested = supervisor(treeOf(singleton(durableNamed('forgetful'))), { name: 'inner' });
-  await (await createSystem({ tree: treeOf(nested), store: ':memory:' })).stop();
-  await (await createSystem({ tree: treeOf(actor(defineActor({ name: 'plain', machine }))) })).stop();
-  expect(warnings).toEqual([]);
-  await (await createSystem({ tree: treeOf(nested), store: undefined as never })).stop();
-  expect(warnings).toEqual([expect.stringMatching(/^forgetful is durable.*':memory:'/)]);
-});
-
 test('an event without a key gets a warning', async () => {
   const warnings = captureWarnings();
   const keyless = durableNamed('keyless');

@@ -30,7 +30,7 @@ import { createMachine } from 'xstate';
 
 const order = defineActor({ name: 'order', machine: createMachine({ on: { pay: {} } }), durable: { version: 1 } });
 const tree = defineSupervisor({ name: 'shop', strategy: 'one_for_one', children: [keyed(order)] });
-const system = await createSystem({ tree, nats: { servers: process.argv[2] } });
+const system = await createSystem({ tree, namespace: '', nats: { servers: process.argv[2] } });
 console.log(await system.actor(order, 'a').send({ type: 'pay' }));
 await system.stop();`;
 

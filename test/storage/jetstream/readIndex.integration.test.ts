@@ -25,7 +25,7 @@ test('read-only users back up the actors on three servers', async () => {
     strategy: 'one_for_one',
     children: [keyed(counter), singleton(auditor)],
   });
-  const system = await createSystem({ tree, nats: { servers: url } });
+  const system = await createSystem({ tree, namespace: '', nats: { servers: url } });
   onTestFinished(async () => void (await system.stop()));
   await system.actor(counter, 'a').send({ type: 'add', by: 1 });
   await system.actor(auditor).snapshot();

@@ -91,7 +91,7 @@ const log = {
 };
 const tree = defineSupervisor({ name: 'bank', strategy: 'one_for_one', children });
 const storage = location.startsWith('nats://') ? { nats: { servers: location } } : { store: location };
-const system = await createSystem({ tree, name, log, ...storage, staysUp: true });
+const system = await createSystem({ tree, name, log, namespace: '', ...storage, staysUp: true });
 
 const calls = {
   request: (key, event) => system.actor(account, key).request(event, { id: String(event.id) }),

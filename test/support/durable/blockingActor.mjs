@@ -29,7 +29,7 @@ const worker = defineActor({
 
 const children = [(isSingleton ? singleton : keyed)(worker, { hungAfterMs })];
 const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children });
-const system = await createSystem({ ...options, tree });
+const system = await createSystem({ namespace: '', ...options, tree });
 const ref = isSingleton ? system.actor(worker) : system.actor(worker, 'a');
 
 const inspect = async () => ({

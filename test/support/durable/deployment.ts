@@ -77,9 +77,9 @@ export const createDeployment = (kind: StorageKind = 'a broker') => {
         store: options.store ?? store,
         tracing,
         residentBytesMax: options.residentBytesMax,
-        service: { tree: treeName, namespace },
         ...(kind === 'a broker' && { broker }),
       },
+      ...(namespace !== undefined && { namespace }),
       attributeErrors: false,
     });
     let isDead = false;

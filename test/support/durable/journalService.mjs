@@ -49,7 +49,7 @@ const order = defineActor({
 const shipments = runsDirectory === undefined ? undefined : (await import('./shipments.mjs')).defineShipments(report);
 const children = [keyed(order, { idleMs: 500 }), keyed(journal), singleton(audit), ...(shipments?.children ?? [])];
 const tree = defineSupervisor({ name: 'shop', strategy: 'one_for_one', children });
-const system = await createSystem({ tree, name, nats: { servers } });
+const system = await createSystem({ tree, name, namespace: '', nats: { servers } });
 
 const methods = {
   request: async (key, event) => (await system.actor(order, key).request(event, { id: event.id })).outcome,

@@ -15,7 +15,7 @@ const build = defineJob({
 });
 const children = [jobs(build, { workers: 1, isolation: 'inline', keepMs: 60_000 })];
 const tree = defineSupervisor({ name: 'yard', strategy: 'one_for_one', children });
-const system = await createSystem({ tree, name, nats: { servers, whenAway: 'wait' }, staysUp: true });
+const system = await createSystem({ tree, name, namespace: '', nats: { servers, whenAway: 'wait' }, staysUp: true });
 process.on('message', (input) => {
   system
     .pool(build)

@@ -28,7 +28,7 @@ const children = [
   jobs(letter, { workers: 8, isolation: 'inline', keepMs: 3_600_000 }),
 ];
 const tree = defineSupervisor({ name: 'office', strategy: 'one_for_one', children });
-const system = await createSystem({ tree, name, nats: { servers, whenAway: 'wait' }, staysUp: true });
+const system = await createSystem({ tree, name, namespace: '', nats: { servers, whenAway: 'wait' }, staysUp: true });
 const report = (message) => process.connected && process.send(message);
 
 const write = async (input) => {

@@ -25,7 +25,7 @@ const order = defineActor({
 });
 
 const tree = defineSupervisor({ name: 'shop', strategy: 'one_for_one', children: [keyed(order)] });
-const system = await createSystem({ tree, name, nats: { servers } });
+const system = await createSystem({ tree, name, namespace: '', nats: { servers } });
 
 const pay = async (key) => {
   const { outcome, view } = await system.actor(order, key).request({ type: 'pay' }, { id: key, until: 'done' });

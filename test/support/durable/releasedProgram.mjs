@@ -28,7 +28,7 @@ const counter = defineActor({
 const hasHistory = !folder.endsWith('d92f3cd');
 const children = [keyed(counter, hasHistory ? { historyMs: 86_400_000 } : {})];
 const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children });
-const system = await createSystem({ name: 'one', nats: { servers }, tree });
+const system = await createSystem({ name: 'one', namespace: '', nats: { servers }, tree });
 
 const sums = new Set();
 const keys = Array.from({ length: Number(count) }, (_, number) => `key ${number}`).values();

@@ -38,7 +38,7 @@ const clerk = defineActor({
 });
 
 const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [singleton(clerk)] });
-const system = await createSystem({ tree, name, nats: { servers, whenAway: 'wait' } });
+const system = await createSystem({ tree, name, namespace: '', nats: { servers, whenAway: 'wait' } });
 const ref = system.actor(clerk);
 process.once('SIGTERM', () => void system.stop().then(() => process.exit()));
 process.on('message', async (lastAccepted) => {

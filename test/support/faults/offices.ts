@@ -86,7 +86,12 @@ export const openOffices = async (count: number, registerCleanup: CleanupHook = 
   const { close, deaths, freeze, restart, tell } = await runPrograms(count, [relay.url, file], onReport);
   const children = [keyed(page, { runsHere: false })];
   const tree = defineSupervisor({ name: 'visitor', strategy: 'one_for_one', children });
-  const system = await createSystem({ tree, name: 'visitor', nats: { servers: relay.url, whenAway: 'wait' } });
+  const system = await createSystem({
+    tree,
+    name: 'visitor',
+    namespace: '',
+    nats: { servers: relay.url, whenAway: 'wait' },
+  });
   registerCleanup(async () => {
     await system.stop();
     close();

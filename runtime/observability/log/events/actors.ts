@@ -167,9 +167,6 @@ export const durableActorEvents = {
     '<unit>: the option shards has no effect, because the stored data has <stored> shards. Change it with: isochron migrate --shards <configured>',
     { help: shardingHelp },
   ),
-  name_shared: warn(
-    "<unit>: another service on this server (tree '<other>') has actors with the same name. They are not shared, because this service uses createSystem({ namespace: '<namespace>' })",
-  ),
   runs_here_ignored: warn(
     '<unit> runs its actors in this process despite runsHere: false, because no other process can reach them without the nats option',
   ),

@@ -28,7 +28,8 @@ const deleteActorStreams = async (url: string) => {
 test('a loss is one problem, both before and after the application reports it', async () => {
   const server = await startJetStream(temporaryDirectory());
   onTestFinished(() => server.down());
-  const open = () => createSystem({ tree, name: 'shop', log: recordingLog([]), nats: { servers: server.url } });
+  const open = () =>
+    createSystem({ tree, name: 'shop', log: recordingLog([]), namespace: '', nats: { servers: server.url } });
   const cli = createCli();
   const check = async () => {
     const { code, stdout } = await cli.call('status', '--check', '--json', '--nats', server.url);

@@ -31,7 +31,10 @@ test('inline actors and jobs run outside the execution timeout of the keyed acto
     void world.pool(render).run(undefined);
   });
   const children = [actor(report), jobs(render, { isolation: 'inline', workers: 1 }), keyed(order)];
-  const system = await createSystem({ tree: defineSupervisor({ name: 'shop', strategy: 'one_for_one', children }) });
+  const system = await createSystem({
+    tree: defineSupervisor({ name: 'shop', strategy: 'one_for_one', children }),
+    store: ':memory:',
+  });
   try {
     expect(await system.actor(order, 'A 7').send({ type: 'go' })).toBe(true);
     await expect.poll(() => isLimited).toEqual({ order: true, report: false, render: false });

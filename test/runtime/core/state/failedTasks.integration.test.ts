@@ -28,7 +28,7 @@ afterAll(() => server.down());
 const open = async (children: readonly ChildDefinition[], hasNats = true) => {
   const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children });
   const storage = hasNats ? { nats: { servers: server.url } } : { store: ':memory:' };
-  const system = await createSystem({ tree, name: 'shop', log: recordingLog([]), ...storage });
+  const system = await createSystem({ tree, name: 'shop', log: recordingLog([]), namespace: '', ...storage });
   const cli = createCli();
   onTestFinished(async () => {
     await cli.close();

@@ -26,7 +26,7 @@ test('each payment reaches a keyed actor and a singleton exactly once while proc
   const tree = defineSupervisor({ name: 'shop', strategy: 'one_for_one', children });
   try {
     const [first, second, third] = [await start(), await start(), await start()];
-    const office = await createSystem({ tree, name: 'office', nats: { servers: server.url } });
+    const office = await createSystem({ tree, name: 'office', namespace: '', nats: { servers: server.url } });
     const pay = () => Promise.all(keys.map((key) => office.actor(order, key).send({ type: 'pay' })));
     await pay();
     const killed = pay();

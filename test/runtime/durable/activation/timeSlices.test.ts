@@ -20,7 +20,7 @@ test('a backlog is spread over event-loop turns, and each actor handles its even
   const machine = createMachine({ on: { work: { actions: work } } });
   const slow = defineActor({ name: 'slow', machine, durable: { version: 1 } });
   const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [keyed(slow)] });
-  const system = await createSystem({ tree });
+  const system = await createSystem({ tree, store: ':memory:' });
   onTestFinished(async () => void (await system.stop()));
 
   const keys = Array.from({ length: 20 }, (_, key) => key);

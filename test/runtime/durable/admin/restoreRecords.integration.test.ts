@@ -49,6 +49,7 @@ const expectSumAfterAdding = async (
   const storage = location === server.url ? { nats: { servers: location } } : { store: location };
   const system = await createSystem({
     tree,
+    namespace: '',
     ...storage,
     ...options,
     log: testWorld().world.log,

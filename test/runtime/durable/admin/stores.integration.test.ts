@@ -59,7 +59,7 @@ describe.each(Object.entries(storages))('in %s', (_, storage) => {
     const where = storage();
     const children = [keyed(order, { idleMs: 50, ...options })];
     const tree = defineSupervisor({ name: 'shop', strategy: 'one_for_one', children });
-    const start = () => createSystem({ tree, ...where });
+    const start = () => createSystem({ tree, namespace: '', ...where });
     const system = await start();
     const send = (key: string, event: Event) => system.actor(order, key).send(event);
     const against = 'store' in where ? where.store : where.nats.servers;
@@ -183,7 +183,11 @@ describe.each(Object.entries(storages))('in %s', (_, storage) => {
     expect((await restore()).stderr).toBe('');
     expect(await restore()).toMatchObject({ code: 1, stderr: expect.stringContaining('already has a state') });
     expect((await restore('--replace', '--delete-extra')).code).toBe(0);
-    const there = await createSystem({ tree, ...(isServer ? { store: to } : { nats: { servers: to } }) });
+    const there = await createSystem({
+      tree,
+      namespace: '',
+      ...(isServer ? { store: to } : { nats: { servers: to } }),
+    });
     expect((await there.keys(order)).actors.map(({ key }) => key)).toEqual(['a', 'b 7']);
     await there.actor(order, 'a').send({ type: 'add', customer: 'Ben', amount: 1 });
     expect((await there.peek(order, 'a'))?.context).toEqual({ customer: 'Ben', total: 26 });

@@ -53,6 +53,7 @@ let system: ActorSystem;
 const open = (name: string, servers: string | string[] = server.url, runsHere = true, definition = counter) =>
   createSystem({
     name,
+    namespace: '',
     nats: { servers },
     tree: defineSupervisor({
       name: 'app',
@@ -153,7 +154,7 @@ test('forget erases all versions of a record from the files of the server', asyn
   });
   const children = [keyed(named)];
   const tree = defineSupervisor({ name: 'people', strategy: 'one_for_one', children });
-  const people = await createSystem({ name: 'people', nats: { servers: server.url }, tree });
+  const people = await createSystem({ name: 'people', namespace: '', nats: { servers: server.url }, tree });
   for (let i = 0; i < 5; i++) await people.actor(named, 'a').send({ type: 'set', name: `${secret} ${i}` });
   await people.actor(named, 'b').send({ type: 'set', name: 'stays' });
   const filesWith = () =>
@@ -173,13 +174,13 @@ test('unrelated services keep their actors of the same name apart', async () => 
     states: { printing: { on: { print: 'printed' } }, printed: {} },
   });
   const book = defineActor({ name: 'counter', machine, durable: { version: 1 } });
-  const openBooks = (namespace?: string) => {
+  const openBooks = () => {
     const tree = defineSupervisor({ name: 'books', strategy: 'one_for_one', children: [keyed(book)] });
     return createSystem({
       name: 'books',
       nats: { servers: server.url },
       tree,
-      ...(namespace !== undefined && { namespace }),
+      namespace: 'books',
     });
   };
   expect(await add('shared')).toBe(true);
@@ -187,7 +188,7 @@ test('unrelated services keep their actors of the same name apart', async () => 
   expect(await books.actor(book, 'shared').send({ type: 'print' })).toBe(true);
   expect([await add('shared'), await sumOf('shared')]).toEqual([true, 2]);
   await books.stop();
-  const again = await openBooks('books');
+  const again = await openBooks();
   expect((await again.actor(book, 'shared').snapshot()).value).toBe('printed');
   await again.stop();
 });

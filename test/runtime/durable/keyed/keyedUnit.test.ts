@@ -2,8 +2,6 @@
 import { describe, expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import { defineActor, type KeyedOptions, keyed } from '../../../../index.ts';
-import { fromUtf8, utf8 } from '../../../../protocol/bytes.ts';
-import { Bucket } from '../../../../storage/distributed/bucket.ts';
 import { createDeployment, type ProcessOptions, storageKinds } from '../../../support/durable/deployment.ts';
 
 const counter = defineActor({
@@ -44,36 +42,13 @@ const deploy = (...args: Parameters<typeof createDeployment>) => {
 };
 
 describe('identity', () => {
-  test('trees with different names keep their actors apart, even if their machines are equal', async () => {
-    const { start } = deploy();
-    const shop = await start({}, { tree: 'shop' });
-    const books = await start({}, { tree: 'books', name: 'two' });
-    expect([await shop.add(), await shop.add(), await books.add()]).toEqual([1, 2, 1]);
-    expect(books.logged('name_shared')).toMatchObject([{ fields: { other: 'shop' } }]);
-    const joined = await start({}, { tree: 'reports', name: 'three', namespace: '' });
-    expect(await joined.add()).toBe(3);
-  });
-
-  test('a tree finds the data that version 0.4 registered for a similar machine', async () => {
-    const { start, settle, connect } = deploy();
-    const old = await start({}, { tree: 'old' });
-    await old.add();
-    await old.stop();
-    const registry = new Bucket(connect(), 'isochron-local-actors');
-    const entry = await settle(registry.get('services.keyed.counter'));
-    const [{ owner, ...service }] = JSON.parse(fromUtf8(entry?.value ?? utf8('')));
-    expect(owner).toBe('old');
-    await settle(registry.put('services.keyed.counter', utf8(JSON.stringify([service])), entry?.revision ?? 0));
-    expect(await (await start({}, { tree: 'renamed' })).add()).toBe(2);
-  });
-
   test.each([true, false])(
     'a process with runsHere: false joins the service that runs the actors (first: %s)',
     async (isFirst) => {
       const { start } = deploy();
-      const startSender = () => start({ runsHere: false }, { tree: 'web', name: 'web' });
+      const startSender = () => start({ runsHere: false }, { tree: 'web', name: 'web', namespace: 'shop' });
       const early = isFirst ? await startSender() : undefined;
-      const owner = await start({}, { tree: 'shop' });
+      const owner = await start({}, { tree: 'shop', namespace: 'shop' });
       const sender = early ?? (await startSender());
       expect([await owner.add(), await sender.add()]).toEqual([1, 2]);
       expect(sender.system.tree().children[0]?.state).toBe('0 awake');

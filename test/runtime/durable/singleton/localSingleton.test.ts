@@ -83,6 +83,7 @@ test('a singleton in a thread handles the events that it has accepted before it 
   const child = singleton({ ...noter, durable }, { isolation: 'thread' });
   const system = await createSystem({
     tree: defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [child] }),
+    store: ':memory:',
   });
   for (let index = 0; index < 20; index++) void system.actor(noter.name).send({ type: 'unknown' });
   await system.stop();

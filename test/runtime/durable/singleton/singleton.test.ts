@@ -87,11 +87,11 @@ describe('identity', () => {
 
   test('all trees share a singleton, unless they have different namespaces', async () => {
     const add = adder();
-    expect([await add({ tree: 'shop' }), await add({ tree: 'books' })]).toEqual([1, 2]);
+    expect([await add({ tree: 'shop', namespace: '' }), await add({ tree: 'books', namespace: '' })]).toEqual([1, 2]);
     expect([await add({ namespace: 'a' }), await add({ namespace: 'b' }), await add({ namespace: 'a' })]).toEqual([
       1, 1, 2,
     ]);
-    expect(await add()).toBe(3);
+    expect(await add({ namespace: '' })).toBe(3);
   });
 
   test('the first namespace that finds state from version 0.4 adopts it', async () => {

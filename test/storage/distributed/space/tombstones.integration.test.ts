@@ -44,7 +44,7 @@ test.each(layouts)('a forgotten actor stays deleted after the compaction of the 
   const broker = await connect();
   await selectLayout(layout, broker, address);
   const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [keyed(counter)] });
-  const system = await createSystem({ tree, nats: { servers: url } });
+  const system = await createSystem({ tree, namespace: '', nats: { servers: url } });
   const keys = Array.from({ length: 64 }, (_, index) => `k${index}`);
   await Promise.all([...keys, 'gone'].map((key) => system.actor(counter, key).send({ type: 'add', by: 1 })));
   const subjects = async (): Promise<string> =>
