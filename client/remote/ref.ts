@@ -3,8 +3,10 @@ import { type AnyEventObject, matchesState, type StateValue, type Subscription }
 import type { WireView } from '../../protocol/keyed/messages.ts';
 import { remoteRequestOptions } from '../../protocol/libraryOptions.ts';
 import { refuseUnknownOptions } from '../../protocol/optionNames.ts';
+import { markHandled } from '../../timing/promises.ts';
 import { EventRequest } from './eventRequest.ts';
 import { type Listener, Observers } from './observers.ts';
+import { HttpError } from './responses.ts';
 import { sleep } from './retry.ts';
 import { readState } from './stateReads.ts';
 import type { Subscriptions } from './subscriptions.ts';
@@ -68,7 +70,15 @@ export class RemoteActorRef {
     }
   };
 
-  readonly send = async (event: AnyEventObject): Promise<boolean> => (await this.request(event)).outcome === 'handled';
+  readonly send = (event: AnyEventObject): Promise<boolean> =>
+    markHandled(
+      this.request(event).then((result) => {
+        if (result.outcome === 'handled' || result.outcome === 'refused') return result.outcome === 'handled';
+        const [status, code] = result.outcome === 'unknown' ? [504, 'SEND_UNCONFIRMED'] : [500, 'SEND_FAILED'];
+        const message = `the outcome of the event '${event.type}' is '${result.outcome}'`;
+        throw new HttpError(status, { error: { code, message, details: result } });
+      }),
+    );
 
   readonly peek = async (): Promise<Snapshot> => {
     const view = await readState(this.#fetch, this.#address);

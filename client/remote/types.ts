@@ -39,8 +39,6 @@ export interface RemoteView<M extends AnyStateMachine = AnyStateMachine> extends
 export type RemoteOutcome<D extends Definition = Definition, Type extends string = string> = {
   /** The actor's state, if the response contains it. */
   readonly view?: RemoteView<D['machine']>;
-  /** Set if the outcome is `handled`, but every guard rejected the event, so that no transition was taken. */
-  readonly ignored?: true;
 } & (
   | { readonly outcome: 'handled'; readonly reply: Json<ReplyOf<D, Type>>; readonly error?: undefined }
   | { readonly outcome: 'refused'; readonly reply?: undefined; readonly error?: Json<RefusalOf<D, Type>> }
@@ -96,7 +94,10 @@ export interface RemoteRef<D extends Definition = Definition> {
     event: Event,
     options?: RemoteRequestOptions,
   ): Promise<RemoteOutcome<D, Event['type']>>;
-  /** Like `request`, but resolves with whether the event is known to have been handled. */
+  /**
+   * Like `request`, but resolves with true if the event was handled, and with false if it was refused.
+   * @throws HttpError, also with the code `SEND_FAILED` or `SEND_UNCONFIRMED` for the other two outcomes
+   */
   send(event: EventFromLogic<D['machine']>): Promise<boolean>;
   /**
    * Reads the stored state once. Resolves with null if the key has none, and never creates the actor.

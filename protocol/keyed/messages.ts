@@ -23,7 +23,7 @@ export const requestIdSchema = z
 export const viewSchema = z.object({
   status: z.enum(['active', 'done']),
   value: z.unknown().describe('The XState state value: a state name, or an object for nested and parallel states.'),
-  context: z.unknown(),
+  context: z.unknown().describe('What the `project` option exposes. Without that option, it is an empty object.'),
   tags: z.array(z.string()),
   output: z.unknown().optional().describe('The output of the machine, once its status is `done`.'),
   version: z.int().optional().describe('Increases with each stored state. It restarts if the actor is deleted.'),
@@ -32,10 +32,6 @@ export type WireView = z.infer<typeof viewSchema>;
 
 export const outcomeSchema = z.object({
   outcome: z.enum(['handled', 'refused', 'failed', 'unknown']),
-  ignored: z
-    .literal(true)
-    .optional()
-    .describe('Set if the outcome is `handled`, but every guard rejected the event, so that no transition was taken.'),
   view: viewSchema.optional(),
   reply: z.unknown().optional().describe('The value from `replies` in the definition, if the event was handled.'),
   error: z

@@ -4,18 +4,26 @@
  * undefined during a restart. A `token` is an actor's escaped key.
  */
 import type { AnyEventObject } from 'xstate';
+import { markHandled } from '../../timing/promises.ts';
 import type { AnyDefinition } from '../core/definition/define.ts';
 import type { RequestError } from '../core/definition/replies.ts';
 import { UnitStateError } from '../core/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
-import { isHandled, type ReportListener } from '../core/messaging/envelope.ts';
+import type { DeadLetterReason } from '../core/messaging/deadLetters.ts';
+import { type EventOutcome, failed, isHandled, type ReportListener } from '../core/messaging/envelope.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { defaultMailbox, type SendResult } from '../core/messaging/mailbox.ts';
 import type { StoredEvent } from '../core/messaging/recipient.ts';
+import { rejectSend } from '../core/messaging/sendResult.ts';
 import type { Observer } from '../core/runtimeWorld.ts';
 import { readFinalView } from '../core/state/finished.ts';
-import { ChildDestination, type Destination, type DurableExtension } from '../supervisor/destination.ts';
+import {
+  ChildDestination,
+  type Destination,
+  type DestinationChild,
+  type DurableExtension,
+} from '../supervisor/destination.ts';
 import type { World } from '../world/world.ts';
 import { decodeView } from './keyed/remoteViews.ts';
 import { hasBroker } from './openStorage.ts';
@@ -93,9 +101,16 @@ class KeyedDestination implements Destination {
   }
 }
 
+/** A singleton that has finished declines an event. One that was stopped for another reason has lost it. */
+const toSingletonResult = (child: DestinationChild, outcome: EventOutcome): SendResult => {
+  const isDeclined =
+    outcome.reason === 'stopped' && (child.finalView !== undefined || child.lastExit?.type === 'normal');
+  return outcome.type !== 'failed' || isDeclined ? isHandled(outcome) : rejectSend(child.id, outcome.reason);
+};
+
 /**
  * The destination of a singleton on a local store. Its mailbox is in memory, so an event is acknowledged only once its
- * effect is stored. `send` returns a promise, unless the event was already committed or dropped synchronously.
+ * effect is stored. `send` returns a promise, unless the event was already committed or declined synchronously.
  */
 class CommitDestination extends ChildDestination {
   readonly reportsSentEvents = true;
@@ -107,30 +122,32 @@ class CommitDestination extends ChildDestination {
     const receipts = this.#receipts.get(event) ?? [];
     receipts.push(receipt);
     this.#receipts.set(event, receipts);
-    const result = super.send(event, onReport);
-    if (receipt.isSettled) return result;
-    return new Promise((resolve) => {
-      receipt.resolve = resolve;
-    });
+    void super.send(event, onReport);
+    if (receipt.outcome !== undefined) return toSingletonResult(this.child, receipt.outcome);
+    return markHandled(
+      new Promise((resolve) => {
+        receipt.resolve = resolve;
+      }),
+    );
   }
 
   /** Gives the sender of an event its result, once the event has been committed or dropped. */
-  settle(event: AnyEventObject, isCommitted: boolean): void {
+  settle(event: AnyEventObject, outcome: EventOutcome): void {
     const receipts = this.#receipts.get(event);
     // Events are settled oldest first, except that a full mailbox rejects the newest one, while it is being sent.
-    const isRejected = !isCommitted && receipts?.at(-1)?.resolve === undefined;
+    const isRejected = outcome.type === 'failed' && receipts?.at(-1)?.resolve === undefined;
     const receipt = isRejected ? receipts?.pop() : receipts?.shift();
     if (receipt === undefined) return;
     if (receipts?.length === 0) this.#receipts.delete(event);
-    receipt.isSettled = true;
-    receipt.resolve?.(isCommitted);
+    receipt.outcome = outcome;
+    receipt.resolve?.(toSingletonResult(this.child, outcome));
   }
 }
 
 /** One `send` that awaits its result. `resolve` is unset until that call has returned a promise. */
 interface Receipt {
-  isSettled?: true;
-  resolve?: (isCommitted: boolean) => void;
+  outcome?: EventOutcome;
+  resolve?: (result: SendResult) => void;
 }
 
 /**
@@ -142,15 +159,20 @@ class InboxDestination extends ChildDestination {
 
   override send(event: AnyEventObject, onReport?: ReportListener): SendResult {
     const { child } = this;
-    if (!this.#mustWait) return super.send(event, onReport);
+    if (!this.#mustWait) return this.#sendNow(event, onReport);
     if (this.#waitingCount >= defaultMailbox.capacity) return this.#refuse(event, 'overflow');
     this.#waitingCount++;
-    return new Promise((resolve) =>
+    const result = new Promise<boolean>((resolve) =>
       child.wait(() => {
         this.#waitingCount--;
-        resolve(this.unit === undefined ? this.#refuse(event, 'stopped') : super.send(event, onReport));
+        resolve(this.#sendNow(event, onReport));
       }),
     );
+    return markHandled(result);
+  }
+
+  #sendNow(event: AnyEventObject, onReport: ReportListener | undefined): SendResult {
+    return this.unit === undefined ? this.#refuse(event, 'stopped') : super.send(event, onReport);
   }
 
   sendAndRead(event: AnyEventObject, signal: AbortSignal): Promise<MachineView> {
@@ -171,8 +193,8 @@ class InboxDestination extends ChildDestination {
     return !this.child.mailbox.isClosed && (this.unit === undefined || this.#waitingCount > 0);
   }
 
-  #refuse(event: AnyEventObject, reason: 'overflow' | 'stopped'): false {
+  #refuse(event: AnyEventObject, reason: DeadLetterReason): SendResult {
     this.child.undelivered(event, reason);
-    return false;
+    return toSingletonResult(this.child, failed(reason));
   }
 }

@@ -68,7 +68,7 @@ export const requestKeyedActor = async (
     scope,
   });
   if (result.isReused === true) return { outcome: 'failed', reason: 'invalid', error: { ...requestIdReusedError } };
-  const summary = result.isIgnored ? { outcome: 'handled', ignored: true } : toPublicOutcome(result.outcome);
+  const summary = toPublicOutcome(result.outcome);
   const isHandled = summary.outcome === 'handled';
   if (isHandled && result.reply?.length === 0) {
     const message = `'${key}' has handled this request, but its reply is no longer stored: read the actor's state instead`;

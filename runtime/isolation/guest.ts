@@ -6,6 +6,7 @@
 
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
+import { markHandled } from '../../timing/promises.ts';
 import { every } from '../../timing/waiting.ts';
 import { guestChild, guestMarkerArgument } from '../base/builtModule.ts';
 import { removeGuestCacheVariables, saveCompileCache } from '../base/compileCache.ts';
@@ -164,7 +165,8 @@ class Guest {
         nameOrKey === undefined && this.#outbox === undefined
           ? prefix + name
           : (callHost(this.#port, { port: 'router', method: 'idOfDurable', args: [name, nameOrKey] }) as string),
-      send: (to, event) => this.#calls.request((callId) => this.#send(callId, to, event)) as Promise<boolean>,
+      send: (to, event) =>
+        markHandled(this.#calls.request((callId) => this.#send(callId, to, event)) as Promise<boolean>),
       post: (to, event) => {
         // Piggyback the acknowledgement of the current event on this message, so that the host wakes up only once.
         const handled = this.#isHandlingEvent && this.#instance?.currentReport === undefined;
@@ -268,7 +270,7 @@ class Guest {
         this.#inspect(message);
         break;
       case 'sent':
-        this.#calls.settle(message.call, { value: message.taken });
+        this.#calls.settle(message.call, message.outcome);
         break;
       case 'fact':
         this.#guestWorld.facts.receive(message.name, message.value);

@@ -81,7 +81,7 @@ import type {
   SyncCall,
 } from './messages.ts';
 import { describePassedDefinition } from './sameCode.ts';
-import { deserializeView, PendingCalls } from './serialization.ts';
+import { captureAsyncResult, captureResult, deserializeView, PendingCalls } from './serialization.ts';
 
 /** How long a guest may take to terminate after reporting its exit. Only an `exit` handler can delay it. */
 const exitGraceMs = 1_000;
@@ -523,7 +523,7 @@ export class IsolatedChild implements ChildHandle {
   }
 
   #replyWhenCommitted(call: number): void {
-    const reply = (isCommitted: boolean) => () => this.#send({ type: 'sent', call, taken: isCommitted });
+    const reply = (isCommitted: boolean) => () => this.#send({ type: 'sent', call, outcome: { value: isCommitted } });
     this.#options.transaction?.whenCommitted().then(reply(true), reply(false));
   }
 
@@ -551,11 +551,11 @@ export class IsolatedChild implements ChildHandle {
   /** Routes an event from the guest to another actor, and reports whether it was accepted if the guest has asked. */
   #forward({ call: callId, id, event, trace }: Extract<MessageToHost, { readonly type: 'send' }>): void {
     const { router = nullRouter, world } = this.#options;
-    const sendResult = runInTrace(world.tracing, trace, () => router.send(id, event));
+    const sent = captureResult(() => runInTrace(world.tracing, trace, () => router.send(id, event)));
     if (callId === undefined) return;
-    const acknowledge = (isAccepted: boolean): void => this.#send({ type: 'sent', call: callId, taken: isAccepted });
-    if (typeof sendResult === 'boolean') acknowledge(sendResult);
-    else void sendResult.then(acknowledge);
+    const acknowledge = (outcome: CallResult): void => this.#send({ type: 'sent', call: callId, outcome });
+    if ('value' in sent && sent.value instanceof Promise) void captureAsyncResult(sent.value).then(acknowledge);
+    else acknowledge(sent);
   }
 
   #onStateChanged(state: string): void {

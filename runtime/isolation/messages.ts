@@ -106,7 +106,7 @@ export type MessageToGuest =
   /** Requests the machine's state, or a preview of an event. */
   | { readonly type: 'inspect'; readonly call: number; readonly preview: AnyEventObject | undefined }
   /** Reports whether an event that the guest sent to another actor was accepted, or whether its commit succeeded. */
-  | { readonly type: 'sent'; readonly call: number; readonly taken: boolean }
+  | { readonly type: 'sent'; readonly call: number; readonly outcome: CallResult }
   | { readonly type: 'fact'; readonly name: string; readonly value: unknown }
   /**
    * Delivers a payload (`what`) to one of the guest's listeners. If `call` is set, the guest must reply under that id.

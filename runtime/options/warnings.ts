@@ -4,27 +4,19 @@ import { emitWarningOnce } from '../../protocol/warnings.ts';
 import { isModuleLoading } from '../base/builtModule.ts';
 
 export type WarningCode =
-  | 'ISOCHRON_NO_PROJECTION'
-  | 'ISOCHRON_LONG_QUEUE'
-  | 'ISOCHRON_OUTBOX_EVENT_IGNORED'
   | 'ISOCHRON_NOT_INSPECTABLE'
-  | 'ISOCHRON_MISSING_KEY'
-  | 'ISOCHRON_UNKNOWN_ACTOR'
   | 'ISOCHRON_MISSING_MODULE'
   | 'ISOCHRON_UNVERIFIED_CODE'
   | 'ISOCHRON_INVALID_DELAY'
   | 'ISOCHRON_TIMER_RESTARTED'
   | 'ISOCHRON_TASK_REPEATED'
-  | 'ISOCHRON_GUARDS_FAILED'
   | 'ISOCHRON_JOB_ID_ENDED'
   | 'ISOCHRON_FORGET_IN_ACTION'
   | 'ISOCHRON_TASK_INTERRUPTED'
   | 'ISOCHRON_ERROR_NOT_RETRIED'
   | 'ISOCHRON_SHORT_BACKOFF'
   | 'ISOCHRON_JOB_HUNG'
-  | 'ISOCHRON_FILTER_NEVER_MATCHES'
-  | 'ISOCHRON_STARTED_BY_READ'
-  | 'ISOCHRON_EVENT_NOT_STORED';
+  | 'ISOCHRON_FILTER_NEVER_MATCHES';
 
 /**
  * Emits a warning once. It is silent while a thread or process reloads a definition, which the main thread has already

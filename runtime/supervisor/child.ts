@@ -21,7 +21,13 @@ import type { CompletionPolicy, PersistedState } from '../core/machine/persisted
 import type { MachineView } from '../core/machine/view.ts';
 import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
 import type { Addressee } from '../core/messaging/deadLetters.ts';
-import { type Envelope, type EventFailure, externalEnvelope } from '../core/messaging/envelope.ts';
+import {
+  type Envelope,
+  type EventFailure,
+  type EventOutcome,
+  externalEnvelope,
+  failed,
+} from '../core/messaging/envelope.ts';
 import {
   defaultMailbox,
   Mailbox,
@@ -392,8 +398,8 @@ export class Child implements MailboxHost, DirectoryEntry {
   }
 
   /** Reports the outcome of an event from the mailbox to a sender that is waiting for it. */
-  settle(event: AnyEventObject, isCommitted: boolean): void {
-    this.#singletonDestination?.settle?.(event, isCommitted);
+  settle(event: AnyEventObject, outcome: EventOutcome): void {
+    this.#singletonDestination?.settle?.(event, outcome);
   }
 
   undelivered(event: AnyEventObject, reason: string, stack?: string, addressee?: Partial<Addressee>): void {
@@ -568,8 +574,8 @@ export class Incarnation implements ChildHooks, AttributionTarget {
   }
 
   /** Called when a singleton has stored an event's effect, or the event has become a dead letter. */
-  settled(event: AnyEventObject, isCommitted: boolean): void {
-    this.child.settle(event, isCommitted);
+  settled(event: AnyEventObject, outcome: EventOutcome): void {
+    this.child.settle(event, outcome);
   }
 
   /** Called when the child is exiting. Further events wait in the mailbox for the next incarnation. */
@@ -587,7 +593,7 @@ export class Incarnation implements ChildHooks, AttributionTarget {
     else
       for (const { event } of envelopes) {
         this.undelivered(event, 'stopped');
-        this.settled(event, false);
+        this.settled(event, failed('stopped'));
       }
   }
 

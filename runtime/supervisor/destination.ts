@@ -10,12 +10,11 @@ import { UnitNotFoundError, UnitStateError } from '../core/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import { type DeadLetterSource, toStoppedDeadLetter } from '../core/messaging/deadLetterQueue.ts';
 import type { Addressee } from '../core/messaging/deadLetters.ts';
-import { externalEnvelope, type ReportListener } from '../core/messaging/envelope.ts';
+import { type EventOutcome, externalEnvelope, type ReportListener } from '../core/messaging/envelope.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import type { Mailbox, SendResult } from '../core/messaging/mailbox.ts';
 import type { StoredEvent } from '../core/messaging/recipient.ts';
 import type { Observer } from '../core/runtimeWorld.ts';
-import { warnOnce } from '../options/warnings.ts';
 import type { ChildDefinition } from './tree.ts';
 
 export interface Destination {
@@ -28,7 +27,7 @@ export interface Destination {
   readonly reportsSentEvents?: boolean;
   send(event: AnyEventObject, onReport?: ReportListener): SendResult;
   /** Tells a waiting sender that its event's effect is stored, or that the event has become a dead letter. */
-  settle?(event: AnyEventObject, isCommitted: boolean): void;
+  settle?(event: AnyEventObject, outcome: EventOutcome): void;
   /**
    * Sends an event and resolves with the state that it produced, if that is known. Only keyed actors and singletons
    * need this method, because their observers cannot tell which event produced a state.
@@ -104,11 +103,7 @@ export class ChildDestination implements Destination {
   send(event: AnyEventObject, onReport?: ReportListener): SendResult {
     const { child } = this;
     if (child.hasKeys)
-      warnOnce(
-        'ISOCHRON_MISSING_KEY',
-        child.id,
-        "has keyed actors, but an event was sent without a key and is a dead letter. Pass the key, as in actor(order, 'A 7')",
-      );
+      throw new UnitStateError(child.id, "hosts keyed actors: specify a key, as in `actor(order, 'A 7')`");
     const envelope = externalEnvelope(event, onReport);
     // A child with an external queue, such as a singleton, bypasses the mailbox.
     return this.unit?.entrustEnvelope?.(envelope) ?? this.unit?.entrust?.(event) ?? child.mailbox.post(envelope);

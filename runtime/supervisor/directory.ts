@@ -15,8 +15,8 @@ import {
   type StoredEvent,
   throwRequestUnavailable,
 } from '../core/messaging/recipient.ts';
+import { rejectSend } from '../core/messaging/sendResult.ts';
 import type { RuntimeWorld } from '../core/runtimeWorld.ts';
-import { warnOnce } from '../options/warnings.ts';
 import type { Destination, DestinationChild, DurableExtension } from './destination.ts';
 import { DetachedCrashes } from './detachedCrashes.ts';
 import { type ChildDefinition, childNameOf, leafChildrenOf } from './tree.ts';
@@ -49,6 +49,8 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
   readonly #durableKinds = new Map<string, 'keyed' | 'singleton'>();
   /** The names of the definitions that this system's children run, or can run as dynamic children. */
   readonly #definitionNames = new Set<string>();
+  /** The names of the definitions that also run under a custom name. Such a child may have been removed. */
+  readonly #renamedDefinitions = new Set<string>();
   /** The ids of durable actors that were addressed without a key, although this system does not define them. */
   readonly #undefinedSingletons = new Set<string>();
   /** Returns the pool that runs a job. */
@@ -89,6 +91,7 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
     for (const child of leafChildrenOf(subtree)) {
       const id = this.idOf(childNameOf(child));
       this.#definitionNames.add(child.definition.name);
+      if (childNameOf(child) !== child.definition.name) this.#renamedDefinitions.add(child.definition.name);
       if (child.kind === 'program' && child.definition.hasKeys) this.#durableKinds.set(id, 'keyed');
       else if (child.kind === 'program' && child.definition.isSingleton) this.#durableKinds.set(id, 'singleton');
       else this.#durableKinds.delete(id);
@@ -176,23 +179,26 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
     return destination.sendFromOutbox(events);
   }
 
-  /** Sends an event to a child or keyed actor. If there is no such actor, the event becomes a dead letter. */
+  /**
+   * Sends an event to a child or keyed actor. If there is no such actor, the event becomes a dead letter.
+   * @throws if the id lacks its key, or stands for a keyed actor or singleton that this system does not define
+   */
   send(id: string, event: AnyEventObject): SendResult {
     const destination = this.resolve(id);
     if (destination !== undefined) return destination.send(event);
     this.undelivered({ id, actor: 'none', incarnation: 0 }, event, 'stopped');
+    if (this.#durableKinds.has(this.hostIdOf(id))) return rejectSend(id, 'stopped');
+    if (this.lastingPlace(id) !== undefined) this.checkAddress(parseActorId(id).name, id);
     return false;
   }
 
-  /** Explains a refused event if its address is a mistake. A child that has merely stopped or been removed is not one. */
-  warnIfMisaddressed(definition: string, id: string): void {
+  /** @throws UnitNotFoundError if an address is a mistake. A child that has merely stopped or been removed is not one. */
+  checkAddress(definition: string, id: string): void {
     if (this.resolve(id) !== undefined) return;
-    const warn = (problem: string) => warnOnce('ISOCHRON_UNKNOWN_ACTOR', `An event for '${definition}'`, problem);
-    if (!this.#defines(definition)) warn('is a dead letter, because that definition is missing from `children`');
-    else if (this.children.get(this.idOf(definition))?.hasKeys === false)
-      warn(
-        `is a dead letter, because that actor has no keys, and there is no child '${id}'. To use keys, wrap it in keyed()`,
-      );
+    if (!this.#defines(definition))
+      throw new UnitNotFoundError(id, `add the definition '${definition}' to \`children\``);
+    if (this.children.get(this.idOf(definition))?.hasKeys === false && !this.#renamedDefinitions.has(definition))
+      throw new UnitNotFoundError(id, `'${definition}' has no keys, so omit the key or wrap it in keyed()`);
   }
 
   /** Records a dead letter and notifies its listeners. */

@@ -1,6 +1,7 @@
 /** Routes the calls of durable tasks and jobs, so that the start or stop of a receiver is never their outcome. */
 import type { AnyEventObject } from 'xstate';
 import type { Clock } from '../../timing/clock.ts';
+import { markHandled } from '../../timing/promises.ts';
 import { DeadlineError } from '../../timing/waiting.ts';
 import type { RequestOptions, RequestOutcome } from '../core/definition/replies.ts';
 import type { DurableRouter, PoolFinder } from '../core/messaging/recipient.ts';
@@ -31,9 +32,8 @@ export const createDurableRouter = ({
   const send: DurableRouter['send'] = (id, event) => {
     const childId = directory.hostIdOf(id);
     const result = waits.whenAvailable(childId, () => directory.send(id, event));
-    return typeof result === 'boolean'
-      ? result
-      : result.then((isHandled) => isHandled || unlessInterrupted(childId, false));
+    if (typeof result === 'boolean') return result;
+    return markHandled(result.catch(() => unlessInterrupted(childId, result)));
   };
 
   const request = async (id: string, event: AnyEventObject, options: RequestOptions = {}): Promise<RequestOutcome> => {

@@ -70,9 +70,9 @@ const sendToChild = async (
     const result = tree.destination(id).send(event, reported.resolve);
     // Wait until a singleton has stored the event or its effect, so that a successful reply means the event is durable.
     const isSingleton = baseDefinition.kind === 'program' && baseDefinition.definition.isSingleton;
-    const isRefused = isSingleton && result instanceof Promise && !(await result);
+    const isLost = isSingleton && (await Promise.allSettled([result]))[0].status === 'rejected';
     const report = await Promise.race([reported.promise, timedOut.promise]);
-    if (!isRefused) return report;
+    if (!isLost && (!isSingleton || report?.reason !== 'stopped')) return report;
     const cause = report?.error === undefined ? ', or did not acknowledge it in time' : `: ${reportText(report)}`;
     throw new UnitStateError(id, `did not accept the event ${event.type}${cause}`);
   } finally {
@@ -90,7 +90,7 @@ const sendToKeyedActor = async (tree: RunningTree, request: KeyedEvent): Promise
   const onReport: ReportListener = (received) => {
     report = received;
   };
-  // An `errors` entry makes failed guards a refusal, but only a request evaluates it.
+  // Only a request evaluates the `errors` entry, which explains a refusal.
   const result: CallResult = Object.hasOwn(errors, event.type)
     ? await actors.postForReply(token, key, event, { onReport })
     : { outcome: await actors.post(token, key, event, { onReport }) };

@@ -37,8 +37,7 @@ class TreeActorRef<M extends AnyStateMachine> implements ActorRef<M> {
     if (typeof options === 'object' && options !== null && collection === undefined)
       throw new TypeError(sendOptionsMessage);
     const result = this.#tree.send(this.id, event as AnyEventObject);
-    if (result === false && this.#definitionName !== undefined)
-      this.#tree.warnIfMisaddressed(this.#definitionName, this.id);
+    if (result === false && this.#definitionName !== undefined) this.#tree.checkAddress(this.#definitionName, this.id);
     return result;
   }
 

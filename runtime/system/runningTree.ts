@@ -155,8 +155,8 @@ export class RunningTree {
     return this.child(id).destination.deadLetters ?? this.actorsOf(id);
   }
 
-  warnIfMisaddressed(definition: string, id: string): void {
-    this.directory.warnIfMisaddressed(definition, id);
+  checkAddress(definition: string, id: string): void {
+    this.directory.checkAddress(definition, id);
   }
 
   /** Whether there is a child with that id. */

@@ -8,7 +8,7 @@ import type { AnyEventObject } from 'xstate';
 import type { CompletionPolicy, PersistedState } from '../machine/persistedState.ts';
 import type { MachineView } from '../machine/view.ts';
 import type { SingletonDeadLetters } from '../messaging/deadLetterQueue.ts';
-import type { Envelope, EventFailure } from '../messaging/envelope.ts';
+import type { Envelope, EventFailure, EventOutcome } from '../messaging/envelope.ts';
 import type { KeyedActors } from '../messaging/keyedActors.ts';
 import type { ActorRouter, StoredEvent } from '../messaging/recipient.ts';
 import type { Observer, RuntimeWorld } from '../runtimeWorld.ts';
@@ -139,7 +139,7 @@ export interface ChildHooks extends LegacyChildHooks {
   /** Reports that another thread or process has handled one more event. */
   handled?(): void;
   /** @internal Reports that the effect of an event from the mailbox is stored, or else that its dead letter is. */
-  settled?(event: AnyEventObject, isCommitted: boolean): void;
+  settled?(event: AnyEventObject, outcome: EventOutcome): void;
   /** Reports that the child is exiting and accepts no more events. New events are queued for the next incarnation. */
   ending?(): void;
   /** Returns unprocessed events, oldest first, so that the next incarnation receives them. Default: `undelivered`. */

@@ -86,9 +86,9 @@ export interface RequestOptions<M extends AnyStateMachine = AnyStateMachine> {
 
 /**
  * The outcome of a request.
- * - `handled`: the new state is committed. `ignored` is set if every guard rejected the event, so that no transition
- * was taken. An entry in `errors` makes such a request `refused` instead.
- * - `refused`: the current state does not accept the event, or an action threw a business error.
+ * - `handled`: the new state is committed.
+ * - `refused`: the current state has no transition for the event, every guard rejected it, or an action threw a
+ * business error.
  * - `failed`: the event was not delivered, or the actor failed on it, and the state is unchanged.
  * - `unknown`: there was no reply in time, but the event may still be handled. If there is a `view`, the event was
  * handled and only the wait for `until` timed out.
@@ -101,7 +101,7 @@ export type RequestOutcome<
   Reply = unknown,
   Refusal = RequestError | undefined,
 > =
-  | Outcome<{ readonly outcome: 'handled'; readonly view: View<M>; readonly reply: Reply; readonly ignored?: true }>
+  | Outcome<{ readonly outcome: 'handled'; readonly view: View<M>; readonly reply: Reply }>
   | Outcome<{ readonly outcome: 'refused'; readonly view?: View<M>; readonly error?: Refusal }>
   | Outcome<{ readonly outcome: 'failed'; readonly reason: DeadLetterReason; readonly error?: RequestError }>
   | Outcome<{ readonly outcome: 'unknown'; readonly view?: View<M> }>;
@@ -111,7 +111,7 @@ export type RequestOutcome<
  * it.
  */
 type Outcome<Fields> = Fields & {
-  readonly [Absent in Exclude<'view' | 'reply' | 'error' | 'reason' | 'ignored', keyof Fields>]?: undefined;
+  readonly [Absent in Exclude<'view' | 'reply' | 'error' | 'reason', keyof Fields>]?: undefined;
 };
 
 /** A handle for sending requests to one keyed actor. */

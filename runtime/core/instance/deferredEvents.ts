@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import type { StoreValue } from '../../../storage/store.ts';
-import { warnOnce } from '../../options/warnings.ts';
+import type { Log } from '../../world/world.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import { isEventHandled } from '../machine/xstatePrivate.ts';
@@ -74,7 +74,11 @@ export class DeferredEvents {
   }
 
   /** Defers an unhandled event if the definition says so and there is space. */
-  offer(event: AnyEventObject, arrival = internalEnvelope(event)): 'deferred' | 'overflow' | 'unhandled' {
+  offer(
+    event: AnyEventObject,
+    log: Log,
+    arrival = internalEnvelope(event),
+  ): 'deferred' | 'overflow' | 'invalid' | 'unhandled' {
     if (!this.defers(event)) return 'unhandled';
     if (this.size >= deferredEventsMax) return 'overflow';
     const sent = this.#isTransactional ? copyEvent(arrival.event) : arrival.event;
@@ -85,12 +89,10 @@ export class DeferredEvents {
     // The sent forms give way to an event that needs their space.
     if (stored !== undefined && (this.#save(entries) || this.#save(entries.map(withoutSentForm)))) return 'deferred';
     if (stored !== undefined && this.#isTransactional) return 'overflow';
+    // The sender would be told that the event is stored.
+    if (this.#isTransactional && arrival.source === 'external') return 'invalid';
     if (this.#durable !== undefined)
-      warnOnce(
-        'ISOCHRON_EVENT_NOT_STORED',
-        `${this.#definition.name}: the deferred event '${event.type}'`,
-        'is too large or is not plain data, so it is lost if the process exits',
-      );
+      log.warn('event_not_stored', { event: event.type, result: 'it is deferred only in memory' });
     this.#entries = [...this.#entries, { ...entry, stored: undefined }];
     return 'deferred';
   }

@@ -142,7 +142,7 @@ export class Deliveries {
   offerForDeferral(event: AnyEventObject): boolean {
     // An event from a timer, a task or a child machine has no delivery.
     const delivery = this.#find((candidate) => candidate.event === event);
-    const fallback = this.deferred?.offer(event, delivery?.envelope) ?? 'unhandled';
+    const fallback = this.deferred?.offer(event, this.#host.environment.log, delivery?.envelope) ?? 'unhandled';
     if (delivery !== undefined) delivery.fallback = fallback;
     else if (fallback === 'overflow') this.#host.reportDeadLetter(internalEnvelope(event), { reason: 'overflow' });
     return fallback === 'deferred';

@@ -13,8 +13,8 @@ export class Delivery implements Selection {
   readonly event: AnyEventObject;
   /** Whether a guard has let the event through. XState sets it, by way of `awaitSelection`. */
   hasTransition: boolean | undefined;
-  /** Set if no state handles the event. `overflow` means that there was no space to defer it. */
-  fallback: 'unhandled' | 'deferred' | 'overflow' | undefined;
+  /** Set if no state handles the event. `overflow` means that there was no space to defer it, and `invalid` that it cannot be stored. */
+  fallback: 'unhandled' | 'deferred' | 'overflow' | 'invalid' | undefined;
   /** What the machine has done with the event so far, if the sender wants to know. */
   report: EventReport | undefined;
   /** Whether the event has taken effect, so that a deferred event which runs next cannot change its outcome or reply. */
@@ -33,7 +33,11 @@ export class Delivery implements Selection {
 
   /** Whether `begin` and `end` must be called, because the sender needs to know if the event takes a transition. */
   get isTracked(): boolean {
-    return this.listener !== undefined || this.envelope.isResent === true || this.envelope.wantsReport === true;
+    return this.listener !== undefined || this.#needsTransition || this.envelope.wantsReport === true;
+  }
+
+  get #needsTransition(): boolean {
+    return this.envelope.needsTransition === true || this.envelope.isResent === true;
   }
 
   get effect(): EventReport['effect'] {
@@ -43,8 +47,8 @@ export class Delivery implements Selection {
 
   get outcome(): EventOutcome {
     const { effect } = this;
-    if (this.fallback === 'overflow') return failed('overflow');
-    return effect === 'unhandled' || (effect === 'rejected' && this.envelope.isResent) ? ignored : handled;
+    if (this.fallback === 'overflow' || this.fallback === 'invalid') return failed(this.fallback);
+    return effect === 'unhandled' || (effect === 'rejected' && this.#needsTransition) ? ignored : handled;
   }
 
   begin(view: MachineView): void {
@@ -58,8 +62,7 @@ export class Delivery implements Selection {
     awaitSelection(undefined);
     this.report &&= { ...this.report, effect, to: view.value };
     if (effect === 'deferred') this.listener?.deferred();
-    else if (isRunning && this.fallback !== 'overflow')
-      this.listener?.after(view, isHandled(this.outcome), effect === 'transition');
+    else if (isRunning && this.outcome.type !== 'failed') this.listener?.after(view, isHandled(this.outcome));
   }
 
   /** An action runs again only if its event does, so its idempotency key is derived from the event's id. */

@@ -49,8 +49,8 @@ export interface DeliveryListener {
   before(event: AnyEventObject, view: MachineView): void;
   /** Called instead of `after` if the event has been stored for a later state (`defers`). */
   deferred(): void;
-  /** Called after the transition, unless the machine has crashed. `hasTransition` says whether one was taken. */
-  after(view: MachineView, isHandled: boolean, hasTransition: boolean): void;
+  /** Called after the transition, unless the machine has crashed. */
+  after(view: MachineView, isHandled: boolean): void;
   /** Receives the error that ends the dispatch. Returns true if it is a business error, which is not logged as a crash. */
   recordError(error: unknown): boolean;
 }

@@ -676,7 +676,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     if (!this.isOpen) return;
     const { storesResult, keyed } = this.environment;
     try {
-      this.#deliveries.current?.listener?.after(this.look(), true, true);
+      this.#deliveries.current?.listener?.after(this.look(), true);
       this.#parts.engine.settleEndedTasks();
       if (keyed !== undefined) keyed.storeResult(this.look());
       else if (storesResult === true) storeFinalState(this, this.#stateSaver?.durable);

@@ -18,10 +18,12 @@ export interface ActorRef<M extends AnyStateMachine = AnyStateMachine, out Repli
   extends Recipient<M>,
     Requestable<M, Replies, Errors> {
   /**
-   * Sends an event. Returns true if the event was handled or queued, and false if it became a dead letter or no state
-   * handles it. With the overflow policy `backpressure`, the result may be a promise; await it to slow down to the
-   * actor's pace.
-   * @throws TypeError if `event` is not an event
+   * Sends an event. Returns true if it was handled or queued, and false if no state handles it or a plain actor's mailbox
+   * has dropped it. The result is a promise if the sender has to wait, as with `backpressure`.
+   *
+   * For a keyed actor or a singleton, true means that the event is stored, and false that the actor has declined it.
+   * Otherwise, the result rejects with `SEND_FAILED` or `SEND_UNCONFIRMED`, which only a sender that awaits it notices.
+   * @throws TypeError if `event` is not an event; UnitNotFoundError or UnitStateError if the address is wrong
    */
   send(event: EventFromLogic<M>): SendResult;
   /**

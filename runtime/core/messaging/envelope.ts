@@ -21,6 +21,8 @@ export interface Envelope {
   readonly receiver?: ActorPath | undefined;
   /** Whether the event is a resent dead letter, which counts as handled only if it takes a transition or is deferred. */
   readonly isResent?: boolean | undefined;
+  /** Whether the event has a caller, who must not be told that it was handled if every guard rejects it. */
+  readonly needsTransition?: boolean | undefined;
   /** Whether the sender wants to know what the event did. A sender on this thread also sets `onReport`. */
   readonly wantsReport?: boolean | undefined;
   readonly onReport?: ReportListener | undefined;
@@ -50,7 +52,7 @@ export interface EventFailure {
 
 /**
  * An event is `ignored` if the current state has no transition for it, or refuses its request with a business error. It
- * is `handled` even if it is deferred or, unless it was resent, if every guard rejects it.
+ * is `handled` even if it is deferred. Failed guards make it `ignored` if it was resent or has `needsTransition`.
  */
 export type EventOutcome =
   | { readonly type: 'handled' | 'ignored'; readonly reason?: undefined }

@@ -19,7 +19,7 @@ export interface KeyedActors {
   readonly project?: Projection | undefined;
   /** @internal Equal in the processes that share these actors. Undefined before the child has started. */
   readonly storageId?: string | undefined;
-  /** Sends an event. Resolves with true once the resulting state is stored. */
+  /** Sends an event. Resolves with true once the resulting state is stored, or with false if the event is declined. */
   send(token: string, key: string, event: AnyEventObject): Promise<boolean>;
   /** @internal Sends an event and resolves with its outcome. */
   readonly post: DeadLetterSource['post'];
@@ -102,8 +102,6 @@ export interface EventResult {
   readonly reply?: Uint8Array | undefined;
   /** The encoded state that the event produced. It is not persisted, so it may be missing when a request is retried. */
   readonly view?: unknown;
-  /** Set if the event counts as handled, although every guard rejected it. */
-  readonly isIgnored?: true | undefined;
 }
 
 /** A keyed actor and the collection that it belongs to. */

@@ -20,7 +20,7 @@ import type { Overflow } from '../../options/overflow.ts';
 import type { TraceContext, Tracing } from '../../world/world.ts';
 import { isInWatchedDispatch } from '../instance/watchedDispatch.ts';
 import type { DeadLetterReason } from './deadLetters.ts';
-import type { Envelope } from './envelope.ts';
+import { type Envelope, type EventOutcome, failed } from './envelope.ts';
 
 export interface MailboxOptions {
   /** Maximum number of queued messages. With `backpressure`, it also limits the number of blocked senders. */
@@ -41,8 +41,9 @@ export const resolveMailboxOptions = ({
 }: Partial<MailboxOptions>): MailboxOptions => ({ capacity, overflow });
 
 /**
- * The result of `send`: true if the message was handled or queued, false if it became a dead letter. It is a promise
- * when the sender has to wait, as with `backpressure`.
+ * The result of `send`: true if the message was handled or queued, false if no state handles it or it became a dead letter.
+ * It is a promise when the sender has to wait, as with `backpressure`. For a keyed actor or a singleton, that promise
+ * rejects unless the event was stored or declined.
  */
 export type SendResult = boolean | Promise<boolean>;
 
@@ -78,7 +79,7 @@ export interface MailboxHost {
   /** Called for each dead letter. */
   undelivered(event: AnyEventObject, reason: DeadLetterReason, stack?: string): void;
   /** Called after `undelivered`, for a sender that is waiting until its event is stored. */
-  settle?(event: AnyEventObject, isCommitted: false): void;
+  settle?(event: AnyEventObject, outcome: EventOutcome): void;
 }
 
 interface Message {
@@ -258,7 +259,7 @@ export class Mailbox {
   /** Reports a dead letter, and returns false as the result of its `send`. */
   #deadLetter({ event }: Envelope, reason: DeadLetterReason, stack?: string): false {
     this.#host.undelivered(event, reason, stack);
-    this.#host.settle?.(event, false);
+    this.#host.settle?.(event, failed(reason));
     return false;
   }
 

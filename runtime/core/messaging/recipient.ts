@@ -18,13 +18,12 @@ export interface Recipient<M extends AnyStateMachine = AnyStateMachine> {
   /** The actor's id, `<node>/<name>`. It is a plain string, so an event can carry it as a reply address. */
   readonly id: string;
   /**
-   * Sends an event. Returns true if the event was handled or queued, and false if it became a dead letter or no state
-   * handles it. The result is a promise when `backpressure` blocks the sender, and always when the sender runs in a
-   * thread or process.
+   * Sends an event, like `ActorRef.send`. The result is always a promise when the sender runs in a thread or process.
    *
    * Events from one actor to another arrive in order. An event that is sent during a dispatch is delivered after that
    * dispatch.
-   * @throws TypeError if `event` is not an event or, from a thread or process, is not plain data
+   * @throws TypeError if `event` is not an event or, from a thread or process, is not plain data; an error if
+   * the address lacks its key or names a definition that is not in the tree
    */
   send(event: EventFromLogic<M>): SendResult;
 }
@@ -48,8 +47,8 @@ export interface DurableRouter extends Required<Pick<ActorRouter, 'send' | 'requ
 
 /** Routes events to the other actors in a tree. */
 export interface ActorRouter {
-  /** @internal Is called when an event that was addressed by its definition has been refused. */
-  warnIfMisaddressed?(definition: string, id: string): void;
+  /** @internal Throws if an event that was addressed by its definition has been refused for a wrong address. */
+  checkAddress?(definition: string, id: string): void;
   /** Returns the id of the actor with this name on this node. */
   idOf(name: string): string;
   /** Returns the id of one instance of a definition: a keyed actor, or a child that was given a name of its own. */
@@ -164,8 +163,7 @@ class ActorAddress implements Recipient {
       return false;
     }
     const result = router.send(this.id, exposeCaller(event));
-    if (result === false && this.#definitionName !== undefined)
-      router.warnIfMisaddressed?.(this.#definitionName, this.id);
+    if (result === false && this.#definitionName !== undefined) router.checkAddress?.(this.#definitionName, this.id);
     return result;
   }
 

@@ -23,6 +23,7 @@ import type { CommitWaiter, Ownership } from '../../../storage/actorStorage.ts';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
 import { runInEmptyContext } from '../../base/asyncContext.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
+import { hasEventType } from '../../core/definition/machineNames.ts';
 import { crashFields, UnitStateError } from '../../core/errors.ts';
 import type { DispatchResult } from '../../core/instance/dispatch.ts';
 import { exposeCaller } from '../../core/messaging/caller.ts';
@@ -558,6 +559,8 @@ export class Activation<R extends Runner> {
     if (outcome.type === 'failed' && !isExpected)
       host.reportUndelivered({ event, reason: outcome.reason, stack: failure?.stack, isStored }, record.key);
     if (failure === undefined) return outcome;
+    if (result.outcome.type === 'ignored' && !hasEventType(host.definition.machine, event.type))
+      host.world.log.warn('outbox_event_ignored', { unit: this.#options.id, event: event.type });
     failures.push(failure);
     record.heldFailures.release(failure.id);
     record.keepEvidenceOf(batch);

@@ -17,7 +17,7 @@ import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import { deferredEventsSuffix } from '../../core/state/durable.ts';
 import type { KeyedRecord, RecordSnapshot } from '../record.ts';
 import { ActorStore, recordKeyOf } from './actorStore.ts';
-import { type Batch, eventIdOf, type ReceivedBatch } from './batch.ts';
+import type { Batch, ReceivedBatch } from './batch.ts';
 import { DeduplicationTable } from './deduplication.ts';
 import { EmittedEventLog, emittedEventsKeySuffix } from './emittedEvents.ts';
 import { isStoredReason } from './failedEvents.ts';
@@ -27,7 +27,6 @@ import { Outbox, type OutboxOptions } from './outbox.ts';
 import { compactOutcome, expandOutcome } from './outcomes.ts';
 import { CrashMarks, crashMarksSuffix } from './quarantine.ts';
 import { RecentBatches, type SenderStatus } from './recentBatches.ts';
-import { isIgnoredRequest } from './requests/ignoredRequests.ts';
 import { RequestTable } from './requests/requestTable.ts';
 import { type PageStorage, StoredRequests } from './requests/storedRequests.ts';
 import { evidenceClockOf } from './retryWindow.ts';
@@ -259,12 +258,7 @@ export class ActorRecord {
 
   /** Returns the reply and the resulting state for each event of a handled batch, as far as they are still known. */
   findResults(batch: ReceivedBatch): readonly EventResult[] {
-    return (
-      this.batches.findCachedResults(batch.sender) ??
-      this.#findStoredReplies(batch).map((result, index) =>
-        isIgnoredRequest(this.requests.ignored, eventIdOf(batch, index)) ? { ...result, isIgnored: true } : result,
-      )
-    );
+    return this.batches.findCachedResults(batch.sender) ?? this.#findStoredReplies(batch);
   }
 
   #findStoredReplies({ sender, sequence, role }: ReceivedBatch): readonly EventResult[] {

@@ -25,7 +25,6 @@ import type {
 import { decodeValue, encodeThrown, encodeValue, isStorable, withStorableError } from '../../core/state/values.ts';
 import { type BurstLog, createBurstLog } from '../../observability/log/logBurst.ts';
 import { toBoundedPlainData } from '../../observability/plain.ts';
-import { warnOnce } from '../../options/warnings.ts';
 import type { World } from '../../world/world.ts';
 import { recordBytesMax } from '../record.ts';
 import { FailureCount } from './failureCount.ts';
@@ -125,7 +124,7 @@ export class DeadLetterStore implements StoredDeadLetters {
   }
 
   encode(key: string, letters: readonly FailedEvent[]): readonly NewDeadLetter[] {
-    const { clock, jetStream } = this.#world;
+    const { clock, jetStream, log } = this.#world;
     const limit = Math.min(recordBytesMax, (jetStream?.maxPayload ?? Number.POSITIVE_INFINITY) - envelopeBytesMax);
     return letters.map(({ id, event, reason, error, stack, isInternal = false, eviction, ...resent }) => {
       const { originalId, receiver, input, thrown } = resent;
@@ -138,7 +137,7 @@ export class DeadLetterStore implements StoredDeadLetters {
         ...(eviction !== undefined && { eviction }),
         ...(originalId !== undefined && { originalId }),
         ...(receiver !== undefined && { receiver }),
-        event: encodeEvent(withStorableError(event), limit),
+        event: encodeEvent(withStorableError(event), limit, log),
         ...(error !== undefined && { error: error.slice(0, errorLengthMax) }),
       };
       const withInput = input === undefined ? letter : { ...letter, input };
@@ -222,14 +221,10 @@ export class DeadLetterStore implements StoredDeadLetters {
  * Encodes an event for its dead letter. An event that is unstorable or too large, such as an arbitrary task result, is
  * replaced by a readable summary.
  */
-const encodeEvent = (event: AnyEventObject, limit: number): unknown => {
+const encodeEvent = (event: AnyEventObject, limit: number, log: World['log']): unknown => {
   const encodedValue = isStorable(event) ? encodeValue(event, 'event') : undefined;
   if (encodedValue !== undefined && encodeCbor(encodedValue).length <= limit) return encodedValue;
-  warnOnce(
-    'ISOCHRON_EVENT_NOT_STORED',
-    `The event '${event.type}'`,
-    'is too large or is not plain data, so its dead letter holds only a summary. Check the fields before you resend it',
-  );
+  log.warn('event_not_stored', { event: event.type, result: 'its dead letter holds only a summary' });
   return { ...(toBoundedPlainData(event, summaryBytesMax).value as object), type: event.type };
 };
 

@@ -15,7 +15,6 @@ import type { DispatchResult } from '../../core/instance/dispatch.ts';
 import type { FailedEvent } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import { isHandled } from '../../core/messaging/envelope.ts';
-import { warnOnce } from '../../options/warnings.ts';
 import { type Batch, envelopeOf, eventIdOf } from './batch.ts';
 
 const reasonsOfReceivedEvents: ReadonlySet<DeadLetterReason> = new Set([
@@ -44,15 +43,10 @@ export interface Failure extends FailedEvent {
 }
 
 /** Returns the dead letter of an outbox event that its receiver has ignored. */
-export const ignoredEventOf = ({ machine, name }: AnyDefinition, event: AnyEventObject, id: string): Failure => {
+export const ignoredEventOf = ({ machine }: AnyDefinition, event: AnyEventObject, id: string): Failure => {
   const letter = { event, id, reason: 'invalid', eviction: 'first' } as const;
   if (hasEventType(machine, event.type))
     return { ...letter, error: 'the actor ignored this event, because its state does not handle it', isExpected: true };
-  warnOnce(
-    'ISOCHRON_OUTBOX_EVENT_IGNORED',
-    `An outbox event for '${name}'`,
-    `became a dead letter, because this version of its machine does not handle ${JSON.stringify(event.type)}. Resend it once every process handles the event. To avoid this, deploy a new handler before the code that sends its event.`,
-  );
   return { ...letter, error: 'the machine that received this event does not know its type' };
 };
 

@@ -167,6 +167,7 @@ export class Outbox {
       lastingPlace: (id) => router.lastingPlace?.(id),
       expedite: (id, depth) => router.durableRouter?.expedite(id, depth),
       checkSendable,
+      checkAddress: (definition, id) => router.checkAddress?.(definition, id),
       send,
       ...(router.pool && { pool }),
     };

@@ -50,7 +50,7 @@ export const checkExternalEvent = async (
  * @throws IsochronError if the failure is the caller's mistake, such as a reused id
  */
 export const toWireOutcome = (
-  { outcome, ignored, reply, error, reason }: RequestOutcome,
+  { outcome, reply, error, reason }: RequestOutcome,
   view: WireView | undefined,
 ): WireOutcome => {
   if (reason === 'invalid')
@@ -59,7 +59,6 @@ export const toWireOutcome = (
     throw new IsochronError('PAYLOAD_TOO_LARGE', 413, error?.message ?? 'the event is too large to store');
   const wireOutcome = toWire({
     outcome,
-    ignored,
     reply,
     reason,
     error: outcome === 'refused' ? error : undefined,

@@ -6,7 +6,6 @@ import type { WireView } from '../../../protocol/keyed/messages.ts';
 import { isPromiseLike } from '../../../timing/promises.ts';
 import { type MachineView, publicView } from '../../core/machine/view.ts';
 import type { KeyedActors } from '../../core/messaging/keyedActors.ts';
-import { warnOnce } from '../../options/warnings.ts';
 import { withoutUnstoredFields } from '../keyed/remoteViews.ts';
 import { toWire } from './json.ts';
 
@@ -21,19 +20,9 @@ export const projectView = (
   // Remove the context fields listed in `durable.except`. A state that was stored before a field was added to that list
   // still contains the field.
   const storedView = withoutUnstoredFields({ ...view, error: undefined }, definition);
-  if (project === undefined) warnIfDataIsExposed(definition.name, storedView);
-  const projection = project === undefined ? storedView : project(publicView(storedView), audience);
+  const projection = project === undefined ? { context: {} } : project(publicView(storedView), audience);
   if (typeof projection !== 'object' || projection === null || isPromiseLike(projection) || !('context' in projection))
     throw new TypeError(`the \`project\` option of '${definition.name}' must return { context }, and not a promise`);
   const { value = view.value, tags = view.tags, context, output } = projection;
   return toWire({ status: view.status, value, context, tags, output, version: view.version }) as WireView;
-};
-
-const warnIfDataIsExposed = (name: string, { context, output }: MachineView): void => {
-  if (output === undefined && Object.keys(context ?? {}).length === 0) return;
-  warnOnce(
-    'ISOCHRON_NO_PROJECTION',
-    `Remote callers of '${name}'`,
-    'see its whole context and output, including any field that you add later. Choose what they see with the `project` option of keyed(), or pass `project: (view) => view` to expose everything.',
-  );
 };

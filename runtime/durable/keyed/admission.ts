@@ -6,7 +6,6 @@
  * send a large batch and then await all of it.
  */
 import type { Clock } from '../../../timing/clock.ts';
-import { warnOnce } from '../../options/warnings.ts';
 
 const pendingMax = 100_000;
 const pendingBytesMax = 64_000_000;
@@ -21,13 +20,6 @@ const backlogMin = 1_000;
 const backlogBytesMin = pendingBytesMax / 2;
 /** An event that waits this long behind a backlog shows that the default limits do not suit the application. */
 export const longWaitMs = 10_000;
-
-export const warnAboutLongWait = (name: string): void =>
-  warnOnce(
-    'ISOCHRON_LONG_QUEUE',
-    `An event for '${name}'`,
-    `waited more than ${longWaitMs / 1_000} s behind other events. To refuse excess events at once instead, set the \`capacity\` option of keyed(). For batch work, a high \`capacity\` turns this warning off.`,
-  );
 
 export class AdmissionControl {
   /** The number of events that have been accepted and have no outcome yet. */

@@ -18,7 +18,6 @@ import { UnitStateError } from '../../core/errors.ts';
 import { type DispatchResult, toReport } from '../../core/instance/dispatch.ts';
 import { type EventOutcome, handled, ignored, isHandled } from '../../core/messaging/envelope.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
-import { warnOnce } from '../../options/warnings.ts';
 import { Activation, type CommitDetails } from '../activation/activation.ts';
 import { ActorRecord, type PendingRecord } from '../activation/actorRecord.ts';
 import { andThen } from '../activation/awaitable.ts';
@@ -221,18 +220,7 @@ export class KeyedActor implements DrainableActor, ResidentActor {
   readView(): Promise<unknown> {
     this.#residency.markCalled();
     if (this.activation.isCommitDelayed) return this.#readStoredView();
-    return this.activation.execute((machine) => {
-      const isUnknownKey = !machine.record.exists && !machine.isRunningTask;
-      return andThen(machine.prepare(), () => {
-        if (isUnknownKey && machine.isRunningTask)
-          warnOnce(
-            'ISOCHRON_STARTED_BY_READ',
-            `Reading or waiting for an unknown key of '${this.#host.definition.name}'`,
-            'started its machine and a task. If you did not intend this, use `system.peek`.',
-          );
-        return machine.encodedView();
-      });
-    });
+    return this.activation.execute((machine) => andThen(machine.prepare(), () => machine.encodedView()));
   }
 
   /** Reads the committed state from storage, because the state in memory is ahead of it. */

@@ -53,7 +53,6 @@ import type { Drain } from '../activation/drain.ts';
 import { isStoredReason } from '../activation/failedEvents.ts';
 import type { HangWatchdog } from '../activation/hangWatch.ts';
 import { planRecovery, type Recovery } from '../activation/recovery.ts';
-import { withIgnoredRequest } from '../activation/requests/ignoredRequests.ts';
 import { catchUpRestartsMax, Restarts } from '../activation/restarts.ts';
 import { StoredMachine } from '../activation/storedMachine.ts';
 import { RecordTooLargeError, recordLimitOf, UnreadableRecordError } from '../record.ts';
@@ -251,16 +250,14 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     const view = hasView ? this.encodedView(this.record.version > previousVersion) : undefined;
     const stack = outcome.reason === 'crashed' ? dispatchResult.stack : undefined;
     const { error, report } = dispatchResult;
-    const isIgnored = (isHandled(outcome) && reply.isIgnored) || undefined;
-    if (isIgnored) this.record.requests.ignored = withIgnoredRequest(this.record.requests.ignored, id);
-    return { outcome, error, stack, report, result: { reply: reply.data, view, isIgnored } };
+    return { outcome, error, stack, report, result: { reply: reply.data, view } };
   }
 
   /** Computes the error for a request to an actor that has finished, from its final state. */
   #rejectForFinishedActor(reply: PendingReply): void {
     const { host, id } = this.#options;
     try {
-      reply.after(this.view(), false, false);
+      reply.after(this.view(), false);
     } catch (error) {
       // Only log an error from the user's `errors` function: the request is refused anyway, and the machine has already
       // ended.

@@ -36,6 +36,7 @@ import {
 } from '../../core/messaging/envelope.ts';
 import type { CallOptions, CallResult, KeyedActors } from '../../core/messaging/keyedActors.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
+import { toSendResult } from '../../core/messaging/sendResult.ts';
 import type { Observer } from '../../core/runtimeWorld.ts';
 import { decodeValue, encodeValue } from '../../core/state/values.ts';
 import { type BurstLog, createBurstLog } from '../../observability/log/logBurst.ts';
@@ -59,7 +60,6 @@ import { WaitMonitor } from '../activation/waitMonitor.ts';
 import { createChangePublisher, serveKeyed } from '../external/nats.ts';
 import { hasBroker, StorageMonitor } from '../openStorage.ts';
 import { encodeWithSizeLimit, isRemnant, recordBytesMax, waitingStatusText } from '../record.ts';
-import { warnAboutLongWait } from './admission.ts';
 import { BatchAttempts } from './batchAttempts.ts';
 import { type Attempts, Forwarder } from './forwarder.ts';
 import { withDeadLettersForIgnoredEvents } from './ignoredEvents.ts';
@@ -146,7 +146,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const undelivered = (event: AnyEventObject, reason: DeadLetterReason, key: string, isStored: boolean) =>
       reportFailedEvent(hooks, externalEnvelope(decodeValue(event) as AnyEventObject), { reason, key, isStored });
     const deliver: DeliverBatch = (batch, attempts) => this.#route(batch, attempts) as Promise<BatchResult>;
-    const onLongWait = settings.capacity === undefined ? () => warnAboutLongWait(settings.definition.name) : undefined;
+    const logLongWait = (): void => this.#failureLog.warn('long_queue', { unit: context.id });
+    const onLongWait = settings.capacity === undefined ? logLongWait : undefined;
     const budgetBytes = getMemoryBudget(context.world).bytesMax;
     const limits = { capacity: settings.capacity, onLongWait, budgetBytes };
     this.#router = new KeyedRouter(randomId(random), clock, deliver, undelivered, limits);
@@ -320,9 +321,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     return { state: this.#waitMonitor.describe(state), mailbox: 0, isolation: 'inline', pid: null, dataLoss };
   }
 
-  /** Sends an event, and resolves with true once it has been handled and the resulting state is committed. */
   send(token: string, key: string, event: AnyEventObject): Promise<boolean> {
-    return this.post(token, key, event).then(isHandled);
+    return toSendResult(`${this.id}/${token}`, this.post(token, key, event));
   }
 
   request(...[token, key, event, sender, resent]: Parameters<KeyedActors['request']>): Promise<CompactOutcome> {
@@ -348,9 +348,9 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     if (isError(input)) return { outcome: failed('unsendable'), reply: encodeError(input) };
     let result: CallResult | undefined;
     const onResult = ({ outcomes, results, isReused }: BatchResult, index: number): void => {
-      const { reply, view, isIgnored } = results?.[index] ?? {};
+      const { reply, view } = results?.[index] ?? {};
       const isViewLost = results !== undefined && view === undefined;
-      result = { outcome: outcomes[index] ?? ignored, reply, view, isIgnored, isReused, isViewLost };
+      result = { outcome: outcomes[index] ?? ignored, reply, view, isReused, isViewLost };
     };
     const call = { input, scope, onResult, fingerprint: request === undefined ? undefined : fingerprintOf(encoded) };
     const outcome = await this.#enqueue(token, key, encoded, { request, call, onReport });

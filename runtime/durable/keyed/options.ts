@@ -42,7 +42,7 @@ export interface KeyedOptions<M extends AnyStateMachine = AnyStateMachine> exten
   readonly subject?: string;
   /**
    * Chooses what callers over HTTP and NATS see of a state: `({ context }) => ({ context: { total: context.total } })`.
-   * By default, they see everything except the fields in `durable.except`.
+   * By default, they see only the status, the state value, the tags and the version.
    */
   readonly project?: Projection<M>;
   /**

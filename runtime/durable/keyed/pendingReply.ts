@@ -9,7 +9,6 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { Replying, RequestError } from '../../core/definition/replies.ts';
 import type { DeliveryListener } from '../../core/instance/dispatch.ts';
 import type { MachineView } from '../../core/machine/view.ts';
-import { warnOnce } from '../../options/warnings.ts';
 import { repliesBytesMax } from '../activation/outcomes.ts';
 import { valueToBytes } from '../valueBytes.ts';
 
@@ -20,8 +19,6 @@ export class PendingReply implements DeliveryListener {
   data: Uint8Array | undefined;
   /** Whether the actor declined the event, which is a normal outcome and not a failure. */
   isRefused = false;
-  /** Whether the event counts as handled, although every guard rejected it. */
-  isIgnored = false;
   readonly #definition: AnyDefinition;
   #event: AnyEventObject;
 
@@ -36,8 +33,8 @@ export class PendingReply implements DeliveryListener {
   }
 
   /**
-   * Called before the dispatch. If the definition has an `errors` entry for the event, failing all guards counts as a
-   * refusal.
+   * Called before the dispatch. If the definition has an `errors` entry for the event, a transition that does nothing
+   * is a refusal too, because that is how a state forbids its parent's transition.
    */
   before(event: AnyEventObject, view: MachineView): void {
     this.#event = event;
@@ -51,25 +48,15 @@ export class PendingReply implements DeliveryListener {
   }
 
   /** Called after the dispatch. Computes the reply, or the error if the event was refused. */
-  after(view: MachineView, isHandled: boolean, hasTransition: boolean): void {
+  after(view: MachineView, isHandled: boolean): void {
     const { value, context, output } = view;
     const event = this.#event;
     const { replies, errors } = this.#definition;
     this.isRefused ||= !isHandled;
-    this.isIgnored = !this.isRefused && !hasTransition;
-    if (this.isIgnored) this.#warnAboutFailedGuards();
     const result = findEventFunction(this.isRefused ? errors : replies, event)?.({ value, context, output, event });
     if (isPromiseLike(result))
       throw new TypeError(`the reply to '${event.type}' is a promise: invoke a task instead, and wait with \`until\``);
     this.data = result === undefined ? undefined : encodeReply(result);
-  }
-
-  #warnAboutFailedGuards(): void {
-    warnOnce(
-      'ISOCHRON_GUARDS_FAILED',
-      `A request to '${this.#definition.name}'`,
-      `was reported as handled, although every guard rejected ${JSON.stringify(this.#event.type)}. To refuse such requests, add the event to \`errors\`.`,
-    );
   }
 
   /** Records the error that ended the dispatch. Returns true if it is a business error. */

@@ -188,10 +188,10 @@ export const serveForwarded = async (
 const toBatchResponse = ({ outcomes, results, isReused, report }: BatchResult): WireResponse => {
   const { answer: result, why } = encodeOutcomes(outcomes);
   if ((why ?? results ?? isReused ?? report) === undefined) return { result };
-  const encodedResults = results?.map(({ reply, view, isIgnored }) => {
-    const encoded = { reply, view: view === undefined ? view : encodePlain(view) };
-    return isIgnored ? { ...encoded, isIgnored } : encoded;
-  });
+  const encodedResults = results?.map(({ reply, view }) => ({
+    reply,
+    view: view === undefined ? view : encodePlain(view),
+  }));
   const response = { result, why, results: encodedResults, isReused };
   return report === undefined ? response : { ...response, report };
 };

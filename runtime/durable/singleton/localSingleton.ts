@@ -225,7 +225,7 @@ export class LocalSingleton implements ChildHandle {
     const actor = this.#actor;
     const { hooks } = this.#settings;
     const { event, onReport } = envelope;
-    const reportOutcome = (outcome: EventOutcome): void => hooks.settled?.(event, outcome.type !== 'failed');
+    const reportOutcome = (outcome: EventOutcome): void => hooks.settled?.(event, outcome);
     actor.lastOutcome = undefined;
     const pendingOutcome = this.#handle(this.#createBatch(event), onReport);
     if (actor.lastOutcome !== undefined && this.#writePhase === 'idle') {

@@ -43,6 +43,7 @@ import {
   type ReportListener,
 } from '../../core/messaging/envelope.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
+import { toSendResult } from '../../core/messaging/sendResult.ts';
 import type { Observer } from '../../core/runtimeWorld.ts';
 import { readFinalView } from '../../core/state/finished.ts';
 import type { StoredEntries } from '../../core/state/pendingWork.ts';
@@ -365,18 +366,25 @@ export class SharedSingleton implements ChildHandle {
     void this.entrust(event);
   }
 
-  /** Appends an event to the durable inbox, and resolves with whether it was stored. */
+  /** Appends an event to the durable inbox, and resolves with true once it is stored. See `toSendResult`. */
   entrust(event: AnyEventObject): Promise<boolean>;
   entrust(event: AnyEventObject, stored: StoredEvent): Promise<boolean | undefined>;
   /**
    * The overload with `stored` exists only for the public `ChildHandle` interface. The runtime calls `receive` instead.
    */
-  async entrust(event: AnyEventObject, stored?: StoredEvent): Promise<boolean | undefined> {
+  entrust(event: AnyEventObject, stored?: StoredEvent): Promise<boolean | undefined> {
     return stored === undefined ? this.entrustEnvelope(externalEnvelope(event)) : this.receive(stored);
   }
 
-  async entrustEnvelope({ event, onReport }: Envelope): Promise<boolean> {
-    if (onReport === undefined) return this.#reportOutcome(event, await this.#enqueue(event));
+  entrustEnvelope({ event, onReport }: Envelope): Promise<boolean> {
+    const pendingOutcome = onReport === undefined ? this.#enqueue(event) : this.#enqueueAndReport(event, onReport);
+    return toSendResult(
+      this.id,
+      pendingOutcome.then((outcome) => this.#reportFailure(event, outcome)),
+    );
+  }
+
+  async #enqueueAndReport(event: AnyEventObject, onReport: ReportListener): Promise<EventOutcome> {
     const append = this.#append(event, { wantsReport: true });
     void this.#waitForResult(append).then((result) => {
       if (result === undefined) return;
@@ -385,7 +393,7 @@ export class SharedSingleton implements ChildHandle {
       onReport(isUnreportedFailure ? { effect: 'failed', reason } : report);
     });
     const position = await append;
-    return this.#reportOutcome(event, typeof position === 'number' ? handled : failed(position));
+    return typeof position === 'number' ? handled : failed(position);
   }
 
   /** Appends the event of a dead letter, and resolves with its outcome once that is committed. */
@@ -456,7 +464,7 @@ export class SharedSingleton implements ChildHandle {
       await this.#storage?.letters.addOrThrow(this.#name, this.#name, [
         { id: formatOrigin(origin), event, reason, eviction: reason === 'stopped' ? 'first' : undefined },
       ]);
-    return this.#reportOutcome(event, outcome, /* isStored */ true);
+    return isHandled(this.#reportFailure(event, outcome, /* isStored */ true));
   }
 
   /** Removes and returns the received origins that will never be resent, as many as one inbox message may list. */
@@ -470,18 +478,18 @@ export class SharedSingleton implements ChildHandle {
     return settled;
   }
 
-  /** Returns whether the event is in the inbox, and otherwise reports it to the supervisor. */
-  #reportOutcome(event: AnyEventObject, outcome: EventOutcome, isStored = false): boolean {
+  /** Reports an event that is not in the inbox to the supervisor, and returns `outcome`. */
+  #reportFailure(event: AnyEventObject, outcome: EventOutcome, isStored = false): EventOutcome {
     if (outcome.type === 'failed')
       reportFailedEvent(this.#settings.hooks, externalEnvelope(event), { reason: outcome.reason, isStored });
-    return isHandled(outcome);
+    return outcome;
   }
 
   /** Appends an event, and resolves with the first committed state that this process sees after its dispatch. */
   async sendAndRead(event: AnyEventObject, signal: AbortSignal): Promise<MachineView> {
     const pendingSequence = this.#append(event).then((outcome) => {
       if (typeof outcome === 'number') return outcome;
-      this.#reportOutcome(event, failed(outcome));
+      this.#reportFailure(event, failed(outcome));
       throw new UnitStateError(this.id, `did not accept the event: ${outcome}`);
     });
     const { view, reason: failure } = await this.#results.waitForResult(pendingSequence, signal);

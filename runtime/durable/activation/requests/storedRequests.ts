@@ -4,7 +4,6 @@
  */
 import type { PageChanges } from '../../../../storage/actorStorage.ts';
 import type { StoreValue } from '../../../../storage/store.ts';
-import { type IgnoredRequests, ignoredRequestsSuffix } from './ignoredRequests.ts';
 import { type InlineTable, inlineRowBytes } from './inlineFormat.ts';
 import { currentSlots, everWrittenSlots, storedLength } from './pagedQueue.ts';
 import { rowBytes } from './requestRow.ts';
@@ -50,7 +49,6 @@ const readPages = async (storage: PageStorage | undefined, slots: readonly numbe
 export class StoredRequests {
   /** The request table. Undefined until the actor's first request, or until `load` has read the table's pages. */
   table: RequestTable | undefined;
-  ignored: IgnoredRequests;
   readonly #storage: PageStorage | undefined;
   /** The table's page metadata, as of the last page write. Undefined while the whole table is inside the record. */
   #pagedTable: PagedTable | undefined;
@@ -61,7 +59,8 @@ export class StoredRequests {
   constructor(storage: PageStorage | undefined, takeEntry: (suffix: string) => StoreValue | undefined) {
     this.#storage = storage;
     this.#pagedTable = takeEntry(pagedTableKeySuffix) as PagedTable | undefined;
-    this.ignored = takeEntry(ignoredRequestsSuffix) as IgnoredRequests;
+    // Drop the list in which releases up to 0.10 noted failed guards. The table has those requests as handled.
+    takeEntry('.ignored');
     const outcomes = takeEntry(outcomesSuffix);
     const details = takeEntry(detailsSuffix);
     if (outcomes !== undefined) this.table = new RequestTable({ outcomes, details } as InlineTable);
@@ -87,7 +86,6 @@ export class StoredRequests {
   clear(): void {
     this.#releasePages();
     this.table = undefined;
-    this.ignored = undefined;
   }
 
   /** Probes every slot for a page. This also finds the pages of a record that was damaged or removed by force. */
@@ -144,7 +142,6 @@ export class StoredRequests {
   }
 
   serialize(addEntry: (suffix: string, value: StoreValue | undefined) => void): void {
-    addEntry(ignoredRequestsSuffix, this.ignored);
     if (this.#pagedTable !== undefined) addEntry(pagedTableKeySuffix, this.table?.toPaged() ?? this.#pagedTable);
     else if (this.table !== undefined) {
       const { outcomes, details } = this.table.toInline();

@@ -141,6 +141,16 @@ export const durableActorEvents = {
   events_dropped: warn(
     '<unit> stopped with <count> unacknowledged events, which may be lost. Await each send, or give the child a longer shutdown time',
   ),
+  long_queue: warn(
+    'an event for <unit> waited more than 10 s behind other events. To refuse excess events at once, set the `capacity` option of keyed()',
+  ),
+  outbox_event_ignored: warn(
+    'an outbox event for <unit> became a dead letter, because this version of its machine does not know the type <event>',
+    {
+      help: 'Resend it once every process handles the event, and [deploy handlers first](changes.md#deploy-a-new-version).',
+    },
+  ),
+  event_not_stored: warn('the event <event> is too large or is not plain data, so <result>'),
   events_waiting: warn('<unit> is keeping events that cannot be delivered yet: <reason>', {
     help: 'The events have been [waiting](failed-work.md#waiting-events) for 10 seconds.',
   }),
