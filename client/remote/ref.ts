@@ -46,16 +46,20 @@ export class RemoteActorRef {
 
   readonly request = async (event: AnyEventObject, options: RemoteRequestOptions = {}): Promise<RemoteOutcome> => {
     refuseUnknownOptions('request', options, remoteRequestOptions);
+    return this.#write('POST', event, options);
+  };
+
+  readonly create = (input?: unknown): Promise<RemoteOutcome> => this.#write('PUT', { input }, {});
+
+  async #write(method: 'POST' | 'PUT', payload: object, options: RemoteRequestOptions): Promise<RemoteOutcome> {
     const { id = randomId(), withinMs = defaultTimeoutMs } = options;
     // Construct `Headers` here so that an invalid request ID throws at once. The same error from `fetch` would be
     // mistaken for a network error and retried.
     const headers = Object.fromEntries(new Headers({ 'content-type': 'application/json', 'idempotency-key': id }));
-    const body = JSON.stringify(event);
+    const body = JSON.stringify(payload);
     const abortController = new AbortController();
     const { signal } = abortController;
-    const request = new EventRequest(() =>
-      this.#fetch(actorPath(this.#address), { method: 'POST', headers, body, signal }),
-    );
+    const request = new EventRequest(() => this.#fetch(actorPath(this.#address), { method, headers, body, signal }));
     const pendingOutcome = this.#lastRequest.then(() => request.run(signal));
     // The next request waits for this one whether it succeeds or not. A rejection reaches this call's caller below.
     this.#lastRequest = Promise.allSettled([pendingOutcome]);
@@ -68,7 +72,7 @@ export class RemoteActorRef {
     } finally {
       abortController.abort();
     }
-  };
+  }
 
   readonly send = (event: AnyEventObject): Promise<boolean> =>
     markHandled(

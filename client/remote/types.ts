@@ -100,6 +100,12 @@ export interface RemoteRef<D extends Definition = Definition> {
    */
   send(event: EventFromLogic<D['machine']>): Promise<boolean>;
   /**
+   * Creates the actor without an event, which the server allows with `acceptsInput`. The outcome is `handled` even if
+   * the actor already exists, so the call is safe to repeat.
+   * @throws HttpError if the request is certainly rejected
+   */
+  create(input?: unknown): Promise<RemoteOutcome<Pick<D, 'machine'>>>;
+  /**
    * Reads the stored state once. Resolves with null if the key has none, and never creates the actor.
    * @throws HttpError; the error of `fetch` if the server is unreachable
    */

@@ -43,6 +43,11 @@ export const outcomeSchema = z.object({
 export type WireOutcome = z.infer<typeof outcomeSchema>;
 
 export const sendSchema = z.strictObject({ key: actorKeySchema, event: eventSchema, id: requestIdSchema.optional() });
+/** The body of a `PUT`, which creates an actor. */
+export const creationSchema = z.strictObject({
+  input: z.unknown().optional().describe('The input of the machine, which the `acceptsInput` option validates.'),
+});
+export const createSchema = creationSchema.extend({ key: actorKeySchema });
 export const getSchema = z.strictObject({ key: actorKeySchema });
 export const stateSchema = z.object({
   key: actorKeySchema,
@@ -63,9 +68,10 @@ export const subscribeSchema = z.object({
     .pipe(z.array(z.object({ actor: z.string(), key: z.string(), lastId: z.string().optional() }))),
 });
 
-/** Descriptions of a keyed actor's three NATS endpoints, for service discovery and the AsyncAPI document. */
+/** Descriptions of a keyed actor's NATS endpoints, for service discovery and the AsyncAPI document. */
 export const keyedMethodSummaries = {
   send: 'Sends an operable event to a keyed actor, and replies once the resulting state is stored.',
+  create: 'Creates a keyed actor without an event unless it exists, and replies once its state is stored.',
   get: 'Reads the stored state of a keyed actor, without creating or activating it.',
   changed: 'The new state of a keyed actor, published at most once after it is stored.',
 } as const;

@@ -85,7 +85,7 @@ class KeyedDestination implements Destination {
     return Promise.all(events.map((event) => actors.bring(token, key, event)));
   }
 
-  /** Reads the current state, which activates the actor if necessary. */
+  /** Reads the current state, which activates the actor if it exists. */
   snapshot(): Promise<MachineView> {
     const { actors, token, key } = this.keyed;
     return actors.lookAt(token, key);

@@ -144,6 +144,8 @@ interface FinalState {
   readonly untilMs?: number | undefined;
   /** When the actor finished. Releases up to 0.5 drop this and the following fields. */
   readonly atMs?: number | undefined;
+  /** Added context fields whose computed values a read has stored. Releases up to 0.10 drop this field. */
+  readonly computed?: unknown;
   /** The version of the definition. */
   readonly version?: number | undefined;
   /** The signature of the machine's context fields (see `PersistedState.fields`). */
@@ -183,6 +185,7 @@ const recordSchema = z.object({
       atMs: z.number().optional(),
       version: z.number().optional(),
       fields: z.string().optional(),
+      computed: z.unknown().optional(),
     })
     .optional(),
 });

@@ -21,6 +21,7 @@ import { checkOptions, findOptionFaults } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import { deadLetterSenderId, syntheticSenderId } from './activation/outcomes.ts';
 import { parseEditedEvent } from './editedEvent.ts';
+import { creationEvent } from './keyed/firstEvent.ts';
 import { decodeView } from './keyed/remoteViews.ts';
 import { tokenOf } from './record.ts';
 import { valueFromBytes } from './valueBytes.ts';
@@ -83,6 +84,17 @@ export const requestKeyedActor = async (
   return isHandled ? { outcome: 'unknown' } : (outcome as RequestOutcome);
 };
 
+/**
+ * Creates a keyed actor unless it exists. The outcome is `handled` in both cases. Release 0.10 returns no outcome, and
+ * stores the actor only if it starts a timer or a task or sends an event, so the stored state then decides.
+ */
+export const createKeyedActor = async (actor: KeyedActorTarget, input: unknown): Promise<RequestOutcome> => {
+  const result = await requestKeyedActor(actor, creationEvent, { input });
+  if (result.outcome !== 'refused') return result;
+  const view = result.view as MachineView | undefined;
+  return view === undefined ? { outcome: 'unknown' } : withView({ outcome: 'handled' }, () => view);
+};
+
 /** Decodes the reply if the event was handled, and otherwise the error. */
 export const decodeCallReply = ({ reply }: CallResult): unknown =>
   reply === undefined || reply.length === 0 ? undefined : valueFromBytes(reply);
@@ -99,7 +111,7 @@ const readCurrentView = async (
 ): Promise<MachineView | undefined> => {
   try {
     const view = await actors.reading.peek(token);
-    // If the actor has been deleted since, its owner must not be asked, because that would start it again. An earlier
+    // If the actor has been deleted since, its owner must not be asked, because it would return the initial state. An earlier
     // release sends no view even for a first attempt, so only its owner can supply one.
     if (view !== undefined || !isRequired || isViewLost === true) return view;
   } catch {

@@ -5,7 +5,7 @@
 import type { AnyEventObject } from 'xstate';
 import { IsochronError } from '../../protocol/errors.ts';
 
-/** What a caller wants to do. Subscribing counts as `read`. The `event` has not been validated yet. */
+/** What a caller wants to do. Subscribing counts as `read`. The `event` and the `input` have not been validated yet. */
 export type Access<Name extends string = string> = {
   /** The HTTP request, from which you can read the caller's credentials. */
   readonly request: Request;
@@ -16,6 +16,7 @@ export type Access<Name extends string = string> = {
 } & (
   | { readonly action: 'read'; readonly event?: undefined }
   | { readonly action: 'send'; readonly event: AnyEventObject }
+  | { readonly action: 'create'; readonly event?: undefined; readonly input: unknown }
 );
 
 /**

@@ -4,10 +4,11 @@
  */
 import type { AnyStateMachine } from 'xstate';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
-import { eventSchema, subscribeSchema } from '../../protocol/keyed/messages.ts';
+import { creationSchema, eventSchema, subscribeSchema } from '../../protocol/keyed/messages.ts';
 import { sharedStreamPath } from '../../protocol/keyed/sharedStream.ts';
 import { inParallel } from '../../storage/distributed/readAll.ts';
 import type { AnyDefinition } from '../core/definition/define.ts';
+import type { RequestOutcome } from '../core/definition/replies.ts';
 import { NoStateError } from '../core/errors.ts';
 import { withCaller } from '../core/messaging/caller.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
@@ -16,11 +17,12 @@ import { remoteScopeOf } from '../durable/activation/requestScopes.ts';
 import {
   checkExternalEvent,
   checkKey,
+  parseExternalInput,
   projectOutcomeView,
   toWireOutcome,
 } from '../durable/external/externalRequest.ts';
 import { projectView } from '../durable/external/projection.ts';
-import { requestKeyedActor } from '../durable/requests.ts';
+import { createKeyedActor, requestKeyedActor } from '../durable/requests.ts';
 import { carrierOfHeaders } from '../observability/traceCarrier.ts';
 import { checkOptions } from '../options/check.ts';
 import { DefinitionError } from '../options/definitionError.ts';
@@ -39,8 +41,8 @@ export type ExposedActors = Readonly<Record<string, { readonly name: string; rea
 export interface HttpHandlerOptions<Name extends string = string, Result = boolean> extends StreamLimits {
   /**
    * Returns `{ caller }` or true to allow an access. Any other result gives 403. Throw an `IsochronError` for another
-   * status, such as 401. After a `send` is allowed, it is called again with `read`, to decide whether the response
-   * includes the state.
+   * status, such as 401. After a `send` or a `create` is allowed, it is called again with `read`, to decide whether the
+   * response includes the state.
    */
   readonly authorize: (access: Access<Name>) => Result | Promise<Result>;
   /**
@@ -62,8 +64,8 @@ const subscribeConcurrency = 32;
 const notFoundMessage = 'the path must end in /<actor>/<key>, where <actor> is a name that was passed to `httpHandler`';
 
 /**
- * Returns a fetch handler for keyed actors. `POST …/<actor>/<key>` sends an `operable` event, and `GET` reads the state
- * or, with `Accept: text/event-stream`, subscribes to it.
+ * Returns a fetch handler for keyed actors. `POST …/<actor>/<key>` sends an `operable` event, `PUT` creates the actor,
+ * and `GET` reads the state or, with `Accept: text/event-stream`, subscribes to it.
  * @throws DefinitionError if an option is invalid, or an actor is not in the system's tree as `keyed(…)`
  */
 export const httpHandler = <Actors extends ExposedActors>(
@@ -107,8 +109,13 @@ class HttpHandler {
         return await this.#subscribeToMany(request);
       const definition = this.#requireDefinition(target);
       if (request.method === 'POST') return await this.#send(definition, target);
+      if (request.method === 'PUT') return await this.#create(definition, target);
       if (request.method === 'GET') return await this.#read(definition, target);
-      throw new IsochronError('METHOD_NOT_ALLOWED', 405, 'use GET to read an actor, or POST to send it an event');
+      throw new IsochronError(
+        'METHOD_NOT_ALLOWED',
+        405,
+        'use GET to read an actor, POST to send it an event, or PUT to create it',
+      );
     } catch (error) {
       return errorResponse(this.#describeError(error), this.#system.internals.stopping.aborted);
     }
@@ -123,20 +130,41 @@ class HttpHandler {
   }
 
   async #send(definition: AnyDefinition, target: RequestTarget): Promise<Response> {
-    const { request, key } = target;
+    const { request } = target;
     const id = parseRequestId(request);
     const rawEvent = await this.#readBody(request, eventSchema, this.#options.bodyBytesMax ?? defaultBodyBytesMax);
     // Strip any caller identity that the client put into the event, before `authorize` sees it.
     const event = withCaller(rawEvent, undefined);
     const { caller } = await this.#requireAccess({ ...target, action: 'send', event });
     await checkExternalEvent(definition, event);
+    return this.#write(definition, target, (actor) => requestKeyedActor(actor, event, { id }, remoteScopeOf(caller)));
+  }
+
+  async #create(definition: AnyDefinition, target: RequestTarget): Promise<Response> {
+    const body = await this.#readBody(
+      target.request,
+      creationSchema,
+      this.#options.bodyBytesMax ?? defaultBodyBytesMax,
+    );
+    await this.#requireAccess({ ...target, action: 'create', input: body.input });
+    const { actors } = await this.#withActor(definition, target.key, async (actor) => actor);
+    const input = await parseExternalInput(actors, body.input);
+    return this.#write(definition, target, (actor) => createKeyedActor(actor, input));
+  }
+
+  /** Makes an authorised call that may change an actor, and responds with its outcome. */
+  async #write(
+    definition: AnyDefinition,
+    target: RequestTarget,
+    call: (actor: KeyedActorTarget) => Promise<RequestOutcome>,
+  ): Promise<Response> {
+    const { request, key } = target;
     // A caller may be allowed to send but not to read. The response then omits the state.
     const readGrant = await this.#requireAccess({ ...target, action: 'read' }).catch((error: unknown) =>
       error instanceof IsochronError ? undefined : Promise.reject(error),
     );
     const { result, view } = await this.#withActor(definition, key, async (actor) => {
-      const send = () => requestKeyedActor(actor, event, { id }, remoteScopeOf(caller));
-      const result = await this.#withCallerTrace(request, send);
+      const result = await this.#withCallerTrace(request, () => call(actor));
       return {
         result,
         view: readGrant && projectOutcomeView(actor, result, this.#system.internals.world.log, readGrant.audience),

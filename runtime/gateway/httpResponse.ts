@@ -30,7 +30,7 @@ export const describeError = (error: unknown) => ({
 
 export const errorResponse = ({ status, error }: ReturnType<typeof describeError>, isStopping: boolean): Response => {
   const headers: Record<string, string> = {};
-  if (status === 405) headers.allow = 'GET, POST';
+  if (status === 405) headers.allow = 'GET, POST, PUT';
   if (error.code === 'OVERLOADED') headers['retry-after'] = String(overloadRetrySeconds);
   // Close the connection during a shutdown, so that the client's retry can reach another process.
   if (isStopping) headers.connection = 'close';

@@ -204,6 +204,7 @@ export const optionTable = {
     sanitize: callback,
     subject: text,
     project: callback,
+    acceptsInput: schema,
     runsHere: flag,
     hungAfterMs,
     capacity: count,

@@ -40,7 +40,7 @@ export interface Destination {
    */
   sendFromOutbox(events: readonly StoredEvent[]): Promise<readonly (boolean | undefined)[]>;
   /**
-   * Returns the current state, activating a keyed actor if necessary.
+   * Returns the current state, activating a keyed actor if it exists.
    * @throws UnitStateError if the child has no machine
    */
   snapshot(): MachineView | Promise<MachineView>;

@@ -17,7 +17,8 @@ import type { ActorRef } from '../core/messaging/actorRef.ts';
 import type { DeadLetterQuery, RecentDeadLetters } from '../core/messaging/deadLetters.ts';
 import type { HistoryQuery, KeysPage, KeysQuery } from '../core/messaging/keyedActors.ts';
 import type { Notice } from '../core/messaging/notices.ts';
-import { DeadLetterQueue } from '../durable/requests.ts';
+import { sendError } from '../core/messaging/sendResult.ts';
+import { createKeyedActor, DeadLetterQueue } from '../durable/requests.ts';
 import { checkOptions } from '../options/check.ts';
 import { nameLengthMax, optionTable } from '../options/table.ts';
 import type { ChildOutcome } from '../supervisor/child.ts';
@@ -211,6 +212,22 @@ export class ActorSystem {
   actor(target: string | { readonly name: string }, name?: string): ActorRef {
     if (typeof target === 'string') return createActorRef(this.#system, this.#toFullId(target));
     return createActorRef(this.#system, this.#system.idOfActor(target, name), target.name);
+  }
+
+  /**
+   * Creates a keyed actor without an event, for a machine that starts by itself, and resolves with its stored state. An
+   * actor that exists ignores `input`, so the call is safe to repeat.
+   * @param input the machine's input, which replaces the definition's `input`
+   * @throws an error with the code `SEND_FAILED` or `SEND_UNCONFIRMED`
+   */
+  async create<M extends AnyStateMachine>(
+    definition: ActorDefinition<M>,
+    key: string,
+    input?: InputFrom<NoInfer<M>>,
+  ): Promise<View<M>> {
+    const { outcome, view, reason = 'away' } = await createKeyedActor(this.#resolveKeyed(definition, key), input);
+    if (outcome !== 'handled') throw sendError(this.#system.idOfActor(definition, key), reason);
+    return view as View<M>;
   }
 
   /**

@@ -8,10 +8,8 @@ import { UnitStateError } from '../core/errors.ts';
 import { withCaller } from '../core/messaging/caller.ts';
 import { isHandled, type ReportListener } from '../core/messaging/envelope.ts';
 import type { CallResult } from '../core/messaging/keyedActors.ts';
-import { findRejectionAtStart } from '../durable/keyed/queries/initialView.ts';
 import { tokenOf } from '../durable/record.ts';
 import { decodeCallReply, toPublicOutcome } from '../durable/requests.ts';
-import type { World } from '../world/world.ts';
 import type { RunningTree } from './runningTree.ts';
 
 interface OperatorEvent {
@@ -31,15 +29,14 @@ const defaultWaitMs = 800;
 /** @throws UnitStateError if the actor is not running, or if a keyed actor or singleton does not accept the event */
 export const sendAsOperator = async (
   tree: RunningTree,
-  world: World,
   { id, key, event: sent, waitMs = defaultWaitMs }: OperatorEvent,
 ) => {
   if (tree.child(id).current === undefined) throw new UnitStateError(id, 'is not running');
   const event = withCaller({ ...sent }, undefined);
-  const isNew = key !== undefined && (await checkFirstEvent(tree, world, { id, key, event }));
+  const isNew = key !== undefined && (await isNewKey(tree, id, key));
   const report = await (key === undefined
     ? sendToChild(tree, id, event, waitMs)
-    : sendToKeyedActor(tree, { id, key, event }));
+    : sendToKeyedActor(tree, { id, key, event }, isNew));
   const isIgnored = report?.effect === 'rejected' || report?.effect === 'unhandled';
   return {
     done: true as const,
@@ -81,7 +78,11 @@ const sendToChild = async (
   }
 };
 
-const sendToKeyedActor = async (tree: RunningTree, request: KeyedEvent): Promise<EventReport | undefined> => {
+const sendToKeyedActor = async (
+  tree: RunningTree,
+  request: KeyedEvent,
+  isNew: boolean,
+): Promise<EventReport | undefined> => {
   const { id, key, event } = request;
   const actors = tree.actorsOf(id);
   const { name, errors = {} } = actors.definition;
@@ -95,7 +96,9 @@ const sendToKeyedActor = async (tree: RunningTree, request: KeyedEvent): Promise
     ? await actors.postForReply(token, key, event, { onReport })
     : { outcome: await actors.post(token, key, event, { onReport }) };
   if (isHandled(result.outcome)) return report;
-  throw new UnitStateError(id, describeFailure(`the event ${event.type} for the key '${key}'`, result, report));
+  const failure = describeFailure(`the event ${event.type} for the key '${key}'`, result, report);
+  const isAbsent = isNew && result.outcome.reason !== 'away';
+  throw new UnitStateError(id, isAbsent ? `${failure}; that key has no actor, and none was created` : failure);
 };
 
 /** Only a rejected event is safe to send again: a failed one can be resent as a dead letter, and a late one may arrive. */
@@ -109,22 +112,11 @@ const describeFailure = (eventText: string, result: CallResult, report: EventRep
   return `did not accept ${eventText}${cause === undefined ? '' : `: ${cause}`}`;
 };
 
-/**
- * Rejects an event that a new keyed actor would not accept, without starting that actor. Once started, an actor with an
- * initial timer or task is stored, so a mistyped key would leave one behind. Returns whether the key is new.
- */
-const checkFirstEvent = async (tree: RunningTree, world: World, { id, key, event }: KeyedEvent): Promise<boolean> => {
+/** A record that cannot be read here may still exist. */
+const isNewKey = (tree: RunningTree, id: string, key: string): Promise<boolean> => {
   const { definition, reading: storedActors } = tree.actorsOf(id);
-  // A record that cannot be read here may still exist, so its owner decides.
-  const isNew = await storedActors.peek(tokenOf(definition.name, key)).then(
+  return storedActors.peek(tokenOf(definition.name, key)).then(
     (view) => view === undefined,
     () => false,
   );
-  const rejection = isNew ? findRejectionAtStart(definition, key, world, event) : undefined;
-  if (rejection !== undefined)
-    throw new UnitStateError(
-      id,
-      `did not accept the event ${event.type} for the key '${key}': ${reportText(rejection)}; that key has no actor, and none was created`,
-    );
-  return isNew;
 };

@@ -86,7 +86,7 @@ export const serveSystemMethods = (
     'supervisor.kill': ({ from, payload }) => handleKill(tree, payload.id, payload.by ?? from),
     'supervisor.deadLetters': ({ payload }) => listRecentDeadLetters(tree, payload),
     'supervisor.explain': ({ payload }) => tree.explain(payload.id),
-    'actor.send': ({ payload }) => handleSend(tree, world, payload),
+    'actor.send': ({ payload }) => handleSend(tree, payload),
     'actor.interrupt': ({ payload }) => interruptAsOperator(tree, world, payload, () => readWork(tree, world, payload)),
     'actor.delete': ({ payload }) => handleDelete(tree, payload),
     // Activating a keyed actor creates it and runs its effects, so a viewer gets the stored or initial state instead.
@@ -175,11 +175,11 @@ const handleKill = (tree: RunningTree, id: string, requester: string): { done: t
   return { done: true };
 };
 
-const handleSend = (tree: RunningTree, world: World, request: VerbRequest<'actor.send'>) => {
+const handleSend = (tree: RunningTree, request: VerbRequest<'actor.send'>) => {
   const { id, event } = request;
   const { operable } = describeMachine(tree, id);
   if (!operable.includes(event.type)) throw new NotOperableError(id, event.type, operable);
-  return sendAsOperator(tree, world, request);
+  return sendAsOperator(tree, request);
 };
 
 const handleDelete = async (tree: RunningTree, { id, key }: VerbRequest<'actor.delete'>) => {

@@ -10,6 +10,7 @@ import { discoveryKinds } from '../../bus/discovery.ts';
 import type { EventSpec, RpcMethodSpec, TopicSpec } from '../../protocol/declaration.ts';
 import { type EventTopic, events } from '../../protocol/events.ts';
 import {
+  createSchema,
   getSchema,
   keyedMethodSummaries,
   outcomeSchema,
@@ -39,6 +40,7 @@ const sharedSchemas: readonly (readonly [string, z.ZodType])[] = [
   ['ExitReason', exitReasonSchema],
   ['LiveEnvelope', liveEnvelopeSchema],
   ['KeyedSendRequest', sendSchema],
+  ['KeyedCreateRequest', createSchema],
   ['KeyedGetRequest', getSchema],
   ['KeyedOutcome', outcomeSchema],
   ['KeyedState', stateSchema],
@@ -253,6 +255,7 @@ const discoveryChannel = (kind: string): readonly [string, JsonObject] => [
 /** The methods of keyed actors, with their reply schemas. */
 const keyedMethods = [
   ['send', 'KeyedOutcome'],
+  ['create', 'KeyedOutcome'],
   ['get', 'KeyedState'],
 ] as const;
 

@@ -125,5 +125,6 @@ export const keyedExamples = {
     request: { key: order.key, id: 'payment-1', event: { type: 'pay', amount: 5 } },
     reply: { outcome: 'handled', view },
   },
+  create: { request: { key: order.key, input: { amount: 5 } }, reply: { outcome: 'handled', view } },
   get: { request: { key: order.key }, reply: { key: order.key, view } },
 };

@@ -5,6 +5,7 @@ import { discoveryKinds } from '../../bus/discovery.ts';
 import type { EventSpec, RpcMethodSpec, TopicSpec } from '../../protocol/declaration.ts';
 import { events } from '../../protocol/events.ts';
 import {
+  createSchema,
   getSchema,
   keyedMethodSummaries,
   outcomeSchema,
@@ -67,6 +68,7 @@ const otherRows = [
   ['`iso.v1.<cluster>.live.<node>.<actor>`', "An actor's steps, published while a `live.watch` lease is active."],
   ['`iso.v1.<cluster>.ask.<to>.<from>.app.<method>`', 'The methods of [your own actors on a node](node-actors.md).'],
   ['`<subject>.send`', keyedMethodSummaries.send],
+  ['`<subject>.create`', keyedMethodSummaries.create],
   ['`<subject>.get`', keyedMethodSummaries.get],
   ['`<subject>.changed.<key>`', keyedMethodSummaries.changed],
   [discoveryKinds.map((kind) => `\`$SRV.${kind}\``).join(', '), 'NATS service discovery, as used by `nats micro`.'],
@@ -104,6 +106,7 @@ export const subjectsPage = (): string =>
     '',
     ...methods.flatMap(([method, { request, reply }]) => methodSection(method, request, reply)),
     ...methodSection('Keyed actors: send', sendSchema, outcomeSchema),
+    ...methodSection('Keyed actors: create', createSchema, outcomeSchema),
     ...methodSection('Keyed actors: get', getSchema, stateSchema),
     '## Event fields',
     '',

@@ -75,7 +75,7 @@ export interface RequestOptions<M extends AnyStateMachine = AnyStateMachine> {
   readonly id?: string | undefined;
   /** The timeout in milliseconds, which includes the wait for `until`. The default is about 20 seconds. */
   readonly withinMs?: number | undefined;
-  /** The machine's input, if this request creates the actor. It replaces the definition's `input`. */
+  /** The machine's input, if this request creates the actor, which only a handled one does. It replaces the definition's `input`. */
   readonly input?: InputFrom<M> | undefined;
   /**
    * After the event has been handled, waits for this state or for this predicate to hold. The wait also ends when the

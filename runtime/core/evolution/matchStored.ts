@@ -4,13 +4,16 @@
  */
 import type { AnyStateMachine } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
+import type { StoreValue } from '../../../storage/store.ts';
 import { deepCopy } from '../machine/deepCopy.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { VisibleState } from '../machine/view.ts';
 import type { DurableOptions } from '../state/restore.ts';
-import { decodeState } from '../state/values.ts';
+import { decodeState, decodeValue } from '../state/values.ts';
+import { type ComputedFields, withComputedFields } from './computedFields.ts';
 import { type ContextOptions, matchContext } from './contextFields.ts';
 import { type Finding, findBlockingFinding, type ReportFinding } from './findings.ts';
+import type { Fields } from './initialContext.ts';
 import { matchMachine } from './matchMachine.ts';
 import { migrateState, reportMisplacedInputs, validateState } from './migration.ts';
 import { StateResolver } from './stateNames.ts';
@@ -29,6 +32,8 @@ export interface StateEntry {
   readonly state: PersistedState;
   /** The name of the definition, if the actor runs under another child name. */
   readonly definition?: string;
+  /** The encoded `computed` fields that a read has stored. They apply until the actor stores its next state. */
+  readonly computed?: StoreValue;
 }
 
 /** The result of `matchStoredState`. */
@@ -37,6 +42,8 @@ export interface StateMatch {
   readonly state: PersistedState | undefined;
   /** What does not match, as `{ severity, why }`. `isochron check` fails on any severity except `warning`. */
   readonly findings: readonly Finding[];
+  /** @internal See `ComputedFields`. */
+  readonly computed?: Fields | undefined;
 }
 
 export const contextOptionsOf = ({ durable, restore }: MatchedDefinition): ContextOptions => ({
@@ -84,7 +91,8 @@ const match = (
       renamed: durable.renamed,
       report,
     });
-    return { state: findBlockingFinding(findings) === undefined ? state : undefined, findings };
+    if (findBlockingFinding(findings) !== undefined) return { state: undefined, findings };
+    return { ...withComputedFields(machine, migratedState, state, decodeValue(stored.computed)), findings };
   } catch (error) {
     return { state: undefined, findings: [{ severity: 'unreadable', why: errorText(error) }] };
   }
@@ -94,13 +102,14 @@ const match = (
 export interface StoredFinalState extends VisibleState {
   readonly version?: number | undefined;
   readonly fields?: string | undefined;
+  readonly computed?: unknown;
 }
 
 /** Migrates a final state for reading. Mismatches are only warnings, because a workflow's result must stay readable. */
 export const matchFinalState = (
   definition: MatchedDefinition,
-  { value, context, output, version, fields }: StoredFinalState,
-): { readonly state: VisibleState; readonly findings: readonly Finding[] } => {
+  { value, context, output, version, fields, computed }: StoredFinalState,
+): ComputedFields<VisibleState> & { readonly findings: readonly Finding[] } => {
   const { machine, durable = { version: 0 } } = definition;
   const resolver = new StateResolver(machine, durable.renamed);
   const findings: Finding[] = [];
@@ -122,11 +131,13 @@ export const matchFinalState = (
     const state = migrateState(durable, fromVersion, stored);
     const currentValue = resolver.resolveValue(state.value);
     if (currentValue === undefined) throw new Error(`the machine has no state ${JSON.stringify(state.value)}`);
-    return toResult({
+    const matched = {
       ...state,
       value: currentValue,
       ...matchContext(machine, state, contextOptionsOf(definition), report),
-    });
+    };
+    const result = withComputedFields(machine, state, matched, computed);
+    return { ...result, ...toResult(result.state) };
   } catch (error) {
     report('warning', errorText(error));
     return toResult({ value, context });

@@ -27,7 +27,8 @@ export interface ActorRef<M extends AnyStateMachine = AnyStateMachine, out Repli
    */
   send(event: EventFromLogic<M>): SendResult;
   /**
-   * Resolves with the actor's current state.
+   * Resolves with the actor's current state. A keyed actor that does not exist shows its initial state, and is not
+   * created.
    * @throws UnitNotFoundError if there is no such actor; UnitStateError if it is not running; an error with the code
    * `NOT_CARRIED` if part of its context cannot be copied from its thread or process
    */

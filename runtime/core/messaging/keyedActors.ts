@@ -9,6 +9,7 @@ import type { Observer } from '../runtimeWorld.ts';
 import type { DeadLetterSource, PostOptions, ResentEvent, StoredDeadLetters } from './deadLetterQueue.ts';
 import type { CompactOutcome, EventOutcome } from './envelope.ts';
 import type { StoredEvent } from './recipient.ts';
+import type { Schema } from './userVerbs.ts';
 
 /**
  * The keyed (virtual) actors of one definition, wherever they run. `token` is a key's encoded form, used in ids and
@@ -17,6 +18,8 @@ import type { StoredEvent } from './recipient.ts';
 export interface KeyedActors {
   readonly definition: AnyDefinition;
   readonly project?: Projection | undefined;
+  /** @internal See `KeyedOptions`. */
+  readonly acceptsInput?: Schema<unknown, unknown> | undefined;
   /** @internal Equal in the processes that share these actors. Undefined before the child has started. */
   readonly storageId?: string | undefined;
   /** Sends an event. Resolves with true once the resulting state is stored, or with false if the event is declined. */
@@ -46,7 +49,7 @@ export interface KeyedActors {
   bring(token: string, key: string, stored: StoredEvent): Promise<boolean | undefined>;
   /** @internal Whether this process runs the actor. */
   isLocal?(token: string): boolean;
-  /** Returns an actor's current state, activating the actor if necessary. */
+  /** Returns an actor's current state from its owner, or its initial state if it does not exist. */
   lookAt(token: string, key: string): Promise<MachineView>;
   /** Deletes an actor's state. Resolves with false if it had none. */
   forget(token: string, key: string): Promise<boolean>;

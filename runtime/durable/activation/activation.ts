@@ -399,7 +399,7 @@ export class Activation<R extends Runner> {
   #beginCommit(runner: R, round: readonly Operation<R>[]): Awaitable<void> | false {
     const { record } = runner;
     if (!record.isChanged) return false;
-    const pending = record.beginCommit(runner.dueMs !== undefined);
+    const pending = record.beginCommit();
     if (pending === undefined) return false;
     // A reply that overtakes the commit would also overtake the dead letters' move to the queue.
     const waiter = record.letters.isEmpty ? commitWaiterOf(round) : undefined;

@@ -94,8 +94,8 @@ export class ActorRecord {
   readonly letters: UnstoredLetters;
   readonly batches: RecentBatches;
   readonly requests: StoredRequests;
-  readonly history: ActorHistory | undefined;
-  /** Whether the actor exists. Merely reading an actor leaves no record behind. */
+  history: ActorHistory | undefined;
+  /** Whether the actor exists, which it does once it has handled an event. */
   exists: boolean;
   /** Why this process cannot use the stored state. Such a record is never written. */
   unreadableReason: string | undefined;
@@ -291,6 +291,13 @@ export class ActorRecord {
     this.#emittedLog?.discardDispatch();
   }
 
+  /** Drops all that the machine of an actor that does not exist has written. Its history has no segments yet. */
+  discardActor(): void {
+    for (const key of this.store.keys('')) if (!isAttemptEntry(key)) this.store.delete(key);
+    this.#finalState = undefined;
+    this.history = this.#options.openHistory?.(undefined);
+  }
+
   /** Remembers the outcomes of a batch, so that a retry gets them without being dispatched again. */
   recordBatch(batch: ReceivedBatch, outcomes: readonly EventOutcome[], results?: readonly EventResult[]): void {
     const { sender, number, role } = batch;
@@ -342,18 +349,13 @@ export class ActorRecord {
     return successor;
   }
 
-  /**
-   * Begins a commit: later changes belong to the next one. It returns undefined if there is nothing to write.
-   * @param hasDueTime whether the machine has a timer or a task that must outlive this activation
-   */
-  beginCommit(hasDueTime: boolean): PendingRecord<RecordSnapshot> | undefined {
+  /** Begins a commit: later changes belong to the next one. It returns undefined if there is nothing to write. */
+  beginCommit(): PendingRecord<RecordSnapshot> | undefined {
     const { outbox, history } = this;
     this.#isChanged = false;
     this.letters.beginCommit();
     outbox.beginCommit();
     if (history !== undefined) history.isChanged = false;
-    // An actor with outgoing events must be stored too, or it would start from scratch and send them again.
-    this.exists ||= this.#finalState !== undefined || hasDueTime || (!outbox.isEmpty && this.store.has(this.stateKey));
     const wasStored = this.#isStored;
     const erases = this.#erasesOldVersions;
     // The crash marks count even if the actor does not exist yet, because its very first event may be a poison message.

@@ -29,6 +29,7 @@ export interface Batch {
   readonly number: number;
   /** The number of the first event among all events of the sender. Releases up to 0.3 omit it. */
   readonly first?: number | undefined;
+  /** An empty batch creates a keyed actor. Releases up to 0.10 start its machine, and return no outcome. */
   readonly events: readonly AnyEventObject[];
   /** Set for a request with an id. Releases up to 0.6 omit and ignore it. */
   readonly sequence?: RequestSequence | undefined;

@@ -10,11 +10,19 @@ import type { StoreValue } from '../../../storage/store.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { findBlockingFinding } from '../../core/evolution/findings.ts';
-import { matchForRestore, type StateEntry } from '../../core/evolution/matchStored.ts';
+import { type Fields, fieldsSignatureOf } from '../../core/evolution/initialContext.ts';
+import {
+  contextOptionsOf,
+  matchFinalState,
+  matchForRestore,
+  type StateEntry,
+  type StoredFinalState,
+} from '../../core/evolution/matchStored.ts';
 import { attachIdempotencyKeys, type TaskKeys, taskKeysSuffix } from '../../core/evolution/taskKeys.ts';
 import { findReleasedEvent } from '../../core/instance/deferredEvents.ts';
 import type { DelayedEvent, PersistedChild, PersistedState } from '../../core/machine/persistedState.ts';
 import type { JobEvent } from '../../core/machine/taskLogic.ts';
+import { type MachineView, storedStateToView } from '../../core/machine/view.ts';
 import { type Envelope, internalEnvelope } from '../../core/messaging/envelope.ts';
 import type { EventSchedules } from '../../core/schedules/declared.ts';
 import { findDueScheduledEvent, nextScheduledMs } from '../../core/schedules/pending.ts';
@@ -30,7 +38,7 @@ import {
   withoutTimers,
   withTasksMarkedFailed,
 } from '../../core/state/storedTree.ts';
-import { decodeState, decodeValue, encodeState } from '../../core/state/values.ts';
+import { decodeState, decodeValue, encodeState, encodeValue } from '../../core/state/values.ts';
 import { retentionOf } from '../keyed/retention.ts';
 import { attemptingProcessesKey } from '../record.ts';
 import type { ActorRecord } from './actorRecord.ts';
@@ -69,6 +77,8 @@ export class StoredMachine {
   #stateDueMs: number | undefined;
   /** The machine's own context object, if the stored state was serialised directly from it. */
   #serializedContext: unknown;
+  /** Whether another definition stored the state, so that starting the machine would store its migration. */
+  #isOutdated = false;
 
   constructor(record: ActorRecord, definition: AnyDefinition, id: string, clock: Clock, isJob = false) {
     this.#isJob = isJob;
@@ -98,6 +108,11 @@ export class StoredMachine {
   open(aheadMs: number): number {
     const { state, version = 0 } = this.#stateEntry;
     this.#stateDueMs = state && this.#dueMsOf(state);
+    const { machine, durable } = this.#definition;
+    // Only a running machine has the input, from which it may compute new fields.
+    const hasOtherFields = () =>
+      !contextOptionsOf(this.#definition).hasInput && state?.fields !== fieldsSignatureOf(machine);
+    this.#isOutdated = !this.#isJob && state !== undefined && (version !== durable?.version || hasOtherFields());
     // Correct the timers for the writer's clock skew, unless a later version wrote the state, which must then stay
     // untouched.
     if (version <= (this.#definition.durable?.version ?? 0)) this.#wallClockOffsetMs += aheadMs;
@@ -123,6 +138,38 @@ export class StoredMachine {
     const lastEventMs = Math.max(0, ...Array.from(batches.senders.values(), ({ atMs }) => atMs));
     const retention = retentionOf(finalState, keepMs, this.#clock.now(), lastEventMs);
     if (retention.untilMs !== finalState.untilMs) this.#record.finalState = { ...finalState, ...retention };
+  }
+
+  /** How long an outdated machine should wait for an event or its next timer, so that a read does not migrate it. */
+  get restMs(): number {
+    return this.#isOutdated ? Math.max(0, (this.dueMs ?? Number.POSITIVE_INFINITY) - this.#clock.now()) : 0;
+  }
+
+  /**
+   * Returns the migrated state of an actor that has finished, or that is outdated and has nothing due. It stores the
+   * computed values of added fields, but keeps the stored version, so that the previous definition can still run the actor.
+   */
+  readIfOutdated(): MachineView | undefined {
+    const record = this.#record;
+    const { finalState, stateKey, version } = record;
+    const { machine } = this.#definition;
+    const merge = (stored: unknown, added: Fields) => ({
+      ...(stored as Fields),
+      ...(encodeValue(added, 'context') as Fields),
+    });
+    if (finalState !== undefined) {
+      const { state, computed } = matchFinalState(this.#definition, decodeValue(finalState) as StoredFinalState);
+      if (computed !== undefined) record.finalState = { ...finalState, computed: merge(finalState.computed, computed) };
+      record.version = version;
+      return storedStateToView(machine, state, 'done');
+    }
+    if (this.restMs === 0 || record.unreadableReason !== undefined) return undefined;
+    const { state, computed } = matchForRestore(this.#definition, this.#stateEntry, this.#idempotencyKeys);
+    if (computed !== undefined) {
+      const entry = this.#stateEntry;
+      record.store.put(stateKey, { ...entry, computed: merge(entry.computed, computed) } as unknown as StoreValue);
+    }
+    return state && storedStateToView(machine, state, 'active');
   }
 
   /** Why the machine could not start from the stored state. */
@@ -181,6 +228,7 @@ export class StoredMachine {
 
   #onStateSaved(dueMs: number | undefined, serializedContext: unknown): void {
     this.#serializedContext = serializedContext;
+    this.#isOutdated = false;
     this.#record.version++;
     this.#stateDueMs = dueMs;
   }

@@ -9,7 +9,7 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { RequestOutcome } from '../../core/definition/replies.ts';
 import { NotOperableError } from '../../core/errors.ts';
 import { copyEvent } from '../../core/messaging/copyEvent.ts';
-import type { KeyedActorTarget } from '../../core/messaging/keyedActors.ts';
+import type { KeyedActors, KeyedActorTarget } from '../../core/messaging/keyedActors.ts';
 import { validateBySchema } from '../../core/messaging/userVerbs.ts';
 import { encodeValue } from '../../core/state/values.ts';
 import type { Log } from '../../world/world.ts';
@@ -42,6 +42,19 @@ export const checkExternalEvent = async (
     throw new BadRequestError('event', errorText(cause), cause);
   }
   await validateBySchema(accepts, accepts && copyEvent(event));
+};
+
+/**
+ * Returns the input with which a remote caller may create an actor.
+ * @throws an error with the code `NOT_OPERABLE`; BadRequestError
+ */
+export const parseExternalInput = async (
+  { definition, acceptsInput }: KeyedActors,
+  input: unknown,
+): Promise<unknown> => {
+  if (acceptsInput !== undefined) return validateBySchema(acceptsInput, input);
+  const message = `remote callers cannot create '${definition.name}' without an event, because \`acceptsInput\` is not set`;
+  throw new IsochronError('NOT_OPERABLE', 403, message);
 };
 
 /**

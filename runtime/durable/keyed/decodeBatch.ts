@@ -7,6 +7,7 @@ import { withCaller } from '../../core/messaging/caller.ts';
 import { decodeValue } from '../../core/state/values.ts';
 import { type Batch, type ReceivedBatch, roleOf } from '../activation/batch.ts';
 import { callerOfScope, localScope, scopedSender } from '../activation/requestScopes.ts';
+import { creationEvent } from './firstEvent.ts';
 
 export const decodeBatch = (
   batch: Batch,
@@ -16,7 +17,8 @@ export const decodeBatch = (
   const { sender, wantsResults } = batch;
   const role = roleOf(batch);
   const scope = role.isStoredLetter ? localScope : batch.scope;
-  const events = batch.events.map((event) => decodeValue(event) as AnyEventObject);
+  const events =
+    batch.events.length === 0 ? [creationEvent] : batch.events.map((event) => decodeValue(event) as AnyEventObject);
   // Remote callers always ask for results, in every release. Any other batch has no caller to attach to its events.
   if (wantsResults !== true && scope === undefined) return { sender, events, role };
   return {

@@ -20,7 +20,6 @@ import { type EventOutcome, handled, ignored, isHandled } from '../../core/messa
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import { Activation, type CommitDetails } from '../activation/activation.ts';
 import { ActorRecord, type PendingRecord } from '../activation/actorRecord.ts';
-import { andThen } from '../activation/awaitable.ts';
 import type { Batch, ReceivedBatch } from '../activation/batch.ts';
 import type { DrainableActor } from '../activation/drain.ts';
 import type { ActorHistory } from '../activation/history.ts';
@@ -216,11 +215,11 @@ export class KeyedActor implements DrainableActor, ResidentActor {
       : results;
   }
 
-  /** Starts the machine if necessary, and returns its committed state in the wire encoding. */
+  /** Returns the committed state in the wire encoding, or the initial state if the actor does not exist. */
   readView(): Promise<unknown> {
     this.#residency.markCalled();
     if (this.activation.isCommitDelayed) return this.#readStoredView();
-    return this.activation.execute((machine) => andThen(machine.prepare(), () => machine.encodedView()));
+    return this.activation.execute((machine) => machine.read());
   }
 
   /** Reads the committed state from storage, because the state in memory is ahead of it. */
@@ -351,7 +350,8 @@ export class KeyedActor implements DrainableActor, ResidentActor {
       throw new UnitStateError(this.#id, 'waits: its work may still run in a process that is not responding');
     if (partition.followsCrash) machine.planRecovery();
     // The activation has replaced the actor's scheduled wake-up, and a duplicate or refused batch starts no machine.
-    if (machine.needsStart || record.isRemnant) this.#scheduleStart(0);
+    const { restMs } = machine.stored;
+    if ((machine.needsStart || record.isRemnant) && Number.isFinite(restMs)) this.#scheduleStart(restMs);
     if (this.#residency.hasCaller && this.#hasExpired(machine)) machine.delete({ erases: false });
     return machine;
   }

@@ -5,6 +5,9 @@
  * The class is an adapter with two sides. The activation loop, which loads and commits the actor's record, calls its
  * `Runner` methods, such as `prepare` and `dispatch`. An `Instance`, which is one run of the machine from its start to
  * its exit, reports back through the `ChildHooks` and `KeyedTransaction` methods.
+ *
+ * The machine of an actor that does not exist starts only for an event that it may handle (firstEvent.ts). That run is
+ * *tentative* until the event has been handled: its tasks are held, and its state and outgoing events can be discarded.
  */
 
 import type { AnyEventObject } from 'xstate';
@@ -27,6 +30,7 @@ import {
   type Envelope,
   type EventFailure,
   failed,
+  handled,
   ignored,
   internalEnvelope,
   isHandled,
@@ -45,7 +49,7 @@ import { decodeValue, encodeValue, stateStartDepth } from '../../core/state/valu
 import { withoutSecrets } from '../../observability/log/redact.ts';
 import type { Activation, ActivationHost, Runner, RunnerResult } from '../activation/activation.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
-import type { Awaitable } from '../activation/awaitable.ts';
+import { type Awaitable, andThen } from '../activation/awaitable.ts';
 import type { ReceivedBatch } from '../activation/batch.ts';
 import { catchUpInSlices } from '../activation/catchUp.ts';
 import { restartableTag } from '../activation/deadLetters.ts';
@@ -56,6 +60,7 @@ import { planRecovery, type Recovery } from '../activation/recovery.ts';
 import { catchUpRestartsMax, Restarts } from '../activation/restarts.ts';
 import { StoredMachine } from '../activation/storedMachine.ts';
 import { RecordTooLargeError, recordLimitOf, UnreadableRecordError } from '../record.ts';
+import { creationEvent, findRefusal } from './firstEvent.ts';
 import type { MachineRun, RunOwner } from './machineRun.ts';
 import type { KeyedSettings } from './options.ts';
 import { PendingReply } from './pendingReply.ts';
@@ -115,6 +120,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
   #currentDispatch: CurrentDispatch | undefined;
   /** The encoded input of the request that is creating, or has created, the actor. */
   #input: unknown;
+  #isTentative = false;
 
   constructor(options: KeyedMachineOptions, record: ActorRecord) {
     this.#options = options;
@@ -145,6 +151,11 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     return this.#options.partition;
   }
 
+  /** Whether the key has no actor. A job's runner starts nothing before a submission, and needs no tentative run. */
+  get #isAbsent(): boolean {
+    return !this.record.exists && this.#options.host.settings.runner === undefined;
+  }
+
   /** Whether the actor waits in the backlog, which wakes it when its turn has come. */
   get isQueued(): boolean {
     return this.#instance?.isQueued === true;
@@ -167,10 +178,6 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     return this.record.unreadableReason !== undefined || this.#restarts.failureCount > 0;
   }
 
-  get isRunningTask(): boolean {
-    return this.#instance?.hasTask === true;
-  }
-
   get tasks(): DrainableTasks | undefined {
     return this.#instance?.tasks;
   }
@@ -184,7 +191,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     const { exists, finalState } = this.record;
     if (this.isQueued) return true;
     if (this.#instance !== undefined || this.#recovery?.isWaitingForTrial === true) return false;
-    return (exists || this.#restarts.failureCount > 0) && finalState === undefined && this.dueMs !== undefined;
+    return exists && finalState === undefined && this.dueMs !== undefined;
   }
 
   /** Looks for a timer or task that may have crashed the previous owner. Call it once after loading. */
@@ -215,25 +222,12 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
       this.record.letters.clear();
       this.delete({ erases: false });
     }
-    if (batch !== undefined && (batch.input ?? this.#input) !== undefined) this.#applyInput(batch.input);
+    if (this.#isAbsent) this.#input = batch?.input;
     if (this.#recovery !== undefined)
       return this.#recovery.run().finally(() => {
         this.#recovery = undefined;
       });
     return catchUpInSlices(this.#options.activation, (isSliced) => this.#startAndCatchUp(isSliced)?.overdueCount ?? 0);
-  }
-
-  /**
-   * Sets the input of an actor that does not exist yet. A read or a refused request may already have started the
-   * machine with another input, in which case that state is discarded.
-   */
-  #applyInput(input: unknown): void {
-    const { exists, finalState, outbox, store, stateKey } = this.record;
-    const hasStarted = store.has(stateKey);
-    if (exists || finalState !== undefined || (hasStarted && (this.dueMs !== undefined || !outbox.isEmpty))) return;
-    if (hasStarted || this.#input !== undefined) this.delete({ erases: false });
-    this.#input = input;
-    this.stored.input = input;
   }
 
   /** Dispatches one event. With `wantsResult`, it also returns the encoded reply and the resulting state. */
@@ -270,8 +264,16 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     const { event } = envelope;
     if (this.#hungAtStart) return this.#options.activation.poisonGuard.reportQuarantined(this.record, event, 'hung');
     this.#lastExit = undefined;
-    const instance = this.#startAndCatchUp();
-    this.#currentDispatch = { id, event, reply };
+    const dispatch = { id, event, reply };
+    if (this.#isAbsent) return this.#dispatchFirstEvent(envelope, dispatch);
+    return this.#dispatchTo(this.#startAndCatchUp(), envelope, dispatch);
+  }
+
+  #dispatchTo(instance: MachineRun | undefined, envelope: Envelope, dispatch: CurrentDispatch): DispatchResult {
+    const { event, reply } = dispatch;
+    if (event.type === creationEvent.type && (instance ?? this.record.finalState) !== undefined)
+      return { outcome: handled };
+    this.#currentDispatch = dispatch;
     const result = instance?.dispatch(envelope, reply) ?? this.#resultWithoutMachine(event);
     this.#currentDispatch = undefined;
     // After a crash, `exited` has already counted the failure and added a history step with the error.
@@ -279,6 +281,55 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     if (instance !== undefined) this.#restarts.reset();
     if (result.outcome.type === 'failed') this.record.history?.recordFailure(event, result.outcome.reason);
     return result;
+  }
+
+  /** Creates the actor if it handles this event, and otherwise leaves nothing of it behind. */
+  #dispatchFirstEvent(envelope: Envelope, dispatch: CurrentDispatch): DispatchResult {
+    let refusal: DispatchResult | undefined;
+    this.#isTentative = true;
+    this.#createInstance((instance) => {
+      this.#currentDispatch = dispatch;
+      if (envelope.event.type !== creationEvent.type) refusal = findRefusal(instance, envelope, dispatch.reply);
+      this.#currentDispatch = undefined;
+      if (refusal === undefined) this.stored.input = this.#input;
+      return refusal === undefined;
+    });
+    const result = refusal ?? this.#dispatchTo(this.#instance, envelope, dispatch);
+    if (isHandled(result.outcome)) this.applied();
+    else this.#discardTentativeRun();
+    return result;
+  }
+
+  #discardTentativeRun(): void {
+    this.#instance?.kill();
+    this.#isTentative = false;
+    this.record.discardActor();
+    this.stored = this.#createStoredMachine();
+    this.#mayReplay = false;
+    this.#input = undefined;
+  }
+
+  /** Returns the committed state in the wire encoding. It neither creates the actor, nor stores its migration. */
+  read(): Awaitable<unknown> {
+    const { definition } = this.#options.host;
+    const mayRest = this.#instance === undefined && this.#recovery === undefined;
+    const view = mayRest ? this.stored.readIfOutdated() : undefined;
+    if (view !== undefined) return encodeView(view, definition, this.record.version);
+    return andThen(this.prepare(), () => this.encodedView());
+  }
+
+  /** Returns the state in which the actor would start. @throws if it could not start */
+  #initialView(): MachineView {
+    let view: MachineView | undefined;
+    if (!this.#hungAtStart)
+      this.#createInstance((instance) => {
+        view = instance.look();
+        return false;
+      });
+    this.#discardTentativeRun();
+    if (view !== undefined && view.status !== 'error') return view;
+    const reason = view === undefined ? this.#lastExit : toExitReason(view.error);
+    throw new MachineStartError(this.id, describeExit(reason ?? { type: 'shutdown' }));
   }
 
   /** Returns the result of an event for an actor that has finished or cannot start. */
@@ -293,6 +344,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     const { finalState } = this.record;
     const { host, id } = this.#options;
     if (finalState !== undefined) return finalViewOf(host.definition, decodeValue(finalState));
+    if (this.#isAbsent) return this.#initialView();
     const instance = this.#start();
     if (instance === undefined) throw new MachineStartError(id, describeExit(this.#lastExit ?? { type: 'shutdown' }));
     return instance.look();
@@ -326,11 +378,11 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
   }
 
   /**
-   * Starts the machine if necessary, and fires its overdue timers. Returns undefined if the actor has finished or cannot
-   * start.
+   * Starts the machine if necessary, and fires its overdue timers. Returns undefined if the actor does not exist, has
+   * finished or cannot start.
    */
   #startAndCatchUp(isSliced = false): MachineRun | undefined {
-    for (let restarts = 0; this.record.finalState === undefined; restarts++) {
+    for (let restarts = 0; this.record.finalState === undefined && !this.#isAbsent; restarts++) {
       const instance = this.#start();
       // A timer that crashes the machine must not be blamed on the waiting event, so the machine starts again.
       if (instance !== undefined) this.#mayReplay = false;
@@ -351,12 +403,14 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     throw new UnreadableRecordError(id, record.unreadableReason, { isTemporary: partition.isShared });
   }
 
-  #createInstance(): void {
+  /** @param mayStart sees the XState instance before it has run anything */
+  #createInstance(mayStart?: (instance: Instance) => boolean): void {
     const { record } = this;
     const { host, id } = this.#options;
     try {
       const instance = host.settings.runner?.createRun(this) ?? this.#createXStateRun();
       this.#instance = instance;
+      if (instance instanceof Instance && mayStart?.(instance) === false) return;
       const version = record.version;
       const restoredState = record.store.encodedState;
       instance.start();
@@ -419,6 +473,15 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
 
   started(): void {}
 
+  /** Called once an event has taken effect. The first one creates the actor, and lets its held tasks start. */
+  applied(): void {
+    if (!this.#isTentative) return;
+    this.#isTentative = false;
+    this.record.exists = true;
+    this.acceptDispatch();
+    if (this.#instance?.hasTask === true) this.#instance.tasks.review();
+  }
+
   /**
    * Stores the dead letter of a task or a timer that has failed. An event that an activity sent to its own machine is
    * dropped if the machine rejects it.
@@ -474,11 +537,13 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
 
   get admissionMs(): number | undefined {
     const { host, partition, token } = this.#options;
-    return host.findDrain(partition)?.admissionMsOf(token);
+    const isStarting = this.#isTentative && this.#currentDispatch === undefined;
+    return isStarting ? 0 : host.findDrain(partition)?.admissionMsOf(token);
   }
 
   /** Adds the history steps and the outgoing events of a successful dispatch to the next commit. */
   acceptDispatch(): void {
+    if (this.#isTentative) return;
     this.record.history?.recordSuccess();
     this.record.acceptDispatch();
   }

@@ -22,6 +22,7 @@ import { type DrainRequest, jobRank, type RunningWork } from '../../core/child/d
 import type { ExitReason } from '../../core/child/exitReason.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
+import { initialContextOf } from '../../core/evolution/initialContext.ts';
 import { isInWatchedDispatch } from '../../core/instance/watchedDispatch.ts';
 import type { MachineView, Projection } from '../../core/machine/view.ts';
 import type { PostOptions } from '../../core/messaging/deadLetterQueue.ts';
@@ -61,6 +62,7 @@ import { createChangePublisher, serveKeyed } from '../external/nats.ts';
 import { hasBroker, StorageMonitor } from '../openStorage.ts';
 import { encodeWithSizeLimit, isRemnant, recordBytesMax, waitingStatusText } from '../record.ts';
 import { BatchAttempts } from './batchAttempts.ts';
+import { creationEvent } from './firstEvent.ts';
 import { type Attempts, Forwarder } from './forwarder.ts';
 import { withDeadLettersForIgnoredEvents } from './ignoredEvents.ts';
 import { KeyedStop } from './keyedStop.ts';
@@ -98,6 +100,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   readonly byKey: KeyedActors = this;
   readonly definition: AnyDefinition;
   readonly project: Projection | undefined;
+  readonly acceptsInput: KeyedActors['acceptsInput'];
   readonly #settings: KeyedSettings;
   readonly #context: ProgramContext;
   readonly #hooks: ChildHooks;
@@ -129,7 +132,10 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     this.id = context.id;
     this.definition = settings.definition;
     this.project = settings.project;
+    this.acceptsInput = settings.acceptsInput;
     this.#settings = settings;
+    // An initial value counts as computed if it differs from this evaluation, so it must precede any read by some time.
+    initialContextOf(settings.definition.machine, settings.definition.durable?.except);
     this.#context = context;
     this.#initialClockOffsetMs = wallClockOffsetOf(context.world.clock);
     this.#hooks = hooks;
@@ -146,7 +152,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const undelivered = (event: AnyEventObject, reason: DeadLetterReason, key: string, isStored: boolean) =>
       reportFailedEvent(hooks, externalEnvelope(decodeValue(event) as AnyEventObject), { reason, key, isStored });
     const deliver: DeliverBatch = (batch, attempts) => this.#route(batch, attempts) as Promise<BatchResult>;
-    const logLongWait = (): void => this.#failureLog.warn('long_queue', { unit: context.id });
+    const logLongWait = (): void =>
+      this.#failureLog.warn('long_queue', { unit: context.id, reason: 'no `capacity` is set' });
     const onLongWait = settings.capacity === undefined ? logLongWait : undefined;
     const budgetBytes = getMemoryBudget(context.world).bytesMax;
     const limits = { capacity: settings.capacity, onLongWait, budgetBytes };
@@ -238,6 +245,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
         placement.records,
         storage.history,
         world,
+        (token, key) => this.lookAt(token, key),
         this.#jobOwnersOf(placement),
       ),
     };
@@ -352,7 +360,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
       const isViewLost = results !== undefined && view === undefined;
       result = { outcome: outcomes[index] ?? ignored, reply, view, isReused, isViewLost };
     };
-    const call = { input, scope, onResult, fingerprint: request === undefined ? undefined : fingerprintOf(encoded) };
+    const fingerprint = request === undefined ? undefined : fingerprintOf(encoded);
+    const call = { input, scope, onResult, fingerprint, isCreation: event.type === creationEvent.type };
     const outcome = await this.#enqueue(token, key, encoded, { request, call, onReport });
     return result ?? { outcome };
   }
@@ -371,7 +380,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     return this.#openResources?.placement.owned(token) !== undefined;
   }
 
-  /** Reads an actor's state from its owner, which activates the actor if necessary. */
+  /** Reads an actor's state from its owner. The state of an actor that does not exist is its initial one. */
   async lookAt(token: string, key: string): Promise<MachineView> {
     const partition = this.#openResources?.placement.partitionOf(token);
     const slots = this.#retrySlots.get(partition) ?? new RetrySlots();

@@ -5,6 +5,7 @@
 import type { AnyStateMachine } from 'xstate';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { Projection } from '../../core/machine/view.ts';
+import type { Schema } from '../../core/messaging/userVerbs.ts';
 import { withBackoffDefaults } from '../../options/backoff.ts';
 import { optionTable } from '../../options/table.ts';
 import type { Shutdown } from '../../supervisor/model.ts';
@@ -45,6 +46,11 @@ export interface KeyedOptions<M extends AnyStateMachine = AnyStateMachine> exten
    * By default, they see only the status, the state value, the tags and the version.
    */
   readonly project?: Projection<M>;
+  /**
+   * Lets callers over HTTP and NATS create actors without an event, and validates the `input` that they pass. It is a
+   * Standard Schema, whose output the machine receives. By default, such calls are refused.
+   */
+  readonly acceptsInput?: Schema<unknown, unknown>;
   /**
    * Whether this process runs some of the actors. With `false`, it only sends to actors in other processes, which
    * requires NATS. The default is `true`.

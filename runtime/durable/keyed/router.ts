@@ -62,6 +62,8 @@ interface QueuedEvent {
 type SendOptions = Pick<QueuedEvent, 'stored' | 'request' | 'call' | 'resent' | 'traceparent' | 'onReport'>;
 
 interface Call extends Pick<Batch, 'fingerprint' | 'input'> {
+  /** Whether the event only creates its actor. It is sent as an empty batch. */
+  readonly isCreation?: boolean;
   /** Identifies the caller, whose request ids are kept apart from those of other callers. */
   readonly scope: string;
   /** Receives the result of the event's batch, and the event's index in it. */
@@ -365,6 +367,7 @@ export class KeyedRouter {
       first,
       events: queued.map(({ event }) => event),
     };
+    if (call?.isCreation) batch.events = [];
     if (queued.length > 1) batch.isDivisible = true;
     if (call !== undefined) batch.wantsResults = true;
     if (call !== undefined) batch.scope = call.scope;
@@ -468,14 +471,15 @@ const takeBatch = (queue: Fifo<QueuedEvent>): readonly [QueuedEvent, ...QueuedEv
 
 /**
  * Whether an event can be sent together with `first`. Requests with an id are grouped only with other such requests.
- * Other events must have the same caller scope. An event that carries the actor's input must start a new batch.
+ * Other events must have the same caller scope. An event that carries the actor's input, or creates it, is sent alone.
  */
 const canShareBatch = (first: QueuedEvent, { request, call, onReport }: QueuedEvent): boolean =>
   first.request !== undefined
     ? request !== undefined
     : request === undefined &&
       call?.scope === first.call?.scope &&
-      (call?.input ?? onReport ?? first.onReport) === undefined;
+      !(call?.isCreation || first.call?.isCreation) &&
+      (call?.input ?? first.call?.input ?? onReport ?? first.onReport) === undefined;
 
 const isTraced = ({ traceparent }: QueuedEvent): boolean => traceparent !== undefined;
 

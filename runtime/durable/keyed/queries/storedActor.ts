@@ -72,6 +72,8 @@ export interface RecordMatch {
   readonly running?: PersistedState | undefined;
   /** The final state of an actor that has finished. */
   readonly done?: VisibleState;
+  /** The added context fields whose values differ in each match, because they are not stored yet. */
+  readonly computed?: Fields | undefined;
 }
 
 /** Migrates a record's state in memory, and lists what keeps it from fitting the current machine (`findings`). */
@@ -82,8 +84,8 @@ export const matchRecord = (
   matchState = matchForRestore,
 ): RecordMatch => {
   if (record.done !== undefined) {
-    const { state, findings } = matchFinalState(definition, decodeValue(record.done) as StoredFinalState);
-    return { done: state, findings };
+    const { state, ...match } = matchFinalState(definition, decodeValue(record.done) as StoredFinalState);
+    return { ...match, done: state };
   }
   const readEntry = () => readRecordEntry(definition, token, record) as Partial<StateEntry> | undefined;
   const unreadableMatch = (reason: string): StateMatch => ({
@@ -97,10 +99,10 @@ export const matchRecord = (
       : { findings: [] };
   const keys = readRecordEntry(definition, token, record, taskKeysSuffix) as TaskKeys | undefined;
   const versionProblem = describeNewerVersion(definition, entry.version ?? 0);
-  const { state, findings } =
+  const { state, ...match } =
     versionProblem === undefined ? matchState(definition, entry, keys) : unreadableMatch(versionProblem);
   // A failed migration may have changed the entry in place, so it is decoded again.
-  return { running: state ?? decodeState(readEntry()?.state), findings };
+  return { ...match, running: state ?? decodeState(readEntry()?.state) };
 };
 
 /** Explains that a stored version is too new. A keyed actor is never migrated backwards. */
@@ -108,6 +110,12 @@ export const describeNewerVersion = ({ durable }: MatchedDefinition, stored: num
   const { version = 0 } = durable ?? {};
   return stored > version ? `the stored state is of the later version ${stored}, not ${version}` : undefined;
 };
+
+/** A reader that stores nothing must not show a value that the actor will not keep. */
+const withoutFields = (context: unknown, omitted: Fields | undefined): unknown =>
+  omitted === undefined
+    ? context
+    : Object.fromEntries(Object.entries(context as Fields).filter(([name]) => !Object.hasOwn(omitted, name)));
 
 /**
  * Returns the stored state, migrated to the definition's version if possible. It returns undefined if the record holds
@@ -117,13 +125,15 @@ export const toStoredActor = (
   definition: AnyDefinition,
   token: string,
   record: KeyedRecord,
-  { done, running }: RecordMatch = matchRecord(definition, token, record),
+  { done, running, computed }: RecordMatch = matchRecord(definition, token, record),
 ): StoredActor | undefined => {
   const { key, senders } = record;
   const times = Object.values(senders).map(({ atMs }) => atMs);
   const atMs = times.length === 0 ? undefined : Math.max(...times);
-  if (done !== undefined) return { ...done, key, status: 'done', atMs };
-  return running && { key, status: 'active', value: running.value, context: running.context, atMs };
+  if (done !== undefined) return { ...done, context: withoutFields(done.context, computed), key, status: 'done', atMs };
+  return (
+    running && { key, status: 'active', value: running.value, context: withoutFields(running.context, computed), atMs }
+  );
 };
 
 /** Like `toStoredActor`, but returns the state as callers see it. */
@@ -195,8 +205,9 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /** The slow path of a list: it decodes and matches the whole record, and returns the fields that this may change. */
 const matchListedActor = (definition: AnyDefinition, token: string, data: Uint8Array): Partial<ListedActor> => {
-  const { findings, running, done } = matchRecord(definition, token, decodeRecord(data));
-  const { value = null, context } = done ?? running ?? {};
+  const { findings, running, done, computed } = matchRecord(definition, token, decodeRecord(data));
+  const { value = null, context: fullContext } = done ?? running ?? {};
+  const context = withoutFields(fullContext, computed);
   const fields: Record<string, unknown> = {};
   for (const field of definition.durable?.index ?? []) fields[field] = (context as Fields | undefined)?.[field];
   return {

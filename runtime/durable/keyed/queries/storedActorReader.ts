@@ -14,6 +14,7 @@ import type {
   HistoryQuery,
   InspectedActor,
   KeyedActorSummary,
+  KeyedActors,
   KeysPage,
   KeysQuery,
   ListedWork,
@@ -27,10 +28,16 @@ import { historySuffix, readSteps } from '../../activation/history.ts';
 import { type KeyedRecord, tokenOf, tryDecodeRecord, UnreadableRecordError } from '../../record.ts';
 import type { JobOwners } from './jobIndex.ts';
 import { QueryRunner } from './queryRunner.ts';
-import { entriesOf, matchRecord, readRecordEntry, storedView } from './storedActor.ts';
+import { entriesOf, matchRecord, type RecordMatch, readRecordEntry, storedView } from './storedActor.ts';
 
 const defaultLimit = 200;
 const listedItemsMax = 3;
+
+interface MatchedRecord {
+  readonly data: Uint8Array;
+  readonly record: KeyedRecord;
+  readonly match: RecordMatch;
+}
 
 export class StoredActorReader implements StoredActors {
   readonly #definition: AnyDefinition;
@@ -39,6 +46,7 @@ export class StoredActorReader implements StoredActors {
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #queries: QueryRunner;
+  readonly #readFromOwner: KeyedActors['lookAt'];
   #hasWarned = false;
 
   /** @param owners is set if the actors are durable jobs */
@@ -47,8 +55,10 @@ export class StoredActorReader implements StoredActors {
     records: RecordSource,
     history: HistoryLog,
     { clock, log }: Pick<World, 'clock' | 'log'>,
+    readFromOwner: KeyedActors['lookAt'],
     owners?: JobOwners,
   ) {
+    this.#readFromOwner = readFromOwner;
     this.#definition = definition;
     this.#records = records;
     this.#history = history;
@@ -63,8 +73,20 @@ export class StoredActorReader implements StoredActors {
    * @throws UnreadableRecordError if the state is damaged
    */
   async peek(token: string): Promise<MachineView | undefined> {
+    const stored = await this.#read(token);
+    return stored && this.#viewOf(token, stored, (reason) => this.#warnUnmigrated(token, reason));
+  }
+
+  /** Reads and matches a record. If the match computes added fields, the actor's owner is asked to store them first. */
+  async #read(token: string, mayAskOwner = true): Promise<MatchedRecord | undefined> {
     const data = await this.#records.get(token);
-    return data && this.#viewOf(token, this.#decode(token, data), (reason) => this.#warnUnmigrated(token, reason));
+    if (data === undefined) return undefined;
+    const record = this.#decode(token, data);
+    const match = matchRecord(this.#definition, token, record);
+    if (match.computed === undefined || !mayAskOwner) return { data, record, match };
+    // The view omits these fields if the owner is unreachable, or still runs a definition without them.
+    await this.#readFromOwner(token, record.key).catch(() => undefined);
+    return this.#read(token, false);
   }
 
   /** Warns only once, because one deployment may leave thousands of actors unreadable. */
@@ -82,8 +104,11 @@ export class StoredActorReader implements StoredActors {
   }
 
   /** A record may hold no actor, but one whose state cannot be decoded must not pass for that. */
-  #viewOf(token: string, record: KeyedRecord, onUnmigrated?: (reason: string) => void): MachineView | undefined {
-    const match = matchRecord(this.#definition, token, record);
+  #viewOf(
+    token: string,
+    { record, match }: MatchedRecord,
+    onUnmigrated?: (reason: string) => void,
+  ): MachineView | undefined {
     const view = storedView(this.#definition, token, record, match);
     const finding = findBlockingFinding(match.findings);
     if (finding === undefined) return view;
@@ -97,13 +122,13 @@ export class StoredActorReader implements StoredActors {
   }
 
   /** Like `peek`, but also returns the actor's pending work, and why it cannot continue if that is so. */
-  async inspect(token: string): Promise<InspectedActor | undefined> {
-    const data = await this.#records.get(token);
-    const view = data && this.#viewOf(token, this.#decode(token, data));
-    if (data === undefined || view === undefined) return undefined;
+  async inspect(token: string, mayAskOwner = true): Promise<InspectedActor | undefined> {
+    const stored = await this.#read(token, mayAskOwner);
+    const view = stored && this.#viewOf(token, stored);
+    if (stored === undefined || view === undefined) return undefined;
     const definition = this.#definition;
-    const record = this.#decode(token, data);
-    const { running: state, findings } = matchRecord(definition, token, record);
+    const { data, record, match } = stored;
+    const { running: state, findings } = match;
     const job = await this.#queries.index.jobs?.inspect(token, record.key, data);
     const entries = { id: `${definition.name}/${token}`, store: entriesOf(record) };
     const pending = pendingWorkOf({ ...entries, definition, state, job }, this.#clock.now());
@@ -153,7 +178,7 @@ export class StoredActorReader implements StoredActors {
       return { items: actors.map((job) => [jobs.describe(job)]), jobStates: jobs.countByState(this.states) };
     const readItems = async ({ key, status }: KeyedActorSummary) => {
       if (status !== 'active') return [];
-      const actor = await this.inspect(tokenOf(this.#definition.name, key)).catch((error: unknown) => {
+      const actor = await this.inspect(tokenOf(this.#definition.name, key), false).catch((error: unknown) => {
         // One damaged actor must not hide the work of the others.
         if (!(error instanceof UnreadableRecordError)) throw error;
       });

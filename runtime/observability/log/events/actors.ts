@@ -142,7 +142,7 @@ export const durableActorEvents = {
     '<unit> stopped with <count> unacknowledged events, which may be lost. Await each send, or give the child a longer shutdown time',
   ),
   long_queue: warn(
-    'an event for <unit> waited more than 10 s behind other events. To refuse excess events at once, set the `capacity` option of keyed()',
+    'an event for <unit> waited more than 10 s behind other events, because <reason>. Set it to refuse excess events at once',
   ),
   outbox_event_ignored: warn(
     'an outbox event for <unit> became a dead letter, because this version of its machine does not know the type <event>',

@@ -63,7 +63,7 @@ describe.each([
 
   test.each(permissions)('%s reveals nothing else on any HTTP route', async (_name, send, read, sees) => {
     const authorize = ({ request, action }: Access) =>
-      request.headers.has('x-user') ? { caller: 'ann', audience: 'staff' } : { send, read }[action];
+      request.headers.has('x-user') ? { caller: 'ann', audience: 'staff' } : { send, read }[action as 'send' | 'read'];
     const { post, get, follow, followMany } = await startGateway(shop, { authorize }, options);
     const asAnn = { 'x-user': 'ann' };
     expect((await post('a', { type: 'claim' }, { ...asAnn, 'idempotency-key': 'claim' })).reply).toBe(
