@@ -120,12 +120,14 @@ export class StartDeclinedError extends IsochronError {
 }
 
 /**
- * An invoked task was interrupted when its actor exited, and was not retried after the restore. The machine receives
- * this error in the task's `onError`.
+ * An invoked task was interrupted when its actor exited, and was not retried after the restore. It may or may not
+ * have had its effect. The machine receives this error in the task's `onError`.
  */
 export class InterruptedError extends IsochronError {
   constructor(invoke: string, source: string, cause = 'when its actor ended') {
-    super('INTERRUPTED', 503, `'${source}' was interrupted ${cause}`, { details: { invoke, source } });
+    super('INTERRUPTED', 503, `'${source}' was interrupted ${cause}, so its outcome is unknown`, {
+      details: { invoke, source },
+    });
   }
 }
 

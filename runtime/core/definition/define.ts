@@ -44,7 +44,7 @@ import {
   type RestorePolicy,
 } from '../state/restore.ts';
 import { checkUnstoredFields } from '../state/unstoredFields.ts';
-import { requireNoTasks } from './durableRules.ts';
+import { asyncActionError, isAsyncFunction, requireNoTasks, requireSynchronousActions } from './durableRules.ts';
 import {
   type ActorNameOf,
   type CheckedKeys,
@@ -449,7 +449,8 @@ export const findMachineProblem = (machine: unknown): string | undefined => {
 /**
  * Defines an actor. Validates the definition and returns it unchanged.
  * @throws DefinitionError if the name does not match `[A-Za-z0-9_:-]{1,128}`, if `operable`, `defers`, `replies` or
- * `errors` lists an event that the machine does not have, or if `durable`, `every` or `restore` is invalid for the machine
+ * `errors` lists an event that the machine does not have, or if `durable`, `every` or `restore` is invalid for the machine.
+ * A durable definition is also refused if it has an `async` action, or a task but no `restore.idempotent`.
  */
 export const defineActor: DefineActor<ActorWorld> = (definition) => {
   checkDefinition(definition as unknown as AnyDefinition);
@@ -486,34 +487,41 @@ const checkDefinition = (definition: AnyDefinition): void => {
   if (typeof context !== 'function') checkUnstoredFields(definition.machine, definition.durable?.except, context);
   checkRenamedStates(definition.name, definition.machine, definition.durable?.renamed);
   checkRestoreOptions(definition.name, definition.machine, definition.restore as RestoreOptions);
-  if (definition.durable !== undefined && definition.restore?.idempotent === undefined)
-    requireNoTasks(definition.name, definition.machine);
+  if (definition.durable !== undefined) {
+    if (definition.restore?.idempotent === undefined) requireNoTasks(definition.name, definition.machine);
+    requireSynchronousActions(definition.name, definition.machine);
+  }
   registerDefinition(definition, readUptimeMs());
 };
 
-const effectNameCache = new WeakMap<AnyStateMachine, ReadonlySet<string>>();
+const effectKindCache = new WeakMap<AnyStateMachine, ReadonlyMap<string, 'action' | 'actor'>>();
 
 /** Returns the names that `effects` may contain: the placeholders of the machine and of all its child machines. */
-const allowedEffectNames = (machine: AnyStateMachine): ReadonlySet<string> => {
-  const names =
-    effectNameCache.get(machine) ??
-    new Set(
-      [...collectMachines(machine)].map(placeholdersOf).flatMap(({ actions, actors }) => [...actions, ...actors]),
-    );
-  effectNameCache.set(machine, names);
-  return names;
+const effectKindsOf = (machine: AnyStateMachine): ReadonlyMap<string, 'action' | 'actor'> => {
+  const cachedKinds = effectKindCache.get(machine);
+  if (cachedKinds !== undefined) return cachedKinds;
+  const kinds = new Map<string, 'action' | 'actor'>();
+  for (const { actions, actors } of [...collectMachines(machine)].map(placeholdersOf)) {
+    for (const name of actors) kinds.set(name, kinds.get(name) ?? 'actor');
+    for (const name of actions) kinds.set(name, 'action');
+  }
+  effectKindCache.set(machine, kinds);
+  return kinds;
 };
 
-/** @throws DefinitionError naming the first placeholder without an effect, or effect without a placeholder */
+/** @throws DefinitionError on a placeholder without an effect, the reverse, or a durable actor's `async` action */
 export const checkEffects = (definition: AnyDefinition, effects: object): void => {
   const { actions, actors } = placeholdersOf(definition.machine);
   const isMissing = (name: string): boolean => typeof (effects as Record<string, unknown>)[name] !== 'function';
   const missingEffect = actions.find(isMissing) ?? actors.find(isMissing);
   if (missingEffect !== undefined)
     throw new DefinitionError(definition.name, missingEffect, 'is a placeholder without an effect');
-  const extraEffect = Object.keys(effects).find((name) => !allowedEffectNames(definition.machine).has(name));
-  if (extraEffect !== undefined)
-    throw new DefinitionError(definition.name, extraEffect, 'is an effect without a placeholder');
+  for (const [name, effect] of Object.entries(effects)) {
+    const kind = effectKindsOf(definition.machine).get(name);
+    if (kind === undefined) throw new DefinitionError(definition.name, name, 'is an effect without a placeholder');
+    if (kind === 'action' && definition.durable !== undefined && isAsyncFunction(effect))
+      throw asyncActionError(definition.name, 'effects', name);
+  }
 };
 
 const noFacts: readonly PublishedFact[] = [];

@@ -1,14 +1,14 @@
 /** Refuses the parts of a durable definition that could otherwise lose or repeat a side effect. */
 import type { AnyStateMachine } from 'xstate';
 import { DefinitionError } from '../../options/definitionError.ts';
-import { findJobLogic, isTaskLogic } from '../machine/taskLogic.ts';
-import { isInlineSource, logicByName, machinesWithin } from '../state/actorSources.ts';
+import { actionsOf } from '../evolution/machineActions.ts';
+import { findJobLogic } from '../machine/taskLogic.ts';
+import { builtInActionOf } from '../machine/xstatePrivate.ts';
+import { isInlineSource, machinesWithin, taskNamesOf } from '../state/actorSources.ts';
 
 /** @throws DefinitionError if the machine has a task. Call it for a definition without `restore.idempotent`. */
 export const requireNoTasks = (actor: string, machine: AnyStateMachine): void => {
-  const names = machinesWithin(machine)
-    .flatMap((member) => [...logicByName(member)])
-    .flatMap(([name, logic]) => (isTaskLogic(logic) && findJobLogic(logic) === undefined ? name : []));
+  const names = taskNamesOf(machine, (logic) => findJobLogic(logic) === undefined);
   if (names.length === 0) return;
   const list = [...new Set(names)].map((name) => `'${name}'`).join(', ');
   throw new DefinitionError(
@@ -18,4 +18,25 @@ export const requireNoTasks = (actor: string, machine: AnyStateMachine): void =>
   restore: { idempotent: ${names.some(isInlineSource) ? 'true' : `[${list}]`} } // It runs again. List only the tasks that are safe to run twice.
   restore: { idempotent: [] } // It never runs twice: it takes \`onError\` with an unknown outcome, or becomes a dead letter.`,
   );
+};
+
+export const isAsyncFunction = (value: unknown): boolean =>
+  typeof value === 'function' && Reflect.get(value, Symbol.toStringTag) === 'AsyncFunction';
+
+export const asyncActionError = (actor: string, field: string, name: string): DefinitionError =>
+  new DefinitionError(
+    actor,
+    field,
+    `has an async action ('${name}'), which a durable actor can neither await nor retry. Invoke it as a task instead: invoke: { src: fromPromise(…) }`,
+  );
+
+/** @throws DefinitionError if the machine or one of its child machines has an `async` action */
+export const requireSynchronousActions = (actor: string, machine: AnyStateMachine): void => {
+  for (const member of machinesWithin(machine))
+    for (const action of actionsOf(member)) {
+      const { assignment, collect } = builtInActionOf(action) ?? {};
+      if (![action, assignment, collect].some(isAsyncFunction)) continue;
+      const [name] = Object.entries(member.implementations.actions).find(([, named]) => named === action) ?? [];
+      throw asyncActionError(actor, 'machine', name ?? ((action as () => unknown).name || 'inline'));
+    }
 };

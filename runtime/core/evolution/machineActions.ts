@@ -4,7 +4,7 @@
  */
 import type { AnyStateMachine } from 'xstate';
 import { stateNodesOf } from '../definition/machineNames.ts';
-import { type BuiltInAction, builtInActionOf } from '../machine/xstatePrivate.ts';
+import { type BuiltInAction, builtInActionOf, transitionsOf } from '../machine/xstatePrivate.ts';
 import { originalOf } from '../state/actorSources.ts';
 import { createDummy } from './dummies.ts';
 
@@ -18,15 +18,18 @@ export const resolveBuiltInActions = (
     return builtInActionOf(typeof name === 'string' ? machine.implementations.actions[name] : action) ?? [];
   });
 
+/** Returns the actions that a machine registers or uses, without those of its child machines. */
+export const actionsOf = (machine: AnyStateMachine): readonly unknown[] => [
+  ...Object.values(machine.implementations.actions),
+  ...stateNodesOf(machine.root).flatMap((node) => [
+    ...node.entry,
+    ...node.exit,
+    ...transitionsOf(node).flatMap(({ actions }) => actions),
+  ]),
+];
+
 const allBuiltInActions = (machine: AnyStateMachine): readonly BuiltInAction[] =>
-  resolveBuiltInActions(machine, [
-    ...Object.values(machine.implementations.actions),
-    ...stateNodesOf(machine.root).flatMap(({ entry, exit, initial, transitions, always = [] }) => [
-      ...entry,
-      ...exit,
-      ...[initial, ...always, ...[...transitions.values()].flat()].flatMap(({ actions }) => actions),
-    ]),
-  ]);
+  resolveBuiltInActions(machine, actionsOf(machine));
 
 /** Wraps a function of a machine, so that it runs once for each machine that the user wrote. */
 export const cachedByMachine = <T>(compute: (machine: AnyStateMachine) => T): ((machine: AnyStateMachine) => T) => {

@@ -1,9 +1,10 @@
 /** Runs a definition's `migrate` function on a stored state. */
 import { errorText } from '../../../protocol/errors.ts';
 import { runInEmptyContext } from '../../base/asyncContext.ts';
+import { copyChanges } from '../machine/copyChanges.ts';
 import type { DelayedEvent, PersistedChild, PersistedState } from '../machine/persistedState.ts';
 import { type DurableOptions, findInvalidStateField } from '../state/restore.ts';
-import { collectChildren, collectTimers, mapDescendants, mapTimers } from '../state/storedTree.ts';
+import { collectChildren, collectTimers, isRunningTask, mapDescendants, mapTimers } from '../state/storedTree.ts';
 import type { ReportFinding } from './findings.ts';
 
 /** @throws an Error that explains why the value is not a state */
@@ -27,9 +28,8 @@ export const migrateState = (options: DurableOptions, version: number, state: Pe
   const versionText = `of version ${version}, not ${targetVersion}`;
   if (migrate === undefined)
     throw new Error(`the stored state is ${versionText}, and the definition has no \`migrate\``);
-  const keysBeforeMigration = new Set(
-    [...collectTimers(state), ...collectChildren(state).values()].map(comparisonKeyOf),
-  );
+  const childrenBefore = collectChildren(state);
+  const keysBeforeMigration = new Set([...collectTimers(state), ...childrenBefore.values()].map(comparisonKeyOf));
   // An `origin` identifies the `after` or `invoke` that started a timer or child. Drop it if the migration has changed
   // the timer or child, so that it is matched by its new id instead.
   const dropOriginIfChanged = <T extends DelayedEvent | PersistedChild>(work: T): T => {
@@ -39,11 +39,26 @@ export const migrateState = (options: DurableOptions, version: number, state: Pe
   let migrated: unknown;
   try {
     // A query migrates a state too, and must get the same result as the actor.
-    migrated = runInEmptyContext(() => migrate(state, version));
+    migrated = copyChanges(runInEmptyContext(() => migrate(state, version)));
   } catch (error) {
     throw new Error(`the stored state is ${versionText}, and its migration failed: ${errorText(error)}`);
   }
-  return mapTimers(mapDescendants(validateState(migrated), dropOriginIfChanged), dropOriginIfChanged);
+  return mapTimers(
+    mapDescendants(withAddedTasksHeld(validateState(migrated), childrenBefore), dropOriginIfChanged),
+    dropOriginIfChanged,
+  );
+};
+
+/**
+ * Marks the tasks that a migration has added as not started. If it has also removed a running task, an added one may be
+ * that task under another id, so it counts as interrupted.
+ */
+const withAddedTasksHeld = (state: PersistedState, before: ReadonlyMap<string, PersistedChild>): PersistedState => {
+  const after = collectChildren(state);
+  if ([...before].some(([path, child]) => isRunningTask(child) && !after.has(path))) return state;
+  return mapDescendants(state, (child, path) =>
+    before.has(path) || !isRunningTask(child) ? child : { resumption: 'start', ...child },
+  );
 };
 
 /** Warns about each child to which a migration has added a field `input`, which nothing reads. */

@@ -20,6 +20,7 @@ import { errorText } from '../../../protocol/errors.ts';
 import type { EventReport } from '../../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { Clock } from '../../../timing/clock.ts';
+import { delay } from '../../../timing/waiting.ts';
 import { redactedErrorText } from '../../observability/log/redact.ts';
 import type { Tracing } from '../../world/world.ts';
 import { type ChildHandle, type ChildHooks, type ChildView, reportFailedEvent } from '../child/child.ts';
@@ -74,6 +75,7 @@ import type { TimeSlicing } from './transaction.ts';
 
 /** So few overdue timers fire without a break, which keeps the handling of an ordinary event synchronous. */
 const unslicedTimersMax = 8;
+const writeRetryMs = 1_000;
 
 /**
  * The lifecycle of an instance:
@@ -208,6 +210,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   #restartMachine(getState: () => StateToRestore | undefined): void {
     this.#phase = 'stopping';
     this.environment.transaction?.discardDispatch();
+    this.#parts.engine.existingTasks?.holdUncommitted();
     this.#parts.scope.close();
     this.#parts.engine.stop();
     this.#phase = 'running';
@@ -461,6 +464,14 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     return this.#stateSaver?.timers ?? [];
   }
 
+  async whenCommitted(): Promise<void> {
+    // Yield first, so that the commit does not begin in the middle of the dispatch.
+    await undefined;
+    // A plain actor survives a failed write, and repeats it after each dispatch, including that of this timer.
+    while (this.#stateSaver?.durable?.isStateUnwritten) await delay(this.scope, writeRetryMs);
+    await this.environment.transaction?.whenCommitted();
+  }
+
   onHeldTaskTimedOut(name: string): void {
     this.environment.log.warn('held_task_timed_out', { unit: this.id, work: name });
   }
@@ -587,10 +598,18 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     return this.#dispatchDepth > 0;
   }
 
-  /** Called for an interrupted task that cannot be retried and has no `onError` handler. */
+  /** Called for an interrupted task that must not run again and has no `onError` handler. */
   onTaskAbandoned(event: AnyEventObject): void {
     this.environment.log.error('work_abandoned', { child: String(event.actorId) });
     this.reportDeadLetter(internalEnvelope(event), { reason: 'crashed', error: errorText(event.error) });
+  }
+
+  /** The action's event has long been handled and must not be resent, so a durable actor's letter only holds the error. */
+  onActionRejected(action: string, error: unknown): void {
+    const failure = { reason: 'crashed', error: redactedErrorText(error), stack: errorStack(error) } as const;
+    if (this.definition.durable !== undefined)
+      this.reportDeadLetter(internalEnvelope({ type: 'isochron.action', action, error }), failure);
+    this.crash(error);
   }
 
   /** The effect that is running synchronously: a task's path, or `''` for an action. */
@@ -729,7 +748,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Returns true, once for each job, if a task whose dead letter was resent should run this failed job again. */
   claimJobRetry(job: string): boolean {
-    return this.#parts?.engine.claimJobRetry(job) === true;
+    return this.#parts?.engine.existingTasks?.claimJobRetry(job) === true;
   }
 
   // ── Dispatch and exit ─────────────────────────────────────────────────────
@@ -770,6 +789,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       this.#scheduleRunner?.onSaved();
       this.#idempotencyKeys?.onDispatchEnded(/* hasFailed */ false);
       this.#reportCancelledRetries(cancelledEvents);
+      this.#parts.engine.existingTasks?.onSaved();
     } catch (error) {
       this.crash(error);
     }

@@ -61,7 +61,7 @@ type Incarnation = Subscriber &
     readonly wantsEmitted: boolean;
     /** See `Instance.effect`. */
     readonly effect: string | undefined;
-    /** See `Engine.claimJobRetry`. */
+    /** See `Tasks.claimJobRetry`. */
     claimJobRetry(job: string): boolean;
   };
 

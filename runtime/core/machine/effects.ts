@@ -35,8 +35,8 @@ export interface EffectHost {
   onLateResult(): void;
   /** Runs `run` and attributes its errors to the host. */
   guard(run: () => void): void;
-  /** Reports that an asynchronous action has rejected. */
-  crash(error: unknown): void;
+  /** Reports that the promise which an action has returned has rejected. */
+  onActionRejected(name: string, error: unknown): void;
 }
 
 const effectDoneType = 'effect.done';
@@ -53,9 +53,12 @@ export class EffectRunner {
 
   /** If the action returns a promise, a graceful stop waits for it and a rejection crashes the instance. */
   runAction(name: string, params: unknown): void {
-    const host = this.#host;
     const result = this.#call(runningAction, name, params);
-    if (isPromiseLike(result)) host.scope.awaitOnStop(result.then(undefined, (error: unknown) => host.crash(error)));
+    if (isPromiseLike(result)) this.#host.scope.awaitOnStop(this.watchAction(name, result));
+  }
+
+  watchAction(name: string, result: PromiseLike<unknown>): PromiseLike<unknown> {
+    return result.then(undefined, (error: unknown) => this.#host.onActionRejected(name, error));
   }
 
   /**
@@ -130,6 +133,8 @@ export const createEffectBinder = (runnerOf: RunnerFinder) => (machine: AnyState
   const bindActor = (name: string, isTask: boolean) =>
     brandPlaceholder(isTask ? 'task' : 'activity', createEffectLogic(runnerOf, name, isTask));
   return {
+    watchAction: (system: object, name: string, result: PromiseLike<unknown>) =>
+      runnerOf(system).watchAction(name, result),
     actions: Object.fromEntries(actions.map((name) => [name, bindAction(name)])),
     actors: Object.fromEntries(actors.map((name) => [name, bindActor(name, tasks.includes(name))])),
   };

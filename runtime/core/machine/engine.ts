@@ -120,7 +120,7 @@ export class Engine {
       ...(savedState !== undefined && { snapshot: rootSnapshotOf(machine, savedState.state) }),
     });
     (this.#actor.system as HostedSystem)[engineSymbol] = this;
-    trackActors(this.#actor);
+    trackActors(this.#actor, onChildStart);
     if (host.isSaved) this.#installInterceptor();
     if (savedState === undefined) {
       this.#actor.subscribe(host);
@@ -159,9 +159,6 @@ export class Engine {
 
   /** Starts the machine. After a restore, the caller must call `resumeWork` next. */
   start(): void {
-    const { concurrency, retriesErrors, idempotent } = this.host.definition.restore ?? {};
-    const mayRetry = retriesErrors === true || (idempotent !== undefined && this.host.isSaved);
-    if (concurrency !== undefined || mayRetry || this.host.admissionMs !== undefined) this.#openTasks();
     this.noteEvent(initEvent);
     this.#actor.start();
     if (this.#restoration === undefined) return;
@@ -197,21 +194,21 @@ export class Engine {
     });
   }
 
-  /** Runs a step after a delay. It is postponed while the engine is paused, because no task may start then. */
-  #runStepAfter(delayMs: number, run: () => void, cause?: DispatchCause): void {
-    this.#clock.after(delayMs, () => {
-      if (this.#pausedEvents === undefined) this.#runStep(run, cause);
-      else this.#runStepAfter(pausedPollMs, run, cause);
-    });
+  /** Runs a step now or after a delay. It is postponed while the engine is paused, because no task may start then. */
+  #runStepAfter(delayMs: number | undefined, run: () => void, cause?: DispatchCause): void {
+    if (delayMs !== undefined) this.#clock.after(delayMs, () => this.#runStepAfter(undefined, run, cause));
+    else if (this.#pausedEvents === undefined) this.#runStep(run, cause);
+    else this.#runStepAfter(pausedPollMs, run, cause);
   }
 
-  /** The table of tasks. It is created on first use, because most tasks simply start with their state. */
+  /** The table of tasks. It is created on first use, because most actors have none. */
   get tasks(): Tasks {
-    return this.#openTasks();
+    this.#tasks ??= new Tasks(this.#actor, this.host, (delayMs, run) => this.#runStepAfter(delayMs, run));
+    return this.#tasks;
   }
 
-  #openTasks(): Tasks {
-    this.#tasks ??= new Tasks(this.#actor, this.host, (delayMs, run) => this.#runStepAfter(delayMs, run));
+  /** The table of tasks, if it has been needed so far. */
+  get existingTasks(): Tasks | undefined {
     return this.#tasks;
   }
 
@@ -245,11 +242,6 @@ export class Engine {
       });
     });
     return effect;
-  }
-
-  /** See `Tasks.claimJobRetry`. */
-  claimJobRetry(job: string): boolean {
-    return this.#tasks?.claimJobRetry(job) === true;
   }
 
   /** Sends a parsed event to the root machine. XState then calls `transition`, and afterwards runs the effects. */
@@ -396,6 +388,14 @@ export const engineOf = (system: HostedSystem): Engine => {
   const engine = system[engineSymbol];
   if (engine === undefined) throw new Error('an effect ran in an XState actor system that Isochron does not host');
   return engine;
+};
+
+/** In an actor that has no saved state, `restore` options or drain, a task simply starts with its state. */
+const onChildStart = (child: AnyActorRef): void => {
+  const engine = engineOf(child.system);
+  const { isSaved, definition, admissionMs } = engine.host;
+  const needsTable = isSaved || definition.restore !== undefined || admissionMs !== undefined;
+  if (needsTable && isTaskLogic(logicOf(child))) engine.tasks.intercept(child);
 };
 
 const bindPlaceholders = createEffectBinder((system) => engineOf(system).effectRunner);

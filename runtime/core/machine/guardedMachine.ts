@@ -1,16 +1,17 @@
 /**
- * The runtime runs a copy of each machine and of its child machines. The copy aborts infinite transition loops, warns about
- * delays that are not numbers and, for a durable actor, keeps the instances from sharing parts of their contexts.
+ * The runtime runs a copy of each machine and of its child machines. The copy aborts infinite transition loops, and
+ * rejects delays that are not numbers. For a durable actor, it also keeps the instances from sharing parts of their
+ * contexts, and watches the promises that actions return.
  */
 import type { AnyStateMachine } from 'xstate';
-import { isMap, isPlainObject, isSet } from '../../../protocol/valueTypes.ts';
-import { warnOnce } from '../../options/warnings.ts';
+import { isPromiseLike } from '../../../timing/promises.ts';
 import { isMachine, stateNodesOf } from '../definition/machineNames.ts';
 import { originalMachines } from '../state/actorSources.ts';
 import { checkUnstoredFields } from '../state/unstoredFields.ts';
 import { isStorable } from '../state/values.ts';
+import { copyChanges } from './copyChanges.ts';
 import { deepCopy } from './deepCopy.ts';
-import { builtInActionOf, mapLogicOfChildren, replaceInlineParts } from './xstatePrivate.ts';
+import { type BuiltInAction, builtInActionOf, mapLogicOfChildren, replaceInlineParts } from './xstatePrivate.ts';
 
 /**
  * Maximum number of microsteps per event. Exceeding it indicates an infinite `always` or `raise` loop. Real statecharts
@@ -20,7 +21,13 @@ const microstepsMax = 1_000;
 
 type Fields = Readonly<Record<string, unknown>>;
 
-type EffectBinder = (machine: AnyStateMachine) => { readonly actions: object; readonly actors: object };
+type ActionWatcher = (system: object, name: string, result: PromiseLike<unknown>) => unknown;
+
+type EffectBinder = (machine: AnyStateMachine) => {
+  readonly actions: object;
+  readonly actors: object;
+  readonly watchAction: ActionWatcher;
+};
 
 const mapFields = (fields: object, map: (value: unknown, name: string) => unknown): Fields =>
   Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, map(value, name)]));
@@ -33,18 +40,28 @@ const mapFields = (fields: object, map: (value: unknown, name: string) => unknow
 export const copyWithSafetyChecks = (
   machine: AnyStateMachine,
   unstoredFields: readonly string[] | undefined,
-  bindEffects?: EffectBinder,
+  bindEffects: EffectBinder,
 ): AnyStateMachine => {
   const { actions, actors, delays } = machine.implementations;
   // `durable.except` applies only to the root machine, so the children of a durable actor get an empty list.
   const wrapLogic = <T>(logic: T): T =>
     isMachine(logic) ? (copyWithSafetyChecks(logic, unstoredFields && [], bindEffects) as T) : logic;
-  const wrapAction = <T>(action: T): T =>
-    withCheckedDelay(machine, unstoredFields === undefined ? action : withFreshCollections(action, unstoredFields));
-  const effects = bindEffects?.(machine);
+  const effects = bindEffects(machine);
+  const wrapAction = <T>(action: T, name?: unknown): T => {
+    const builtIn = builtInActionOf(action);
+    if (builtIn?.collect !== undefined) return withWrappedQueue(builtIn, wrapAction) as T;
+    if (builtIn?.delay !== undefined) return withCheckedDelay(machine, builtIn) as T;
+    if (unstoredFields === undefined || typeof action !== 'function') return action;
+    if (builtIn !== undefined) return builtIn.assignment ? (withCopiedValues(builtIn, unstoredFields) as T) : action;
+    return withWatchedResult(
+      action as CustomAction,
+      typeof name === 'string' ? name : action.name,
+      effects.watchAction,
+    ) as T;
+  };
   const copy = machine.provide({
-    actions: { ...mapFields(actions, wrapAction), ...effects?.actions },
-    actors: { ...mapFields(actors, wrapLogic), ...effects?.actors },
+    actions: { ...mapFields(actions, wrapAction), ...effects.actions },
+    actors: { ...mapFields(actors, wrapLogic), ...effects.actors },
     delays: mapFields(delays, (delay, name) => checkedDelay(machine, `the delay '${name}'`, delay)),
   } as never);
   for (const node of stateNodesOf(copy.root)) replaceInlineParts(node, wrapAction, wrapLogic);
@@ -62,7 +79,7 @@ const isolateInitialContexts = (
   machine: AnyStateMachine,
   copy: AnyStateMachine,
   unstoredFields: readonly string[],
-  bindEffects?: EffectBinder,
+  bindEffects: EffectBinder,
 ): void => {
   const addSafetyChecks = (logic: unknown): unknown => wrapSpawnedMachine(logic, bindEffects);
   const { getInitialSnapshot, restoreSnapshot } = copy;
@@ -80,7 +97,7 @@ const isolateInitialContexts = (
 const spawnedMachineCache = new WeakMap<AnyStateMachine, AnyStateMachine>();
 
 /** Adds the safety checks to a machine that was passed inline to `spawn`, and so could not be copied in advance. */
-const wrapSpawnedMachine = (logic: unknown, bindEffects?: EffectBinder): unknown => {
+const wrapSpawnedMachine = (logic: unknown, bindEffects: EffectBinder): unknown => {
   if (!isMachine(logic) || originalMachines.has(logic)) return logic;
   if (!spawnedMachineCache.has(logic)) spawnedMachineCache.set(logic, copyWithSafetyChecks(logic, [], bindEffects));
   return spawnedMachineCache.get(logic);
@@ -105,49 +122,64 @@ const createContextFactory =
     });
   };
 
-const isEmptyCollection = (value: unknown): boolean => {
-  if (typeof value !== 'object' || value === null || Object.isFrozen(value) || !isStorable(value)) return false;
-  if (isMap(value) || isSet(value)) return value.size === 0;
-  return (Array.isArray(value) || isPlainObject(value)) && Object.keys(value).length === 0;
-};
+/** A built-in action is a function whose properties hold its arguments and its behaviour. */
+const withProperties = (action: BuiltInAction, properties: Partial<BuiltInAction>): unknown =>
+  Object.assign((action as unknown as () => void).bind(undefined), action, properties);
 
-/**
- * Makes `assign({ items: [] })` create a new array each time. XState gives every instance the same one, so an item that
- * one actor adds in place would be stored in the others. A constant with content stays shared, because a guard may
- * recognise it by identity.
- */
-const withFreshCollections = <T>(action: T, unstoredFields: readonly string[]): T => {
-  const assignment = builtInActionOf(action)?.assignment;
-  if (typeof action !== 'function' || typeof assignment !== 'object') return action;
-  const freshAssignment = mapFields(assignment, (value, name) => {
-    if (unstoredFields.includes(name) || !isEmptyCollection(value)) return value;
-    const emptyCollection = deepCopy(value);
-    return () => deepCopy(emptyCollection);
+/** Applies the safety checks to the actions that an `enqueueActions` chooses at run time. */
+const withWrappedQueue = (action: BuiltInAction, wrapAction: (action: unknown) => unknown): unknown =>
+  withProperties(action, {
+    resolve: (...args) => {
+      const [snapshot, params, actions] = action.resolve(...args);
+      return [snapshot, params, actions?.map((enqueued) => wrapAction(enqueued))];
+    },
   });
-  return Object.assign(action.bind(undefined), action, { assignment: freshAssignment });
+
+/** Makes an `assign` copy what it introduces. Fields in `durable.except` stay shared, because they may be caches. */
+const withCopiedValues = (action: BuiltInAction, unstoredFields: readonly string[]): unknown =>
+  withProperties(action, {
+    resolve: (...args) => {
+      const previous = args[1].context;
+      const result = action.resolve(...args);
+      // XState has just created this object, so nothing else has seen it.
+      const { context } = result[0];
+      for (const name of Object.keys(context))
+        if (typeof context[name] === 'object' && !unstoredFields.includes(name))
+          context[name] = copyChanges(context[name], previous[name]);
+      return result;
+    },
+  });
+
+type CustomAction = (args: { readonly system: object }, params: unknown) => unknown;
+
+/** XState ignores what an action returns. The wrapper keeps the function's name, which inspectors show. */
+const withWatchedResult = (action: CustomAction, name: string, watchAction: ActionWatcher): CustomAction => {
+  const wrapper: CustomAction = (args, params) => {
+    const result = action(args, params);
+    if (isPromiseLike(result)) watchAction(args.system, name, result);
+  };
+  return Object.defineProperty(wrapper, 'name', { value: action.name });
 };
 
 /** Checks the delay of a `raise` or a `sendTo`. XState also implements `after` with a `raise`. */
-const withCheckedDelay = <T>(machine: AnyStateMachine, action: T): T => {
-  if (typeof action !== 'function' || !('resolve' in action) || !('delay' in action)) return action;
+const withCheckedDelay = (machine: AnyStateMachine, action: BuiltInAction): unknown => {
   const { delay } = action;
-  if (delay === undefined || Number.isFinite(delay)) return action;
-  if (typeof delay === 'string' && Object.hasOwn(machine.implementations.delays, delay)) return action;
-  const checkedDelayFunction =
-    typeof delay === 'string'
+  const isName = typeof delay === 'string';
+  if (Number.isFinite(delay) || (isName && Object.hasOwn(machine.implementations.delays, delay))) return action;
+  return withProperties(action, {
+    delay: isName
       ? checkedDelay(machine, `the delay '${delay}'`, undefined)
-      : checkedDelay(machine, 'the delay of an action', delay);
-  return Object.assign(action.bind(undefined), action, { delay: checkedDelayFunction });
+      : checkedDelay(machine, 'the delay of an action', delay),
+  });
 };
 
-/** Returns a delay function that yields the same value as `delay`, and warns if that is not a finite number. */
+/** Returns a delay function that throws unless `delay` yields a finite number. XState would send the event at once. */
 const checkedDelay =
   ({ id }: AnyStateMachine, label: string, delay: unknown) =>
   (...args: readonly unknown[]): unknown => {
     const delayMs: unknown = typeof delay === 'function' ? delay(...args) : delay;
     if (Number.isFinite(delayMs)) return delayMs;
     const problem =
-      typeof delayMs === 'number' ? `is ${delayMs}` : `has the type ${typeof delayMs}, so its event is sent at once`;
-    warnOnce('ISOCHRON_INVALID_DELAY', `${id}: ${label}`, `${problem}; it must be a finite number of milliseconds`);
-    return delayMs;
+      typeof delayMs === 'number' || delayMs === undefined ? `is ${delayMs}` : `has the type ${typeof delayMs}`;
+    throw new RangeError(`${id}: ${label} ${problem}, but a delay must be a finite number of milliseconds`);
   };

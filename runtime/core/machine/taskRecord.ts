@@ -8,11 +8,12 @@ import type { AwaitedJob, PersistedChild, RetryState, TaskFailure, TaskResumptio
 /**
  * - `waiting`: the task needs a concurrency slot.
  * - `held`: a drain has left the task to the next process, or that process has not started it yet.
+ * - `committing`: the task must not run twice, so it waits until the state that lists it as running is committed.
  * - `running`: its code is running.
  * - `backoff`: an attempt has failed, and the next one has not begun.
  * - `awaitingJob`: it has no code, and only waits for a durable job (fromJob.ts).
  */
-type TaskPhase = 'waiting' | 'held' | 'running' | 'backoff' | 'awaitingJob';
+type TaskPhase = 'waiting' | 'held' | 'committing' | 'running' | 'backoff' | 'awaitingJob';
 
 /** The wait of a task that has returned the promise of a pool (jobWaits.ts). */
 export interface JobWait {
@@ -43,7 +44,8 @@ export class TaskRecord {
 
   /** How the task would continue in another process, unless moving there would interrupt it. */
   get resumption(): TaskResumption | undefined {
-    return this.savedJob ?? (this.phase === 'running' || this.phase === 'backoff' ? undefined : 'start');
+    const isStartable = this.phase === 'waiting' || this.phase === 'held' || this.phase === 'awaitingJob';
+    return this.savedJob ?? (isStartable ? 'start' : undefined);
   }
 }
 

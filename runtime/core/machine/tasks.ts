@@ -3,6 +3,9 @@
  * soon as its state is entered, but the task may have to wait for a concurrency slot, for the backoff before its next
  * attempt, or for the actor's next process. In the last case it is *held*: it is stored as not started, so a graceful
  * stop cannot interrupt it.
+ *
+ * A task that `restore.idempotent` does not list never runs twice. Its code starts only after a commit has recorded it
+ * as running, so whoever restores the actor knows that it may have had its effect.
  */
 import type { AnyActor, AnyActorLogic, AnyActorRef } from 'xstate';
 import { bindToTrace } from '../../observability/traceCarrier.ts';
@@ -24,7 +27,7 @@ import { preserveInput } from './taskInput.ts';
 import { createFailureEvent, findJobLogic, isTaskLogic } from './taskLogic.ts';
 import { findRecord, recordOf } from './taskRecord.ts';
 import { findTimeoutMs } from './timeLimit.ts';
-import { hasStopped, logicOf, onActorStart, replaceLogic, runningActorsOf } from './xstatePrivate.ts';
+import { hasStopped, logicOf, replaceLogic, runningActorsOf } from './xstatePrivate.ts';
 
 /** What the table needs from the instance whose tasks it holds. */
 export interface TaskHost {
@@ -43,11 +46,13 @@ export interface TaskHost {
   findTaskSlots(task: AnyActorRef): TaskSlots | undefined;
   /** Reports that a timer has ended the state of a held task. */
   onHeldTaskTimedOut(name: string): void;
+  /** Resolves once the saved state is committed. Rejects, or never settles, if the instance ends first. */
+  whenCommitted(): Promise<unknown>;
   guard(run: () => void): void;
 }
 
-/** Runs a step after a delay, as a dispatch of its own. */
-type StepScheduler = (delayMs: number, run: () => void) => void;
+/** Runs a step as a dispatch of its own: after a delay, or at once if that is undefined. */
+type StepScheduler = (delayMs: number | undefined, run: () => void) => void;
 
 interface Launch {
   readonly task: AnyActorRef;
@@ -55,6 +60,7 @@ interface Launch {
   readonly logic: AnyActorLogic;
   /** Runs the task's code, in the trace in which its state was entered. */
   readonly startAttempt: () => void;
+  readonly needsCommit: boolean;
 }
 
 const isActive = ({ task }: Launch): boolean => task.getSnapshot().status === 'active';
@@ -64,22 +70,22 @@ export class Tasks implements DrainableTasks {
   readonly #host: TaskHost;
   readonly #runStepAfter: StepScheduler;
   readonly #heldLaunches = new Set<Launch>();
+  /** The tasks that need a commit, and that no saved state lists as running yet. */
+  readonly #unsavedLaunches: Launch[] = [];
   /** The tasks for which it matters if their state ends first: those that are held, resent or awaiting a job. */
   readonly #watched = new Set<AnyActorRef>();
 
-  /** Takes control of the tasks that start from now on. */
   constructor(root: AnyActor, host: TaskHost, runStepAfter: StepScheduler) {
     this.#root = root;
     this.#host = host;
     this.#runStepAfter = runStepAfter;
-    onActorStart(root, (actor) => this.#intercept(actor));
   }
 
   /** The tasks that have begun and have not finished. */
   get started(): readonly AnyActorRef[] {
     return runningActorsOf(this.#root).filter((task) => {
       const { phase = 'running' } = findRecord(task) ?? {};
-      return (phase === 'running' || phase === 'awaitingJob') && isTaskLogic(logicOf(task));
+      return (phase === 'committing' || phase === 'running' || phase === 'awaitingJob') && isTaskLogic(logicOf(task));
     });
   }
 
@@ -94,23 +100,27 @@ export class Tasks implements DrainableTasks {
 
   // ── Starting ──────────────────────────────────────────────────────────────
 
-  #intercept(task: AnyActorRef): void {
+  /** Takes control of a task that is about to start. */
+  intercept(task: AnyActorRef): void {
     const logic = logicOf(task);
-    if (!isTaskLogic(logic)) return;
-    const { restore } = this.#host.definition;
-    const isIdempotent = restore?.idempotent !== undefined && isIdempotentTask(task, restore.idempotent);
-    const mayRetry = isIdempotent && restore.retriesErrors === true;
-    const mayRunAgain = mayRetry || (isIdempotent && this.#host.isSaved);
+    const { definition, isSaved } = this.#host;
+    const { idempotent, attempts, retriesErrors = attempts !== undefined } = definition.restore ?? {};
+    const isIdempotent = idempotent !== undefined && isIdempotentTask(task, idempotent);
+    const mayRetry = isIdempotent && retriesErrors;
+    // A durable job has the task's idempotency key as its id, so starting its task again only continues the wait.
+    const awaitsDurableJob = findJobLogic(logic) !== undefined && this.#host.idempotencyKeys !== undefined;
+    const needsCommit = isSaved && !isIdempotent && !awaitsDurableJob;
+    const mayRunLater = mayRetry || needsCommit || (isIdempotent && isSaved);
     let launch: Launch | undefined;
     const start: AnyActorLogic['start'] = (_snapshot, actorScope) => {
-      const nextInput = mayRunAgain ? preserveInput(task) : undefined;
+      const nextInput = mayRunLater ? preserveInput(task) : undefined;
       const startAttempt = (): void => {
         const snapshot = task.getSnapshot();
         logic.start?.(nextInput === undefined ? snapshot : { ...snapshot, input: nextInput() }, actorScope);
       };
-      launch = { task, logic, startAttempt: bindToTrace(this.#host.tracing, startAttempt) };
+      launch = { task, logic, startAttempt: bindToTrace(this.#host.tracing, startAttempt), needsCommit };
       if (this.#postpone(launch)) return;
-      if (mayRetry) this.#run(launch);
+      if (mayRetry || needsCommit) this.#run(launch);
       else startAttempt();
     };
     const transition: AnyActorLogic['transition'] = (snapshot, event, actorScope) => {
@@ -162,8 +172,42 @@ export class Tasks implements DrainableTasks {
     });
   }
 
+  #run(launch: Launch): void {
+    if (launch.needsCommit) {
+      recordOf(launch.task).phase = 'committing';
+      this.#host.idempotencyKeys?.forgetPrevious(launch.task);
+      this.#unsavedLaunches.push(launch);
+    } else this.#runCode(launch);
+  }
+
+  /** Starts the tasks that the saved state newly lists as running, once it is committed. Call it after each save. */
+  onSaved(): void {
+    if (this.#unsavedLaunches.length === 0) return;
+    const launches = this.#unsavedLaunches.splice(0);
+    const start = (launch: Launch): void =>
+      this.#runStepAfter(undefined, () => {
+        if (isActive(launch)) this.#runCode(launch);
+      });
+    // A rejection means that the activation has ended, which reports its own failure and stops this machine.
+    this.#host.whenCommitted().then(
+      () => launches.forEach(start),
+      () => {},
+    );
+  }
+
+  /**
+   * Leaves the tasks that are still waiting for their commit to the next incarnation, because their code has not begun.
+   * Returns whether there are any.
+   */
+  holdUncommitted(): boolean {
+    const records = runningActorsOf(this.#root).flatMap((task) => findRecord(task) ?? []);
+    const uncommitted = records.filter(({ phase }) => phase === 'committing');
+    for (const record of uncommitted) record.phase = 'held';
+    return uncommitted.length > 0;
+  }
+
   /** XState already considers the task started and cannot catch a synchronous error, so that becomes a rejection. */
-  #run({ task, logic, startAttempt }: Launch): void {
+  #runCode({ task, logic, startAttempt }: Launch): void {
     recordOf(task).phase = 'running';
     try {
       startAttempt();

@@ -277,6 +277,13 @@ export const sendLater = (
   id: string,
 ): void => source.system.scheduler.schedule(source, target, event, delayMs, id);
 
+/** Returns a state node's transitions of every kind. */
+export const transitionsOf = (node: AnyStateMachine['root']): readonly Pick<AnyTransitionDefinition, 'actions'>[] => [
+  node.initial,
+  ...(node.always ?? []),
+  ...[...node.transitions.values()].flat(),
+];
+
 /**
  * Replaces a state node's inline actions and inline `invoke` logic. It mutates the node, so pass only nodes of a
  * machine copied with `provide`.
@@ -288,8 +295,7 @@ export const replaceInlineParts = (
 ): void => {
   node.entry = node.entry.map(mapAction);
   node.exit = node.exit.map(mapAction);
-  for (const transition of [...node.transitions.values(), node.always ?? []].flat())
-    transition.actions = transition.actions.map(mapAction);
+  for (const transition of transitionsOf(node)) transition.actions = transition.actions.map(mapAction);
   const { invoke } = node.config;
   // The copy shares its `config` with the original machine, so that object is replaced instead of changed.
   if (invoke !== undefined)
@@ -335,6 +341,14 @@ export interface BuiltInAction {
   /** The logic of `spawnChild`, or its name. */
   readonly src?: unknown;
   readonly id?: unknown;
+  /** The callback of `enqueueActions`. */
+  readonly collect?: unknown;
+  /** Returns the next snapshot, the parameters for the action's effect, and the actions that it has enqueued. */
+  readonly resolve: (
+    scope: unknown,
+    snapshot: AnyMachineSnapshot,
+    ...args: readonly unknown[]
+  ) => [AnyMachineSnapshot, unknown, (readonly unknown[] | undefined)?];
 }
 
 export const builtInActionOf = (action: unknown): BuiltInAction | undefined =>
@@ -436,13 +450,19 @@ export const reserveIds = (root: AnyActorRef, reservedIds: ReadonlySet<string>):
 
 const trackingSymbol: unique symbol = Symbol('tracking');
 type TrackedSystem = SystemInternals & {
-  [trackingSymbol]: Pick<SystemInternals, '_register' | '_unregister'> & { running: Set<AnyActorRef> | undefined };
+  [trackingSymbol]: Pick<SystemInternals, '_register' | '_unregister'> & {
+    running: Set<AnyActorRef> | undefined;
+    readonly onChildStart: (child: AnyActorRef) => void;
+  };
 };
 
 // `register` and `unregister` use `this` instead of closures, to save memory with a hundred thousand actor systems.
 function register(this: TrackedSystem, sessionId: string, actor: AnyActorRef): string {
   const tracking = this[trackingSymbol];
-  if (actor._parent !== undefined) tracking.running = (tracking.running ?? new Set<AnyActorRef>()).add(actor);
+  if (actor._parent !== undefined) {
+    tracking.onChildStart(actor);
+    tracking.running = (tracking.running ?? new Set<AnyActorRef>()).add(actor);
+  }
   return tracking._register(sessionId, actor);
 }
 
@@ -453,23 +473,16 @@ function unregister(this: TrackedSystem, actor: AnyActorRef): void {
   this[trackingSymbol]._unregister(actor);
 }
 
-/** Tracks the descendants of a root actor from now on. XState has such a list but does not expose it. */
-export const trackActors = (root: AnyActorRef): void => {
+/**
+ * Tracks the descendants of a root actor from now on. XState has such a list but does not expose it.
+ * @param onChildStart called just before the logic of each descendant starts to run
+ */
+export const trackActors = (root: AnyActorRef, onChildStart: (child: AnyActorRef) => void): void => {
   const system = systemOf(root);
   const { _register, _unregister } = system;
-  Object.assign(system, { [trackingSymbol]: { _register, _unregister, running: undefined } });
+  Object.assign(system, { [trackingSymbol]: { _register, _unregister, running: undefined, onChildStart } });
   system._register = register;
   system._unregister = unregister;
-};
-
-/** Calls `listener` for each starting actor, just before the actor's logic starts to run. */
-export const onActorStart = (root: AnyActorRef, listener: (actor: AnyActorRef) => void): void => {
-  const system = systemOf(root);
-  const { _register } = system;
-  system._register = (sessionId, actor) => {
-    listener(actor);
-    return _register.call(system, sessionId, actor);
-  };
 };
 
 /** Sends an event from a child to its parent, as `sendParent` does. */

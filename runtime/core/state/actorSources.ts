@@ -4,6 +4,7 @@
  */
 import type { AnyActorLogic, AnyActorRef, AnyStateMachine } from 'xstate';
 import { isMachine, stateNodesOf } from '../definition/machineNames.ts';
+import { isTaskLogic } from '../machine/taskLogic.ts';
 import { builtInActionOf } from '../machine/xstatePrivate.ts';
 
 /** The source of a child whose logic was created or chosen inside a function, where no later process can find it. */
@@ -70,6 +71,12 @@ export const machinesWithin = (machine: AnyStateMachine): readonly AnyStateMachi
     for (const logic of logicByName(member).values()) if (isMachine(logic)) machines.add(logic);
   return [...machines];
 };
+
+/** Returns the names of the tasks of a machine and its child machines, optionally only those that `filter` accepts. */
+export const taskNamesOf = (machine: AnyStateMachine, filter = (_logic: AnyActorLogic) => true): readonly string[] =>
+  machinesWithin(machine)
+    .flatMap((member) => [...logicByName(member)])
+    .flatMap(([name, logic]) => (isTaskLogic(logic) && filter(logic) ? name : []));
 
 export const findLogic = (machine: AnyStateMachine, source: string): AnyActorLogic | undefined =>
   logicByName(machine).get(source);

@@ -22,6 +22,7 @@ import { errorCode } from '../errors.ts';
 import { type Finding, findBlockingFinding } from '../evolution/findings.ts';
 import { matchForRestore, type StateEntry, type StateMatch } from '../evolution/matchStored.ts';
 import { currentIdempotencyKeys, type TaskKeys, taskKeysSuffix } from '../evolution/taskKeys.ts';
+import { copyChanges } from '../machine/copyChanges.ts';
 import { deepCopy } from '../machine/deepCopy.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { VisibleState } from '../machine/view.ts';
@@ -104,6 +105,8 @@ export type DurableWorld = Pick<World, 'store' | 'log' | 'metrics' | 'clock'>;
 
 /** The stored state of one actor. */
 export class DurableState {
+  /** Whether the store has failed to write the last state. */
+  isStateUnwritten = false;
   readonly #definition: AnyDefinition;
   readonly #key: string;
   readonly #options: DurableOptions;
@@ -185,7 +188,7 @@ export class DurableState {
     if (usableState === undefined) return undefined;
     const { recover, unreadable } = this.#options;
     if (recover !== undefined) {
-      const state = recover(usableState.state, current);
+      const state = copyChanges(recover(usableState.state, current));
       const fault = findInvalidStateField(state);
       if (fault !== undefined)
         throw new DefinitionError(this.#definition.name, 'durable.recover', `returned a value that ${fault}`);
@@ -246,10 +249,12 @@ export class DurableState {
       (this.#stagedDeferredEvents ?? this.#stagedEntries) === undefined &&
       isStaging(store) &&
       store.putPlainState({ version, state: retainedState, ...this.#nameField });
+    this.isStateUnwritten = false;
     if (isStored) return;
     const measure = isStaging(store) ? store.measure : undefined;
     const { value, bytesMax } = this.#copyState(retainedState, (copied) => copyStateReusingTimers(copied, measure));
     this.#put(this.#key, { version, state: value, ...this.#nameField }, bytesMax + envelopeBytesMax);
+    this.isStateUnwritten = this.#isStoreFailing;
   }
 
   /**

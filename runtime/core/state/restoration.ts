@@ -17,12 +17,12 @@ import type {
   Snapshot,
 } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
-import { warnOnce } from '../../options/warnings.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import { isMachine } from '../definition/machineNames.ts';
 import { InterruptedError } from '../errors.ts';
 import { type InitialContext, initialContextOf } from '../evolution/initialContext.ts';
 import { isCompleteStateValue } from '../evolution/stateNames.ts';
+import { copyChanges } from '../machine/copyChanges.ts';
 import type { PersistedChild, PersistedState } from '../machine/persistedState.ts';
 import { isTaskLogic } from '../machine/taskLogic.ts';
 import { findRecord, recordOf } from '../machine/taskRecord.ts';
@@ -44,11 +44,10 @@ import {
 } from '../machine/xstatePrivate.ts';
 import { hideCaller } from '../messaging/caller.ts';
 import { type ActorPath, pathKey, restoreRefs, type StoredRef } from './actorRefs.ts';
-import { findLogic } from './actorSources.ts';
+import { findLogic, taskNamesOf } from './actorSources.ts';
 import type { DispatchCause } from './crashRecovery.ts';
 import type { MachineState } from './machineState.ts';
 import {
-  findPolicy,
   findRewoundDeadline,
   type IdempotentTasks,
   type RestorePolicies,
@@ -61,7 +60,6 @@ import { childrenOf, collectTimers, hasFinished, historyOf, isRunningTask, machi
 
 /** A state to restore, with the policies for its timers and tasks. */
 export interface StateToRestore {
-  readonly definitionName: string;
   readonly state: PersistedState;
   readonly delays: RestorePolicies;
   readonly idempotent: IdempotentTasks;
@@ -76,7 +74,7 @@ export interface RestorationHost {
   stepAfter(delayMs: number, cause: DispatchCause, run: () => void): void;
   /** Called for a new child that continues the invocation of a placeholder. */
   onReinvoked(child: AnyActorRef): void;
-  /** Called for an interrupted task that cannot be restarted, and whose machine has no handler for the error. */
+  /** Called for an interrupted task that must not run again, and whose machine has no handler for the error. */
   abandoned(event: AnyEventObject): void;
 }
 
@@ -208,7 +206,6 @@ export class Restoration {
       state.restoredTimers.set(copy, { delayMs, rewoundFromMs: findRewoundDeadline(timer, nowMs) });
       if (retry !== undefined) state.timerRetries.set(copy, retry);
       sendLater(source, target, copy, waitMs, id);
-      if (delayMs > 0) this.#warnIfPolicyIsMissing(event);
     }
   }
 
@@ -216,16 +213,6 @@ export class Restoration {
   get restoredWork(): readonly AnyActorRef[] {
     return this.#children.flatMap(({ actor, stored, isPlaceholder }) =>
       isRunningTask(stored) && !isPlaceholder ? actor : [],
-    );
-  }
-
-  #warnIfPolicyIsMissing(timerEvent: AnyEventObject): void {
-    const { definitionName, delays } = this.#stateToRestore;
-    if (findPolicy(timerEvent.type, delays) !== undefined) return;
-    warnOnce(
-      'ISOCHRON_TIMER_RESTARTED',
-      `A restored timer of '${definitionName}'`,
-      "started its full delay again. Set `restore.delays` to { '*': 'deadline' } to keep its deadline, or to { '*': 'restart' } if you intend this.",
     );
   }
 
@@ -240,8 +227,9 @@ export class Restoration {
     for (const child of work)
       if (child.stored.hasFailed === true || !this.#isSafeToStart(child)) this.#reportInterruption(child, host);
     for (const child of work.filter((candidate) => this.#isStillActive(candidate))) {
-      const waitMs =
-        child.stored.hasFailed === true ? 0 : retryDelayMs(child.stored.retry, nowMs, this.#stateToRestore.backoff);
+      const waitMs = this.#mayRestart(child)
+        ? retryDelayMs(child.stored.retry, nowMs, this.#stateToRestore.backoff)
+        : 0;
       const cause = { target: child.actor, step: 'restart' } as const;
       const restart = (): void => this.#restart(child, host);
       if (waitMs === 0) host.step(cause, restart);
@@ -251,6 +239,18 @@ export class Restoration {
 
   #isSafeToStart(child: RestoredChild): boolean {
     return child.stored.resumption !== undefined || this.#isIdempotent(child);
+  }
+
+  /** Activities and callbacks always restart. A child machine without a snapshot would repeat all its tasks. */
+  #mayRestart(child: RestoredChild): boolean {
+    if (child.stored.hasFailed === true) return false;
+    if (this.#isSafeToStart(child)) return true;
+    const snapshot = snapshotOf(child.owner);
+    const source = (child.isPlaceholder && findActiveInvocation(snapshot, child.stored.id)?.src) || child.stored.source;
+    const logic = findLogic(snapshot.machine, source);
+    const { idempotent } = this.#stateToRestore;
+    if (!isMachine(logic)) return logic !== undefined && !isTaskLogic(logic);
+    return taskNamesOf(logic).every((name) => idempotent === true || idempotent.includes(name));
   }
 
   /** Whether `restore.idempotent` lists this child, or an ancestor that was invoked and not spawned. */
@@ -289,32 +289,30 @@ export class Restoration {
     });
   }
 
-  /** Starts interrupted work again. Work that cannot run again is stopped with an `InterruptedError`. */
+  /** Starts interrupted work again. Work that may not or cannot run again is stopped with an `InterruptedError`. */
   #restart(child: RestoredChild, host: RestorationHost): void {
-    const { stored, actor, isPlaceholder } = child;
+    const { stored, actor, path, isPlaceholder } = child;
     if (!this.#isStillActive(child)) return;
-    const mayRun = stored.hasFailed !== true;
-    const restartedActor = mayRun && (isPlaceholder ? reinvoke(child) : actor);
+    const restartedActor = this.#mayRestart(child) && (isPlaceholder ? reinvoke(child) : actor);
     if (restartedActor) {
-      if (!this.#isSafeToStart(child) && isTaskLogic(logicOf(restartedActor)))
-        warnOnce(
-          'ISOCHRON_TASK_REPEATED',
-          `An interrupted task of '${this.#stateToRestore.definitionName}' (${stored.source})`,
-          'is running again. If that is safe, set `restore.idempotent`. Otherwise, give the task an `onError` transition.',
-        );
       // From now on, the task may have side effects, so another restart would interrupt it.
       Object.assign(recordOf(restartedActor), { phase: 'running', savedJob: recordOf(actor).savedJob });
       if (isPlaceholder) host.onReinvoked(restartedActor);
       restartedActor.start();
       return;
     }
-    // The task cannot be restarted, so report it to `onError`. `resumeWork` has skipped that step for idempotent tasks.
-    if (mayRun) this.#reportInterruption(child, host);
+    const hasFailed = stored.hasFailed === true;
+    // `resumeWork` has not reported a task that was safe to start.
+    if (!hasFailed && this.#isSafeToStart(child)) this.#reportInterruption(child, host);
     if (!this.#isStillActive(child)) return;
-    const event = interruptedEventOf(stored);
+    const { input } = actor.getSnapshot();
+    const event = createErrorEvent(path.join('/'), interruptedEventOf(stored).error);
     stopChildSilently(actor, { status: 'error', error: event.error });
-    // Create a dead letter, unless the task failed before the restart and already has one.
-    if (mayRun) host.abandoned(event);
+    // A task that failed before the restart already has a dead letter.
+    if (hasFailed) return;
+    const failure = { letter: event.type, isIncomplete: true, hasInput: !isPlaceholder, input };
+    Object.assign(recordOf(actor), { failure, storedForm: undefined });
+    host.abandoned(event);
   }
 }
 
@@ -426,6 +424,10 @@ export const withRenewedContext = (
       ...Object.fromEntries(except.map((field) => [field, initialContext[field]])),
     };
   }
-  if (restore?.renew !== undefined) context = restore.renew(context, input);
+  if (restore?.renew !== undefined) {
+    const renewed = restore.renew(context, input);
+    const unstoredFields = Object.fromEntries(except.map((field) => [field, renewed[field]]));
+    context = durable === undefined ? renewed : copyChanges(renewed, unstoredFields);
+  }
   return context === state.context ? stateToRestore : { ...stateToRestore, state: { ...state, context } };
 };

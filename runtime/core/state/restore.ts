@@ -58,7 +58,7 @@ export type RestorePolicies = Readonly<Record<string, RestorePolicy>>;
 /** The names of the work that is safe to run twice, or `true` for all work. */
 export type IdempotentTasks = true | readonly string[];
 
-/** The delay before a retry. It starts at `minMs` (default 1,000) and doubles up to `maxMs` (default 30,000). */
+/** The delay before a retry. It starts at `minMs` (default 1,000) and doubles up to `maxMs` (default 60,000). */
 export interface TaskBackoff {
   readonly minMs?: number;
   readonly maxMs?: number;
@@ -71,22 +71,23 @@ export interface TaskBackoff {
 export interface RestoreOptions<Context = MachineContext, Input = unknown> {
   /**
    * Policies by delay name (its digits for a numeric delay) or by the event type of a `raise`, with `*` for all others.
-   * The default is `deadline` for keyed actors and with `idempotent: true`, and otherwise `restart`.
+   * The default is `deadline`, which keyed actors always use.
    */
   readonly delays?: RestorePolicies;
   /**
    * The work that is safe to run twice, by name, or `true` for all work. After a restart it runs again with the same input.
-   * Other interrupted work ends in its `onError` with an `InterruptedError`, and runs again if it has no `onError`.
+   * Any other task never runs twice: if it is interrupted, it takes `onError` with an `InterruptedError`, or becomes a
+   * dead letter. A durable definition with a task requires this option. Pass `[]` if no task may repeat.
    */
   readonly idempotent?: IdempotentTasks;
   /**
-   * How many times a failing idempotent task runs before it becomes a dead letter. A task's first error goes
-   * to its `onError`, unless `retriesErrors` is set. The default is 3.
+   * How many times a failing idempotent task runs before it takes `onError` or becomes a dead letter. Without this
+   * option, the first error goes to `onError`, and a task that has no `onError` runs 3 times.
    */
   readonly attempts?: number;
-  /** Whether an idempotent task uses all its `attempts` before it takes `onError`. The default is `false`. */
+  /** Whether an idempotent task uses all its attempts before it takes `onError`. The default is `true` if `attempts` is set. */
   readonly retriesErrors?: boolean;
-  /** The delay between those attempts. Without this option, the first retry is immediate. */
+  /** The delay between those attempts. By default, it doubles from 1 second up to 60 seconds. */
   readonly backoff?: TaskBackoff;
   /**
    * How many idempotent tasks of each name may run at once in one process, for all actors of this definition. Further
@@ -134,19 +135,12 @@ export const checkRestoreOptions = (
 };
 
 /**
- * Returns the timer policies. With `idempotent: true`, the default is `deadline`, as for keyed actors. Otherwise, it
- * stays `restart`, on which existing applications rely.
- */
-export const policiesOf = ({ delays = {}, idempotent }: RestoreOptions = {}): RestorePolicies =>
-  idempotent === true ? { '*': 'deadline', ...delays } : delays;
-
-/**
  * Returns the policy for a timer's event type. The type `xstate.after.<delay>.<state id>` cannot be split, because both
  * parts may contain dots, so each configured name is tried as a prefix.
  */
-export const findPolicy = (type: string, policies: RestorePolicies): RestorePolicy | undefined => {
+const findPolicy = (type: string, policies: RestorePolicies): RestorePolicy => {
   const matchingName = Object.keys(policies).find((name) => type === name || type.startsWith(`xstate.after.${name}.`));
-  return policies[matchingName ?? '*'];
+  return policies[matchingName ?? '*'] ?? 'deadline';
 };
 
 /** Whether the saved state must contain the exact remainder of each delay. */
@@ -183,7 +177,7 @@ const deadlineOf = (delayed: DelayedEvent, nowMs: number): number => {
  * delay, even if the wall clock was set back.
  */
 export const restoredDelayMs = (delayed: DelayedEvent, policies: RestorePolicies, nowMs: number): number => {
-  switch (findPolicy(delayed.event.type, policies) ?? 'restart') {
+  switch (findPolicy(delayed.event.type, policies)) {
     case 'deadline':
       return Math.min(deadlineOf(delayed, nowMs) - nowMs, delayed.delayMs);
     case 'remaining':
@@ -199,6 +193,7 @@ export const restoredDelayMs = (delayed: DelayedEvent, policies: RestorePolicies
  */
 const retryBaseMs = 1_000;
 const retryMaxMs = 30_000;
+const taskRetryMaxMs = 60_000;
 /** A failure this long after the last attempt began counts as a first failure again. */
 const retryResetMs = 60_000;
 
@@ -211,15 +206,15 @@ export const nextRetry = (lastRetry: RetryState | undefined, nowMs: number): Ret
   return { failures: earlierFailures + 1, atMs: nowMs + delayMs };
 };
 
-const longestDelayMs = ({ minMs = 0, maxMs = Math.max(minMs, retryMaxMs) }: TaskBackoff = {}): number => maxMs;
+const longestDelayMs = ({ minMs = 0, maxMs = Math.max(minMs, taskRetryMaxMs) }: TaskBackoff = {}): number => maxMs;
 
 /**
- * Like `nextRetry`, but never resets the failure count, because a task may run or wait for a long time before it fails.
+ * Like `nextRetry`, but even the first retry waits. The failure count is never reset, because a task may run or wait for
+ * a long time before it fails.
  */
 export const nextTaskRetry = (lastRetry: RetryState | undefined, nowMs: number, backoff?: TaskBackoff): RetryState => {
-  if (backoff === undefined) return nextRetry(lastRetry && { ...lastRetry, atMs: nowMs }, nowMs);
   const earlierFailures = lastRetry?.failures ?? 0;
-  const delayMs = backoffMs(earlierFailures, { minMs: backoff.minMs ?? retryBaseMs, maxMs: longestDelayMs(backoff) });
+  const delayMs = backoffMs(earlierFailures, { minMs: backoff?.minMs ?? retryBaseMs, maxMs: longestDelayMs(backoff) });
   return { failures: earlierFailures + 1, atMs: nowMs + delayMs };
 };
 

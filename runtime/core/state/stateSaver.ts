@@ -14,7 +14,7 @@ import { type CapturedDelay, type CapturedState, differOnlyIn } from './captured
 import { type Crash, type CrashRecoveryPlan, planCrashRecovery } from './crashRecovery.ts';
 import { DurableState, type DurableWorld } from './durable.ts';
 import type { StateToRestore } from './restoration.ts';
-import { type IdempotentTasks, policiesOf, usesRemainingPolicy } from './restore.ts';
+import { type IdempotentTasks, usesRemainingPolicy } from './restore.ts';
 import type { PersistOptions } from './stateWriter.ts';
 import { isStorable } from './values.ts';
 
@@ -58,9 +58,8 @@ export class StateSaver {
     const state = restore ?? this.durable?.load();
     return (
       state && {
-        definitionName: this.#definition.name,
         state,
-        delays: policiesOf(this.#definition.restore),
+        delays: this.#definition.restore?.delays ?? {},
         idempotent: this.#idempotent,
         backoff: this.#definition.restore?.backoff,
       }
@@ -87,7 +86,8 @@ export class StateSaver {
     engine.mayHaveRunAction = false;
     if (captured === undefined) return noEvents;
     if (captured === this.#lastGoodState) {
-      if (mayBeMutated) this.#save(engine, captured, 'ifMutated');
+      if (this.durable?.isStateUnwritten) this.#save(engine, captured);
+      else if (mayBeMutated) this.#save(engine, captured, 'ifMutated');
       return noEvents;
     }
     const cancelledEvents = this.findCancelledRetries(engine, captured.delayed);
@@ -138,10 +138,12 @@ export class StateSaver {
     return verdict;
   }
 
-  /** Saves the current remainder of each delay before the actor stops. */
+  /** Before the actor stops, saves the current remainder of each delay, and which tasks have not begun. */
   onStopping(engine: Engine): void {
-    if (this.#lastGoodState === undefined || !usesRemainingPolicy(this.#definition.restore?.delays ?? {})) return;
-    this.#save(engine, this.#lastGoodState);
+    if (this.#lastGoodState === undefined) return;
+    const holdsTasks = engine.view().status !== 'done' && engine.existingTasks?.holdUncommitted();
+    if (holdsTasks || usesRemainingPolicy(this.#definition.restore?.delays ?? {}))
+      this.#save(engine, this.#lastGoodState);
   }
 
   /** Returns the last good state in its stored form. It writes nothing. */

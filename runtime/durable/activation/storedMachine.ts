@@ -29,7 +29,7 @@ import { findDueScheduledEvent, nextScheduledMs } from '../../core/schedules/pen
 import { listAbandonments } from '../../core/state/abandonedJobs.ts';
 import { type ActorPath, pathKey } from '../../core/state/actorRefs.ts';
 import { deferredEventsSuffix, type StagingStore } from '../../core/state/durable.ts';
-import { policiesOf, restoredDelayMs } from '../../core/state/restore.ts';
+import { restoredDelayMs } from '../../core/state/restore.ts';
 import {
   collectTimers,
   mapTimers,
@@ -312,7 +312,7 @@ export class StoredMachine {
     return {
       event,
       envelope: internalEnvelope(event, timer.to),
-      delayMs: Math.max(0, restoredDelayMs(timer, policiesOf(this.#definition.restore), nowMs)),
+      delayMs: Math.max(0, restoredDelayMs(timer, this.#definition.restore?.delays ?? {}, nowMs)),
       skip: () => this.#changeState((current) => withoutTimers(current, isThisTimer)),
     };
   }

@@ -52,12 +52,12 @@ const deploy = async (kind: StorageKind, sender: string) => {
       },
     }),
     effects: (world) => ({
-      call: async (calls: Call[]) => {
+      call: (calls: Call[]) => {
         const call = (step: Call) =>
           step.type === 'request'
             ? world.actor(stock, step.id).request({ type: 'add' })
             : perform(world.pool(mail), step);
-        results.push(...(await Promise.all(calls.map(call))));
+        return Promise.all(calls.map(call)).then((values) => void results.push(...values));
       },
     }),
   });

@@ -1,7 +1,7 @@
-/** Mistakes in options, keys and delays are refused. */
+/** Mistakes in options and keys are refused. */
 
 import { expect, test } from 'vitest';
-import { createMachine, raise } from 'xstate';
+import { createMachine } from 'xstate';
 import {
   actor,
   ask,
@@ -131,19 +131,4 @@ test('an event without a key gets a warning', async () => {
   const { system } = await createDeployment('a local store').start([keyed(keyless)]);
   expect(system.actor(keyless, undefined).send({ type: 'any' })).toBe(false);
   expect(warnings).toEqual([expect.stringContaining('without a key')]);
-});
-
-test.each([
-  ['named', { after: { computed: 'late' } }],
-  ['unknown', { after: { missing: 'late' } }],
-  ['inline', { entry: raise({ type: 'due' }, { delay: () => '500' as never }), on: { due: 'late' } }],
-])('a delay that is not a number fires at once, as in XState, with a warning: %s', async (id, waiting) => {
-  const warnings = captureWarnings();
-  const timed = createMachine(
-    { id, initial: 'waiting', states: { waiting: waiting as object, late: {} } },
-    { delays: { computed: () => undefined as never } },
-  );
-  const { system } = await createDeployment('a local store').start([actor(defineActor({ name: id, machine: timed }))]);
-  expect((await system.actor(id).snapshot()).value).toBe('late');
-  expect(warnings).toEqual([expect.stringContaining(`${id}: the delay`)]);
 });

@@ -317,10 +317,11 @@ test.each([
       await new Promise(() => {});
     },
   });
+  const restore = { idempotent: ['charge'] };
   const machineOf = (name: string) => plan({ invoke: { src: 'charge' } }, { name, actors: { charge: task() } });
-  const it = await restartable('keyed', machineOf('active'), { effects });
+  const it = await restartable('keyed', machineOf('active'), { effects, restore });
   await it.send('start');
-  const release = { machine: machineOf('paying'), changes: { effects, durable: { version: 2, ...durable } } };
+  const release = { machine: machineOf('paying'), changes: { effects, restore, durable: { version: 2, ...durable } } };
   await it.restart(release);
   await it.restart(release);
   expect(keys).toEqual(Array(3).fill(keys[0]));
@@ -423,7 +424,7 @@ describe('a state of release 0.5', () => {
   test('stays readable with a timer that matches nothing, which becomes a dead letter', async () => {
     const run = testWorld();
     run.world.store.put('actor.node-1/it', storedOf({ delayed }) as never);
-    const it = await restartable('durable', plan({}), {}, {}, run);
+    const it = await restartable('durable', plan({}), { restore: { delays: { '*': 'restart' } } }, {}, run);
     await it.restart();
     await run.clock.advance(1_000);
     expect([await it.deadLetters(), run.logged('state_mismatch').length]).toEqual([[delayed[0]?.event], 1]);

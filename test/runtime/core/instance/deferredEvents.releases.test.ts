@@ -68,7 +68,7 @@ const defineOrder = (release: Release, charges: Set<string>, schema: Schema): An
       },
     } as never),
     effects: (world: { idempotencyKey(): Promise<string> }) => ({
-      charge: async () => void charges.add(await world.idempotencyKey()),
+      charge: () => world.idempotencyKey().then((key) => void charges.add(key)),
     }),
   } as never);
 };

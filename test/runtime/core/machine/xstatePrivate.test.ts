@@ -96,7 +96,7 @@ test('a system registers its running actors, which can be stopped after their pa
     throw new Error('a bug');
   };
   const actor = createActor(createMachine({ entry: spawnChild(ticker), on: { fail: { actions: fail } } }));
-  trackActors(actor);
+  trackActors(actor, () => {});
   actor.subscribe({ error: () => {} });
   actor.start().send({ type: 'fail' });
   expect([isRunning, runningActorsOf(actor).map(isActorRef)]).toEqual([true, [true]]);

@@ -192,16 +192,19 @@ describe('an interrupted task', () => {
     expect(after.context().notes).toEqual(['found']);
   });
 
-  test('does not run again if it is not idempotent, and its machine receives an error', () => {
+  test('does not run again if it is not idempotent, and its machine receives an error', async () => {
     const world = testWorld();
     const runs: Run[] = [];
     const before = startIncarnation(world, courier(runs));
     before.send('pay');
+    await world.clock.advance(0);
     before.instance.kill();
     const after = startIncarnation(world, courier(runs));
     expect(runs).toHaveLength(1);
     expect(after.state()).toBe('awake.unsure');
-    expect(after.context().notes).toEqual(["InterruptedError: 'pay' was interrupted when its actor ended"]);
+    expect(after.context().notes).toEqual([
+      "InterruptedError: 'pay' was interrupted when its actor ended, so its outcome is unknown",
+    ]);
   });
 });
 

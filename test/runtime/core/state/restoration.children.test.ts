@@ -209,7 +209,7 @@ describe('a state that an earlier release stored', () => {
       ...ids.map((id) => ({ id, source: 'child', snapshot, delayed: [] })),
     ];
     run.world.store.put(key, stored({ value: {}, context: { amount: 30 }, invoked }));
-    const it = await restartable('durable', machine, {}, {}, run);
+    const it = await restartable('durable', machine, { restore: { idempotent: ['pay'] } }, {}, run);
     for (let count = 0; count < 20; count++) await it.send('more');
     expect(inputs).toEqual([30]);
     const { state } = run.world.store.get(key) as { state: { invoked: { snapshot: { context?: { n: number } } }[] } };
@@ -219,7 +219,7 @@ describe('a state that an earlier release stored', () => {
 
   test('is recovered once by `recover` after that release has set it aside', async () => {
     const run = testWorld();
-    const why = "'ticker' was interrupted when its actor ended";
+    const why = "'ticker' was interrupted when its actor ended, so its outcome is unknown";
     run.world.store.put(`${key}.rejected`, { why, atMs: 0, stored: stored({ value: {}, context: { balance: 100 } }) });
     run.world.store.put(key, stored({ value: {}, context: { balance: 5 } }));
     const it = await restartable('durable', createMachine({ context: { balance: 0 } }), {}, {}, run);

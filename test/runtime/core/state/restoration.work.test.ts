@@ -52,12 +52,19 @@ describe.each(kinds)('a %s actor', (kind) => {
     ['no `onError`', {}, {}],
     ['an `onError` whose guard rejects it', { onError: { guard: () => false, target: 'failed' } }, {}],
     ['only a catch-all transition', {}, { on: { '*': {} } }],
-  ])('restarts a promise with %s, with the same input', async (_, invoke, paying) => {
+  ])('repeats an unlisted promise with %s only when its dead letter is resent', async (_, invoke, paying) => {
     const { calls, pay } = payments();
     const it = await restartable(kind, account(pay, invoke, paying));
     await it.send('deposit');
     await it.send({ type: 'pay', at: new Date(5) });
     await it.restart();
+    const letters = await it.deadLetters();
+    expect([calls.length, letters]).toMatchObject([1, [{ type: 'xstate.error.actor.pay' }]]);
+    expect(String(letters[0]?.error)).toContain('its outcome is unknown');
+    await it.restart();
+    expect(calls).toHaveLength(1);
+    if (kind === 'durable') await it.send('xstate.error.actor.pay');
+    else await it.settled(it.system().deadLettersOf(it.definition()).resendAll());
     expect(calls.map(({ input }) => input)).toEqual(Array(2).fill({ type: 'pay', at: new Date(5) }));
     await it.settled(calls[1]?.resolve(undefined));
     expect(await it.view()).toMatchObject({ value: 'paid', context: { balance: 100 } });
@@ -226,7 +233,7 @@ describe.each(kinds)('a %s actor', (kind) => {
   test('computes an input that cannot be stored again from the context', async () => {
     const { calls, pay } = payments();
     const input = ({ context }: { context: object }) => ({ ...context, socket: new Socket() });
-    const it = await restartable(kind, account(pay, { input }));
+    const it = await restartable(kind, account(pay, { input }), { restore: { idempotent: true } });
     await it.send('deposit');
     await it.send('pay');
     await it.restart();

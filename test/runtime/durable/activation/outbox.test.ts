@@ -75,7 +75,7 @@ const order = defineActor({
     fail: () => {
       throw new Error('no such article');
     },
-    bill: async () => charge(await world.idempotencyKey()),
+    bill: () => world.idempotencyKey().then((key) => charge(key)),
     charge: async () => {
       const [key, again] = await Promise.all([world.idempotencyKey(), world.idempotencyKey()]);
       expect(again).toBe(key);

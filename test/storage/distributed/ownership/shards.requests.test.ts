@@ -225,7 +225,7 @@ test('an event that another process handles again has the same idempotency keys'
   const payer = defineActor({
     name: 'payer',
     machine: setup({ actions: { pay: action() } }).createMachine({ on: { pay: { actions: ['pay', 'pay'] } } }),
-    effects: (world) => ({ pay: async () => void keys.push(await world.idempotencyKey()) }),
+    effects: (world) => ({ pay: () => world.idempotencyKey().then((key) => void keys.push(key)) }),
     durable: { version: 1 },
   });
   const batch = { do: 'handle', token: 'a', key: 'a', sender: 'web', events: [{ type: 'pay' }, { type: 'pay' }] };

@@ -129,7 +129,7 @@ const defineWorkflow = (name: string, host: Host) => {
       },
     }),
     effects: (world) => ({
-      call: async (item: Item) => host.onCall('action', await world.idempotencyKey(), item),
+      call: (item: Item) => world.idempotencyKey().then((key) => host.onCall('action', key, item)),
       work: async (item: Item) => {
         host.onCall('task', await world.idempotencyKey(), item);
         await delay(world.clock, taskMs);
