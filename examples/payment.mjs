@@ -44,9 +44,7 @@ const children = [keyed(order), keyed(warehouse)];
 const tree = defineSupervisor({ name: 'shop', strategy: 'one_for_one', children });
 const system = await createSystem({ tree, store: process.argv[2] ?? 'shop.db' });
 
-// Unlike `snapshot` and `waitFor`, `subscribe` and `peek` do not create an actor that does not exist yet.
-const firstWarehouseState = new Promise((resolve) => system.actor(warehouse, 'north').subscribe(resolve));
 await system.actor(order, '17').send({ type: 'order' });
-const { context } = (await system.peek(warehouse, 'north')) ?? (await firstWarehouseState);
+const { context } = await system.actor(warehouse, 'north').waitFor((view) => view.context.parcels > 0);
 process.stdout.write(`parcels: ${context.parcels}; payments: ${[...payments.values()]}\n`);
 await system.stop();

@@ -76,7 +76,9 @@ test('the Go example calls a discoverable keyed actor', { tags: ['go', 'go-nats'
   const server = await startJetStream(temporaryDirectory());
   onTestFinished(() => server.down());
   const nats = { servers: server.url };
-  const children = [keyed(counter, { subject: 'demo.counter', hungAfterMs: Number.POSITIVE_INFINITY })];
+  const children = [
+    keyed(counter, { project: (view) => view, subject: 'demo.counter', hungAfterMs: Number.POSITIVE_INFINITY }),
+  ];
   const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children });
   const system = await createSystem({ tree, namespace: '', nats, attributeErrors: false });
   onTestFinished(async () => void (await system.stop()));

@@ -1,4 +1,5 @@
 /** After the loss of every disk, actors wait for a restore or for the operator's consent. */
+
 import { expect, test } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { expectsActors, recordTotalLoss } from '../../cluster/totalLoss.ts';
@@ -10,6 +11,7 @@ import type { StoredItem } from '../../storage/actorStorage.ts';
 import { findDataLosses } from '../../storage/distributed/losses.ts';
 import { memberOf } from '../support/cluster/membership.ts';
 import { createDeployment, takeoverMs } from '../support/durable/deployment.ts';
+import { wasHandled } from '../support/durable/sends.ts';
 
 const defineCounter = (onAdded: (sum: number) => void) => {
   const machine = createMachine({
@@ -43,7 +45,7 @@ const createCluster = ({ fencesSubjects, kind }: (typeof variants)[number]) => {
     });
     const { stop, system } = await start([kind === 'keyed' ? keyed(counter) : singleton(counter)]);
     const actor = kind === 'keyed' ? system.actor(counter, 'a') : system.actor(counter);
-    await settle(actor.send({ type: 'add' }));
+    await settle(wasHandled(actor.send({ type: 'add' })));
     await clock.advance(takeoverMs);
     await stop();
     return sum;

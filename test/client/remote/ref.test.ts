@@ -7,7 +7,7 @@ import { counter } from '../../support/durable/counter.ts';
 type Fault = (response: Response) => Response;
 
 const setUp = async () => {
-  const children = [keyed(counter, { hungAfterMs: Number.POSITIVE_INFINITY })];
+  const children = [keyed(counter, { project: (view) => view, hungAfterMs: Number.POSITIVE_INFINITY })];
   const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children });
   const system = await createSystem({ tree, attributeErrors: false, store: ':memory:' });
   onTestFinished(async () => void (await system.stop()));

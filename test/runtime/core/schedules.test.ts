@@ -1,4 +1,5 @@
 /** Scheduled events, in virtual time. */
+
 import { expect, test } from 'vitest';
 import { assign, type EventFromLogic, setup } from 'xstate';
 import {
@@ -13,6 +14,7 @@ import {
   singleton,
   timesOf,
 } from '../../../index.ts';
+import { wasHandled } from '../../support/durable/sends.ts';
 
 const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;
@@ -204,7 +206,7 @@ test('a state that yields an invalid time crashes the actor on the event that le
   const run = createVirtualWorld({ startMs });
   const system = await open(run, keyed(visit, { idleMs: 1_000 }));
   const book = async (timeZone: string) => {
-    const sent = system.actor(visit, 'ann').send({ type: 'book', day: '2026-01-05', timeZone });
+    const sent = wasHandled(system.actor(visit, 'ann').send({ type: 'book', day: '2026-01-05', timeZone }));
     await run.clock.advance(100);
     return await sent;
   };

@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { actor, defineSupervisor, keyed, singleton, supervisor } from '../../../index.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { createDeployment, takeoverMs } from '../../support/durable/deployment.ts';
+import { wasHandled } from '../../support/durable/sends.ts';
 
 test('an event that a restarting singleton acknowledges is in its inbox', async () => {
   const { start, settle, clock } = createDeployment();
@@ -24,5 +25,5 @@ test('a key is not taken for the name of another actor while its supervisor is d
   const inner = defineSupervisor({ name: 'inner', strategy: 'one_for_one', children: [keyed(counter)] });
   const { system } = await start([supervisor(inner), actor(counter, { name: 'admin' })]);
   await settle(system.terminateChild('inner'));
-  expect(system.actor(counter, 'admin').send({ type: 'add', by: 1 })).toBe(false);
+  expect(wasHandled(system.actor(counter, 'admin').send({ type: 'add', by: 1 }))).toBe(false);
 });

@@ -1,5 +1,6 @@
 /** A schema or a handler changes an event in place. The dead letter and every later attempt still get the sent event. */
 // @module-tag slow
+
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { type AnyEventObject, assign, createMachine, fromPromise, raise } from 'xstate';
@@ -8,6 +9,7 @@ import { askVerb } from '../../../bus/askVerb.ts';
 import { defineActor, keyed, singleton } from '../../../index.ts';
 import { checkExternalEvent } from '../../../runtime/durable/external/externalRequest.ts';
 import { createDeployment, storageKinds } from '../../support/durable/deployment.ts';
+import { wasHandled } from '../../support/durable/sends.ts';
 import { connectOperator } from '../../support/runtime/operator.ts';
 
 const schemas = {
@@ -67,7 +69,7 @@ test('an event is handled as it was sent, however often it has failed', () =>
         // Both gateways check an event in this way before they send it.
         if (route === 'gateway') await checkExternalEvent(order, payment);
         const send = () => {
-          if (route === 'send' || (route !== 'operator' && !isKeyed)) return ref.send(payment);
+          if (route === 'send' || (route !== 'operator' && !isKeyed)) return wasHandled(ref.send(payment));
           if (route !== 'operator') return ref.request(payment);
           const request = { id: 'one/order', event: payment, ...(isKeyed && { key: 'a' }) };
           return askVerb(connectOperator(hub, clock), 'one', 'actor.send', request);
@@ -240,7 +242,7 @@ test('a dead letter that holds only a summary of its event causes a warning', as
   const order = defineActor({ name: 'order', machine, durable: { version: 1 } });
   const { start, settle, clock } = createDeployment('a local store');
   const { system, stop } = await start([singleton(order)]);
-  await settle(system.actor(order).send({ type: 'link', url: new URL('https://example.com') }));
+  await settle(wasHandled(system.actor(order).send({ type: 'link', url: new URL('https://example.com') })));
   await clock.advance(1_000);
   await stop();
   const warnings = emitWarning.mock.calls.map(([text]) => text);

@@ -1,7 +1,9 @@
 /** Directed tests of the invariants in docs/guarantees.md. The simulation checks them under random faults. */
+
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { assign, setup } from 'xstate';
 import { type ActorSystem, type AnyDefinition, action, defineActor, keyed, singleton } from '../../../index.ts';
+import { wasHandled } from '../../support/durable/sends.ts';
 import '../../../runtime/durable/admin/pendingSenders.ts';
 import { BrokerError } from '../../../storage/broker.ts';
 import { SharedDeadLetterLog } from '../../../storage/distributed/deadLetterLog.ts';
@@ -254,7 +256,7 @@ test('any process can forget actors in a full account, which makes space for oth
   server.faults.accountBytesMax = 3_000_000;
   const { system } = await start([keyed(counter)]);
   const caller = await start([keyed(counter, { runsHere: false })], { name: 'caller' });
-  const fill = (key: string) => system.actor(counter, key).send({ type: 'note', note: 'x'.repeat(50_000) });
+  const fill = (key: string) => wasHandled(system.actor(counter, key).send({ type: 'note', note: 'x'.repeat(50_000) }));
   const storedKeys: string[] = [];
   for (const key of numberedTokens(100)) {
     if (!(await settle(fill(key)))) break;

@@ -8,7 +8,7 @@ const add = { type: 'add', by: 1 };
 
 const serve = async (options: HttpHandlerOptions) => {
   const { start, settle } = createDeployment('a local store');
-  const { system } = await start([keyed(counter)]);
+  const { system } = await start([keyed(counter, { project: (view) => view })]);
   await settle(system.actor(counter, 'a').send({ type: 'note', note: 'confidential' }));
   const handler = httpHandler(system, { counter }, options);
   const call = (init: RequestInit = {}, key = 'a') => settle(handler(new Request(`http://app/counter/${key}`, init)));

@@ -14,7 +14,7 @@ const setUp = async (options: Partial<HttpHandlerOptions> = {}, kind: StorageKin
   const deployment = createDeployment(kind);
   const { settle } = deployment;
   const start = async (name: string) => {
-    const process = await deployment.start([keyed(counter)], { name });
+    const process = await deployment.start([keyed(counter, { project: (view) => view })], { name });
     const handler = httpHandler(process.system, { counter }, { authorize: () => true, ...options });
     const fetch = (path: string, init?: RequestInit) => settle(handler(new Request(`http://app/api/${path}`, init)));
     const call = async (path: string, init?: RequestInit) => {
@@ -56,7 +56,7 @@ describe('requests', () => {
     expect(await post('{"type":"crash"}')).toEqual({ status: 500, outcome: 'failed', reason: 'crashed' });
   });
 
-  it('reports that every guard rejected an event, also to a retry', async () => {
+  it('refuses an event that every guard rejects, also on a retry', async () => {
     const machine = createMachine({ on: { pay: { guard: ({ event }) => event.card === true } } });
     const order = defineActor({ name: 'order', machine, durable: { version: 1 }, operable: ['pay'] });
     const deployment = createDeployment('a local store');
@@ -65,11 +65,12 @@ describe('requests', () => {
     const pay = async (card: boolean) => {
       const headers = { ...jsonType, 'idempotency-key': String(card) };
       const init = { method: 'POST', headers, body: JSON.stringify({ type: 'pay', card }) };
-      return (await deployment.settle(handler(new Request('http://app/api/order/a', init)))).json();
+      const response = await deployment.settle(handler(new Request('http://app/api/order/a', init)));
+      return { status: response.status, ...((await response.json()) as object) };
     };
     for (const _ of ['first attempt', 'retry']) {
-      expect(await pay(false)).toMatchObject({ outcome: 'handled', ignored: true });
-      expect(await pay(true)).not.toHaveProperty('ignored');
+      expect(await pay(false)).toMatchObject({ status: 409, outcome: 'refused' });
+      expect(await pay(true)).toMatchObject({ status: 200, outcome: 'handled' });
     }
   });
 

@@ -1,4 +1,5 @@
 /** A generative test of durable jobs: random submissions, cancellations, outages and restarts, against a simple model. */
+
 import { describe, expect, test } from 'vitest';
 import { setup } from 'xstate';
 import { action, defineActor, defineJob, jobs, keyed } from '../../../index.ts';
@@ -6,6 +7,7 @@ import type { KeyedUnit } from '../../../runtime/durable/keyed/keyedUnit.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { createDeployment, type StorageKind, storageKinds, takeoverMs } from '../../support/durable/deployment.ts';
+import { wasHandled } from '../../support/durable/sends.ts';
 
 const deploy = (storage: StorageKind, workers = 1) => {
   const deployment = createDeployment(storage);
@@ -135,7 +137,7 @@ describe.each(storageKinds)('on %s', { tags: 'slow' }, (storage) => {
     });
     const { system } = await start([jobs(job, { isolation: 'inline', keepMs: 60_000 }), keyed(order)]);
     for (const amount of [-5, 5]) {
-      await settle(system.actor(order, 'a').send({ type: 'pay', amount }));
+      await settle(wasHandled(system.actor(order, 'a').send({ type: 'pay', amount })));
       await clock.advance(1_000);
     }
     expect(inputs).toEqual([5]);

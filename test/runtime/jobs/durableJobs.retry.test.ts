@@ -3,10 +3,12 @@
  * delay and order must end with one successful run of the job.
  */
 // @module-tag slow
+
 import { expect, test } from 'vitest';
 import { setup } from 'xstate';
 import { action, defineActor, defineJob, jobs, keyed, task } from '../../../index.ts';
 import { createDeployment, storageKinds } from '../../support/durable/deployment.ts';
+import { wasHandled } from '../../support/durable/sends.ts';
 
 const keepMs = 60_000;
 
@@ -50,7 +52,7 @@ test.each(scenarios)('a job succeeds once after %j', async ({ bug, delayMs, isJo
   const { start, settle, clock } = createDeployment(kind);
   const faulty = defineApplication(bug, () => successCount++);
   const { kill, system: faultySystem } = await start(faulty.children);
-  await settle(faultySystem.actor(faulty.bill, 'a').send({ type: submitter }));
+  await settle(wasHandled(faultySystem.actor(faulty.bill, 'a').send({ type: submitter })));
   await clock.advance(delayMs);
   await settle(faultySystem.stop());
   kill();

@@ -2,11 +2,13 @@
  * Submits, cancels and forgets a few job ids in any order, from outside and from an actor's actions, and compares the runs
  * with a model. Nothing reads a job in between, because a read would wake one that has missed its time.
  */
+
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type AnyEventObject, assign, createMachine, setup } from 'xstate';
 import { action, defineActor, defineJob, jobs, keyed, type Pool, singleton, task } from '../../../index.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../support/durable/deployment.ts';
+import { wasHandled } from '../../support/durable/sends.ts';
 
 const latenessMaxMs = 500;
 
@@ -77,7 +79,7 @@ const deploy = async (kind: StorageKind, sender: string) => {
     settle,
     pool: system.pool(mail),
     call: (step: Call) => settle(perform(system.pool(mail), step)),
-    send: (event: AnyEventObject) => settle(ref.send(event)),
+    send: (event: AnyEventObject) => settle(wasHandled(ref.send(event))),
     peekStock: (key: string) => settle(system.peek(stock, key)),
   };
 };

@@ -1,5 +1,6 @@
 /** A crash in the application's code shows its stack to operators, and never to callers over HTTP. */
 // @module-tag slow
+
 import { describe, expect, it } from 'vitest';
 import { assign, createMachine, fromPromise } from 'xstate';
 import { askVerb } from '../../../bus/askVerb.ts';
@@ -19,6 +20,7 @@ import {
 import type { VerbRequest } from '../../../protocol/verbs.ts';
 import { withNewestStacks } from '../../../runtime/system/operatorStacks.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../support/durable/deployment.ts';
+import { wasHandled } from '../../support/durable/sends.ts';
 import { connectOperator } from '../../support/runtime/operator.ts';
 
 type Verb = 'supervisor.tree' | 'supervisor.deadLetters' | 'actor.history' | 'actor.letters';
@@ -140,7 +142,7 @@ describe.each(storageKinds)('on %s', (kind) => {
   it.each(cases)('a %s actor that fails after %s logs and stores its stack', async (form, type) => {
     const child = form === 'keyed' ? keyed(rates) : singleton(rates);
     const { system, settle, clock, ask, loggedStacks } = await setUp([child], kind);
-    await settle(system.actor(rates, form === 'keyed' ? 'a' : undefined).send({ type }));
+    await settle(wasHandled(system.actor(rates, form === 'keyed' ? 'a' : undefined).send({ type })));
     await clock.advance(type === 'wait' ? 180_000 : 5_000);
     expect(loggedStacks()[0]).toMatch(fullStack);
     expect((await ask('actor.letters', { id: 'one/rates' })).letters[0]?.stack).toMatch(fullStack);
@@ -155,7 +157,7 @@ describe.each(storageKinds)('on %s', (kind) => {
       effects: readRate,
     });
     const { system, settle, loggedStacks } = await setUp([keyed(broken)], kind);
-    await settle(system.actor(broken, 'a').send({ type: 'work' }));
+    await settle(wasHandled(system.actor(broken, 'a').send({ type: 'work' })));
     expect(loggedStacks()[0]).toMatch(fullStack);
     expect((await settle(system.deadLettersOf(broken).list())).letters[0]?.stack).toMatch(fullStack);
   });

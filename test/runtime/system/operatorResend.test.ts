@@ -1,5 +1,6 @@
 /** An operator edits a dead letter, and the reply names every edited field that the handler did not receive. */
 // @module-tag slow
+
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type AnyEventObject, createMachine } from 'xstate';
@@ -8,6 +9,7 @@ import { askVerb } from '../../../bus/askVerb.ts';
 import { callerOf, defineActor, keyed, singleton } from '../../../index.ts';
 import { resendText } from '../../../protocol/supervisor/reportText.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
+import { wasHandled } from '../../support/durable/sends.ts';
 import { connectOperator } from '../../support/runtime/operator.ts';
 
 const stripping = z.object({
@@ -68,7 +70,7 @@ test('a resend names the edited fields that had no effect', { timeout: 300_000 }
       const { start, settle, clock } = createDeployment('a local store');
       const { system, hub, stop } = await start([isKeyed ? keyed(order) : singleton(order)]);
       const ref = isKeyed ? system.actor(order, 'a') : system.actor(order);
-      await settle(Promise.resolve(ref.send({ type: 'pay', amount: 5, price: { cents: 2 } })));
+      await settle(Promise.resolve(wasHandled(ref.send({ type: 'pay', amount: 5, price: { cents: 2 } }))));
       if (isDeferred) await settle(Promise.resolve(ref.send({ type: 'open', price: { cents: 0 } })));
       await clock.advance(4_000);
       isBroken = false;

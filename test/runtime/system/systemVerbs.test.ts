@@ -5,6 +5,7 @@ import { type AnyEventObject, assign, createMachine, fromPromise } from 'xstate'
 import { actor, defineActor, keyed, singleton } from '../../../index.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
+import { wasHandled } from '../../support/durable/sends.ts';
 import { connectOperator } from '../../support/runtime/operator.ts';
 
 const login = {
@@ -49,7 +50,7 @@ const setUp = async () => {
     clock,
     broker,
     tasks: () => tasks,
-    send: (fails: boolean) => settle(system.actor(tenant, 'a').send({ type: 'password', login, fails })),
+    send: (fails: boolean) => settle(wasHandled(system.actor(tenant, 'a').send({ type: 'password', login, fails }))),
     call: (verb: string, request: object = {}) =>
       settle(bus.ask('one', verb, { id: 'one/tenant', key: 'a', ...request }, { timeoutMs: 55_000 })),
     callAsViewer: (verb: string, request: object = {}) =>

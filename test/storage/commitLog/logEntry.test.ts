@@ -1,11 +1,13 @@
 /** A log entry that cannot be decoded harms only the actors that it has changed. */
 // @module-tag slow
+
 import { expect, test } from 'vitest';
 import { keyed } from '../../../index.ts';
 import { shardNames } from '../../../storage/commitLog/names.ts';
 import { readSharedItems } from '../../../storage/distributed/storedItems.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
+import { wasHandled } from '../../support/durable/sends.ts';
 
 const names = shardNames({ cluster: 'local', name: 'counter' }, 0);
 const add = { type: 'add', by: 1 } as const;
@@ -36,7 +38,7 @@ test.each([
   const { system, logged } = await start([keyed(counter)]);
   expect(await settle(system.actor(counter, 'good').request(add))).toMatchObject({ reply: { count: 2 } });
   expect(JSON.stringify(logged('storage_failed'))).toContain('is damaged');
-  expect(await settle(system.actor(counter, 'bad').send(add))).toBe(!hasSummary);
+  expect(await settle(wasHandled(system.actor(counter, 'bad').send(add)))).toBe(!hasSummary);
   expect((await settle(system.keys(counter))).actors.map(({ key }) => key)).toContain('good');
   expect(await settle(system.forget(counter, 'bad'))).toBe(true);
   expect(await settle(system.actor(counter, 'bad').send(add))).toBe(true);

@@ -1,5 +1,6 @@
 /** An operator accepts a loss at a generated moment, while several processes keep sending events. */
 // @module-tag slow
+
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { assign, createMachine } from 'xstate';
@@ -10,6 +11,7 @@ import { problemsOf } from '../../../protocol/supervisor/problems.ts';
 import { findDataLosses } from '../../../storage/distributed/losses.ts';
 import { commandContext } from '../../support/commandContext.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
+import { wasHandled } from '../../support/durable/sends.ts';
 import { connectOperator } from '../../support/runtime/operator.ts';
 
 const counter = defineActor({
@@ -76,7 +78,7 @@ const loseStreams = async (story: Story, stallMs = 0) => {
     processes.push(otherProcess);
   }
   const addTo = async (key: number) =>
-    (story.isKeyed ? first.system.actor(counter, `key-${key}`) : first.system.actor(counter)).send(add);
+    wasHandled((story.isKeyed ? first.system.actor(counter, `key-${key}`) : first.system.actor(counter)).send(add));
   for (const [key, ms] of story.pausesAfterWritesMs.entries()) {
     await settle(addTo(key));
     if (stallMs > 0 && key === story.pausesAfterWritesMs.length - 1) first.clock.stall(stallMs);

@@ -15,6 +15,7 @@ import { findDataLosses, listMissingStreams, recordLostStreams } from '../../../
 import { readSharedItems } from '../../../storage/distributed/storedItems.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
 import { layouts, selectLayout } from '../../support/durable/layouts.ts';
+import { wasHandled } from '../../support/durable/sends.ts';
 
 const counter = defineActor({
   name: 'counter',
@@ -79,7 +80,7 @@ describe.each(layouts)('a keyed actor in the %s layout', (layout) => {
     await process.stop();
     server.streams.delete(name);
     const actor = (await start([keyed(counter)])).system.actor(counter, 'a');
-    expect(await settle(actor.send(add))).toBe(false);
+    expect(await settle(wasHandled(actor.send(add)))).toBe(false);
     expect(server.streams.has(name)).toBe(false);
     await expect(settle(readSharedItems(connect(), 'local', clock).next())).rejects.toMatchObject(lost);
     server.streams.set(name, log);
@@ -105,7 +106,7 @@ describe.each(layouts)('a keyed actor in the %s layout', (layout) => {
   test('notices that the server has lost everything, including the saved watermarks', async () => {
     const { server, settle, accept, actor } = await startCounting();
     server.streams.clear();
-    expect(await settle(actor.send(add))).toBe(false);
+    expect(await settle(wasHandled(actor.send(add)))).toBe(false);
     expect(await accept()).toBeGreaterThan(0);
     expect(await settle(actor.send(add))).toBe(true);
     expect((await settle(actor.snapshot())).context.sum).toBe(1);
@@ -124,7 +125,7 @@ test.each([
   const name = shardStream(address, shardOf(tokenOf('counter', 'a')));
   const log = server.log(name);
   server.streams.set(name, log.copyUpTo(1));
-  const sent = actor.send(add);
+  const sent = wasHandled(actor.send(add));
   await clock.advance(durationMs);
   server.streams.set(name, log);
   expect([await settle(sent), process.logged('storage_lost').length]).toEqual([losses === 0, losses]);
@@ -170,7 +171,7 @@ test('accepting the loss of one definition leaves the others in its deleted stre
   await settle(findDataLosses({ broker: connect(), clock, cluster: 'local', actors: ['counter'], accepts: true }));
   const { system } = await start(children);
   expect(await settle(system.actor(counter, 'a').send(add))).toBe(true);
-  expect(await settle(system.actor(other, 'a').send(add))).toBe(false);
+  expect(await settle(wasHandled(system.actor(other, 'a').send(add)))).toBe(false);
 });
 
 test.each([...layouts, 'singleton'] as const)(
@@ -183,7 +184,7 @@ test.each([...layouts, 'singleton'] as const)(
     const send = async (): Promise<boolean> => {
       const process = await start(children);
       const actor = kind === 'singleton' ? process.system.actor(counter) : process.system.actor(counter, 'a');
-      const isHandled = await settle(Promise.resolve(actor.send(add)));
+      const isHandled = await settle(Promise.resolve(wasHandled(actor.send(add))));
       await process.stop();
       return isHandled;
     };
@@ -344,7 +345,7 @@ describe('a singleton', () => {
     const { clock, server, settle, accept, process, actor } = await startCounting(3);
     if (how === 'deleted') server.streams.delete(inbox);
     else server.streams.set(inbox, server.log(inbox).copyUpTo(1));
-    expect(await settle(actor.send(add))).toBe(false);
+    expect(await settle(wasHandled(actor.send(add)))).toBe(false);
     expect(process.logged('storage_lost')).toHaveLength(1);
     expect(await accept()).toBe(1);
     const { sum } = (await settle(actor.snapshot())).context;
@@ -361,7 +362,7 @@ describe('a singleton', () => {
     const next = await start([singleton(counter)]);
     await clock.advance(noticeMs);
     expect(next.logged('storage_lost')).toHaveLength(1);
-    expect(await settle(next.system.actor(counter).send(add))).toBe(false);
+    expect(await settle(wasHandled(next.system.actor(counter).send(add)))).toBe(false);
     expect(await accept()).toBe(1);
     expect(await settle(next.system.actor(counter).send(add))).toBe(true);
   });

@@ -1,5 +1,6 @@
 /** What keyed actors read from a SQLite file when they start, and what happens if the file is damaged. */
 // @module-tag slow
+
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -8,6 +9,7 @@ import { checkStore, createSystem, createVirtualWorld, defineActor, defineSuperv
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { openApplicationStore } from '../../../storage/sqlite/store.ts';
 import type { Store } from '../../../storage/store.ts';
+import { wasHandled } from '../../support/durable/sends.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const order = defineActor({
@@ -44,7 +46,7 @@ const createApplication = () => {
       system,
       /** The keys and prefixes of the records and due times that have been read. */
       reads: () => spies.flatMap(({ mock }) => mock.calls.map(([key]) => key)).filter((key) => key.startsWith('keyed')),
-      send: (key: string, type: string) => settle(system.actor(order, key).send({ type })),
+      send: (key: string, type: string) => settle(wasHandled(system.actor(order, key).send({ type }))),
       stop: () => settle(system.stop()).then(() => store.close()),
     };
   };

@@ -1,4 +1,5 @@
 /** Runs one machine as a durable actor, a singleton or a keyed actor, and restarts its process. All in virtual time. */
+
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import {
   type ActorSystem,
@@ -14,6 +15,7 @@ import {
 import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import type { ProgramWorld } from '../../../runtime/world/programWorld.ts';
 import { testWorld } from '../runtime/runtime.ts';
+import { wasHandled } from './sends.ts';
 
 export const kinds = ['durable', 'singleton', 'keyed'] as const;
 export type Kind = (typeof kinds)[number];
@@ -57,7 +59,8 @@ export const restartable = async (
     settled,
     system: () => system,
     definition: () => definition,
-    send: (event: string | AnyEventObject) => settled(ref().send(typeof event === 'string' ? { type: event } : event)),
+    send: (event: string | AnyEventObject) =>
+      settled(wasHandled(ref().send(typeof event === 'string' ? { type: event } : event))),
     view: () => settled(ref().snapshot()),
     /** The events of the dead letters: the stored ones of a keyed actor, or else those of this process. */
     deadLetters: async () =>

@@ -13,7 +13,7 @@ import { createDeployment, type StorageKind } from '../durable/deployment.ts';
 export const startGateway = async <M extends AnyStateMachine>(
   definition: ActorDefinition<M>,
   options: Partial<HttpHandlerOptions<string, boolean | AccessGrant>> = {},
-  keyedOptions: KeyedOptions<NoInfer<M>> = {},
+  keyedOptions: KeyedOptions<NoInfer<M>> = { project: (view) => view },
   storage: StorageKind | ReturnType<typeof createDeployment> = 'a local store',
 ) => {
   const deployment = typeof storage === 'string' ? createDeployment(storage) : storage;

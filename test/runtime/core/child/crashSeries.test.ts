@@ -1,8 +1,10 @@
 /** A crash loop is a problem from the fifth crash until the actor has recovered, however slow the loop is. */
+
 import { expect, test } from 'vitest';
 import { createMachine } from 'xstate';
 import { actor, checkTree, defineActor, keyed, program, singleton } from '../../../../index.ts';
 import { createDeployment } from '../../../support/durable/deployment.ts';
+import { wasHandled } from '../../../support/durable/sends.ts';
 
 const poll = (): never => {
   throw new Error('bad reply');
@@ -23,7 +25,7 @@ test.each([
   const { system } = await start([child]);
   for (let crashes = 0; crashes < 5; crashes++) {
     expect(checkTree(system.tree())).toEqual({ name: 'tree', ready: true });
-    await settle(system.actor(poller, key).send({ type: 'poll' }));
+    await settle(wasHandled(system.actor(poller, key).send({ type: 'poll' })));
     await clock.advance(intervalMs);
   }
   const problem = expect.stringMatching(/^one\/poller keeps crashing.* 5 times so far: .*bad reply$/);

@@ -5,6 +5,7 @@ import { type AnyEventObject, assign, createMachine } from 'xstate';
 import { z } from 'zod';
 import { actor, type ChildDefinition, defineActor, singleton } from '../../../../index.ts';
 import { createDeployment, type StorageKind, storageKinds, takeoverMs } from '../../../support/durable/deployment.ts';
+import { wasHandled } from '../../../support/durable/sends.ts';
 
 const printer = defineActor({
   name: 'printer',
@@ -33,7 +34,7 @@ const printer = defineActor({
 const setUp = async (kind: StorageKind, child: ChildDefinition, events: readonly AnyEventObject[]) => {
   const deployment = createDeployment(kind);
   const first = await deployment.start([child]);
-  for (const event of events) await deployment.settle(first.system.actor(printer).send(event));
+  for (const event of events) await deployment.settle(wasHandled(first.system.actor(printer).send(event)));
   await deployment.clock.advance(1_000);
   first.kill();
   const { system } = await deployment.start([child]);

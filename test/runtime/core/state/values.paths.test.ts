@@ -17,6 +17,7 @@ import { readSharedItems } from '../../../../storage/distributed/storedItems.ts'
 import { readLocalItems } from '../../../../storage/embedded/storedItems.ts';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
 import { createDeployment, storageKinds } from '../../../support/durable/deployment.ts';
+import { wasHandled } from '../../../support/durable/sends.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
 const boundaries = [
@@ -147,7 +148,7 @@ describe.each(storageKinds)('on %s', (kind) => {
       const step = (await settle(system.history(holder, key))).at(-1)!;
       found.historyEvent = step.event?.data;
       found.historyContext = (step.snapshot.context as { data: unknown }).data;
-      await settle(ref.send({ type: 'fail', data }));
+      await settle(wasHandled(ref.send({ type: 'fail', data })));
       found.deadLetter = (await settle(system.deadLettersOf(holder).list({ key }))).letters[0]?.event.data;
       await settle(ref.send({ type: 'close' }));
       found.output = (await settle(system.peek(holder, key)))?.output.data;

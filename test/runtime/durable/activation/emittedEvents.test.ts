@@ -1,8 +1,10 @@
 /** The delivery of emitted events to `ref.on`, for keyed actors and singletons, in virtual time. */
+
 import { describe, expect, test } from 'vitest';
 import { assign, emit, setup } from 'xstate';
 import { defineActor, keyed, singleton } from '../../../../index.ts';
 import { createDeployment, type StorageKind, takeoverMs } from '../../../support/durable/deployment.ts';
+import { wasHandled } from '../../../support/durable/sends.ts';
 
 const till = defineActor({
   name: 'till',
@@ -54,7 +56,7 @@ describe.each(cases)('%s on %s', (_, kind, key) => {
   test('delivers each committed event that follows the subscription once, in order', async () => {
     const { ref, received, settle, clock } = await deploy();
     const types = [...Array<'sell'>(100).fill('sell'), 'spoil', 'close'] as const;
-    await settle(Promise.all(types.map((type) => ref.send({ type }))));
+    await settle(Promise.all(types.map((type) => wasHandled(ref.send({ type })))));
     await clock.advance(12_000);
     expect(received).toEqual([...Array.from({ length: 100 }, (_, index) => index + 2), 'all']);
   });

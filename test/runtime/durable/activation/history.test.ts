@@ -1,11 +1,13 @@
 /** Reading only the newest segments of a history gives the same steps as reading all of them. */
 // @module-tag slow
+
 import { expect, test } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { defineActor, keyed } from '../../../../index.ts';
 import { createSeededRandom } from '../../../../runtime/world/random.ts';
 import { openApplicationStore } from '../../../../storage/sqlite/store.ts';
 import { createDeployment, storageKinds } from '../../../support/durable/deployment.ts';
+import { wasHandled } from '../../../support/durable/sends.ts';
 
 const meter = defineActor({
   name: 'meter',
@@ -37,7 +39,7 @@ test.each(storageKinds)('every page of a history on %s is a part of the whole hi
   });
   const eventCount = 300;
   for (let sent = 0; sent < eventCount; sent += 3)
-    await settle(Promise.all([1, 2, 3].map(() => system.actor(meter, 'a').send(createEvent()))));
+    await settle(Promise.all([1, 2, 3].map(() => wasHandled(system.actor(meter, 'a').send(createEvent())))));
 
   const all = (await settle(system.history(meter, 'a', { limit: 10_000 }))) ?? [];
   expect(all.length).toBeGreaterThanOrEqual(eventCount);

@@ -1,4 +1,5 @@
 /** The outbox and the idempotency keys of keyed actors when processes die, in virtual time. */
+
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import { AskTimeoutError } from '../../../../bus/errors.ts';
@@ -23,6 +24,7 @@ import { LocalActors } from '../../../../runtime/durable/keyed/localActors.ts';
 import { KeyedRouter } from '../../../../runtime/durable/keyed/router.ts';
 import { createLocalActorStorage } from '../../../../storage/embedded/actorStorage.ts';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
+import { wasHandled } from '../../../support/durable/sends.ts';
 
 /** Remembers the last numbers that it received, and counts those that arrived in sequence. */
 const stock = defineActor({
@@ -182,7 +184,7 @@ const killAtEachWrite = async (
 
 test('the events of an action arrive once and in order, whenever the process dies', async () => {
   const deaths = await killAtEachWrite(
-    ({ system }) => Promise.resolve(system.actor(order, 'a').send({ type: 'pay', count: 3 })),
+    ({ system }) => Promise.resolve(wasHandled(system.actor(order, 'a').send({ type: 'pay', count: 3 }))),
     async (image, wasAcknowledged) => {
       const { run, got, system, soon } = await open(image);
       await run.clock.advance(2_000);
@@ -208,7 +210,7 @@ test('thousands of events from one action arrive, and the outbox is then empty',
 
 test('a failed dispatch sends nothing, and an event to an unknown actor becomes a dead letter', async () => {
   const { system, soon, got } = await open();
-  expect(await soon(system.actor(order, 'a').send({ type: 'fail', count: 2 }))).toBe(false);
+  expect(await soon(wasHandled(system.actor(order, 'a').send({ type: 'fail', count: 2 })))).toBe(false);
   expect(await got()).toEqual([]);
   expect(system.deadLetters({ id: 'nobody' }).letters).toMatchObject([{ reason: 'stopped' }]);
 });
@@ -335,7 +337,7 @@ test('an event sent on reaching the final state survives a crash later in the sa
 
 test('a durable job that an action submits runs once, whenever the process dies', async () => {
   await killAtEachWrite(
-    ({ system }) => Promise.resolve(system.actor(order, 'ann').send({ type: 'mail', count: 0 })),
+    ({ system }) => Promise.resolve(wasHandled(system.actor(order, 'ann').send({ type: 'mail', count: 0 }))),
     async (image, wasAcknowledged) => {
       const { run, system, soon } = await open(image);
       await run.clock.advance(2_000);

@@ -1,8 +1,10 @@
 /** Events that would lose data if they were accepted fail, and leave the stored state unchanged. */
+
 import { describe, expect, test } from 'vitest';
 import { assign, createMachine, setup } from 'xstate';
 import { type AnyDefinition, action, defineActor, defineJob, jobs, keyed, singleton } from '../../../../index.ts';
 import { createDeployment, storageKinds } from '../../../support/durable/deployment.ts';
+import { wasHandled } from '../../../support/durable/sends.ts';
 
 const durable = { version: 1 };
 const counting = createMachine({
@@ -52,7 +54,7 @@ describe.each(storageKinds)('on %s', (kind) => {
     const pool = jobs(mail, { isolation: 'inline', keepMs: 1e9 });
     const { system } = await start([keyed(stock), singleton(audit), pool, keyed(sender)]);
     const forward = (to: Forward['to'], payload: Forward['payload']) =>
-      settle(system.actor(sender, 'a').send({ type: 'forward', to, payload }));
+      settle(wasHandled(system.actor(sender, 'a').send({ type: 'forward', to, payload })));
     return { system, settle, clock, forward };
   };
 
@@ -77,7 +79,7 @@ describe.each(storageKinds)('on %s', (kind) => {
   test("XState's internal stop event neither finishes a keyed actor nor resets a singleton", async () => {
     const { system, settle, clock } = await setUp();
     for (const ref of [system.actor(stock, 'a'), system.actor(audit)]) {
-      for (const type of ['add', 'xstate.stop', 'add']) await settle(ref.send({ type }));
+      for (const type of ['add', 'xstate.stop', 'add']) await settle(wasHandled(ref.send({ type })));
       await clock.advance(1_000);
       expect(await settle(ref.snapshot())).toMatchObject({ status: 'active', context: { count: 2 } });
     }

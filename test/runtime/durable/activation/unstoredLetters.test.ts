@@ -1,10 +1,12 @@
 /** A dead letter is the same event, and a full queue loses nothing that was acknowledged. */
+
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import { type AnyDefinition, action, defineActor, keyed, singleton } from '../../../../index.ts';
 import { deadLetterLimits } from '../../../../storage/actorStorage.ts';
 import { lettersOf } from '../../../../storage/distributed/layout.ts';
 import { createDeployment, type StorageKind, storageKinds, takeoverMs } from '../../../support/durable/deployment.ts';
+import { wasHandled } from '../../../support/durable/sends.ts';
 
 const limitLettersPerActor = (count: number): void => {
   const { countPerActor } = deadLetterLimits;
@@ -84,7 +86,7 @@ describe.each(storageKinds)('on %s', { tags: 'slow' }, (storage) => {
     limitLettersPerActor(3);
     const { start, settle } = deploy(storage);
     const { ref, pass, letterIds, logged } = await start();
-    await settle(ref.send(bad('told')));
+    await settle(wasHandled(ref.send(bad('told'))));
     await pass([bad('outbox 1'), { type: 'reopen', id: 'ignored 1' }]);
     expect(logged('dead_letters_evicted')).toEqual([]);
     await pass([{ type: 'reopen', id: 'ignored 2' }]);
@@ -92,7 +94,7 @@ describe.each(storageKinds)('on %s', { tags: 'slow' }, (storage) => {
     await pass([bad('outbox 2'), { type: 'reopen', id: 'ignored 3' }]);
     expect(await letterIds()).toEqual(['told', 'outbox 1', 'outbox 2']);
     await pass([bad('outbox 3')]);
-    await settle(ref.send(bad('told 2')));
+    await settle(wasHandled(ref.send(bad('told 2'))));
     expect(await letterIds()).toEqual(['outbox 1', 'outbox 2', 'outbox 3']);
     expect(logged('dead_letters_evicted')).not.toEqual([]);
   });

@@ -1,5 +1,6 @@
 /** A damaged backup of actors never replaces a store, and a damaged actor is never reported as a missing one. */
 // @module-tag slow
+
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import Database from 'libsql';
@@ -13,6 +14,7 @@ import { readBackup } from '../../../../runtime/durable/admin/backup.ts';
 import { verifyBackup } from '../../../../runtime/durable/admin/verifyBackup.ts';
 import { decodeRecord } from '../../../../runtime/durable/record.ts';
 import { argumentsOf, commandContext } from '../../../support/commandContext.ts';
+import { wasHandled } from '../../../support/durable/sends.ts';
 import { withEachByteChanged } from '../../../support/faults/changedBytes.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
@@ -111,7 +113,7 @@ test('an actor whose state is stored under a damaged key is unreadable', async (
   await expect(system.peek(account, 'A-17')).rejects.toMatchObject({ code: 'STATE_UNREADABLE' });
   expect((await system.keys(account)).actors).toMatchObject([{ key: 'A-17', status: 'unreadable' }]);
   // Starting the actor from scratch would hide the loss.
-  expect(await system.actor(account, 'A-17').send({ type: 'pay' })).toBe(false);
+  expect(await wasHandled(system.actor(account, 'A-17').send({ type: 'pay' }))).toBe(false);
   await system.stop();
 });
 

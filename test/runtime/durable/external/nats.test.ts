@@ -7,7 +7,7 @@ import { createDeployment } from '../../../support/durable/deployment.ts';
 
 const setUp = async (options: { subject?: string } = { subject: 'demo.counter' }) => {
   const { start, settle, clock } = createDeployment();
-  const process = await start([keyed(counter, options)]);
+  const process = await start([keyed(counter, { ...options, project: (view) => view })]);
   const bus = process.hub.connect({
     cluster: 'local',
     node: 'client',

@@ -59,7 +59,7 @@ describe.each([
   ['a projection', { project }],
   ['the default projection', {}],
 ])('with %s', (_, options) => {
-  const visible = (sees: readonly string[]) => ('project' in options || sees.length === 0 ? sees : ['public', 'staff']);
+  const visible = (sees: readonly string[]) => ('project' in options ? sees : []);
 
   test.each(permissions)('%s reveals nothing else on any HTTP route', async (_name, send, read, sees) => {
     const authorize = ({ request, action }: Access) =>

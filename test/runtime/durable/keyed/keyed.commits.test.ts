@@ -1,8 +1,10 @@
 /** What events that share a commit cost, and that they do not affect each other. */
+
 import { expect, test, vi } from 'vitest';
 import { assign, setup } from 'xstate';
 import { defineActor, keyed } from '../../../../index.ts';
 import { createDeployment } from '../../../support/durable/deployment.ts';
+import { wasHandled } from '../../../support/durable/sends.ts';
 
 type Event = { readonly type: 'add'; readonly item: unknown } | { readonly type: 'spoil' | 'grow' | 'leak' | 'wait' };
 
@@ -37,7 +39,7 @@ test.each([
   const { start, settle } = createDeployment('a local store');
   const { system } = await start([keyed(list)]);
   const events: Event[] = [1, structuredClone(item), 3].map((one) => ({ type: 'add', item: one }));
-  const sent = events.toSpliced(2, 0, { type }).map((event) => system.actor(list, 'a').send(event));
+  const sent = events.toSpliced(2, 0, { type }).map((event) => wasHandled(system.actor(list, 'a').send(event)));
   expect(await settle(Promise.all(sent))).toEqual([true, true, false, true]);
   expect((await system.peek(list, 'a'))?.context.items).toEqual([1, item, 3]);
 });

@@ -1,4 +1,5 @@
 /** Keyed actors under failures, in virtual time. */
+
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -16,6 +17,7 @@ import {
 } from '../../../../index.ts';
 import type { NodeClock } from '../../../../runtime/clock/virtualClock.ts';
 import { createMemoryStore, type StoreImage } from '../../../../storage/memory/store.ts';
+import { wasHandled } from '../../../support/durable/sends.ts';
 import { failDisk } from '../../../support/faults/disks.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
@@ -121,10 +123,10 @@ test('a state that is too large for its record crashes the actor, and affects no
   });
   const { ref, soon, system } = await open(run, fill as unknown as typeof bell);
   const other = system.actor(bell, 'b').send({ type: 'note' });
-  expect(await soon(ref.send({ type: 'fill' } as never))).toBe(false);
+  expect(await soon(wasHandled(ref.send({ type: 'fill' } as never)))).toBe(false);
   await run.clock.advance(10_000);
   expect([await other, effects]).toEqual([true, 1]);
-  const together = ['note', 'note', 'fill', 'note'].map((type) => ref.send({ type } as never));
+  const together = ['note', 'note', 'fill', 'note'].map((type) => wasHandled(ref.send({ type } as never)));
   await run.clock.advance(1_000);
   expect(await Promise.all(together)).toEqual([true, true, false, true]);
   expect(system.deadLetters().letters).toMatchObject([{ event: { type: 'fill' } }, { event: { type: 'fill' } }]);
@@ -134,7 +136,7 @@ test('a damaged record stays unchanged, unless the definition allows the actor t
   const run = createVirtualWorld();
   run.store.put('keyed.bell.a', new Uint8Array(9));
   const keeping = await open(run);
-  expect(await keeping.soon(keeping.ref.send({ type: 'ring' }))).toBe(false);
+  expect(await keeping.soon(wasHandled(keeping.ref.send({ type: 'ring' })))).toBe(false);
   expect(keeping.system.deadLetters().letters).toMatchObject([{ reason: 'unreadable' }]);
   expect(run.store.get('keyed.bell.a')).toEqual(new Uint8Array(9));
   await keeping.stop();
@@ -309,7 +311,7 @@ test('a task that kills three processes is quarantined, and its machine receives
 test('a final state that cannot be stored crashes the actor, and the previous state stays', async () => {
   const { ref, soon, system, rings } = await open(createVirtualWorld());
   await soon(ref.send({ type: 'ring' }));
-  expect(await soon(ref.send({ type: 'close' }))).toBe(false);
+  expect(await soon(wasHandled(ref.send({ type: 'close' })))).toBe(false);
   expect(await rings()).toBe(1);
   expect(system.deadLetters().letters).toMatchObject([{ event: { type: 'close' }, reason: 'crashed' }]);
 });

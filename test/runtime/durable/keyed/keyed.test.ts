@@ -1,4 +1,5 @@
 /** Keyed actors in one process, in virtual time. keyed.integration.test.ts covers several processes. */
+
 import { beforeEach, expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import {
@@ -14,6 +15,7 @@ import {
   type VirtualWorld,
 } from '../../../../index.ts';
 import { keyOf, tokenOf } from '../../../../runtime/durable/record.ts';
+import { wasHandled } from '../../../support/durable/sends.ts';
 import { killedAtEachWrite } from '../../../support/faults/writes.ts';
 
 /** The side effects of all orders, and the number of activations. */
@@ -160,7 +162,7 @@ test('a running task prevents passivation, and is reported as interrupted after 
 
 test('an event that crashes the actor resolves with false, and the next event finds the previous state', async () => {
   await add('a', 1);
-  expect(await soon(system.actor(order, 'a').send({ type: 'fail' }))).toBe(false);
+  expect(await soon(wasHandled(system.actor(order, 'a').send({ type: 'fail' })))).toBe(false);
   expect(await add('a', 2)).toBe(true);
   expect(await sumOf('a')).toBe(3);
   expect(system.deadLetters().letters).toMatchObject([

@@ -1,8 +1,10 @@
 /** Keyed actors whose processes run different versions of their definition, in virtual time. */
+
 import { expect, test } from 'vitest';
 import { keyed, type PersistedState } from '../../../../index.ts';
 import { counter } from '../../../support/durable/counter.ts';
 import { createDeployment, takeoverMs } from '../../../support/durable/deployment.ts';
+import { wasHandled } from '../../../support/durable/sends.ts';
 
 const versionOf = (version: number) => ({ ...counter, durable: { version, migrate: (old: PersistedState) => old } });
 const keys = Array.from({ length: 12 }, (_, index) => `key ${index}`);
@@ -10,7 +12,8 @@ const keys = Array.from({ length: 12 }, (_, index) => `key ${index}`);
 test('actors with a newer state move to a process that can read it, and their events soon fail if there is none', async () => {
   const { clock, settle, start } = createDeployment();
   const { system: old } = await start([keyed(versionOf(1))], { name: 'old' });
-  const sendAll = () => Promise.all(keys.map((key) => old.actor(versionOf(1), key).send({ type: 'add', by: 1 })));
+  const sendAll = () =>
+    Promise.all(keys.map((key) => wasHandled(old.actor(versionOf(1), key).send({ type: 'add', by: 1 }))));
   const canary = await start([keyed(versionOf(2))], { name: 'canary' });
   await clock.advance(takeoverMs);
   expect(await settle(sendAll())).not.toContain(false);

@@ -1,4 +1,5 @@
 /** A singleton without NATS behaves like a plain durable actor wherever the outbox is not involved. */
+
 import { expect, onTestFinished, test } from 'vitest';
 import { assign, createMachine, setup } from 'xstate';
 import {
@@ -14,6 +15,7 @@ import {
   singleton,
 } from '../../../../index.ts';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
+import { wasHandled } from '../../../support/durable/sends.ts';
 
 const durable = { version: 1 };
 
@@ -116,7 +118,7 @@ const openCrashed = async () => {
   const { system, clock } = await open(singleton({ ...fragile, effects }, { backoff: { minMs: 5_000 } }));
   const ref = system.actor(fragile);
   expect(ref.send({ type: 'add' })).toBe(true);
-  expect(ref.send({ type: 'fail' })).toBe(false);
+  expect(wasHandled(ref.send({ type: 'fail' }))).toBe(false);
   while (startCount < 2) await clock.advance(100);
   return { system, clock, ref };
 };

@@ -1,4 +1,5 @@
 /** Singletons in virtual time, on a local store and on the in-memory broker. */
+
 import { describe, expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import { action, defineActor, defineVerb, singleton } from '../../../../index.ts';
@@ -14,6 +15,7 @@ import {
   storageKinds,
   takeoverMs,
 } from '../../../support/durable/deployment.ts';
+import { wasHandled } from '../../../support/durable/sends.ts';
 
 const machine = setup({
   types: { context: {} as { readonly sum: number }, events: {} as { type: 'add' } },
@@ -59,7 +61,7 @@ test('a send that has timed out is dropped if it arrives after a later one', asy
   await settle(ref.send({ type: 'add' }));
   const arrivalMs = 30_000;
   broker.appendsHeldUntilMs = clock.elapsed() + arrivalMs;
-  expect(await settle(ref.send({ type: 'add' }))).toBe(false);
+  expect(await settle(wasHandled(ref.send({ type: 'add' })))).toBe(false);
   broker.appendsHeldUntilMs = 0;
   expect(await settle(ref.send({ type: 'add' }))).toBe(true);
   await clock.advance(2 * arrivalMs);
@@ -180,7 +182,7 @@ test.each(storageKinds)(
   async (kind) => {
     const { start, begun, settle, clock } = deployWorker(kind);
     const first = await start();
-    await settle(first.ref.send({ type: 'do', what: 'broken' }));
+    await settle(wasHandled(first.ref.send({ type: 'do', what: 'broken' })));
     await clock.advance(takeoverMs);
     await first.stop();
     const { deadLetters, system, ref } = await start();

@@ -1,5 +1,7 @@
 /** The public operations whose cost must not depend on the size of the store, and the bulk work that must take turns. */
+
 import { expect } from 'vitest';
+import { wasHandled } from '../sends.ts';
 import { dayMs, keepMs, keysOf, type Shop } from './shop.ts';
 
 /** Stores `size` unrelated actors, timers and dead letters, and as many older steps in the history of `meter`. */
@@ -19,7 +21,7 @@ const expectSent = async (
   { system, order, settle }: Shop,
   key: string,
   event: { type: string; [field: string]: unknown },
-) => expect(await settle(system.actor(order, key).send(event))).toBe(event.type !== 'fail');
+) => expect(await settle(wasHandled(system.actor(order, key).send(event)))).toBe(event.type !== 'fail');
 
 export const operations: Readonly<Record<string, Operation>> = {
   'an event to a new actor': (shop, key) => expectSent(shop, key, { type: 'add' }),

@@ -1,4 +1,5 @@
 /** The application whose costs the growth property measures: one metered process in virtual time. */
+
 import { assign, enqueueActions, setup } from 'xstate';
 import {
   type ActorSystem,
@@ -18,6 +19,7 @@ import type { NodeClock } from '../../../../runtime/clock/virtualClock.ts';
 import { openApplicationStore } from '../../../../storage/sqlite/store.ts';
 import type { StorageKind } from '../deployment.ts';
 import { memoryNetwork } from '../memoryBroker.ts';
+import { wasHandled } from '../sends.ts';
 import { Meter } from './meter.ts';
 // The runtime loads these lazily, which takes real time.
 import '../deployment.ts';
@@ -135,7 +137,7 @@ export const openShop = async (storage: StorageKind, seed: number, residentBytes
       const queue = keys.values();
       const sendNext = async (): Promise<void> => {
         for (const key of queue)
-          if (!(await shop.system.actor(definition, key).send(event)) && event.type !== 'fail')
+          if (!(await wasHandled(shop.system.actor(definition, key).send(event))) && event.type !== 'fail')
             throw new Error(`${key} has refused ${event.type}`);
       };
       await settle(Promise.all(Array.from({ length: 64 }, sendNext)));

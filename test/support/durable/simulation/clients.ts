@@ -2,6 +2,7 @@
 
 import { type ActorSystem, delay } from '../../../../index.ts';
 import { eventTimeoutMs } from '../../../../runtime/durable/activation/retryBudget.ts';
+import { wasHandled } from '../sends.ts';
 import { type AccountEvent, account, accountKeys, auditor, holdMs, statement } from './bank.ts';
 import { deletions } from './deletions.ts';
 import type { BankProcess, Environment, Incarnation } from './process.ts';
@@ -239,7 +240,7 @@ export class Clients {
       const sends = Array.from({ length: this.pick([1, 1, 3]) }, async () => {
         const id = `send:${where.name}:${++this.#count}`;
         const sent = this.#record({ to, event: to === auditor.name ? { type: 'audit', id } : this.#newEvent(id) });
-        if ((await actor.send(sent.event as AccountEvent)) && !where.hasEnded) this.#acknowledged(sent);
+        if ((await wasHandled(actor.send(sent.event as AccountEvent))) && !where.hasEnded) this.#acknowledged(sent);
       });
       this.#sending.push(where);
       await Promise.all(sends).finally(() => this.#sending.splice(this.#sending.indexOf(where), 1));

@@ -1,5 +1,6 @@
 /** `system.keys` finds the actors whose task or timer is no longer retried. */
 // @module-tag slow
+
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { createMachine, fromPromise } from 'xstate';
@@ -8,6 +9,7 @@ import type { StoredDeadLetter } from '../../../../../runtime/core/messaging/dea
 import { InternalLetters } from '../../../../../runtime/durable/keyed/queries/internalLetters.ts';
 import { withoutPauses } from '../../../../../storage/turns.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../../../support/durable/deployment.ts';
+import { wasHandled } from '../../../../support/durable/sends.ts';
 
 const setUp = async (kind: StorageKind) => {
   const bug = { isPresent: true };
@@ -31,7 +33,7 @@ const setUp = async (kind: StorageKind) => {
   const deployment = createDeployment(kind);
   const { settle, clock } = deployment;
   const process = await deployment.start([keyed(order)]);
-  const send = (key: string, type = key) => settle(process.system.actor(order, key).send({ type }));
+  const send = (key: string, type = key) => settle(wasHandled(process.system.actor(order, key).send({ type })));
   const find = async (query: object = { abandoned: true }, { system } = process) =>
     (await settle(system.keys(order, query))).actors.map(({ key }) => key);
   await send('crash', 'touch');

@@ -1,5 +1,6 @@
 /** What a query costs after the first scan, and how an operator waits for that scan. */
 // @module-tag slow
+
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createMachine } from 'xstate';
 import { askVerb } from '../../../../../bus/askVerb.ts';
@@ -12,6 +13,7 @@ import { MemoryStream } from '../../../../support/broker/stream.ts';
 import { commandContext } from '../../../../support/commandContext.ts';
 import { checkpointedMs, numberedTokens } from '../../../../support/durable/brokerScenario.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../../../support/durable/deployment.ts';
+import { wasHandled } from '../../../../support/durable/sends.ts';
 import { connectOperator } from '../../../../support/runtime/operator.ts';
 
 const fail = (): never => {
@@ -33,7 +35,9 @@ const setUp = async (kind: StorageKind, keys: readonly string[]) => {
   const deployment = createDeployment(kind);
   const process = await deployment.start([keyed(order, { keepMs: 1 }), keyed(invoice)]);
   const send = (type: string, receivers: readonly string[], definition = order) =>
-    deployment.settle(Promise.all(receivers.map((key) => process.system.actor(definition, key).send({ type }))));
+    deployment.settle(
+      Promise.all(receivers.map((key) => wasHandled(process.system.actor(definition, key).send({ type })))),
+    );
   await send('touch', keys);
   return { ...process, ...deployment, send };
 };

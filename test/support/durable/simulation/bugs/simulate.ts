@@ -7,9 +7,11 @@
  * - Safety: no item has two effects. A call to the outside has one idempotency key, which no other call shares.
  * - Liveness: every acknowledged item has its effect, no supervisor gives up, and deadly work is set aside.
  */
+
 import { type ActorSystem, delay } from '../../../../../index.ts';
 import { createSeededRandom } from '../../../../../runtime/world/random.ts';
 import { deadLetterLimits } from '../../../../../storage/actorStorage.ts';
+import { wasHandled } from '../../sends.ts';
 // The runtime loads this lazily, which takes real time.
 import '../../../../../runtime/durable/admin/pendingSenders.ts';
 import { createDeployment } from '../../deployment.ts';
@@ -237,7 +239,9 @@ class Simulation {
   }
 
   async #send(sent: Sent): Promise<void> {
-    sent.isAcknowledged = await this.#inProcess((process) => this.#refOf(process, sent.to).send(sent.event));
+    sent.isAcknowledged = await this.#inProcess((process) =>
+      wasHandled(this.#refOf(process, sent.to).send(sent.event)),
+    );
   }
 
   /** Repeats a request until it has an outcome. */
