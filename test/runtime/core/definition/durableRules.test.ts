@@ -1,0 +1,95 @@
+/** A durable definition is refused if it could lose or repeat a side effect without saying so. */
+import { describe, expect, test } from 'vitest';
+import {
+  type AnyStateMachine,
+  assign,
+  createMachine,
+  enqueueActions,
+  fromCallback,
+  fromPromise,
+  setup,
+  spawnChild,
+} from 'xstate';
+import { action, actor, defineActor, defineJob, fromJob, task } from '../../../../index.ts';
+import { createDeployment } from '../../../support/durable/deployment.ts';
+import { kinds, restartable } from '../../../support/durable/restarts.ts';
+
+const durable = { version: 1 };
+const define = (machine: AnyStateMachine, options: object = { durable }) =>
+  defineActor({ name: 'order', machine, ...options } as never);
+
+const charging = setup({ actors: { charge: task() } }).createMachine({ invoke: { src: 'charge' } });
+
+test.each<[string, AnyStateMachine, string]>([
+  ['a placeholder', charging, "['charge']"],
+  ['an inline promise', createMachine({ invoke: { src: fromPromise(async () => {}) } }), 'true'],
+  ['a spawned promise', createMachine({ entry: spawnChild(fromPromise(async () => {})) }), 'true'],
+  ['the task of an invoked machine', createMachine({ invoke: { src: charging } }), "['charge']"],
+  ['the task of a spawned machine', createMachine({ entry: spawnChild(charging) }), "['charge']"],
+])('%s requires `restore.idempotent`, and the error shows both choices', (_, machine, listing) => {
+  expect(() => define(machine)).toThrow(`restore: { idempotent: ${listing} }`);
+  expect(() => define(machine)).toThrow('restore: { idempotent: [] }');
+  expect(() => define(machine, { durable, restore: { idempotent: [] } })).not.toThrow();
+  expect(() => define(machine, {})).not.toThrow();
+});
+
+test('jobs and callbacks need no listing', () => {
+  const ship = fromJob(defineJob({ name: 'ship', run: () => {} }));
+  expect(() => define(createMachine({ invoke: [{ src: ship }, { src: fromCallback(() => {}) }] }))).not.toThrow();
+});
+
+const mail = async (): Promise<void> => {};
+
+test.each<[string, AnyStateMachine]>([
+  ['`setup`', setup({ actions: { mail } }).createMachine({})],
+  [
+    '`provide`',
+    setup({ actions: { mail: () => {} } })
+      .createMachine({})
+      .provide({ actions: { mail } }),
+  ],
+  ['`entry`', createMachine({ entry: mail })],
+  ['`exit`', createMachine({ initial: 'a', states: { a: { exit: [mail] } } })],
+  ['`initial`', createMachine({ initial: { target: 'a', actions: mail }, states: { a: {} } } as never)],
+  ['`on`', createMachine({ on: { pay: { actions: mail } } })],
+  ['`always`', createMachine({ always: { guard: () => false, actions: mail } })],
+  ['`after`', createMachine({ after: { 5: { actions: mail } } })],
+  ['`onError`', createMachine({ invoke: { src: fromCallback(() => {}), onError: { actions: mail } } })],
+  ['`assign`', createMachine({ entry: assign(mail as never) })],
+  ['`enqueueActions`', createMachine({ entry: enqueueActions(mail) })],
+  ['a spawned machine', createMachine({ entry: spawnChild(createMachine({ entry: mail })) })],
+])('an async action in %s is refused, but only for a durable actor', (_, machine) => {
+  expect(() => define(machine)).toThrow(/has an async action .* Invoke it as a task/);
+  expect(() => define(machine, {})).not.toThrow();
+});
+
+test('an async effect for an action is refused when the actor starts', async () => {
+  const machine = setup({ actions: { mail: action() } }).createMachine({});
+  const order = defineActor({ name: 'order', machine, durable, effects: () => ({ mail }) });
+  await expect(createDeployment('a local store').start([actor(order)])).rejects.toThrow("async action ('mail')");
+});
+
+describe.each(kinds)('a %s actor', (kind) => {
+  const failLater = (): Promise<void> => Promise.reject(new Error('connection refused'));
+  const named = setup({ actions: { mail: failLater, effect: action() } });
+
+  test.each<[string, object]>([
+    ['an inline action', { entry: failLater }],
+    ['a named action', { entry: 'mail' }],
+    ['an effect', { entry: 'effect' }],
+    ['an enqueued action', { entry: enqueueActions(({ enqueue }) => enqueue(failLater)) }],
+    ['an action of a child machine', { invoke: { src: createMachine({ entry: failLater }) } }],
+    ['an action of a final state', { type: 'final', entry: failLater }],
+  ])('gets a dead letter if the promise of %s rejects', async (_, paid) => {
+    const machine = named.createMachine({ initial: 'unpaid', states: { unpaid: { on: { pay: 'paid' } }, paid } });
+    const it = await restartable(kind, machine, { effects: () => ({ effect: failLater }) });
+    await it.send('pay');
+    const letters =
+      kind === 'singleton'
+        ? (await it.settled(it.system().deadLettersOf(it.definition()).list())).letters.map(({ event }) => event)
+        : await it.deadLetters();
+    expect(letters.map(({ type, error }) => [type, String(error)])).toEqual([
+      ['isochron.action', 'Error: connection refused'],
+    ]);
+  });
+});
