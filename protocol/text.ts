@@ -67,30 +67,50 @@ const stringOrUnicodeSpacePattern = new RegExp(
 const keyOrBracePattern = new RegExp(`(${jsonString})\\s*:|${jsonString}|[{}]`, 'gs');
 
 /**
- * Parses hand-written JSON. Unicode spaces copied from web pages are treated as whitespace. A duplicate key is an error
- * unless `onDuplicate` is given, in which case it is reported there and the last value is used.
- * @throws SyntaxError that says what was expected
+ * Parses hand-written JSON. Unicode spaces copied from web pages are treated as whitespace. A duplicate key is an error.
+ * @throws SyntaxError that says what was expected, and on which line
  */
-export const parseJson = (text: string, onDuplicate?: (description: string) => void): unknown => {
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch (cause) {
-    value = parseWithAsciiSpaces(text, cause);
-  }
+export const parseJson = (text: string): unknown => {
+  const value = parseWithAsciiSpaces(text);
   const duplicate = findDuplicateKey(text);
-  if (duplicate !== undefined && onDuplicate === undefined) throw new SyntaxError(`expected ${duplicate}`);
-  if (duplicate !== undefined) onDuplicate?.(duplicate);
+  if (duplicate !== undefined) throw new SyntaxError(`expected ${duplicate}`);
   return value;
 };
 
-const parseWithAsciiSpaces = (text: string, cause: unknown): unknown => {
+const parseWithAsciiSpaces = (text: string): unknown => {
+  const asciiText = /[^\0-\x7f]/.test(text)
+    ? text.replace(stringOrUnicodeSpacePattern, (part) => (part.startsWith('"') ? part : ' '))
+    : text;
   try {
-    return JSON.parse(text.replace(stringOrUnicodeSpacePattern, (part) => (part.startsWith('"') ? part : ' ')));
-  } catch {
-    const reason = cause instanceof Error ? cause.message.split('\n')[0] : 'not JSON';
-    throw new SyntaxError(`expected JSON (${reason})`, { cause });
+    return JSON.parse(asciiText);
+  } catch (cause) {
+    // The rest of the message has a position only for some errors, and quotes the text for the others.
+    const [reason] = (cause as Error).message.split(/(?: in JSON)? at position|, (?:\.{3})?"|\n/);
+    throw new SyntaxError(`expected JSON (line ${findInvalidLine(asciiText)}: ${reason})`, { cause });
   }
+};
+
+/** Checks whether more text could make this valid JSON, because the parser accepts everything up to its end. */
+const isJsonPrefix = (text: string): boolean => {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch (error) {
+    const { message } = error as Error;
+    return message.startsWith('Unexpected end') || /at position (\d+)/.exec(message)?.[1] === String(text.length);
+  }
+};
+
+/** Finds the line of the first syntax error by bisection. For a truncated text, it returns the last line. */
+const findInvalidLine = (text: string): number => {
+  const lines = splitLines(text.trimEnd());
+  let [first, last] = [1, lines.length];
+  while (first < last) {
+    const middle = Math.floor((first + last) / 2);
+    if (isJsonPrefix(`${lines.slice(0, middle).join('\n')}\n`)) first = middle + 1;
+    else last = middle;
+  }
+  return first;
 };
 
 /** Describes the first duplicate key in valid JSON text, if there is one. */

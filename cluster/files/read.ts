@@ -5,7 +5,7 @@ import { closeSync, existsSync, fstatSync, openSync, readSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { z } from 'zod';
 import { IsochronError } from '../../protocol/errors.ts';
-import { decodeTextFile, parseJson, plain } from '../../protocol/text.ts';
+import { decodeTextFile, parseJson } from '../../protocol/text.ts';
 import { FileError, messageOf, systemCodeOf } from '../errors.ts';
 
 /** The size limit for cluster files. The largest valid file, a membership of 1,000 members, is 0.8 MB. */
@@ -122,27 +122,16 @@ export const readText = (file: string, bytesMax = clusterFileBytesMax): string =
   decodeText(file, readBytes(file, bytesMax));
 
 /** Parses JSON without checking its fields. @throws FileError */
-export const parseJsonText = (source: string, text: string, onDuplicate?: (description: string) => void): unknown => {
+export const parseJsonText = (source: string, text: string): unknown => {
   try {
-    return parseJson(text, onDuplicate);
+    return parseJson(text);
   } catch (cause) {
     throw new FileError(source, '', messageOf(cause), cause);
   }
 };
 
-const printedWarnings = new Set<string>();
-
-/**
- * Reads a JSON file. A duplicate key causes a warning and the last value is used, because releases up to 0.3 accepted
- * such files and a node must still start after an upgrade.
- * @throws FileError
- */
-export const readJson = (file: string): unknown =>
-  parseJsonText(file, readText(file), (duplicate) => {
-    const line = `${plain(`isochron: ${file}: expected ${duplicate}; using the last value`)}\n`;
-    if (!printedWarnings.has(line)) process.stderr.write(line);
-    printedWarnings.add(line);
-  });
+/** Reads a JSON file without checking its fields. @throws FileError */
+export const readJson = (file: string): unknown => parseJsonText(file, readText(file));
 
 /**
  * Reads and validates a JSON file.

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { describe, expect, it, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, it, test } from 'vitest';
 import { parseCommandLine } from '../../../cli/commandLine.ts';
 import { readInput, readJson } from '../../../cluster/files/read.ts';
 import { parseMultiaddr } from '../../../protocol/membership/multiaddr.ts';
@@ -40,11 +40,28 @@ describe('JSON', () => {
     expect(() => readJson(saved(content))).toThrow(reason),
   );
 
-  it('with a duplicate key causes a warning, and the last value is used', () => {
-    const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-    onTestFinished(() => write.mockRestore());
-    expect(readJson(saved('{"a": {"b": 1},\n"c": "\\"a\\":",\n "a": {}}'))).toEqual({ a: {}, c: '"a":' });
-    expect(write.mock.calls.join()).toContain('expected "a" once, found it twice: on line 1 and on line 3');
+  it('with a duplicate key is rejected', () =>
+    expect(() => readJson(saved('{"a": {"b": 1},\n"c": "\\"a\\":",\n "a": {}}'))).toThrow(
+      'expected "a" once, found it twice: on line 1 and on line 3',
+    ));
+
+  it.each([
+    ['a trailing comma in an object', '"b": {"c": 1,},'],
+    ['a trailing comma in an array', '"b": [1,],'],
+    ['a comment', '// "b": 1,'],
+    ['a comment in place of a value', '"b": /* 1 */ 2,'],
+    ['a word without quotes', '"b": hunter2,'],
+    ['single quotes', `"b": 'c',`],
+    ['an unclosed string', '"b": "c,'],
+    ['a cut-off keyword', '"b": tru'],
+    ['a missing comma', '"b": 1 "c": 2,'],
+  ])('with %s is rejected with its line, and without its content', (_what, line) => {
+    for (const lineEnd of ['\n', '\r\n'])
+      for (const precedingCount of [0, 1, 2, 7]) {
+        const preceding = Array.from({ length: precedingCount }, (_, index) => `"a${index}":\u00a0[true],`);
+        const file = saved(['{', ...preceding, line, '"y": 1,', '"z": 2', '}', ''].join(lineEnd));
+        expect(() => readJson(file)).toThrow(new RegExp(`expected JSON \\(line ${precedingCount + 2}: [^"]+\\)$`));
+      }
   });
 
   it('may use the same key in different objects', () =>
