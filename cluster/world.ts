@@ -40,7 +40,7 @@ import { version } from '../runtime/version.ts';
 import type { Log, Random } from '../runtime/world/world.ts';
 import { StoreError } from '../storage/errors.ts';
 import { type JetStreamSettings, quorumChangesTo, SharedJetStream } from '../storage/jetstream/connection.ts';
-import { openBackups } from '../storage/sqlite/backups.ts';
+import { openBackups, removeUnfinishedBackups } from '../storage/sqlite/backups.ts';
 import { openStore } from '../storage/sqlite/store.ts';
 import { NodeTables } from '../storage/sqlite/tables.ts';
 import type { Store } from '../storage/store.ts';
@@ -137,6 +137,7 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
   );
   logBusStatus(bus, log);
   bus.answer('log.read', ({ payload }) => recentLines.from((payload as VerbRequest<'log.read'>).from));
+  removeUnfinishedBackups(paths.backups);
   const world: NodeWorld = {
     clock,
     random,

@@ -15,6 +15,7 @@ import { isDeliveringSharesFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { liveDeliveries } from './liveDeliveries.ts';
 import { ReadWriteLock } from './readWriteLock.ts';
+import type { BackupEraser } from './storage/backupErasure.ts';
 import type { DeliveryPrimary } from './storage/primary.ts';
 
 const maintenanceIntervalMs = 60_000;
@@ -34,6 +35,7 @@ interface LoadedService {
   readonly service: Service;
   readonly primary: DeliveryPrimary;
   readonly lock: ReadWriteLock;
+  readonly backupEraser: BackupEraser;
 }
 
 /** The loaded service, cached until the actor restarts and gets a new World. */
@@ -53,6 +55,7 @@ const loadService = async (world: NodeActorWorld): Promise<LoadedService> => {
   const loadedService = loadedServices.get(world) ?? {
     service,
     lock,
+    backupEraser: new service.BackupEraser(world, lock),
     primary: service.openPrimary(world, markDeliveryUsed, (work) => lock.withWriteLock(work)),
   };
   loadedServices.set(world, loadedService);
@@ -62,6 +65,21 @@ const loadService = async (world: NodeActorWorld): Promise<LoadedService> => {
 const logFailure = ({ log }: NodeActorWorld, error: unknown): void =>
   log.error('delivery_upkeep_failed', { error: errorText(error) });
 
+const maintain = async (world: NodeActorWorld): Promise<void> => {
+  const { backupEraser, primary, service, lock } = await loadService(world);
+  try {
+    await lock.withReadLock(async () => {
+      await primary.syncWithLog();
+      const server = await primary.requireContext().catch(ignoreNotPrimary);
+      if (server !== undefined) return service.runMaintenance(server);
+      service.clearGauges(world);
+      liveDeliveries.of(world)?.clear();
+    });
+  } finally {
+    backupEraser.schedule();
+  }
+};
+
 export const deliveries = defineNodeActor({
   name: 'deliveries',
   machine: deliveriesMachine,
@@ -70,16 +88,7 @@ export const deliveries = defineNodeActor({
     checkForStoredShares: () => {
       if (world.store.get(deliveryUsedStoreKey) === true) world.self.send({ type: 'delivery.used' });
     },
-    maintenance: async () => {
-      const { primary, service, lock } = await loadService(world);
-      await lock.withReadLock(async () => {
-        await primary.syncWithLog();
-        const server = await primary.requireContext().catch(ignoreNotPrimary);
-        if (server !== undefined) return service.runMaintenance(server);
-        service.clearGauges(world);
-        liveDeliveries.of(world)?.clear();
-      });
-    },
+    maintenance: () => maintain(world),
     handOver: async () => {
       isDrained.set(world, true);
       // Log a failure to load the service instead of throwing, because a restarted actor would drain again and crash
@@ -141,7 +150,9 @@ export const deliveries = defineNodeActor({
       return {};
     },
     'delivery.follow': async (_, { payload }) => {
-      const position = await (await loadService(world)).primary.handleFollowRequest(payload);
+      const { backupEraser, primary } = await loadService(world);
+      const position = await primary.handleFollowRequest(payload);
+      backupEraser.schedule();
       return { ...(position === undefined ? {} : { position }), commands: true };
     },
   }),
@@ -194,6 +205,7 @@ const instrumentedHandler =
       log.info('delivery_refused', { verb, from: request.from, code, clientId: payload.client_id });
       throw error;
     } finally {
+      loadedServices.get(world)?.backupEraser.schedule();
       metrics.histogram('delivery_work_seconds', { work: verb }).observe((clock.elapsed() - startMs) / 1_000);
     }
   };

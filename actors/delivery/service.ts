@@ -19,7 +19,13 @@ import { advanceReshares, contribute, handleReshare } from './resharing.ts';
 import { reportDelivery, type ServerContext, stateTimeoutMs, transitionDelivery } from './serverContext.ts';
 import { createBackup, handleConfirmation, handleStatusQuery, sendShare, sendShares } from './shareTransfer.ts';
 import { backUpIfDue, restoreDeliveries } from './storage/backups.ts';
-import { type Delivery, type DeliveryFilter, proofOverdueMs, toDeliveryRecord } from './storage/records.ts';
+import {
+  type Delivery,
+  type DeliveryFilter,
+  databaseBytes,
+  proofOverdueMs,
+  toDeliveryRecord,
+} from './storage/records.ts';
 import { repair } from './storage/repair.ts';
 import { listExposedSecrets } from './storage/upgrade.ts';
 import { countUsableShares } from './usableShares.ts';
@@ -56,6 +62,7 @@ export const handlers: {
   'delivery.profile': (server) => buildProfile(server),
 };
 
+export { BackupEraser } from './storage/backupErasure.ts';
 export { openPrimary } from './storage/primary.ts';
 export { upgrade } from './storage/upgrade.ts';
 export { refreshLiveDeliveries };
@@ -144,8 +151,6 @@ const nameBackup = async (server: ServerContext, { backup_id, by: operator, name
  * `kept` counts the shares that are encrypted with the validators' own key.
  */
 const buildProfile = ({ curve, records, tables, world }: ServerContext): VerbReply<'delivery.profile'> => {
-  const pageCount = Number(tables.rows('PRAGMA page_count')[0]?.[0]);
-  const pageBytes = Number(tables.rows('PRAGMA page_size')[0]?.[0]);
   const metricFamily = world.metrics.families().find(({ name }) => name === 'delivery_work_seconds');
   const series = metricFamily?.kind === 'histogram' ? metricFamily.series : [];
   const decryptableShareCount = Number(tables.row('SELECT count(*) FROM delivery WHERE kept_share IS NOT NULL')?.[0]);
@@ -154,7 +159,7 @@ const buildProfile = ({ curve, records, tables, world }: ServerContext): VerbRep
     kept: decryptableShareCount,
     curve: curve.name,
     counts: records.counts(),
-    bytes: pageCount * pageBytes,
+    bytes: databaseBytes(tables),
     steps: series.map((histogram) => ({
       step: histogram.labels.work ?? '',
       count: histogram.count,

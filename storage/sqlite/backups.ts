@@ -69,6 +69,12 @@ export interface Backups {
   remove(name: string): void;
 }
 
+/** Deletes the incomplete backups and scratch copies of a killed process, which may contain secret shares. */
+export const removeUnfinishedBackups = (folder: string): void => {
+  for (const name of existsSync(folder) ? readdirSync(folder) : [])
+    if (/(?:\.sqlite|^opened)\.new(?:-\w+)?$/.test(name)) rmSync(join(folder, name), { force: true });
+};
+
 export const openBackups = (folder: string, clock: Pick<Clock, 'after'>): Backups => ({
   names: () =>
     existsSync(folder)

@@ -17,6 +17,7 @@ import { recordEvent } from '../auditLog.ts';
 import { preserveResealedShares } from '../deposits.ts';
 import { readKeyFiles } from '../keys.ts';
 import { type ServerContext, transitionDelivery } from '../serverContext.ts';
+import { eraseDeletedShares } from './deletedShares.ts';
 import { createMissingTables, DeliveryRecords } from './records.ts';
 import { deliverySchema, deliveryTablesName } from './schema.ts';
 
@@ -119,6 +120,8 @@ export const restoreDeliveries = async (
   const stagedTables = await backups.open(backup, deliverySchema);
   try {
     await createMissingTables(stagedTables);
+    // The backup may be a copy from another machine, from which nothing has been erased.
+    await eraseDeletedShares(tables, stagedTables);
     await reencryptShares(server, stagedTables, await createBackupDecryptor(server, backups, backup, stagedTables));
     const lostResharings = findLostResharings(tables, stagedTables);
     await stagedTables.write(() => {

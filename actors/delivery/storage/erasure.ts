@@ -26,11 +26,11 @@ const erasingCommands: ReadonlySet<string> = new Set<CommandName>([
 export const erasesShare = (command: string): boolean => erasingCommands.has(command);
 
 /** Erasure is debounced by this interval, because holders often confirm at about the same time. */
-const debounceMs = 2_000;
+export const erasureDebounceMs = 2_000;
 /** Maximum time for which debouncing can delay an erasure. */
 const debounceMaxMs = 60_000;
 /** Minimum interval between erasures, proportional to the table size (10 seconds per MB). */
-const erasureIntervalMsPerByte = 0.01;
+export const erasureIntervalMsPerByte = 0.01;
 /** Backoff after a failed erasure. */
 const retryMs = 5_000;
 
@@ -46,7 +46,8 @@ export class ErasureSchedule {
   isDue(nowMs: number): boolean {
     if (this.#pendingDeletions === undefined || nowMs < this.#notBeforeMs) return false;
     return (
-      nowMs >= Math.min(this.#pendingDeletions.lastMs + debounceMs, this.#pendingDeletions.firstMs + debounceMaxMs)
+      nowMs >=
+      Math.min(this.#pendingDeletions.lastMs + erasureDebounceMs, this.#pendingDeletions.firstMs + debounceMaxMs)
     );
   }
 

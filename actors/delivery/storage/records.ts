@@ -9,12 +9,18 @@ import type { Row, Tables } from '../../../storage/store.ts';
 import { runCommand } from './commands.ts';
 import { additionalTables } from './schema.ts';
 
+export const hasAllTables = (tables: Tables): boolean =>
+  tables.row("SELECT 1 FROM sqlite_schema WHERE name = 'event'") !== undefined;
+
+export const databaseBytes = (tables: Tables): number =>
+  Number(tables.rows('PRAGMA page_count')[0]?.[0]) * Number(tables.rows('PRAGMA page_size')[0]?.[0]);
+
 /**
  * Creates the tables that were added after the first schema version.
  * @param generation the administrator generation to assume for old key approvals, whose signatures were not stored
  */
 export const createMissingTables = async (tables: Tables, generation = 0): Promise<void> => {
-  if (tables.row("SELECT 1 FROM sqlite_schema WHERE name = 'event'") !== undefined) return;
+  if (hasAllTables(tables)) return;
   await tables.write(() => {
     for (const sql of additionalTables) tables.change(sql);
     runCommand(tables, 'meta.generation', generation);

@@ -54,6 +54,10 @@ export const deliveryEvents = {
   }),
   delivery_changes_lost: warn('<lost> changes that only this validator had were discarded; see the backup <backup>'),
   delivery_backup: info('the delivery database was backed up as <name>'),
+  delivery_backup_erased: info('deleted shares were erased from the backup <name>'),
+  delivery_backup_not_erased: warn('deleted shares could not be erased from a backup: <reason>', {
+    help: 'The validator retries every minute. Delete the backup if it is damaged.',
+  }),
   delivery_restored: warn('the delivery database was restored from <name>', {
     fields: ['saved'],
     help: '`saved` is a backup of the database that it replaced.',
