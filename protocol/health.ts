@@ -57,6 +57,10 @@ export const healthCheckSchema = z.object({
   revokedMember: z.string().optional().describe('A listed member whose revocation a rebuilt cluster has inherited.'),
   needsRecovery: z.boolean().optional().describe('Whether the ledger is waiting for an administrator.'),
   needsNewCa: z.boolean().optional().describe('Whether the CA is waiting to be replaced by an administrator.'),
+  parameters: z
+    .record(z.string(), z.unknown())
+    .optional()
+    .describe("The values from the node's file, until `isochron upgrade` has signed the parameters."),
   routeSecret: z
     .object({ formerHolders: namesSchema, validatorSet: z.string() })
     .optional()

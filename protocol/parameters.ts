@@ -145,7 +145,7 @@ export const parametersSchema = z.strictObject({
   onlySealedSecrets: z
     .boolean()
     .describe(
-      'Accept only secrets that the client has sealed, and only for holder keys signed by an administrator. `init` sets it to `true` for new clusters. A change takes effect after `isochron membership renew`.',
+      'Accept only secrets that the client has sealed, and only for holder keys signed by an administrator. A signed change takes effect without a restart.',
     ),
   storeMemoryMb: storeMbSchema(
     'Limit for in-memory JetStream storage on each NATS server, in MB. The memory is not reserved in advance.',
@@ -155,7 +155,7 @@ export const parametersSchema = z.strictObject({
   ),
 });
 
-/** The cluster's parameters. All members must use the same values. */
+/** The cluster's parameters. `membership/signedParameters.ts` says which of them all members share. */
 export type Parameters = z.infer<typeof parametersSchema>;
 
 export const fieldParameters: Parameters = createFieldPreset();
@@ -231,7 +231,7 @@ const constraints: readonly Constraint[] = [
 ];
 
 /** Applies changes to a preset. Unless `matTtlMs` is given, tokens live as long as keys do. */
-const applyOverrides = (preset: Preset, changes: object): Parameters => {
+export const applyOverrides = (preset: Preset, changes: object): Parameters => {
   const overrides = Object.fromEntries(Object.entries(changes).filter(([name]) => !obsoleteParameters.has(name)));
   const mergedParameters: Parameters = { ...presets[preset], ...overrides };
   const matTtlMs = Math.min(durationMsMax, mergedParameters.epochDurationMs * keyRetentionEpochs(mergedParameters));

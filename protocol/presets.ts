@@ -35,7 +35,7 @@ export const createFieldPreset = () => ({
   onlyForwardSecretKeys: false,
   pilotPlan: { frameDurationMs: 10, slotsPerFrame: 10, pilotSlots: [0, 5] },
   ledger: ledgerParametersSchema.parse({}),
-  onlySealedSecrets: false,
+  onlySealedSecrets: true,
   storeMemoryMb: 64,
   storeFileMb: 1_024,
 });

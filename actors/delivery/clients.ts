@@ -106,11 +106,19 @@ export const registerClient = async (
     admin: signedKey?.admin,
   });
   if (action !== 'key replaced') return { client_id: clientId };
-  const heldBackupIds = listClientBackups(server, clientId, 'CONFIRMED');
+  return { client_id: clientId, ...listAffectedBackups(server, clientId) };
+};
+
+/** Lists the backups whose share a client with a new key has confirmed, and those whose share it can no longer open. */
+const listAffectedBackups = (server: ServerContext, clientId: string) => {
+  const held = listClientBackups(server, clientId, 'CONFIRMED');
+  const sql = `SELECT backup_id FROM delivery JOIN sealing USING (delivery_id) JOIN client USING (client_id)
+    WHERE client_id = ? AND status <> 'CONFIRMED' AND sealing.public_key <> client.public_key`;
+  const undeliverable = server.tables.rows(sql, clientId).map(([backupId]) => String(backupId));
   return {
-    client_id: clientId,
-    ...(heldBackupIds.length === 0 ? {} : { held: heldBackupIds }),
-    ...records.displayNames(heldBackupIds),
+    ...(held.length > 0 && { held }),
+    ...(undeliverable.length > 0 && { undeliverable }),
+    ...server.records.displayNames([...held, ...undeliverable]),
   };
 };
 

@@ -264,7 +264,7 @@ const readKeySignature = (tables: Tables, clientId: string, publicKey: Uint8Arra
   };
 };
 
-/** Stores a share that the secret's owner has sealed again because its holder has a new key. */
+/** Stores a share that a workstation of release 0.10 has sealed again because its holder has a new key. */
 export const reseal = async (
   server: ServerContext,
   { delivery_id: deliveryId, public_key, sealed_at: sealedAt, share }: VerbRequest<'delivery.reseal'>,
@@ -319,8 +319,7 @@ export const readSealedShare = ({ tables }: ServerContext, delivery: Delivery, p
   if (metadata === undefined || delivery.encryptedShare === null) return undefined;
   if (!equalBytes(metadata.publicKey, publicKey)) {
     const reason = `this share was sealed for a previous key of '${delivery.clientId}', and no server can open it`;
-    const hint =
-      "the secret's owner can seal it again with isochron delivery status, or the holders can reshare the secret";
+    const hint = 'the other holders must reshare the secret, or its owner must share it again';
     throw new DeliveryError('WRONG_STATE', `${reason}; ${hint}`, { status: delivery.status });
   }
   return { encryptedShare: delivery.encryptedShare, sealedAt: delivery.sealedAt ?? 0, proof: null };

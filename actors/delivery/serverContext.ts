@@ -7,6 +7,7 @@ import { applyDeliveryEvent, type DeliveryStatus, type ShareEvent, timerForStatu
 import { toHex } from '../../protocol/bytes.ts';
 import { type Curve, openCurve } from '../../protocol/delivery/curve.ts';
 import { DeliveryError, ShareError } from '../../protocol/delivery/limits.ts';
+import { requiresSealedSecrets } from '../../protocol/membership/signedParameters.ts';
 import type { Tables } from '../../storage/store.ts';
 import { clusterNow, membersFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
@@ -68,7 +69,7 @@ export const openServerContext = async (world: NodeActorWorld, tables: Tables): 
 
 /** Whether the signed membership forbids unsealed secrets and unsigned holder keys. */
 export const requiresSealing = ({ world }: ServerContext): boolean =>
-  world.facts.get(membersFact)?.settings?.parameters.onlySealedSecrets === true;
+  requiresSealedSecrets(world.facts.get(membersFact)?.settings);
 
 /**
  * Validates a list of recipients, and returns those whose keys no administrator has signed.

@@ -3,6 +3,7 @@
  *
  * A confirmation shows only that a holder once had its share. The share stops counting when the holder is removed, gets
  * a new key, as after the loss of a laptop, or leaves a proof request overdue. A new proof makes it count again.
+ * An uncollected share is lost when its holder gets a new key, because only the old key opens it.
  */
 import { deliveriesPerReplyMax, type ShareUsability } from '../../protocol/delivery/verbs.ts';
 import type { ServerContext } from './serverContext.ts';
@@ -17,12 +18,13 @@ const sharesSql = `
     SELECT client_id, max(at) AS changed_at FROM event WHERE did IN ('key replaced', 'removed') GROUP BY client_id
   ), held AS (
     SELECT backup_id, client_id, status, CASE
-      WHEN public_key = x'' THEN 'removed'
+      WHEN client.public_key = x'' THEN 'removed'
+      WHEN status <> 'CONFIRMED' AND sealing.public_key <> client.public_key THEN 'key_replaced'
       WHEN changed_at > coalesce(proven_at, confirmed_at) THEN 'key_replaced'
       WHEN ${overdueCondition} THEN 'proof_overdue'
     END AS loss
     FROM delivery JOIN client USING (client_id) LEFT JOIN key_change USING (client_id)
-      LEFT JOIN proof ON proof.delivery = number
+      LEFT JOIN proof ON proof.delivery = number LEFT JOIN sealing USING (delivery_id)
     WHERE ? IN ('', backup_id) AND backup_id NOT IN (SELECT backup_id FROM retired)
   )`;
 const usableCountSql = "count(*) FILTER (WHERE status = 'CONFIRMED' AND loss IS NULL)";

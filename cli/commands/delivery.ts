@@ -5,7 +5,7 @@ import type { VerbReply } from '../../protocol/verbs.ts';
 import type { Arguments, Handler } from '../arguments.ts';
 import { confirmRisk } from '../confirm.ts';
 import { connectDeliveryService } from '../delivery/connection.ts';
-import { create, maintainLocalShares, startUpgrade } from '../delivery/dealing.ts';
+import { create, startUpgrade } from '../delivery/dealing.ts';
 import { log, nameBackup } from '../delivery/log.ts';
 import { formatBackupId, requireSingleOperand } from '../delivery/operands.ts';
 import { register } from '../delivery/register.ts';
@@ -108,18 +108,9 @@ const restore: Handler<'delivery'> = async (context, args) => {
   return exitCodes.ok;
 };
 
-/** Wraps a subcommand so that `maintainLocalShares` runs after it. */
-const withLocalShareUpdate =
-  (action: Handler<'delivery'>): Handler<'delivery'> =>
-  async (context, args) => {
-    const code = await action(context, args);
-    await maintainLocalShares(context, args);
-    return code;
-  };
-
 const actions: Readonly<Record<Arguments<'delivery'>['action'], Handler<'delivery'>>> = {
   key: generateOrPrintKey,
-  register: withLocalShareUpdate(register),
+  register,
   create,
   request: requestShare,
   confirm: confirmShare,
@@ -131,7 +122,7 @@ const actions: Readonly<Record<Arguments<'delivery'>['action'], Handler<'deliver
   verify: verifyHolders,
   remove: removeHolder,
 
-  status: withLocalShareUpdate(status),
+  status,
   holders: showHolders,
   log,
   name: nameBackup,

@@ -4,18 +4,16 @@
  */
 
 import { existsSync, statSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { Dealer, type HolderKey } from '../../client/delivery/dealer.ts';
-import { Dealings } from '../../client/delivery/dealings.ts';
 import { callerName } from '../../cluster/connect.ts';
 import { FileError, UsageError } from '../../cluster/errors.ts';
 import { clusterPaths, readClusterFiles, readMembership } from '../../cluster/files/clusterFiles.ts';
 import { readBytes } from '../../cluster/files/read.ts';
-import { findCluster } from '../../cluster/findCluster.ts';
 import { secretBytesMax } from '../../protocol/delivery/limits.ts';
 import { fingerprintOf } from '../../protocol/delivery/signed.ts';
-import { errorText, IsochronError } from '../../protocol/errors.ts';
-import { decodeNkeySeed, nkeySigner } from '../../protocol/nkeys.ts';
+import { requiresSealedSecrets } from '../../protocol/membership/signedParameters.ts';
+import { nkeySigner } from '../../protocol/nkeys.ts';
 import type { Arguments, Handler } from '../arguments.ts';
 import { confirmRisk } from '../confirm.ts';
 import type { Context } from '../context.ts';
@@ -60,11 +58,10 @@ export const createDealer = (context: Context, args: Arguments<'delivery'>, conn
     by: callerName(),
     known: [snapshot.adminProof],
     ask: (method, message) => ask(method, () => message, timeout),
-    onlySigned: snapshot.settings?.parameters.onlySealedSecrets === true,
+    onlySigned: requiresSealedSecrets(snapshot.settings),
     believes: (keys) => confirmUnsignedKeys(context, keys),
     signer: nkeySigner(seed),
     adminProof: proof,
-    dealings: new Dealings(dir, decodeNkeySeed(seed), random),
   });
 };
 
@@ -122,22 +119,6 @@ export const create: Handler<'delivery'> = async (context, args) => {
   if (name !== undefined)
     await connection.ask('delivery.name', () => ({ backup_id: backupId, name, by: callerName() }));
   return exitCodes.ok;
-};
-
-/**
- * Updates the local copies of shares in `keys/dealings`. They are re-encrypted if a holder's key has changed, and
- * deleted once enough holders have confirmed receipt.
- */
-export const maintainLocalShares = async (context: Context, args: Arguments<'delivery'>): Promise<void> => {
-  const { output } = context;
-  try {
-    if (!existsSync(join(findCluster(context).dir, 'keys', 'dealings'))) return;
-    const names = await createDealer(context, args, await connectDeliveryService(context)).tend();
-    if (names.length > 0) output.message(`re-encrypted the shares for the new key of ${names.join(', ')}`);
-  } catch (error) {
-    if (!(error instanceof IsochronError)) throw error;
-    output.warn(`the secrets in keys/dealings could not be processed and will be retried later: ${errorText(error)}`);
-  }
 };
 
 /** Migrates shares stored by 0.3 or earlier to the current end-to-end encrypted format. */

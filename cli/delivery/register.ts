@@ -57,25 +57,28 @@ export const register: Handler<'delivery'> = async (context, args) => {
   // have.
   if (file !== undefined)
     writeSecret(file, keyToText({ clientId, cluster, secret, systemKey, validators: server.validators }));
-  const { held: heldBackupIds = [], names: backupNames } = await ask('delivery.register', () => request).catch(
-    async (error: unknown) => {
-      if (file === undefined) throw error;
-      if (await isCertainlyUnregistered(ask, request, error)) rmSync(file);
-      else
-        context.output.message(
-          `${file} was kept, because its key may have been registered; to finish, run: isochron delivery register ${clientId} --key ${publicKeyToLine(key)}${request.replace ? ' --replace' : ''}`,
-        );
-      throw error;
-    },
-  );
+  const reply = await ask('delivery.register', () => request).catch(async (error: unknown) => {
+    if (file === undefined) throw error;
+    if (await isCertainlyUnregistered(ask, request, error)) rmSync(file);
+    else
+      context.output.message(
+        `${file} was kept, because its key may have been registered; to finish, run: isochron delivery register ${clientId} --key ${publicKeyToLine(key)}${request.replace ? ' --replace' : ''}`,
+      );
+    throw error;
+  });
+  const { held: heldBackupIds = [], undeliverable = [], names: backupNames } = reply;
   const { output } = context;
   output.confirmation(
-    { client_id: clientId, public_key, file, held: heldBackupIds },
+    { client_id: clientId, public_key, file, held: heldBackupIds, undeliverable },
     () => `${clientId} is registered`,
   );
   for (const backupId of heldBackupIds)
     output.message(
       `${clientId} had a share of backup ${formatBackupId(backupId, backupNames)}; if that file was lost or stolen, create new shares with isochron delivery reshare`,
+    );
+  for (const backupId of undeliverable)
+    output.warn(
+      `${clientId}'s uncollected share of backup ${formatBackupId(backupId, backupNames)} is sealed for a previous key; run isochron delivery reshare, or share the secret again`,
     );
   if (file !== undefined) output.message(`${file} contains ${clientId}'s key: keep it secret and back it up`);
   if (approval === undefined)

@@ -9,13 +9,16 @@ import { commandText } from '../../cluster/commandText.ts';
 import type { OperatorConnection } from '../../cluster/connect.ts';
 import { messageOf } from '../../cluster/errors.ts';
 import { clusterPaths, readClusterFiles, readMembership } from '../../cluster/files/clusterFiles.ts';
+import { listKeptSecrets } from '../../cluster/files/keptShares.ts';
 import { IsochronError } from '../../protocol/errors.ts';
+import { requiresSealedSecrets } from '../../protocol/membership/signedParameters.ts';
 import { type CheckResult, ok, warn } from './checkResult.ts';
 
 const timeout = { timeoutMs: 5_000 };
 
 export const secretsCheck = async (connection: OperatorConnection): Promise<readonly CheckResult[]> => [
   ...endToEndEncryptionCheck(connection.dir),
+  ...keptSharesCheck(connection.dir),
   ...(await exposedSecretsCheck(connection)),
 ];
 
@@ -27,15 +30,21 @@ const endToEndEncryptionCheck = (dir: string): readonly CheckResult[] => {
   if (dir === '') return [];
   const paths = clusterPaths(dir);
   const { snapshot } = readMembership(paths.membership, readClusterFiles(dir).config);
-  if (snapshot.settings?.parameters.onlySealedSecrets === true) return [];
+  if (requiresSealedSecrets(snapshot.settings)) return [];
   const renewCommand = commandText(['membership', 'renew', '--dir', dir]);
   const risk = 'the cluster accepts unsealed secrets and holder keys that no administrator has signed';
   return [
     warn(
       'sealing',
-      `${risk}; set "onlySealedSecrets": true in the parameters of ${paths.config}, then run: ${renewCommand}`,
+      `${risk}; remove "onlySealedSecrets": false from the parameters of ${paths.config}, then run: ${renewCommand}`,
     ),
   ];
+};
+
+const keptSharesCheck = (dir: string): readonly CheckResult[] => {
+  if (dir === '' || listKeptSecrets(dir).length === 0) return [];
+  const command = commandText(['upgrade', '--dir', dir]);
+  return [warn('kept shares', `an earlier version kept whole secrets in keys/dealings/; delete them with: ${command}`)];
 };
 
 const exposedSecretsCheck = async ({ bus, dir, nodes }: OperatorConnection): Promise<readonly CheckResult[]> => {

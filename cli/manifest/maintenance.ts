@@ -14,10 +14,10 @@ export const maintenanceCommands = [
     name: 'upgrade',
     summary: 'bring a cluster up to date with the installed version',
     description:
-      'Run this after installing a new version. It reports what the cluster is missing and updates the nats-server permissions without downtime. If manual steps remain, such as restarting remote nodes, it prints them and exits 1.',
-    json: '{cluster, forbidden, earlier, next}',
+      'Run this after installing a new version. Without downtime, it updates the nats-server permissions, deletes the shares that earlier versions kept on this machine, and signs one set of parameters for all nodes. It also names former members whose keys are not revoked. If manual steps remain, such as restarting remote nodes, it prints them and exits 1.',
+    json: '{cluster, forbidden, earlier, planned, notices, next}',
     options: [
-      { name: 'check', summary: 'change nothing; exit 1 if an upgrade is needed' },
+      { name: 'check', summary: 'list what an upgrade would do; exit 1 if one is needed' },
       {
         name: 'own-servers',
         summary:

@@ -49,7 +49,7 @@ export const toolCommands = [
     name: 'config',
     summary: 'show the effective parameters and their sources',
     description:
-      'Prints the value, source and description of every cluster parameter. The source is default (the field preset), preset (where lab differs), computed (derived from other parameters) or isochron.json. Without a cluster, it prints a preset.',
+      'Prints the value, source and description of every cluster parameter. The source is default (the field preset), preset (where lab differs), unsigned (the nodes use another value until isochron membership renew), computed (derived from other parameters) or isochron.json. Without a cluster, it prints a preset.',
     listAliasArgs: [],
     options: [{ ...presetOption, summary: 'print this preset instead of the cluster parameters' }],
     examples: {

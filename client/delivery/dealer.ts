@@ -1,28 +1,20 @@
 /**
  * The dealer shares secrets among holders from the admin workstation. Validators receive nothing that they can decrypt.
- * Until enough holders have confirmed, the workstation retains all shares in an encrypted file.
+ * The workstation keeps no copy, because remote holders confirm without it, so it could not tell when to delete one.
  *
  * Splitting does not happen on a validator, because the secret would then remain on its disk, in its log, in backups
  * and in recorded traffic, next to the key. The sealed shares have the same format either way, so a holder cannot tell
- * who sealed them. Trade-off: once the local file is deleted, a share cannot be resealed for a holder who lost their
- * key, and the holders must reshare instead.
+ * who sealed them. Trade-off: a share cannot be resealed for a holder who lost their key, so the holders must reshare.
  *
  * To *seal* a share is to encrypt it for its holder's public key. A *dealing* is the set of shares from one split of a
  * secret.
  */
 import { fromBase64, toBase64, toHex } from '../../protocol/bytes.ts';
-import { equalBytes, sha256 } from '../../protocol/crypto.ts';
+import { sha256 } from '../../protocol/crypto.ts';
 import type { Signer } from '../../protocol/cryptoTypes.ts';
 import type { ClientKey } from '../../protocol/delivery/dealerVerbs.ts';
-import {
-  buildManifest,
-  type DealtSecret,
-  dealSecret,
-  type ShareRecipient,
-  sealForHolder,
-} from '../../protocol/delivery/dealing.ts';
-import { DeliveryError, publicKeyBytes, sharesMax } from '../../protocol/delivery/limits.ts';
-import { readShare } from '../../protocol/delivery/share.ts';
+import { buildManifest, type DealtSecret, dealSecret, type ShareRecipient } from '../../protocol/delivery/dealing.ts';
+import { DeliveryError, publicKeyBytes } from '../../protocol/delivery/limits.ts';
 import {
   findApprovingAdmin,
   type Manifest,
@@ -30,21 +22,13 @@ import {
   signDocument,
   verifyDocument,
 } from '../../protocol/delivery/signed.ts';
-import { IsochronError } from '../../protocol/errors.ts';
 import type { Envelope } from '../../protocol/membership/envelope.ts';
 import type { AdminProof } from '../../protocol/membership/types.ts';
 import type { GivenRequest, VerbReply } from '../../protocol/verbs.ts';
 import type { Random } from '../../runtime/world/world.ts';
 import type { Clock } from '../../timing/clock.ts';
-import type { Dealings } from './dealings.ts';
 
-type DealerMethod =
-  | 'delivery.keys'
-  | 'delivery.deposit'
-  | 'delivery.reseal'
-  | 'delivery.list'
-  | 'delivery.secret'
-  | 'delivery.reshare';
+type DealerMethod = 'delivery.keys' | 'delivery.deposit' | 'delivery.secret' | 'delivery.reshare';
 
 export interface DealerOptions {
   /** Sends a request, as an operator, to the validator that stores the deliveries. */
@@ -65,8 +49,6 @@ export interface DealerOptions {
   readonly onlySigned?: boolean | undefined;
   /** Decides whether to accept unverified keys, before anything is sealed for them. By default they are accepted. */
   readonly believes?: ((keys: readonly HolderKey[]) => Promise<boolean>) | undefined;
-  /** Stores the shares until enough holders have confirmed. */
-  readonly dealings?: Dealings | undefined;
   /** The clock that provides the timestamps. */
   readonly clock: Pick<Clock, 'now'>;
   /** The source of randomness for splitting and encrypting. */
@@ -148,22 +130,14 @@ export class Dealer {
    * @throws ShareError, DeliveryError, in which case nothing is shared
    */
   async share(secret: Uint8Array, threshold: number, to: readonly string[]): Promise<SharedSecret> {
-    const { adminProof, clock, dealings, random, systemKey } = this.#options;
+    const { adminProof, clock, random, systemKey } = this.#options;
     const keys = await this.keysOf(to);
     if (adminProof !== undefined)
       rejectUnsignedKeys(keys.filter(({ standing: trustLevel }) => trustLevel === 'unsigned'));
     await this.#confirmUnverifiedKeys(keys);
     const options = { systemKey, now: Math.floor(clock.now()), random: (length: number) => random.bytes(length) };
     const dealing = await dealSecret(secret, threshold, keys, options);
-    dealings?.put(dealing);
-    try {
-      await this.#deposit(dealing);
-    } catch (error) {
-      // Delete the local shares only if the validators rejected the upload. After any other error, the upload may have
-      // succeeded.
-      if (error instanceof IsochronError && error.status < 500) dealings?.remove(dealing.backupId);
-      throw error;
-    }
+    await this.#deposit(dealing);
     const holders = keys.map((key, index) => ({ ...key, deliveryId: dealing.deliveries[index]?.deliveryId ?? '' }));
     return { backupId: dealing.backupId, holders };
   }
@@ -245,66 +219,6 @@ export class Dealer {
         'the server returned a different secret from the one that was signed',
       );
   }
-
-  /**
-   * Maintains the locally stored shares. It re-encrypts undelivered shares for holders whose key has changed, and
-   * returns those holders' names. It deletes a secret's local shares once `threshold` holders have confirmed receipt.
-   * @throws DeliveryError, after processing all other secrets, if one was encrypted with a previous key
-   */
-  async tend(): Promise<readonly string[]> {
-    const { ask, clock, dealings } = this.#options;
-    const resealedHolders: string[] = [];
-    let failure: DeliveryError | undefined;
-    for (const dealing of dealings?.all() ?? []) {
-      const { backupId, madeAt, threshold } = dealing;
-      const listing = await ask('delivery.list', { id: backupId, limit: sharesMax }).catch(ignoreUnknownDelivery);
-      const confirmedCount = listing?.deliveries.filter(({ status }) => status === 'CONFIRMED').length ?? 0;
-      const pendingDeliveries =
-        listing?.deliveries.filter(({ status }) => status === 'PENDING' || status === 'FAILED') ?? [];
-      try {
-        resealedHolders.push(
-          ...(await this.#reseal(dealing, new Set(pendingDeliveries.map((entry) => entry.delivery_id)))),
-        );
-      } catch (error) {
-        if (!(error instanceof DeliveryError) || error.code !== 'KEY_MISMATCH') throw error;
-        failure = error;
-      }
-      // If the validators do not know this secret, keep the local copy for a grace period, because its deposit may
-      // still be in progress.
-      const canRemove = listing === undefined ? clock.now() > madeAt + depositGraceMs : confirmedCount >= threshold;
-      if (canRemove) dealings?.remove(backupId);
-    }
-    if (failure !== undefined) throw failure;
-    return [...new Set(resealedHolders)];
-  }
-
-  async #reseal(
-    dealing: ReturnType<Dealings['all']>[number],
-    undeliveredIds: ReadonlySet<string>,
-  ): Promise<readonly string[]> {
-    const { ask, by: callerName, clock, dealings, random, systemKey } = this.#options;
-    const shares = dealing.shares.filter(({ deliveryId }) => undeliveredIds.has(deliveryId));
-    if (shares.length === 0) return [];
-    const { clients } = await ask('delivery.keys', { clients: shares.map(({ clientId }) => clientId) });
-    const keys = new Map(clients.map((entry) => [entry.client_id, this.#verifyKey(entry)]));
-    const resealedHolders: string[] = [];
-    for (const { clientId, deliveryId, publicKey } of shares) {
-      const key = keys.get(clientId);
-      if (key === undefined || key.standing !== 'signed' || equalBytes(key.publicKey, publicKey)) continue;
-      const share = readShare(dealings?.shareOf(dealing, deliveryId) ?? new Uint8Array());
-      const options = { systemKey, now: Math.floor(clock.now()), random: (length: number) => random.bytes(length) };
-      const { encryptedShare, sealedAt } = sealForHolder(share, key, deliveryId, options);
-      const sealFields = { delivery_id: deliveryId, public_key: toBase64(key.publicKey), sealed_at: sealedAt };
-      await ask('delivery.reseal', {
-        ...sealFields,
-        share: toBase64(encryptedShare),
-        ...(callerName !== undefined && { by: callerName }),
-      });
-      dealings?.setKey(dealing, deliveryId, key.publicKey);
-      resealedHolders.push(clientId);
-    }
-    return resealedHolders;
-  }
 }
 
 /** @throws DeliveryError if `keys` is not empty */
@@ -315,9 +229,6 @@ const rejectUnsignedKeys = (keys: readonly HolderKey[]): void => {
   throw new DeliveryError('APPROVAL_NEEDED', reason, { clients });
 };
 
-/** How long local shares are retained if the validators have no record of their backup. */
-const depositGraceMs = 3_600_000;
-
 const manifestMatchesSecret = (manifest: Manifest, points: string, sealed: string): boolean =>
   manifest.points === points && toBase64(sha256(fromBase64(manifest.sealed))) === sealed;
 
@@ -327,10 +238,6 @@ const manifestMatchesSecret = (manifest: Manifest, points: string, sealed: strin
  */
 const holderSetMatchesSecret = (holderSet: SignedHolderSet, keyCommitment: string, sealed: string): boolean =>
   toHex(fromBase64(holderSet.points).subarray(0, publicKeyBytes)) === keyCommitment && holderSet.sealed === sealed;
-
-const ignoreUnknownDelivery = (error: unknown): undefined => {
-  if (!(error instanceof IsochronError) || error.code !== 'DELIVERY_UNKNOWN') throw error;
-};
 
 /** Groups shares into batches that each fit in one message. */
 const splitIntoBatches = (shares: readonly Uint8Array[]) => {

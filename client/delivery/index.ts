@@ -14,8 +14,6 @@ export type { VerbReply } from '../../protocol/verbs.ts';
 export * from './client.ts';
 export type { Reshared } from './dealer.ts';
 export { Dealer, type DealerOptions, type HolderKey, type SharedSecret } from './dealer.ts';
-export type { KeptDealing } from './dealings.ts';
-export { Dealings } from './dealings.ts';
 export * from './deprecated.ts';
 export { overGrpc, overRest, pinOf, type ServerTrust } from './httpTransports.ts';
 export * from './key.ts';

@@ -11,12 +11,11 @@ import {
 import { extractAdminProof, readAdministrator } from '../../cluster/files/nextMembership.ts';
 import { readCurrentServers } from '../../cluster/files/servers/currentServers.ts';
 import { Members } from '../../protocol/membership/types.ts';
-import { decodeNkeySeed, nkeySigner } from '../../protocol/nkeys.ts';
+import { nkeySigner } from '../../protocol/nkeys.ts';
 import { verbs } from '../../protocol/verbs.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { Dealer } from './dealer.ts';
-import { Dealings } from './dealings.ts';
 import { DeliveryRouter, withRetries } from './transport.ts';
 
 /** The timeout is long, because a deposit waits for disk writes on several validators, and possibly for a failover. */
@@ -71,7 +70,6 @@ export const openDealer = async (directory: string): Promise<OpenedDealer> => {
     signer: nkeySigner(seed),
     onlySigned: true,
     adminProof: isCurrentAdmin ? extractAdminProof(membership, envelope) : undefined,
-    dealings: new Dealings(directory, decodeNkeySeed(seed), random),
     ask: (verb, message) => withRetries(() => router.ask(verb, () => message, requestOptions), retryContext),
   });
   return { dealer, close: () => bus.drain() };

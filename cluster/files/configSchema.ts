@@ -52,7 +52,9 @@ const commonFields = {
   parameters: z
     .record(z.string(), z.unknown(), 'expected an object of parameters that differ from the preset')
     .default({})
-    .describe('Parameters that differ from the preset. They must be the same on all nodes.'),
+    .describe(
+      'Parameters that differ from the preset. Those on which nodes must agree take effect only once they are signed.',
+    ),
   systemKey: publicKeySchema.describe(
     'The public system key. Administrators authorised by this key may change the membership.',
   ),

@@ -11,6 +11,7 @@ import { IsochronError } from '../../protocol/errors.ts';
 import { generateNkey, type Nkey } from '../../protocol/identity/identity.ts';
 import { type ClusterMaterial, generateClusterMaterial, type NodeMaterial } from '../../protocol/material.ts';
 import { encodeAdminBundle } from '../../protocol/membership/sign.ts';
+import { parameterSettingsOf } from '../../protocol/membership/signedParameters.ts';
 import { type Parameters, type Preset, parseParameters } from '../../protocol/parameters.ts';
 import { isName } from '../../protocol/roles.ts';
 import type { Random } from '../../runtime/world/world.ts';
@@ -75,9 +76,7 @@ export interface CreatedCluster {
 /** @throws ParameterError; TargetNotEmptyError; FileError; system errors if writing fails */
 export const makeCluster = async (plan: NewCluster, clock: Clock, random: Random): Promise<CreatedCluster> => {
   const { dir, preset, nats } = plan;
-  // Only new clusters default to `onlySealedSecrets`. Putting it in the presets would also change clusters created by
-  // releases up to 0.3, whose clients may still send unencrypted secrets.
-  const parameters = { onlySealedSecrets: true, ...plan.parameters };
+  const { parameters } = parameterSettingsOf({ preset, parameters: plan.parameters ?? {} });
   const cluster = plan.cluster ?? toClusterName(basename(dir));
   const randomBytes = (length: number): Uint8Array => random.bytes(length);
   // The cluster gets a private certificate authority that only its own nodes trust.
@@ -95,7 +94,7 @@ export const makeCluster = async (plan: NewCluster, clock: Clock, random: Random
     ),
     genesisMs: Math.floor(clock.now()),
     deltaTMs: parseParameters(preset, parameters).epochDurationMs,
-    settings: { preset, parameters, ...certificates?.settings },
+    settings: { preset, parameters, hasBindingParameters: true, ...certificates?.settings },
     random: randomBytes,
   });
   const credentials = {

@@ -19,8 +19,9 @@ import {
   isAdminBundle,
   signSnapshot,
 } from '../../protocol/membership/sign.ts';
+import { parameterSettingsOf } from '../../protocol/membership/signedParameters.ts';
 import { isSuccessor, nextSnapshot, withRevokedGroupKey } from '../../protocol/membership/successor.ts';
-import { type Logins, type SnapshotFields, snapshotSchema } from '../../protocol/membership/types.ts';
+import { type Logins, type Settings, type SnapshotFields, snapshotSchema } from '../../protocol/membership/types.ts';
 import { verifySuccessor } from '../../protocol/membership/verify.ts';
 import { decodeNkeySeed, nkeySigner } from '../../protocol/nkeys.ts';
 import { groupKeyOverlapEpochs, validatorsOf } from '../../protocol/tokens/groupKey.ts';
@@ -82,6 +83,8 @@ interface SigningRequest extends CertificateOptions {
   readonly isHandOver?: boolean;
   /** Makes a hand-over supersede even the memberships that this directory has never seen. */
   readonly isRebuild?: boolean;
+  /** Both values sign the parameters in `isochron.json`. `bind` also makes the nodes of an upgraded cluster use them. */
+  readonly parameters?: 'update' | 'bind';
   /** Keys that replace the current operator and viewer keys, which are revoked. */
   readonly people?: LoginKeys;
   /** Replaces the CA as a hand-over does. The token key must come with a new route secret. */
@@ -114,7 +117,7 @@ export const signNextMembership = (request: SigningRequest, change: Partial<Snap
   const newProof = renewAdminProof(request, fields);
   const proof = newProof ?? admin.proof ?? extractAdminProof(paths.membership, currentMembership.envelope);
   const certificates = planCertificates(request, fields);
-  const settings = { preset: files.config.preset, parameters: files.config.parameters, ...certificates.settings };
+  const settings = { ...nextParameterSettings(request), ...certificates.settings };
   const envelope = signSnapshot({ ...fields, settings }, proof, nkeySigner(admin.seed));
   const expectations = { systemKey: files.config.systemKey, clusterId: files.config.cluster };
   const snapshot = checkNextMembership(paths, admin.file, () =>
@@ -146,6 +149,15 @@ export const signNextMembership = (request: SigningRequest, change: Partial<Snap
     routeSecret: tokenKey?.routeSecret,
     hostSeed: userKeys?.host?.seed,
   };
+};
+
+/** Other changes keep binding parameters, because an outdated copy of the cluster directory would revert them. */
+const nextParameterSettings = ({ currentMembership, files, parameters: action }: SigningRequest): Settings => {
+  const { settings } = currentMembership.snapshot;
+  const hasBindingParameters = action === 'bind' || settings?.hasBindingParameters;
+  if (action !== undefined || !settings?.hasBindingParameters)
+    return { ...parameterSettingsOf(files.config), hasBindingParameters };
+  return { preset: settings.preset, parameters: settings.parameters, hasBindingParameters };
 };
 
 const planCertificates = (request: SigningRequest, next: SnapshotFields) => {

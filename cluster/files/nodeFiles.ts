@@ -8,6 +8,7 @@ import { basename, dirname, join } from 'node:path';
 import type { NodeWorld } from '../../actors/world.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { createKeyAgreement } from '../../protocol/crypto.ts';
+import { startupParameters } from '../../protocol/membership/signedParameters.ts';
 import type { Member, Snapshot } from '../../protocol/membership/types.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
 import { openTokenShare, parseGroupShare, readShareHeader } from '../../protocol/tokens/groupKey.ts';
@@ -134,17 +135,17 @@ const readBuiltInFiles = async (dir: string, configOverride: NodeConfigJson | un
   applyPendingChange(resolvedDir);
   const paths = nodePaths(resolvedDir);
   const config = configOverride ?? withOwnServer(resolvedDir, readValidatedJson(paths.config, nodeConfigSchema));
-  const parameters = effectiveParameters(paths.config, config);
+  const fileParameters = effectiveParameters(paths.config, config);
   if (config.preset === 'field') assertNoClusterSecrets(resolvedDir);
   const { envelope, snapshot } = readOwnMembership(paths.membership, config);
   const member = requireMember(paths.membership, snapshot, config);
-  checkEpochDuration(paths.config, snapshot, parameters);
+  checkEpochDuration(paths.config, snapshot, fileParameters);
   await checkSourceModule(paths.config, config.hardware?.source);
   assertKeysExist(paths, config.name, clusterDir);
   return {
     dir: resolvedDir,
     config,
-    parameters,
+    parameters: withFileErrors(paths.membership, () => startupParameters(config, snapshot.settings)),
     member,
     snapshot,
     envelope,

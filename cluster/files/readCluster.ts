@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs';
 import { isAbsolute, relative, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { ServerUser } from '../../bus/nats/serverConfig.ts';
+import { startupParameters } from '../../protocol/membership/signedParameters.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
 import { ownValue } from '../../protocol/ownValue.ts';
 import { isSourceModule } from '../../protocol/radio/sourceModule.ts';
@@ -65,6 +66,7 @@ export const loadCluster = async (dir: string): Promise<LoadedCluster> => {
   for (const { file, config } of changedConfigs) writeFileAtomic(readableFile(file, jsonText(config)));
   return {
     ...files,
+    parameters: startupParameters(files.config, snapshot.settings),
     snapshot,
     envelope,
     hostSeed: host.seed,
@@ -118,8 +120,8 @@ interface NodeConfigFile {
 }
 
 /**
- * Applies the cluster's preset, parameters, modules and server URLs to a node's configuration, because all members
- * must use the same values.
+ * Applies the cluster's preset, parameters, modules and server URLs to a node's configuration. The signed
+ * parameters take precedence, but the node needs the others, and release 0.10 reads them all from that file.
  */
 export const mergeClusterConfig = (nodeDir: string, name: string, { dir, config }: ClusterFiles): NodeConfigFile => {
   const { config: file } = nodePaths(nodeDir);

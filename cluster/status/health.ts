@@ -215,6 +215,17 @@ const unavailableNodeFix = ({ name, process, tree }: NodeView): Fix => {
   return process.status === 'stopped' ? startChildFix(name) : showLogFix(name);
 };
 
+/** Nodes report their parameters only while they read them from their files, and cannot compare them themselves. */
+const unsignedParameterFindings = (view: ClusterView): readonly Finding[] => {
+  const reports = collectReports(view, 'nodes').filter(({ parameters }) => parameters !== undefined);
+  const differs = (name: string): boolean =>
+    new Set(reports.map(({ parameters }) => JSON.stringify(parameters?.[name]))).size > 1;
+  const names = Object.keys(reports[0]?.parameters ?? {}).filter(differs);
+  if (names.length === 0) return [];
+  const cause = `the nodes have different values of the parameters ${names.join(', ')}`;
+  return [{ status: 'warning', cause, fix: { advice: 'sign one value for all nodes', command: ['upgrade'] } }];
+};
+
 const nodesHealth = (view: ClusterView, includeErrorCodes: boolean): ComponentResult => {
   const { nodes, hostPid, hostFailure } = view;
   const status = nodes.some(isResponding) ? 'warning' : 'failed';
@@ -226,6 +237,7 @@ const nodesHealth = (view: ClusterView, includeErrorCodes: boolean): ComponentRe
     ),
     // A node's failed check is only a warning for the cluster, because the other nodes keep working.
     ...groupFindings(collectReports(view, 'nodes')).map(asWarning),
+    ...unsignedParameterFindings(view),
     ...(view.undeliveredMembership === undefined ? [] : [view.undeliveredMembership]),
   ];
   if (nodes.length === 0)

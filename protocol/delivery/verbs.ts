@@ -266,6 +266,10 @@ export const deliveryMethods = {
         .array(backupId)
         .optional()
         .describe('If a key was replaced, the backups in which the client had a share.'),
+      undeliverable: z
+        .array(backupId)
+        .optional()
+        .describe('If a key was replaced, the backups whose uncollected share only a previous key can open.'),
       names: backupNamesSchema,
     }),
     ...operatorMethodOptions,

@@ -65,8 +65,14 @@ const sharesJson = ({
   ...(formerKeys?.length ? { former_keys: [...formerKeys] } : {}),
 });
 
-const settingsJson = ({ caKeys, isCaExposed, ...settings }: Settings): NonNullable<SnapshotJson['settings']> => ({
+const settingsJson = ({
+  caKeys,
+  hasBindingParameters,
+  isCaExposed,
+  ...settings
+}: Settings): NonNullable<SnapshotJson['settings']> => ({
   ...settings,
+  ...(hasBindingParameters ? { binding: true } : {}),
   ...(caKeys === undefined ? {} : { ca_keys: caKeys }),
   ...(isCaExposed ? { ca_exposed: true } : {}),
 });

@@ -105,9 +105,18 @@ export type MemberJson = z.infer<typeof memberSchema>;
  * Membership fields that older nodes may ignore. A node lists those it supports in its reply to `membership.push`.
  * `revocation` means that the node also ends the keys and tokens of revoked members, which nodes up to 0.6 do not.
  * `host_login` is the field `host` of `logins`. `storage` means that replicas follow the membership, which they do
- * not up to 0.7. `ca` means that the node stops trusting a replaced CA, which nodes up to 0.8 do not.
+ * not up to 0.7. `ca` means that the node stops trusting a replaced CA, which nodes up to 0.8 do not. `binding`
+ * means that the node can take its parameters from the membership, which nodes up to 0.10 cannot.
  */
-export type ExtensionField = 'logins' | 'token_shares' | 'routes' | 'revocation' | 'host_login' | 'storage' | 'ca';
+export type ExtensionField =
+  | 'logins'
+  | 'token_shares'
+  | 'routes'
+  | 'revocation'
+  | 'host_login'
+  | 'storage'
+  | 'ca'
+  | 'binding';
 export const extensionFields: ExtensionField[] = [
   'logins',
   'token_shares',
@@ -116,6 +125,7 @@ export const extensionFields: ExtensionField[] = [
   'host_login',
   'storage',
   'ca',
+  'binding',
 ];
 
 /** The snapshot payload. Unknown fields are ignored for forward compatibility. */
@@ -148,6 +158,7 @@ export const snapshotSchema = z.object({
     .object({
       preset: z.string(),
       parameters: z.record(z.string(), z.unknown()),
+      binding: z.boolean().nullish(),
       ca: base64Schema.nullish(),
       certificates: z.record(nameSchema, base64Schema).nullish(),
       ca_keys: z.record(nkeySchema, base64Schema).nullish(),
@@ -220,11 +231,13 @@ export interface SnapshotFields {
   readonly settings?: Settings | undefined;
 }
 
-/** The settings that a joining node writes to its own files. */
+/** The parameters and certificates that all nodes share. */
 export interface Settings {
   readonly preset: string;
   /** The parameters that differ from the preset. */
   readonly parameters: Readonly<Record<string, unknown>>;
+  /** Whether nodes use these parameters instead of those in their files. Releases up to 0.10 never set it. */
+  readonly hasBindingParameters?: boolean | undefined;
   /** The PEM certificate of the cluster's own certificate authority, if it has one. */
   readonly ca?: string | undefined;
   /** PEM certificate chains by validator name. Each matches a private key that the validator already has. */

@@ -266,6 +266,7 @@ const parseSnapshot = (json: SnapshotJson, adminProof: AdminProof): Omit<Snapsho
   });
 
 const parseSettings = ({
+  binding: hasBindingParameters,
   ca,
   ca_exposed: isCaExposed,
   ca_keys: caKeys,
@@ -273,6 +274,7 @@ const parseSettings = ({
   ...settings
 }: NonNullable<SnapshotJson['settings']>): Settings => ({
   ...settings,
+  ...(hasBindingParameters ? { hasBindingParameters } : {}),
   ca: ca ?? undefined,
   ...(certificates ? { certificates } : {}),
   ...(caKeys ? { caKeys } : {}),

@@ -13,6 +13,7 @@ import {
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { wrappedTableLines } from '../../render/table.ts';
+import { warnAboutUnsignedParameters } from './unsignedParameters.ts';
 
 export const run = async (context: Context, args: Arguments<'config'>): Promise<undefined> => {
   const effectiveConfig = loadEffectiveConfig(context, args.preset);
@@ -40,11 +41,10 @@ const loadEffectiveConfig = (context: Context, presetName: Preset | undefined): 
     return { dir: null, cluster: null, preset, parameters: presets[preset], overriddenNames: new Set() };
   }
   const files = readClusterFiles(dir);
-  // The membership is read only to validate it against the configuration.
-  readClusterMembership(files);
+  const unsignedNames = warnAboutUnsignedParameters(context, files, readClusterMembership(files).snapshot);
   const { config, parameters } = files;
   const { cluster, preset } = config;
-  return { dir, cluster, preset, parameters, overriddenNames: new Set(Object.keys(config.parameters)) };
+  return { dir, cluster, preset, parameters, unsignedNames, overriddenNames: new Set(Object.keys(config.parameters)) };
 };
 
 const tryFindClusterDir = (context: Context): string | undefined => {
@@ -63,18 +63,21 @@ interface EffectiveConfig {
   readonly parameters: Parameters;
   /** The parameters that isochron.json overrides. */
   readonly overriddenNames: ReadonlySet<string>;
+  /** The parameters for which the membership has other values. */
+  readonly unsignedNames?: readonly string[];
 }
 
 const parameterSource = (
   name: keyof Parameters,
-  { preset, parameters, overriddenNames }: EffectiveConfig,
+  { preset, parameters, overriddenNames, unsignedNames }: EffectiveConfig,
 ): ParameterSource => {
+  if (unsignedNames?.includes(name)) return 'unsigned';
   if (overriddenNames.has(name)) return 'isochron.json';
   if (name === 'matTtlMs' && parameters[name] !== presets[preset][name]) return 'computed';
   return presets[preset][name] === fieldParameters[name] ? 'default' : 'preset';
 };
 
-type ParameterSource = 'default' | 'preset' | 'isochron.json' | 'computed';
+type ParameterSource = 'default' | 'preset' | 'isochron.json' | 'computed' | 'unsigned';
 
 type ParameterRow = Readonly<Record<'name' | 'value' | 'source' | 'description', string>>;
 

@@ -6,10 +6,12 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { membersFact } from '../../../actors/facts.ts';
+import { currentSnapshot } from '../../../actors/membership/currentSnapshot.ts';
 import { createNode } from '../../../actors/node.ts';
 import { splitServerUrls, withoutCredentials } from '../../../bus/nats/servers.ts';
 import { ApplicationMonitor, brokenModuleMonitor } from '../../../cluster/checks/application.ts';
 import { type MonitoredNode, runMonitors } from '../../../cluster/checks/monitor.ts';
+import { checkParameters } from '../../../cluster/checks/parameters.ts';
 import { RadioMonitor } from '../../../cluster/checks/radio.ts';
 import { FileError, messageOf } from '../../../cluster/errors.ts';
 import { clusterPaths, isClusterDir } from '../../../cluster/files/clusterFiles.ts';
@@ -60,6 +62,7 @@ import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { FolderSync } from './nodeFolder.ts';
+import { warnAboutIgnoredParameters } from './unsignedParameters.ts';
 
 /** Restarts the node in this process whenever its identity changes, because it may have no service manager. */
 export const run = async (context: Context, args: Arguments<'node'>): Promise<ExitCode | undefined> => {
@@ -97,6 +100,7 @@ const runNode = async (context: Context, args: Arguments<'node'>, restart: () =>
   if (signal.aborted) return exitCodes.ok;
   const files = await readFilesToStart(dir);
   installNewerCa(files, (message) => context.output.warn(message));
+  if (!parent.isPresent) warnAboutIgnoredParameters(context, files);
   const nodeRuntime = await openNodeRuntime(files, context, args, parent.isPresent);
   const { askOwnNode, urls, world } = nodeRuntime;
   const { log } = world;
@@ -187,6 +191,7 @@ const createActors = async (
   const monitors: ReturnType<typeof runMonitors>[] = [];
   const checks = (): readonly HealthCheck[] => [
     ...runNodeChecks(world, system, { dir: files.dir, installation: files.installation, server }),
+    ...checkParameters(files, (currentSnapshot(system) ?? files).snapshot.settings),
     ...monitors.flatMap((monitor) => monitor.checks()),
     ...(server?.checks() ?? []),
     ...nodeRuntime.folderSync.checks(),

@@ -2,6 +2,7 @@
  * Starts a whole cluster on this machine, for `isochron up` and `isochron tour`. Each running cluster has a record in
  * the user's state directory, through which other commands find it.
  */
+
 import { existsSync } from 'node:fs';
 import { BusOptionError, NatsServerMissingError } from '../../../bus/errors.ts';
 import { type ClusterRecord, ClusterRecords } from '../../../cluster/clusterRecords.ts';
@@ -26,6 +27,7 @@ import type { IsochronError } from '../../../protocol/errors.ts';
 import { describeExit, type ExitReason } from '../../../runtime/core/child/exitReason.ts';
 import type { Context } from '../../context.ts';
 import { exitCodes } from '../../exitCodes.ts';
+import { warnAboutUnsignedParameters } from './unsignedParameters.ts';
 
 type ClusterSource = { readonly dir: string } | TemporaryCluster;
 
@@ -61,6 +63,7 @@ export const openCluster = async (
   }
   const files = await loadCluster(dir);
   for (const file of files.updatedFiles) output.message(`${file}: updated to match the cluster's isochron.json`);
+  warnAboutUnsignedParameters(context, files, files.snapshot);
   warnAboutLongSocketPaths(context, files);
   const owner = { pid: process.pid, processStart: readProcessStart(process.pid) };
   const record = { dir, nats: null, console: null, health: null, ...owner, temporary: 'preset' in source };

@@ -13,7 +13,9 @@ import {
   readClusterFiles,
   readClusterMembership,
 } from '../../../cluster/files/clusterFiles.ts';
+import { listKeptSecrets, removeKeptShares } from '../../../cluster/files/keptShares.ts';
 import { prepareSingleServerFiles } from '../../../cluster/files/membershipFiles.ts';
+import type { SignedMembership } from '../../../cluster/files/nextMembership.ts';
 import { readText } from '../../../cluster/files/read.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { linksOf } from '../../../cluster/files/servers/certificateFiles.ts';
@@ -25,7 +27,7 @@ import {
 import { writeFilesAtomic } from '../../../cluster/files/write.ts';
 import { commandFor, findCluster } from '../../../cluster/findCluster.ts';
 import { pushToNode } from '../../../cluster/membership/heldMembership.ts';
-import { type Membership, openMembership } from '../../../cluster/membership/members.ts';
+import { type Membership, openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
 import { fetchValidatorChecks, waitForPlacement } from '../../../cluster/membership/placement.ts';
 import { findDeniedMethods, renewPermissions } from '../../../cluster/status/singleServer.ts';
 import { hasOutdatedSyncSetting, inspectClusterStorage } from '../../../cluster/status/storage.ts';
@@ -35,8 +37,9 @@ import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { formatCount } from '../../render/text.ts';
-import { confirmAndApplyMembership } from '../membership/signedChange.ts';
+import { confirmAndApplyMembership, pushResultLines, reportDelivery } from '../membership/signedChange.ts';
 import { loadAdministrator, rejectIfOutdated, signChange } from '../membership/signing.ts';
+import { planParameters } from './upgradeParameters.ts';
 
 interface OutdatedReport {
   /** Requests that the nats-server forbids. */
@@ -50,81 +53,130 @@ interface OutdatedReport {
 const emptyOutdatedReport: OutdatedReport = { forbidden: [], earlier: [], unsynced: false };
 
 export const run = async (context: Context, args: Arguments<'upgrade'>): Promise<ExitCode> => {
-  const { output } = context;
   if (args.check && (args.ownServers || args.oneServer || args.certificates))
     throw new UsageError('--check changes nothing, so omit it to use --own-servers, --one-server or --certificates');
   if (args.keepLinks !== undefined && !args.certificates) throw new UsageError('--keep-links needs --certificates');
   if (args.ownServers || args.oneServer) return changeServerLayout(context, args.ownServers);
   if (args.certificates) return renewCertificates(context, args.keepLinks);
   const membership = await openMembership(context);
-  const { cluster } = membership.files.config;
-  if (membership.connection === undefined) return upgradeStoppedCluster(context, membership, args.check);
-  const initialReport = await findOutdated(membership, membership.connection);
-  const missingServerCount = countMissingServers(membership.files, membership.currentMembership.snapshot);
-  if (missingServerCount > 0)
-    output.message(
-      `${missingServerCount} validators share one nats-server, which is a single point of failure. Give each its own with: ${commandFor(context, membership.files.dir, ['upgrade', '--own-servers'])}`,
+  const { connection, files } = membership;
+  const plan = await planUpgrade(membership);
+  const notices = await collectNotices(context, membership);
+  for (const notice of notices) context.output.message(notice);
+  const report = (outdated: OutdatedReport, planned: readonly string[], next: readonly string[]): ExitCode => {
+    const lines = [...planned, ...(next.length === 0 ? [] : ['Next:', ...next.map((line) => `  ${line}`)])];
+    const { cluster } = files.config;
+    context.output.result({ cluster, ...outdated, planned, notices, next }, () =>
+      lines.length > 0 ? lines.join('\n') : upToDateText(cluster, connection !== undefined),
     );
-  const isUpToDate = initialReport.forbidden.length + initialReport.earlier.length === 0 && !initialReport.unsynced;
-  if (isUpToDate) return finishPlacement(context, membership, membership.connection, args.check);
-  if (args.check) {
-    output.result({ cluster, ...initialReport, next: [] }, () => outdatedText(initialReport));
+    return lines.length > 0 ? exitCodes.failure : exitCodes.ok;
+  };
+  if (plan.lines.length === 0)
+    return report(emptyOutdatedReport, [], await findRemainingSteps(context, membership, args.check));
+  if (args.check) return report(plan.outdated, plan.lines, [commandFor(context, files.dir, ['upgrade'])]);
+  // Signing comes first, so that a missing or expired key changes nothing.
+  const signedMembership = plan.parameters.sign?.(context);
+  context.output.message(plan.lines.join('\n'));
+  if (!(await confirm(context, `Upgrade the cluster now?${connection ? ' It will keep running.' : ''}`))) {
+    context.output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
-  output.message(outdatedText(initialReport));
-  if (!(await confirm(context, 'Upgrade the cluster now? It will keep running.'))) {
-    output.message('cancelled; nothing was changed');
-    return exitCodes.failure;
-  }
-  const nextSteps = await upgrade(context, membership, membership.connection, initialReport);
-  const finalReport =
-    nextSteps.length === 0 ? emptyOutdatedReport : await findOutdated(membership, membership.connection);
-  output.result({ cluster, ...finalReport, next: nextSteps }, () =>
-    nextSteps.length === 0 ? upToDateText(cluster) : ['Next:', ...nextSteps.map((line) => `  ${line}`)].join('\n'),
+  removeKeptShares(files.dir);
+  writeFilesAtomic(files.dir, plan.serverFiles);
+  const nextSteps = connection ? await upgrade(context, membership, connection, plan.outdated) : [];
+  if (connection !== undefined && nextSteps.length > 0)
+    return report(await findOutdated(membership, connection), [], nextSteps);
+  const upgraded = signedMembership ? await applyParameters(context, membership, signedMembership) : membership;
+  if (upgraded === undefined) return exitCodes.failure;
+  const remainingSteps = await findRemainingSteps(context, upgraded, false);
+  return report(emptyOutdatedReport, [], [...plan.parameters.next, ...remainingSteps]);
+};
+
+/**
+ * Finds everything that this command would change. For a stopped cluster, that includes `nats.conf`, which a manually
+ * started server uses. The servers' other files are updated at startup.
+ */
+const planUpgrade = async (membership: Membership) => {
+  const { connection, currentMembership, files } = membership;
+  const outdated = connection ? await findOutdated(membership, connection) : emptyOutdatedReport;
+  const serverFiles = (connection ? [] : prepareSingleServerFiles(files, currentMembership.snapshot, 'restart')).filter(
+    ({ file, content }) => readText(file) !== content,
   );
-  return nextSteps.length === 0 ? exitCodes.ok : exitCodes.failure;
+  const parameters = await planParameters(membership);
+  const lines = [
+    ...outdatedLines(outdated),
+    ...serverFiles.map(
+      ({ file }) => `Update ${file}, which is out of date. If its server is running, restart it afterwards.`,
+    ),
+    ...listKeptSecrets(files.dir).map((id) => `Delete the copy of all shares of backup ${id} from keys/dealings/.`),
+    ...parameters.lines,
+  ];
+  return { lines, outdated, parameters, serverFiles };
+};
+
+/** Returns the improvements that are the administrator's decision, so that they do not fail the command. */
+const collectNotices = async (context: Context, membership: Membership): Promise<readonly string[]> => {
+  const { connection, currentMembership, files } = membership;
+  const command = (...words: string[]): string => commandFor(context, files.dir, words);
+  const missingServerCount = connection ? countMissingServers(files, currentMembership.snapshot) : 0;
+  const notices: string[] = [];
+  if (missingServerCount > 0)
+    notices.push(
+      `${missingServerCount} validators share one nats-server, which is a single point of failure. Give each its own with: ${command('upgrade', '--own-servers')}`,
+    );
+  return notices;
+};
+
+/** Saves and sends the membership with the parameters. Returns undefined, after a warning, if the nodes lack it. */
+const applyParameters = async (
+  context: Context,
+  membership: Membership,
+  signedMembership: SignedMembership,
+): Promise<Membership | undefined> => {
+  const result = await replaceMembership(context, membership, signedMembership);
+  const exitCode = reportDelivery(context, membership, signedMembership, result);
+  context.output.message(pushResultLines(result, membership.connection !== undefined).join('\n'));
+  if (exitCode !== exitCodes.ok || result.isUndelivered) return undefined;
+  return { ...membership, connection: result.connection, currentMembership: signedMembership };
 };
 
 /** Upgraded validators spread the stored data by themselves. The upgrade is complete only when they have finished. */
-const finishPlacement = async (
+const findRemainingSteps = async (
   context: Context,
-  { currentMembership: { snapshot }, files }: Membership,
-  { bus }: OperatorConnection,
+  { connection, currentMembership: { snapshot }, files }: Membership,
   isCheckOnly: boolean,
-): Promise<ExitCode> => {
-  const { cluster } = files.config;
-  const checks = await fetchValidatorChecks(context, bus, snapshot);
+): Promise<readonly string[]> => {
+  if (connection === undefined) return [];
+  const checks = await fetchValidatorChecks(context, connection.bus, snapshot);
   const pendingCheck = checks.find(({ name, placement }) => name === 'jetstream' && !placement?.isSettled);
   let obstacle = pendingCheck && (pendingCheck.reason ?? 'not all servers have joined JetStream');
   if (obstacle !== undefined && !isCheckOnly) {
     context.output.message('Waiting for the stored data to spread over the validators.');
-    obstacle = await waitForPlacement(context, bus, snapshot);
+    obstacle = await waitForPlacement(context, connection.bus, snapshot);
   }
-  const next = obstacle === undefined ? [] : [commandFor(context, files.dir, ['status'])];
-  context.output.result({ cluster, ...emptyOutdatedReport, next }, () =>
-    obstacle === undefined
-      ? upToDateText(cluster)
-      : `The stored data is not in place yet: ${obstacle}. Follow its progress with: ${next.join()}`,
-  );
-  return obstacle === undefined ? exitCodes.ok : exitCodes.failure;
+  if (obstacle === undefined) return [];
+  context.output.message(`The stored data is not in place yet: ${obstacle}.`);
+  return [commandFor(context, files.dir, ['status'])];
 };
 
-const upToDateText = (cluster: string): string => `Cluster ${cluster} is up to date.`;
+const upToDateText = (cluster: string, isRunning: boolean): string =>
+  isRunning
+    ? `Cluster ${cluster} is up to date.`
+    : `Cluster ${cluster} is not running, or is unreachable from here. Its files are up to date.`;
 
-const outdatedText = ({
+const outdatedLines = ({
   earlier: outdatedNodes,
   forbidden: [firstRequest, ...otherRequests],
   unsynced: isUnsynced,
-}: OutdatedReport): string =>
-  [
-    ...(firstRequest === undefined
-      ? []
-      : [
-          `The nats-server still uses permissions from an earlier version: it forbids ${firstRequest} and ${otherRequests.length} more requests.`,
-        ]),
-    ...(isUnsynced ? ['A nats-server acknowledges writes before they are on disk, so a power cut can lose them.'] : []),
-    ...(outdatedNodes.length === 0 ? [] : [`Running an earlier version: ${outdatedNodes.join(', ')}.`]),
-  ].join('\n');
+}: OutdatedReport): readonly string[] => [
+  ...(firstRequest === undefined
+    ? []
+    : [
+        `The nats-server still uses permissions from an earlier version: it forbids ${firstRequest} and ${otherRequests.length} more requests.`,
+      ]),
+  ...(isUnsynced ? ['A nats-server acknowledges writes before they are on disk, so a power cut can lose them.'] : []),
+  ...(outdatedNodes.length === 0 ? [] : [`Running an earlier version: ${outdatedNodes.join(', ')}.`]),
+];
 
 /** Finds what is out of date. Node versions remain unknown while the server forbids the version request. */
 const findOutdated = async (
@@ -183,7 +235,8 @@ const upgrade = async (
     (await renewPermissions({ bus: connection.bus, clock }, files, currentMembership.snapshot));
   if (arePermissionsRenewed) output.message('The nats-server permissions were updated.');
   const { earlier: outdatedNodes, forbidden: stillForbidden, unsynced } = await findOutdated(membership, connection);
-  if (outdatedNodes.includes('host')) return restartInstructions(context, files.dir, { isRunning: true });
+  if (outdatedNodes.includes('host'))
+    return [...restartInstructions(context, files.dir, { isRunning: true }), 'then run this command again'];
   if (unsynced) writeFilesAtomic(files.dir, prepareSingleServerFiles(files, currentMembership.snapshot, 'restart'));
   return [
     ...(stillForbidden.length > 0 || unsynced ? serverInstructions(files, { needsRestart: unsynced }) : []),
@@ -220,41 +273,8 @@ const serverInstructions = (
 const nodeInstructions = (names: readonly string[]): readonly string[] => [
   "install this version on each node's machine, and restart the nodes one at a time:",
   ...names.map((name) => `  sudo systemctl restart isochron@${name}`),
+  'then run this command again',
 ];
-
-/**
- * Upgrades a stopped cluster by rewriting `nats.conf`, which a manually started server uses. All other files are
- * updated at startup.
- */
-const upgradeStoppedCluster = async (
-  context: Context,
-  { files, currentMembership }: Membership,
-  isCheckOnly: boolean,
-): Promise<ExitCode> => {
-  const outdatedFiles = prepareSingleServerFiles(files, currentMembership.snapshot, 'restart').filter(
-    ({ file, content }) => readText(file) !== content,
-  );
-  const { output } = context;
-  const { cluster } = files.config;
-  if (isCheckOnly && outdatedFiles.length > 0) {
-    const command = commandFor(context, files.dir, ['upgrade']);
-    output.result(
-      { cluster, ...emptyOutdatedReport, next: [command] },
-      () => `${clusterPaths(files.dir).natsConf} is out of date. Update it with: ${command}`,
-    );
-    return exitCodes.failure;
-  }
-  writeFilesAtomic(files.dir, outdatedFiles);
-  output.result({ cluster, ...emptyOutdatedReport, next: [] }, () =>
-    [
-      `Cluster ${cluster} is not running, or is unreachable from here.`,
-      outdatedFiles.length === 0
-        ? 'Its files are up to date.'
-        : `${clusterPaths(files.dir).natsConf} was updated with the permissions and settings for this version. If its server is running, restart it.`,
-    ].join(' '),
-  );
-  return exitCodes.ok;
-};
 
 // ── New certificates ────────────────────────────────────────────────────────
 

@@ -35,7 +35,7 @@ import { add } from './add.ts';
 import { applyDueSteps } from './apply.ts';
 import { assertKeepsData, observeDeparture } from './departure.ts';
 import { generateLoginKeys, signHandOver, withInheritedRevocations } from './handOver.ts';
-import { confirmAndApplyMembership } from './signedChange.ts';
+import { confirmAndApplyMembership, parameterLines } from './signedChange.ts';
 import {
   checkedSigningTime,
   findOutdatedNodes,
@@ -154,14 +154,19 @@ const pushSignedMembership = async (context: Context, args: Arguments<'membershi
 };
 
 /**
- * Signs the same members again with the same validity period. If the system key is available, the administrator
- * authorisation is also renewed for a year.
- * @throws FileError or UsageError if the expiry date would not change
+ * Signs the same members again with the same validity period, and with the parameters in `isochron.json`. If the system
+ * key is available, the administrator authorisation is also renewed for a year.
+ * @throws FileError or UsageError if neither the expiry date nor a parameter would change
  */
 const renew = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
-  const nextMembership = signChange(context, membership, loadAdministrator(context, args, membership), {});
+  const admin = loadAdministrator(context, args, membership);
+  const nextMembership = signChange(context, membership, admin, {}, { parameters: 'update' });
   const { files, currentMembership } = membership;
+  if (parameterLines(files, currentMembership.snapshot, nextMembership.snapshot).length > 0) {
+    const notes = ['Nodes apply new parameters when they restart. isochron status names those that have yet to.'];
+    return confirmAndApplyMembership(context, membership, { ...nextMembership, notes });
+  }
   const expiresAtNs = effectiveExpiryNs(currentMembership.snapshot);
   if (effectiveExpiryNs(nextMembership.snapshot) > expiresAtNs)
     return confirmAndApplyMembership(context, membership, nextMembership);

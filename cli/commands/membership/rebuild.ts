@@ -118,7 +118,7 @@ const warnAboutLaterChanges = ({ output }: Context, { files, stored }: Membershi
       `without --membership, changes after membership version ${stored.seq} are undone. A device that was revoked later is a member again until a device that knows of the revocation connects`,
     );
   const { parameters } = stored.settings ?? files.config;
-  if (!isDeepStrictEqual(parameters, files.config.parameters))
+  if (!stored.settings?.hasBindingParameters && !isDeepStrictEqual(parameters, files.config.parameters))
     output.warn(
       `the parameters in ${clusterPaths(files.dir).config} replace those of the membership, which are ${JSON.stringify(parameters)}`,
     );

@@ -1,6 +1,6 @@
 /** The steps common to all signed membership changes: show the plan, confirm, distribute and report the result. */
 
-import { clusterPaths } from '../../../cluster/files/clusterFiles.ts';
+import { type ClusterFiles, clusterPaths } from '../../../cluster/files/clusterFiles.ts';
 import type { SignedMembership } from '../../../cluster/files/nextMembership.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import type { PushResult } from '../../../cluster/membership/heldMembership.ts';
@@ -15,6 +15,7 @@ import { formatNameList, problemSentences } from '../../../cluster/status/view.t
 import { equalBytes } from '../../../protocol/crypto.ts';
 import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
 import type { ChangePlan } from '../../../protocol/membership/plan.ts';
+import { differingParameters, signedParameters } from '../../../protocol/membership/signedParameters.ts';
 import { diffMemberships, type MembershipDiff } from '../../../protocol/membership/successor.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
 import { confirm } from '../../confirm.ts';
@@ -55,6 +56,14 @@ const formatDifference = ({
   ...(hasNewLogins ? ['  ~ the operator and viewer keys'] : []),
   ...(hasNewHostKey ? ['  ~ the key of isochron up (keys/host.nk)'] : []),
 ];
+
+export const parameterLines = ({ config }: ClusterFiles, before: Snapshot, after: Snapshot): readonly string[] => {
+  const previous = signedParameters(config, before.settings);
+  const next = signedParameters(config, after.settings);
+  return differingParameters(previous, next).map(
+    (name) => `  ~ ${name}: ${JSON.stringify(next[name])} instead of ${JSON.stringify(previous[name])}`,
+  );
+};
 
 const adminLines = (before: Snapshot, after: Snapshot): readonly string[] => {
   if (before.issuerPeerId === after.issuerPeerId) return [];
@@ -99,6 +108,7 @@ const describeChange = ({ currentMembership, files }: Membership, change: Member
   const lines = [
     ...formatDifference(diffMemberships(currentMembership.snapshot, change.snapshot)),
     ...(change.hasNewCa ? ["  ~ the CA of the nats-servers' certificates (ca.pem)"] : []),
+    ...parameterLines(files, currentMembership.snapshot, change.snapshot),
     ...adminLines(currentMembership.snapshot, change.snapshot),
     ...(change.followUp ? planLines(change.followUp.plan) : []),
   ];

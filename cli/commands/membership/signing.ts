@@ -85,6 +85,7 @@ const incompatibilityTextByField: Readonly<Record<ExtensionField, string>> = {
   host_login: 'would keep accepting the old keys/host.nk',
   storage: 'would neither move the stored data nor raise its token threshold while it is running',
   ca: 'trusts only the first CA, so it needs every link of the certificate chain',
+  binding: 'reads its parameters from its own file',
 };
 
 const clockOffText = (localMs: number, referenceMs: number, reference: string): string =>

@@ -1,7 +1,7 @@
 /** Secrets that are uploaded in parts are stored completely or not at all, and only exactly as they were signed. */
 import { expect, test } from 'vitest';
 import { handlers, runMaintenance } from '../../../actors/delivery/service.ts';
-import { Dealer, type DealerOptions, Dealings, DeliveryClient } from '../../../client/delivery/index.ts';
+import { Dealer, type DealerOptions, DeliveryClient } from '../../../client/delivery/index.ts';
 import { toBase64 } from '../../../protocol/bytes.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
 import { secretBytesMax } from '../../../protocol/delivery/limits.ts';
@@ -27,7 +27,7 @@ const start = async (holders: number) => {
     const sent = verb === 'delivery.deposit' ? change(message as Deposit) : message;
     return handlers[verb](desk, sent as never) as never;
   };
-  const dealer = validator.dealer(ask, temporaryDirectory());
+  const dealer = validator.dealer(ask);
   const tamperWith = (next: typeof change): void => {
     change = next;
   };
@@ -73,22 +73,6 @@ test('parts that do not match the signed manifest are rejected, and a repeated p
   await share();
   expect(await handlers['delivery.deposit'](desk, parts[0]!)).toEqual({ missing: 0 });
   expect(desk.records.counts().PENDING).toBe(3);
-  tables.close();
-});
-
-test("a former administrator's secret does not prevent resealing other secrets for a new holder key", async () => {
-  const { admin, approve, proof, system, clock, desk, names, tables } = await start(2);
-  const directory = temporaryDirectory();
-  const ask: DealerOptions['ask'] = async (verb, message) => handlers[verb](desk, message as never) as never;
-  const options = { ask, clock, random, cluster: 'lab', systemKey: system.publicKey, adminProof: proof };
-  const dealerWith = (seed: Uint8Array) =>
-    new Dealer({ ...options, signer: nkeySigner(admin.seed), dealings: new Dealings(directory, seed, random) });
-  const [former, present] = [dealerWith(random.bytes(32)), dealerWith(random.bytes(32))];
-  for (const one of [former, present, former]) await one.share(random.bytes(32), 2, names);
-  const publicKey = openCurve().publicKey(random.bytes(32));
-  await approve(names[0]!, publicKey);
-  await expect(present.tend()).rejects.toMatchObject({ code: 'KEY_MISMATCH' });
-  expect(tables.row('SELECT count(*) FROM sealing WHERE public_key = ?', publicKey)).toEqual([1]);
   tables.close();
 });
 

@@ -34,15 +34,11 @@ const start = async () => {
     if (code !== 0) throw new Error(stderr);
     return stdout.trim();
   };
-  const administrator = validator.dealer(
-    async (verb, message) => handlers[verb](desk, message as never) as never,
-    join(cli.root, 'office'),
-  );
+  const administrator = validator.dealer(async (verb, message) => handlers[verb](desk, message as never) as never);
   const share = async (secret: string, to: readonly Person[], threshold: number): Promise<string> =>
     (await administrator.share(utf8(secret), threshold, to)).backupId;
   const register = async (person: Person, key: string): Promise<void> => {
     await validator.approve(person, publicKeyFromLine(await type(person, `key -o ${key}`)));
-    await administrator.tend();
   };
   for (const person of people) {
     mkdirSync(join(cli.root, person));
@@ -67,7 +63,7 @@ test('five holders recover a secret despite a lost key, a damaged share and a la
   await request('carol', backup);
   await register('dave', 'new.key');
   await expect(request('dave', backup)).rejects.toThrow('this key is not registered');
-  await request('dave', backup, 'new.key');
+  await expect(request('dave', backup, 'new.key')).rejects.toThrow('the other holders must reshare the secret');
 
   // Carol repeats the request, as she would after a lost reply or to check that her share is still readable.
   expect(await request('carol', backup)).toContain(`share 3 of 5 for backup ${backup}`);
@@ -84,7 +80,7 @@ test('five holders recover a secret despite a lost key, a damaged share and a la
   await type('bob', 'print my.share -o my.html');
   const words = readFileSync(fileOf('bob', 'my.html'), 'utf8').match(/(?<=<li>)\w+/g) ?? [];
   writeFileSync(fileOf('bob', 'typed'), words.join(' '));
-  const shares = [fileOf('carol', 'my.share'), fileOf('bob', 'typed'), fileOf('dave', 'my.share')];
+  const shares = [fileOf('carol', 'my.share'), fileOf('bob', 'typed'), fileOf('alice', 'my.share')];
   await type('alice', `combine -o secret ${shares.join(' ')}`);
   expect(readFileSync(fileOf('alice', 'secret'), 'utf8')).toBe('the secret');
 });

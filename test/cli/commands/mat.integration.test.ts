@@ -1,6 +1,6 @@
 /** Runs `isochron mat` against three validator processes. */
 // @module-tag slow
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { createSharedCli } from '../../support/cli.ts';
@@ -20,10 +20,9 @@ const parameters = {
 };
 
 beforeAll(async () => {
-  const made = await cli.call('init', 'lab', '--preset', 'field', '--validators', '3', '--devices', '1');
+  const settings = Object.entries(parameters).flatMap(([name, value]) => ['--set', `${name}=${value}ms`]);
+  const made = await cli.call('init', 'lab', '--preset', 'field', '--validators', '3', '--devices', '1', ...settings);
   expect(made.code).toBe(0);
-  const file = join(cli.root, 'lab', 'isochron.json');
-  writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), parameters }));
   await cli.start(['up', 'lab', '--json']).line('ready');
 });
 

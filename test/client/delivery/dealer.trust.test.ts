@@ -1,11 +1,10 @@
-/** A dealer verifies the keys and secrets that a validator reports, and keeps its copy until enough holders confirm. */
+/** A dealer verifies the keys and secrets that a validator reports. */
 import { expect, test } from 'vitest';
-import { type DealerOptions, Dealings } from '../../../client/delivery/index.ts';
+import type { DealerOptions } from '../../../client/delivery/index.ts';
 import { toBase64, utf8 } from '../../../protocol/bytes.ts';
 import { signAdminProof } from '../../../protocol/membership/sign.ts';
 import { proofFields, stranger, system } from '../../support/cluster/membership.ts';
-import { publicKeyOf, secretKeyOf, startValidator, type Validator } from '../../support/delivery/memoryValidator.ts';
-import { temporaryDirectory } from '../../support/temporary.ts';
+import { publicKeyOf, startValidator, type Validator } from '../../support/delivery/memoryValidator.ts';
 import { verdictOf } from '../../support/verdict.ts';
 
 /** Returns a dealer that receives `reply` instead of the validator's reply to one method. */
@@ -38,21 +37,6 @@ test.each(['points', 'sealed'])('a secret is not reshared if `%s` differs from i
   await expect(dealer.reshare(backupId, 2, ['alice', 'bob'])).rejects.toThrow('a different secret');
 });
 
-test('the local copy is deleted when the threshold of holders has confirmed', async () => {
-  const validator = await startValidator();
-  const dealings = new Dealings(temporaryDirectory(), secretKeyOf('dealer'), validator.server().world.random);
-  const dealer = validator.dealer({ dealings });
-  const { backupId } = await dealer.share(utf8('secret'), 2, ['alice', 'bob']);
-  for (const [name, copies] of [
-    ['alice', 1],
-    ['bob', 0],
-  ] as const) {
-    await validator.holder(name).receive(backupId, () => {});
-    await dealer.tend();
-    expect(dealings.all()).toHaveLength(copies);
-  }
-});
-
 test('shares that were sealed for a replaced key are not stored', async () => {
   const validator = await startValidator();
   const to = ['alice', 'bob'];
@@ -61,13 +45,12 @@ test('shares that were sealed for a replaced key are not stored', async () => {
   expect(await verdictOf(() => dealer.share(utf8('secret'), 2, to))).toBe('KEY_MISMATCH');
 });
 
-test("a share is not resealed for a new key on the validator's word alone", async () => {
-  const { dealer, server } = await startValidator();
-  const { records, tables, world } = server();
-  const owner = dealer({ dealings: new Dealings(temporaryDirectory(), secretKeyOf('dealer'), world.random) });
-  await owner.share(utf8('secret'), 2, ['alice', 'bob']);
-  await tables.write(() =>
-    records.putClient({ clientId: 'alice', publicKey: publicKeyOf('new key'), isApproved: true }, 1),
-  );
-  expect(await owner.tend()).toEqual([]);
+test('a new key makes an uncollected share undeliverable, which the registration and the status report', async () => {
+  const { ask, holder, register, share } = await startValidator();
+  const [collected, uncollected] = [await share(), await share()];
+  await holder('alice').receive(collected, () => {});
+  const reply = await register('alice', { key: publicKeyOf('new key'), replace: true });
+  expect(reply).toMatchObject({ held: [collected], undeliverable: [uncollected] });
+  const { reshare_due } = await ask('delivery.list', { id: uncollected, usability: true });
+  expect(reshare_due).toMatchObject([{ lost: [{ client_id: 'alice', reason: 'key_replaced' }] }]);
 });

@@ -269,13 +269,14 @@ describe('makeDirectory', () => {
 });
 
 describe('cluster parameters', () => {
-  it('are copied from isochron.json to every node', async () => {
+  it('are copied from isochron.json to every node, which uses only those that need no signature', async () => {
     const { config } = clusterPaths(dir);
     const json = JSON.parse(readFileSync(config, 'utf8')) as Record<string, unknown>;
-    writeFileSync(config, JSON.stringify({ ...json, parameters: { gossipFanout: 2 } }));
+    writeFileSync(config, JSON.stringify({ ...json, parameters: { gossipFanout: 2, storeFileMb: 99 } }));
     const whole = await loadCluster(dir);
     expect(whole.updatedFiles).toHaveLength(3);
-    expect(whole.nodes.map(({ parameters }) => parameters.gossipFanout)).toEqual([2, 2, 2]);
+    for (const { parameters } of [whole, ...whole.nodes])
+      expect(parameters).toMatchObject({ gossipFanout: 1, storeFileMb: 99 });
     expect((await loadCluster(dir)).updatedFiles).toEqual([]);
   });
 

@@ -9,7 +9,7 @@ import { deliveryCommands } from '../../../actors/delivery/storage/commands.ts';
 import { deliverySchema, deliveryTablesName } from '../../../actors/delivery/storage/schema.ts';
 import { nodeMetrics } from '../../../actors/metricsTable.ts';
 import { createNodeIdentity } from '../../../actors/world.ts';
-import { Dealer, type DealerOptions, Dealings } from '../../../client/delivery/index.ts';
+import { Dealer, type DealerOptions } from '../../../client/delivery/index.ts';
 import { type ActorWorld, createClock, createMetrics } from '../../../index.ts';
 import { fromBase64, toBase64, toHex, utf8 } from '../../../protocol/bytes.ts';
 import { createKeyAgreement } from '../../../protocol/crypto.ts';
@@ -21,7 +21,7 @@ import { nkeyOf } from '../../../protocol/identity/identity.ts';
 import { sealFor } from '../../../protocol/identity/seal.ts';
 import { signAdminProof } from '../../../protocol/membership/sign.ts';
 import { verifyAdminProof } from '../../../protocol/membership/verify.ts';
-import { decodeNkeySeed, nkeySigner } from '../../../protocol/nkeys.ts';
+import { nkeySigner } from '../../../protocol/nkeys.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
@@ -63,7 +63,9 @@ export const createDiskValidator = (dir: string, kexSecret = random.bytes(32), s
     metrics: createMetrics(nodeMetrics),
     backups: openBackups(join(dir, 'backups'), clock),
     identity: createNodeIdentity({ ...identityFields, memberSeed, kexSecret: toHex(kexSecret) }),
-    facts: { get: () => ({ byName: () => ({ kexKey }), adminProof }) },
+    facts: {
+      get: () => ({ byName: () => ({ kexKey }), adminProof, settings: { parameters: { onlySealedSecrets: false } } }),
+    },
     config: { systemKey: system.publicKey },
   } as unknown as ActorWorld;
   const file = join(dir, `${deliveryTablesName}.sqlite`);
@@ -102,8 +104,8 @@ export const createDiskValidator = (dir: string, kexSecret = random.bytes(32), s
     const approval = { signature: toBase64(nkeySigner(admin.seed).sign(signed)), admin_proof: proof };
     await registerClient(server, { client_id: clientId, public_key: toBase64(publicKey), replace: true, approval });
   };
-  /** Creates a dealer with its own directory, as on the administrator's workstation. */
-  const dealer = (ask: DealerOptions['ask'], directory: string): Dealer =>
+  /** Creates a dealer, as on the administrator's workstation. */
+  const dealer = (ask: DealerOptions['ask']): Dealer =>
     new Dealer({
       ask,
       cluster: 'lab',
@@ -112,7 +114,6 @@ export const createDiskValidator = (dir: string, kexSecret = random.bytes(32), s
       adminProof: proof,
       clock,
       random,
-      dealings: new Dealings(directory, decodeNkeySeed(admin.seed), random),
     });
   const share = async (secret: string, to = ['alice', 'bob'], threshold = 2): Promise<string> => {
     const sealed = toBase64(sealFor(kexKey, utf8(secret), { info: backupHpkeInfo }, (length) => random.bytes(length)));

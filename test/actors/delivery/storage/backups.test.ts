@@ -10,8 +10,11 @@ import { restoreDeliveries } from '../../../../actors/delivery/storage/backups.t
 import { DeliveryRecords } from '../../../../actors/delivery/storage/records.ts';
 import { deliverySchema } from '../../../../actors/delivery/storage/schema.ts';
 import type { DealerOptions } from '../../../../client/delivery/index.ts';
-import { toHex, utf8 } from '../../../../protocol/bytes.ts';
+import { toBase64, toHex, utf8 } from '../../../../protocol/bytes.ts';
 import { openCurve } from '../../../../protocol/delivery/curve.ts';
+import { sealForHolder } from '../../../../protocol/delivery/dealing.ts';
+import { openShare } from '../../../../protocol/delivery/seal.ts';
+import { readShare } from '../../../../protocol/delivery/share.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
 import { openTables } from '../../../../storage/sqlite/tables.ts';
 import { createDiskValidator } from '../../../support/delivery/deliveryDisk.ts';
@@ -27,9 +30,9 @@ const validatorWithHolders = async () => {
 };
 
 test('a restore keeps the current holder keys, and can be undone', async () => {
-  const { approve, clock, daily, dealer, desk, dir, secretOf, secrets, tables } = await validatorWithHolders();
+  const { approve, clock, daily, dealer, desk, dir, secretOf, secrets, system, tables } = await validatorWithHolders();
   const ask: DealerOptions['ask'] = async (verb, message) => handlers[verb](await desk(), message as never) as never;
-  const administrator = dealer(ask, temporaryDirectory());
+  const administrator = dealer(ask);
   const register = async (clientId: string): Promise<void> => {
     secrets.set(clientId, [random.bytes(32)]);
     await approve(clientId, openCurve().publicKey(secrets.get(clientId)![0]!));
@@ -39,8 +42,21 @@ test('a restore keeps the current holder keys, and can be undone', async () => {
   const old = await share('old');
   const { records } = await desk();
   const backup = await daily();
+  const formerSecret = secrets.get('alice')![0]!;
   await register('alice');
-  expect(await administrator.tend()).toEqual(['alice']);
+  // A workstation of release 0.10 seals the share again for the new key.
+  const sealed = records.findDeliveryForClient('alice', old)!;
+  const plainShare = readShare(
+    openShare(openCurve(), formerSecret, sealed.encryptedShare!, { ...sealed, timestamp: sealed.sealedAt! }),
+  );
+  const options = { systemKey: system.publicKey, now: 1, random: (length: number) => random.bytes(length) };
+  const resealed = sealForHolder(plainShare, records.findClient('alice')!, sealed.deliveryId, options);
+  await handlers['delivery.reseal'](await desk(), {
+    delivery_id: sealed.deliveryId,
+    public_key: toBase64(resealed.publicKey),
+    sealed_at: resealed.sealedAt,
+    share: toBase64(resealed.encryptedShare),
+  });
   const key = records.findClient('alice');
   const since = await share('since');
   // A crash during the restore leaves either the old file or this complete new one.

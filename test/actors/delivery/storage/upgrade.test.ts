@@ -64,7 +64,7 @@ test("the validators' disks and keys reveal no secret with one share fewer than 
   for (const [name, secret] of holders) await approve(name, openCurve().publicKey(secret));
   const to = [...holders.keys()];
   const ask = async (verb: keyof typeof handlers, message: object) => handlers[verb](desk, message as never) as never;
-  const { backupId } = await dealer(ask, temporaryDirectory()).share(utf8('sealed by the administrator'), 2, to);
+  const { backupId } = await dealer(ask).share(utf8('sealed by the administrator'), 2, to);
   const { publicKey } = createKeyAgreement(kexSecret);
   const sent = sealFor(publicKey, utf8('sent by an earlier program'), { info: backupHpkeInfo }, (length) =>
     random.bytes(length),

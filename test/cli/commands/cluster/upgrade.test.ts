@@ -15,7 +15,7 @@ it('--check reports an outdated nats.conf without rewriting it', { tags: 'slow' 
   await initCluster(dir, { nats: `nats://127.0.0.1:${port}` });
   const { natsConf } = clusterPaths(dir);
   appendFileSync(natsConf, '# outdated\n');
-  const { context, release } = commandContext({ globals: { dir } });
+  const { context, release } = commandContext({ globals: { dir, yes: true } });
   onTestFinished(release);
   const upgrade = (check: boolean) => run(context, argumentsOf('upgrade', { check }));
 
@@ -38,7 +38,7 @@ it('adds the sync setting to the nats.conf of release 0.6, which a membership ch
   const files = readClusterFiles(dir);
   expect(prepareSingleServerFiles(files, readClusterMembership(files).snapshot)[0]?.content).toBe(earlierText);
 
-  const { context, release } = commandContext({ globals: { dir } });
+  const { context, release } = commandContext({ globals: { dir, yes: true } });
   onTestFinished(release);
   expect(await run(context, argumentsOf('upgrade', { check: false }))).toBe(0);
   expect(readFileSync(natsConf, 'utf8')).toBe(currentText);
