@@ -82,7 +82,7 @@ const measureWorkflows = async (setup: TrialSetup): Promise<TrialResults> => {
       shipped: { type: 'final' },
     },
   });
-  const definition = defineActor({ name: 'checkout', machine, durable: { version: 1 }, restore: { idempotent: [] } });
+  const definition = defineActor({ name: 'checkout', machine, durable: { version: 1 }, restore: { idempotent: true } });
   const system = await startSystem(setup.location, [keyed(definition)]);
   const runWorkflow = () =>
     system.actor(definition, `order-${workflowCount++}`).request({ type: 'order' }, { until: 'shipped' });

@@ -71,7 +71,7 @@ export const booking = defineActor({
   name: 'booking',
   machine,
   durable: { version: 1 },
-  restore: { idempotent: ['reserve', 'pay'], retriesErrors: false, backoff: { minMs: 1_000, maxMs: 60_000 } },
+  restore: { idempotent: ['reserve', 'pay'] },
   operable: ['book', 'pay', 'cancel'],
   accepts: events,
   errors: { pay: () => ({ code: 'NOTHING_TO_PAY', message: 'This booking is not awaiting payment.' }) },
