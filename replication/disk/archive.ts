@@ -22,6 +22,7 @@ import { joinPath, parentOf } from '../messages/paths.ts';
 import type { Archive, ArchivedFile } from '../replica/disk.ts';
 import type { VersionHistory } from '../replica/history/history.ts';
 import { linkOrCopy } from './fileOperations.ts';
+import { readersOfMode } from './modes.ts';
 import { DiskSpelling } from './spelling.ts';
 
 /** A file version that is being archived because another replica deleted or replaced it. */
@@ -104,6 +105,7 @@ export class VersionArchive implements Archive {
       size: Number(stats.size),
       modifiedMs: Number(stats.mtimeMs),
       isExecutable: (Number(stats.mode) & ownerExecuteBit) !== 0,
+      readers: readersOfMode(Number(stats.mode), false),
       // Moving the file into the archive updated its ctime, so the ctime is the time of archiving.
       archivedAtMs: Number(stats.ctimeMs),
       stamp: `${stats.size}:${stats.mtimeNs}`,

@@ -2,14 +2,14 @@
  * Gives a received file the group that it would have if it had been written in place. The file is created in the
  * staging area, so it inherits nothing from the file that it replaces or from its directory.
  */
+
 import { chownSync, rmSync, type Stats, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { systemCodeOf } from '../../cluster/errors.ts';
 import { copyFile, partialFileName } from '../../cluster/files/move.ts';
+import { groupBits, otherBits } from './modes.ts';
 
 const setgidBit = 0o2000;
-const groupBits = 0o070;
-const otherBits = 0o007;
 /** `EINVAL` means that a container's user namespace does not map the group. */
 const refusalCodes = ['EPERM', 'EACCES', 'EINVAL', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'];
 

@@ -35,6 +35,7 @@ import type { Clock } from '../../timing/clock.ts';
 import { pieceBytes } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { isWithin, joinPath, parentOf, pathProblem, privateDirName } from '../messages/paths.ts';
+import { isNarrower, type Readers } from '../messages/readers.ts';
 import {
   collisionError,
   type Disk,
@@ -59,6 +60,7 @@ import { withInheritedGroup, withoutGroupPrivileges } from './groups.ts';
 import { EffectiveRules } from './ignore.ts';
 import { DiskLockFiles } from './lockFiles.ts';
 import { MaskTracker, readMountPoints } from './masks.ts';
+import { modeForReaders, narrowMode, readersOfMode } from './modes.ts';
 import { fileStampOf, MovedFileSearch } from './movedFiles.ts';
 import { DiskSpelling } from './spelling.ts';
 import { StagingArea } from './staging.ts';
@@ -66,9 +68,6 @@ import { UnicodeTwins } from './unicodeTwins.ts';
 
 const ownerExecuteBit = 0o100;
 const executeBits = 0o111;
-/** The group and other permission bits, which are cleared for a private file or directory. */
-const groupAndOtherBits = 0o077;
-const groupAndOtherReadBits = 0o044;
 
 /** Fraction of the disk that large downloads leave free for other uses. */
 const reservedFraction = 0.01;
@@ -97,6 +96,8 @@ export class NodeDisk implements Disk {
   readonly #privateDir: string;
   /** The default mode for new files and directories, from the umask. */
   readonly #defaultMode: number;
+  /** Who may read a new entry. A file system without permissions can allow less than the umask does. */
+  readonly #defaultReaders: Readers;
   readonly #ignoreRules: EffectiveRules;
   readonly #rootDevice: bigint | undefined;
   rulesRevision = 0;
@@ -138,6 +139,8 @@ export class NodeDisk implements Disk {
     this.#ignoreRules = new EffectiveRules(root, clock);
     this.#rootDevice = tryLstat(root)?.dev;
     this.#defaultMode = 0o777 & ~process.umask();
+    const stagingMode = Number(tryLstat(this.#staging.absolutePath(''))?.mode ?? this.#defaultMode);
+    this.#defaultReaders = readersOfMode(this.#defaultMode & stagingMode, true);
     // Restrict `.isochron/` to its owner, because it holds the contents of private files.
     if (!isReadOnly) setMode(this.#privateDir, 0o700);
   }
@@ -277,16 +280,17 @@ export class NodeDisk implements Disk {
     const target = kind === 'link' ? tryReadLink(absolutePath) : '';
     if (target === undefined) return undefined;
     const isFile = kind === 'file';
-    const isPrivate = kind !== 'link' && (Number(stats.mode) & groupAndOtherReadBits) === 0;
+    const readers = kind === 'link' ? 'everybody' : readersOfMode(Number(stats.mode), kind === 'folder');
     if (kind === 'folder' && stats.dev !== this.#rootDevice) this.#masks.trackOtherDisk(path);
     return {
       kind,
       size: isFile ? Number(stats.size) : 0,
       modifiedMs: isFile ? Number(stats.mtimeMs) : 0,
       isExecutable: isFile && (Number(stats.mode) & ownerExecuteBit) !== 0,
-      isPrivate,
+      readers,
+      isRestricted: isNarrower(readers, this.#defaultReaders),
       target,
-      stamp: kind === 'folder' ? directoryFingerprint(isPrivate) : fileStampOf(stats),
+      stamp: kind === 'folder' ? directoryFingerprint(readers) : fileStampOf(stats),
     };
   }
 
@@ -389,7 +393,7 @@ export class NodeDisk implements Disk {
     if (!this.#isUnchanged(targetFile)) return undefined;
     const replaced = stamp === undefined ? undefined : statSync(destination);
     // The new version inherits the old one's read permissions, unless it specifies its own.
-    const mode = this.#modeFor(replaced?.mode ?? this.#defaultMode & ~executeBits, targetFile);
+    const mode = this.#modeFor(replaced?.mode ?? narrowMode(this.#defaultMode, targetFile.readers), targetFile);
     const restrictedMode = withoutGroupPrivileges(mode);
     setMode(stagedFile, restrictedMode);
     const isInstalled = withInheritedGroup(stagedFile, destination, replaced, (source, isGroupRefused) => {
@@ -454,28 +458,21 @@ export class NodeDisk implements Disk {
     return this.stat(targetFile.path);
   }
 
-  makeFolder(path: string, isPrivate?: boolean): DiskEntry | undefined {
+  makeFolder(path: string, readers: Readers | undefined): DiskEntry | undefined {
     this.#checkCollision(path);
     const absolutePath = this.#absolutePath(path);
-    mkdirSync(absolutePath, { recursive: true, mode: isPrivate === true ? 0o700 : 0o777 });
+    mkdirSync(absolutePath, { recursive: true, mode: narrowMode(0o777, readers) });
     this.#spelling.recordCreation(path);
-    setMode(absolutePath, this.#withReadPermissions(statSync(absolutePath).mode, isPrivate));
+    setMode(absolutePath, modeForReaders(statSync(absolutePath).mode, readers, this.#defaultMode));
     this.#dirtyDirectories.add(dirname(absolutePath));
     return this.stat(path);
   }
 
   /** Returns the mode for a file. An executable file gets the execute bit wherever it has the read bit. */
-  #modeFor(mode: number, { isExecutable, isPrivate }: TargetFile): number {
-    const baseMode = this.#withReadPermissions(mode, isPrivate);
+  #modeFor(mode: number, { isExecutable, readers }: TargetFile): number {
+    const baseMode = modeForReaders(mode, readers, this.#defaultMode);
     const executeBitsWhereReadable = (baseMode >> 2) & executeBits;
     return isExecutable ? baseMode | executeBitsWhereReadable : baseMode & ~executeBits;
-  }
-
-  #withReadPermissions(mode: number, isPrivate: boolean | undefined): number {
-    if (isPrivate === true) return mode & ~groupAndOtherBits;
-    return isPrivate === false && (mode & groupAndOtherReadBits) === 0
-      ? mode | (this.#defaultMode & groupAndOtherBits)
-      : mode;
   }
 
   makeLink(targetFile: TargetFile, target: string): DiskEntry | undefined {
@@ -545,4 +542,5 @@ const entryKind = (stats: BigIntStats): DiskEntry['kind'] => {
   return stats.isDirectory() ? 'folder' : 'link';
 };
 
-const directoryFingerprint = (isPrivate: boolean): string => (isPrivate ? 'private folder' : 'folder');
+const directoryFingerprint = (readers: Readers): string =>
+  ({ owner: 'private folder', group: 'group folder', notPrivate: 'folder', everybody: 'folder' })[readers];

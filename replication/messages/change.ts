@@ -16,6 +16,7 @@ import { hashOf, inlineBytesMax } from './content.ts';
 import { ReplicationError } from './errors.ts';
 import { encodeLifetimeMarkers, type Lifetime, parseLifetimeMarker } from './lifetime.ts';
 import { pathProblem } from './paths.ts';
+import { encodeReadersMarkers, parseReadersMarkers, type Readers } from './readers.ts';
 
 /** Change types in sending order, deletions first. */
 const changeTypes = ['DELETE', 'CREATE', 'UPDATE', 'METADATA'] as const;
@@ -41,8 +42,8 @@ export interface FileMetadata {
   /** Modification time in Unix ms. */
   readonly modifiedMs: number;
   readonly isExecutable: boolean;
-  /** Whether only the owner may read the file. If undefined, the existing permissions are kept. */
-  readonly isPrivate?: boolean;
+  /** Who may read the file. If undefined, the existing permissions are kept. */
+  readonly readers?: Readers;
 }
 
 /** Creates the metadata of a directory or tombstone, neither of which has content. */
@@ -94,12 +95,9 @@ export const isSameContent = (
   right: Pick<FileMetadata, 'kind' | 'hash' | 'size'>,
 ): boolean => left.kind === right.kind && left.hash === right.hash && left.size === right.size;
 
-/** Whether two versions describe the same file, ignoring the modification time. */
+/** Whether two versions describe the same file, ignoring the modification time and the readers. */
 export const isSameFile = (left: FileMetadata, right: FileMetadata): boolean =>
-  isSameContent(left, right) &&
-  left.isExecutable === right.isExecutable &&
-  // An undefined `isPrivate` matches either value.
-  (left.isPrivate ?? right.isPrivate) === (right.isPrivate ?? left.isPrivate);
+  isSameContent(left, right) && left.isExecutable === right.isExecutable;
 
 // ── Wire format
 
@@ -141,19 +139,6 @@ export type WireChange = z.infer<typeof wireChangeSchema>;
 /** Positions in a `WireChange` of the fields that are needed even if the change fails validation. */
 export const wireFieldIndex = { path: 5, size: 7, hash: 8 } as const;
 
-/** Markers that encode `isPrivate` on the wire. They start with `#`, so they cannot be mistaken for a version ID. */
-const permissionMarkers = { private: '#private', everybody: '#everybody' } as const;
-
-const encodePermissionMarkers = ({ isPrivate }: FileMetadata): readonly string[] => {
-  if (isPrivate === undefined) return [];
-  return [isPrivate ? permissionMarkers.private : permissionMarkers.everybody];
-};
-
-const parsePermissionMarkers = (markers: readonly string[]): Pick<FileMetadata, 'isPrivate'> => {
-  if (markers.includes(permissionMarkers.private)) return { isPrivate: true };
-  return markers.includes(permissionMarkers.everybody) ? { isPrivate: false } : {};
-};
-
 /** Matches a `contentClock` marker, such as `#content eu=1700000000000 us=1700000000001`. */
 const contentClockMarkerPattern = /^#content(?: [a-z\d-]+=\d+)+$/;
 
@@ -190,7 +175,7 @@ export const toWire = (change: ChangeEvent): WireChange => {
     file.isExecutable,
     [
       ...spares,
-      ...encodePermissionMarkers(file),
+      ...encodeReadersMarkers(file.readers),
       ...encodeContentClockMarkers(change),
       ...encodeLifetimeMarkers(change.lifetime),
     ],
@@ -214,7 +199,7 @@ export const fromWire = (wire: WireChange): ChangeEvent => {
       modifiedMs,
       isExecutable,
       ...(data === null ? {} : { data }),
-      ...parsePermissionMarkers(idsAndMarkers),
+      ...parseReadersMarkers(idsAndMarkers),
     },
     ...parseContentClockMarker(idsAndMarkers),
     ...parseLifetimeMarker(idsAndMarkers),

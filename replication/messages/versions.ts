@@ -28,6 +28,7 @@ import {
 import { compareClocks, compareTimes, counterOf, dominatesOrEquals, mergeClocks, type VectorClock } from './clocks.ts';
 import { hashOf } from './content.ts';
 import { repositoryOf, withSuffix } from './paths.ts';
+import { limitReaders } from './readers.ts';
 
 /** The concurrent versions of a path, newest first. */
 export type Versions = readonly [ChangeEvent, ...ChangeEvent[]];
@@ -64,9 +65,9 @@ export const withContentClock = (source: ChangeEvent, change: ChangeEvent): Chan
 });
 
 /** Sets `contentClock` on a change that affects only the mtime or permissions, so that it loses to concurrent edits. */
-export const markIfMetadataOnly = (change: ChangeEvent, knownVersions: Versions | undefined): ChangeEvent => {
+export const markIfMetadataOnly = (change: ChangeEvent, knownVersions: readonly ChangeEvent[]): ChangeEvent => {
   const source =
-    change.type === 'METADATA' ? knownVersions?.find(({ file }) => isSameContent(file, change.file)) : undefined;
+    change.type === 'METADATA' ? knownVersions.find(({ file }) => isSameContent(file, change.file)) : undefined;
   return source === undefined ? change : withContentClock(source, change);
 };
 
@@ -85,20 +86,22 @@ const isSupersededByEdit = ({ contentClock, file }: ChangeEvent, versions: Versi
 export const conflictingVersionsOf = (versions: Versions): readonly ChangeEvent[] =>
   versions.filter((version) => !isSupersededByEdit(version, versions));
 
-/**
- * Returns the winning file with merged permissions. It is executable or private if either the edit or a concurrent
- * metadata-only change sets that flag.
- */
-export const withMergedPermissions = (versions: Versions, { file }: ChangeEvent): FileMetadata => {
-  const metadataChanges = versions
-    .filter((version) => isSupersededByEdit(version, versions))
-    .map((version) => version.file);
-  return {
-    ...file,
-    isExecutable: file.isExecutable || metadataChanges.some(({ isExecutable }) => isExecutable),
-    ...(metadataChanges.some(({ isPrivate }) => isPrivate === true) ? { isPrivate: true } : {}),
-  };
-};
+/** Returns the winning file, which is executable if either the edit or a concurrent metadata-only change says so. */
+export const withMergedPermissions = (versions: Versions, { file }: ChangeEvent): FileMetadata => ({
+  ...file,
+  isExecutable:
+    file.isExecutable || versions.some((version) => version.file.isExecutable && isSupersededByEdit(version, versions)),
+});
+
+/** Limits a file to the readers that all concurrent versions of its kind allow. */
+export const withCommonReaders = (file: FileMetadata, versions: readonly ChangeEvent[] = []): FileMetadata =>
+  limitReaders(
+    file,
+    ...versions.map((version) => (version.file.kind === file.kind ? version.file.readers : undefined)),
+  );
+
+/** Returns what the disk should hold: the winner, with the readers that all versions allow. */
+export const desiredFileOf = (versions: Versions): FileMetadata => withCommonReaders(versions[0].file, versions);
 
 // ── Conflict copies
 
@@ -162,7 +165,8 @@ export const createForkChanges = (
   const versionsToCopy = isCopy ? losingVersions(versions).filter(({ file }) => file.kind !== 'deleted') : liveVersions;
   const copies = versionsToCopy.map((version) => {
     const forkPath = forkCopyPath(originalPathOf(path), version.region);
-    return createConflictCopyChange(version, region, choosePath(forkPath, version));
+    const file = withCommonReaders(version.file, versions);
+    return createConflictCopyChange({ ...version, file }, region, choosePath(forkPath, version));
   });
   const fileAtOriginalPath = isCopy ? winner.file : contentlessMetadata(path, 'deleted', winner.file.modifiedMs);
   return [...copies, createResolutionChange(versions, region, fileAtOriginalPath)];
@@ -222,6 +226,6 @@ export const createResolutionChange = (versions: Versions, region: string, file:
     region,
     clock: ensureSenderInClock(region, versions.map((version) => version.clock).reduce(mergeClocks)),
     updatedAt: { ms, count: count + 1, region },
-    file,
+    file: withCommonReaders(file, versions),
   };
 };

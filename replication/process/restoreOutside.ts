@@ -9,6 +9,7 @@ import { dirname, join } from 'node:path';
 import { moveIfAbsent } from '../../cluster/files/move.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { readPart, setTimes, tryLstat } from '../disk/fileOperations.ts';
+import { narrowMode } from '../disk/modes.ts';
 import type { FileMetadata } from '../messages/change.ts';
 import { simplifyErrorText } from '../messages/errors.ts';
 import { readAndHash } from '../replica/disk.ts';
@@ -41,7 +42,7 @@ export const restoreToExternalPath = async (
   const restoreEntry = async (file: FileMetadata, path: string): Promise<void> => {
     checkNoLinkAbove(file.kind === 'folder' ? path : dirname(path), request.to ?? '');
     mkdirSync(dirname(path), { recursive: true });
-    if (file.kind === 'folder') return void mkdirSync(path, { recursive: true, mode: file.isPrivate ? 0o700 : 0o777 });
+    if (file.kind === 'folder') return void mkdirSync(path, { recursive: true, mode: narrowMode(0o777, file.readers) });
     const comparison = await compareExisting(path, file, yielder);
     if (comparison === 'different')
       throw new Error('another file exists there, and files outside the synced folder are never overwritten');
@@ -113,7 +114,7 @@ const createFileAtomically = async (
   const tempDir = mkdtempSync(join(dirname(path), '.isochron-restore-'));
   const tempFile = join(tempDir, 'draft');
   try {
-    const handle = await open(tempFile, 'wx', (file.isExecutable ? 0o777 : 0o666) & (file.isPrivate ? 0o700 : 0o777));
+    const handle = await open(tempFile, 'wx', narrowMode(file.isExecutable ? 0o777 : 0o666, file.readers));
     const writePiece: WritePiece = async (offset, piece) => {
       for (let writtenBytes = 0; writtenBytes < piece.length; )
         writtenBytes += (await handle.write(piece, writtenBytes, piece.length - writtenBytes, offset + writtenBytes))

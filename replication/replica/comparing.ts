@@ -9,14 +9,17 @@ import { type ChangeEvent, changeIdOf, type FileMetadata, isSameContent, isSameF
 import { mergeClocks, type VectorClock } from '../messages/clocks.ts';
 import type { ChangeDate } from '../messages/lifetime.ts';
 import { repositoryOf } from '../messages/paths.ts';
-import { losingVersions, type Versions } from '../messages/versions.ts';
-import type { DiskRecord, FileRecord } from './records.ts';
+import { isNarrower, limitReaders } from '../messages/readers.ts';
+import { desiredFileOf, losingVersions, type Versions, withCommonReaders } from '../messages/versions.ts';
+import { type DiskRecord, type FileRecord, recordedReaders } from './records.ts';
 
 /** What a scan found at a path. */
 export interface ScannedFile {
   readonly file: FileMetadata;
   /** A fingerprint of the file's stat data, which changes whenever the file is modified. */
   readonly stamp: string;
+  /** See `DiskEntry.isRestricted`. */
+  readonly isRestricted?: boolean;
   /** When the change happened. Default: now. */
   readonly date?: ChangeDate;
   /** Set for a deleted file whose directory has been replaced by a file. */
@@ -24,10 +27,11 @@ export interface ScannedFile {
 }
 
 export const toDiskRecord = ({ file, stamp }: ScannedFile, clock: VectorClock): DiskRecord | undefined => {
-  const { hash, isExecutable, isPrivate, kind, modifiedMs, size } = file;
+  const { hash, isExecutable, kind, modifiedMs, readers, size } = file;
   if (kind === 'deleted') return undefined;
   const disk: DiskRecord = { kind, size, hash, modifiedMs, isExecutable, stamp, clock };
-  return isPrivate === true ? { ...disk, isPrivate } : disk;
+  if (readers === 'owner') return { ...disk, isPrivate: true };
+  return readers === 'group' ? { ...disk, readers } : disk;
 };
 
 /**
@@ -44,7 +48,8 @@ export const changeTimeOf = ({ kind, modifiedMs }: FileMetadata, type: ChangeEve
 export const isOnDisk = (file: FileMetadata, disk: DiskRecord | undefined): boolean => {
   if (file.kind === 'deleted' || disk === undefined) return file.kind === 'deleted' && disk === undefined;
   if (!isSameContent(file, disk) || disk.isExecutable !== file.isExecutable) return false;
-  if ((file.isPrivate ?? disk.isPrivate ?? false) !== (disk.isPrivate ?? false)) return false;
+  const readers = recordedReaders(disk);
+  if (file.readers === 'notPrivate' ? readers === 'owner' : (file.readers ?? readers) !== readers) return false;
   return file.kind !== 'file' || Math.floor(disk.modifiedMs) === Math.floor(file.modifiedMs);
 };
 
@@ -64,18 +69,18 @@ export const baseClockOf = ({ conflict, disk, versions, writeState }: FileRecord
   return supersededVersions.reduce((clock, version) => mergeClocks(clock, version.clock), disk.clock);
 };
 
-/** Keeps a file's replicated permissions unless they were changed locally. Some file systems cannot store them. */
-export const withPermissions = ({ isPrivate, ...file }: FileMetadata, record: FileRecord | undefined): FileMetadata => {
+/**
+ * Keeps a file's replicated permissions unless they were chosen locally. Some file systems cannot store them, and a
+ * strict umask must not restrict the other replicas.
+ */
+export const withPermissions = (scannedFile: ScannedFile, record: FileRecord | undefined): FileMetadata => {
+  const { readers = 'everybody', ...file } = scannedFile.file;
   const previousFile = record?.versions[0].file;
   const disk = previousFile?.kind === file.kind ? record?.disk : undefined;
-  const isUnchanged = (isPrivate ?? false) === (disk?.isPrivate ?? false);
-  const effectiveIsPrivate = isUnchanged ? previousFile?.isPrivate : isPrivate;
   const isExecutable = file.isExecutable === disk?.isExecutable ? previousFile?.isExecutable : file.isExecutable;
-  return {
-    ...file,
-    isExecutable: isExecutable ?? file.isExecutable,
-    ...(effectiveIsPrivate === undefined ? {} : { isPrivate: effectiveIsPrivate }),
-  };
+  const changedFile = { ...file, isExecutable: isExecutable ?? file.isExecutable };
+  if (readers !== recordedReaders(disk)) return { ...changedFile, readers };
+  return limitReaders(withCommonReaders(changedFile, record?.versions), scannedFile.isRestricted ? readers : undefined);
 };
 
 /**
@@ -89,15 +94,22 @@ export const reconcileIfUnchanged = (record: FileRecord, scannedFile: ScannedFil
   const { file } = scannedFile;
   const isWinner = isSameContent(file, winner.file);
   const isUnrecordedWrite = isWinner && writeState !== 'done';
-  if (diskRecord !== undefined && isSameContent(file, diskRecord) && !isUnrecordedWrite) {
-    const hasMetadataChanged = !isOnDisk({ ...file, isPrivate: file.isPrivate ?? false }, diskRecord);
+  const desiredFile = desiredFileOf(versions);
+  const hasRecordedContent = diskRecord !== undefined && isSameContent(file, diskRecord);
+  // A restriction is a change even while a write is pending, because that write would otherwise undo it.
+  const isNarrowed = [recordedReaders(diskRecord), desiredFile.readers].every((other) =>
+    isNarrower(file.readers, other),
+  );
+  if (hasRecordedContent && isNarrowed) return undefined;
+  if (hasRecordedContent && !isUnrecordedWrite) {
+    const hasMetadataChanged = !isOnDisk(file, diskRecord);
     return hasMetadataChanged && writeState === 'done'
       ? undefined
       : { ...record, disk: toDiskRecord(scannedFile, diskRecord.clock) };
   }
   if (!isWinner) return undefined;
   const disk = toDiskRecord(scannedFile, winner.clock);
-  return { ...record, disk, writeState: isOnDisk(winner.file, disk) ? 'done' : 'due' };
+  return { ...record, disk, writeState: isOnDisk(desiredFile, disk) ? 'done' : 'due' };
 };
 
 /**

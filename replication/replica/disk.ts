@@ -4,9 +4,11 @@
  * Downloads are assembled in the *staging area*, and replaced or deleted files are moved to the *archive*. A *stamp* is
  * a fingerprint of a file's stat data. A *mask* is a mount or symlink that hides synced files.
  */
+
 import type { FileKind, FileMetadata } from '../messages/change.ts';
 import { contentHash, hashOf, pieceBytes, releasePieceBuffer } from '../messages/content.ts';
 import { collisionRemedy, ReplicationError } from '../messages/errors.ts';
+import type { Readers } from '../messages/readers.ts';
 import type { Yielder } from './yielder.ts';
 
 /** The current state of a path on disk. */
@@ -15,8 +17,9 @@ export interface DiskEntry {
   readonly size: number;
   readonly modifiedMs: number;
   readonly isExecutable: boolean;
-  /** Whether only the owner may read the file. */
-  readonly isPrivate: boolean;
+  readonly readers: Readers;
+  /** Whether fewer users may read it than a new entry on this disk, so that somebody must have chosen that. */
+  readonly isRestricted: boolean;
   /** Target of a link; empty otherwise. */
   readonly target: string;
   /** A fingerprint of the file's stat data, which changes whenever the file is modified. */
@@ -28,7 +31,7 @@ export interface TargetFile {
   readonly path: string;
   readonly modifiedMs: number;
   readonly isExecutable: boolean;
-  readonly isPrivate?: boolean;
+  readonly readers?: Readers;
   /** The stat fingerprint that the existing file must still have, or undefined if the path must not exist. */
   readonly stamp: string | undefined;
 }
@@ -38,6 +41,7 @@ export interface ArchivedFile {
   readonly size: number;
   readonly modifiedMs: number;
   readonly isExecutable: boolean;
+  readonly readers: Readers;
   /** When the file was archived, in Unix ms. */
   readonly archivedAtMs: number;
   /** A fingerprint of the size and mtime, which changes if an application still writes to the archived file. */
@@ -196,7 +200,7 @@ export interface Disk {
   install(targetFile: TargetFile, stagedName: string, oldHash: string | undefined): DiskEntry | undefined;
   /** Updates the mtime and permissions of a file whose content is already correct. */
   updateMetadata(targetFile: TargetFile): DiskEntry | undefined;
-  makeFolder(path: string, isPrivate?: boolean): DiskEntry | undefined;
+  makeFolder(path: string, readers: Readers | undefined): DiskEntry | undefined;
   makeLink(targetFile: TargetFile, target: string): DiskEntry | undefined;
   /**
    * Changes the letter case of a directory's name.

@@ -54,11 +54,14 @@ const noPendingReplacementSql = [
   .map((detectedAtSql) => `${detectedAtSql} < queue.at - ${replacementWindowMs}`)
   .join(' AND ');
 
-/** Returns the queue priority of a change. Git refs are sent after the objects that they point to. */
-const queuePriorityOf = ({ file: { path }, type }: ChangeEvent): number =>
-  type === 'DELETE' || isGitObject(path) || repositoryOf(path) === undefined
-    ? priorityOf(type)
-    : priorityOf('METADATA');
+/**
+ * Returns the queue priority of a change. Git refs are sent after the objects that they point to. A directory's
+ * permissions are sent before the files that were added to it afterwards.
+ */
+const queuePriorityOf = ({ file: { kind, path }, type }: ChangeEvent): number => {
+  if (type !== 'DELETE' && !isGitObject(path) && repositoryOf(path) !== undefined) return priorityOf('METADATA');
+  return priorityOf(kind === 'folder' && type === 'METADATA' ? 'CREATE' : type);
+};
 const queueInsert = buildInsertStatements('queue', ['path', 'priority', 'change', 'at', 'attempts', 'next_at']);
 
 const toQueuedChange = ([rowId, change, at, attempts]: Row): QueuedChange => ({

@@ -10,6 +10,7 @@
  *   `serverLostAt`, `clockRightAt` (when the server last confirmed the clock, in Unix ms) and `lockCopies` (hashes of
  *   mirrored lock files, by path). Version 0.5 added `unstored` and `unstoredBackfilled` (transfer/pendingUploads.ts).
  *   Version 0.8 added the `timeline` table, `scannedAt`, `caughtUpAt`, `lockout` and `removalRevision`.
+ *   Version 0.11 added `readers` to the `disk` column, and `unsentReaders` (compat.ts).
  *   Each version ignores the keys that it does not know.
  * - Changes are CBOR, as defined in change.ts. Optional markers that start with `#` in the list of spared versions
  *   carry the permissions, the content clock and the lifetime.
@@ -23,6 +24,7 @@ import type { Row, SqlValue, Tables } from '../../storage/store.ts';
 import { type ChangeEvent, type FileKind, fromWire, toWire, type WireChange } from '../messages/change.ts';
 import type { VectorClock } from '../messages/clocks.ts';
 import { inlineBytesMax } from '../messages/content.ts';
+import type { Readers } from '../messages/readers.ts';
 import type { Versions } from '../messages/versions.ts';
 import { BatchingTables, buildInsertStatements } from './batchInsert.ts';
 import { OutgoingQueue } from './outgoingQueue.ts';
@@ -63,7 +65,9 @@ export interface DiskRecord {
   readonly hash: string;
   readonly modifiedMs: number;
   readonly isExecutable: boolean;
+  /** Read both fields with `recordedReaders`. Release 0.10 knows only the first. */
   readonly isPrivate?: boolean;
+  readonly readers?: Readers;
   /** A fingerprint of the file's stat data, which changes whenever the file is modified. */
   readonly stamp: string;
   /** The vector clock of the version on disk. */
@@ -71,6 +75,9 @@ export interface DiskRecord {
   /** Whether the file was ignored at the last scan. Deleting an ignored file is not propagated. */
   readonly isIgnored?: boolean;
 }
+
+export const recordedReaders = (record: Pick<DiskRecord, 'isPrivate' | 'readers'> | undefined): Readers =>
+  record?.readers ?? (record?.isPrivate === true ? 'owner' : 'everybody');
 
 /** These states are stored as their index in the list. */
 const conflictStates = ['none', 'undecided', 'decided'] as const;

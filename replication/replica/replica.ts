@@ -43,6 +43,7 @@ import { ReplicationError } from '../messages/errors.ts';
 import { isGitInternal, isSafeToDiscard } from '../messages/gitFiles.ts';
 import { type ChangeDate, createLifetime, earliestStartOf, resetLifetime } from '../messages/lifetime.ts';
 import { withSuffix } from '../messages/paths.ts';
+import { isNarrower, limitReaders, type Readers } from '../messages/readers.ts';
 import {
   addVersion,
   conflictCopyPath,
@@ -51,6 +52,7 @@ import {
   createForkChanges,
   createResolutionChange,
   descendsFromCopy,
+  desiredFileOf,
   forkCopyPath,
   losingVersions,
   markIfMetadataOnly,
@@ -59,6 +61,7 @@ import {
   sortNewestFirst,
   supersedes,
   type Versions,
+  withCommonReaders,
   withContentClock,
   withMergedPermissions,
 } from '../messages/versions.ts';
@@ -163,9 +166,9 @@ export class Replica {
       return undefined;
     }
     const clock = this.#nextClock(record === undefined ? {} : baseClockOf(record), record);
-    const localChange = markIfMetadataOnly(
-      this.#createChange(withPermissions(scannedFile.file, record), record, clock),
-      record?.versions,
+    const localChange = this.#markIfMetadataOnly(
+      this.#createChange(withPermissions(scannedFile, record), record, clock),
+      record,
     );
     // If a file has replaced the parent directory, send this deletion as an UPDATE to avoid a deadlock. A DELETE would
     // wait for the new file, which cannot be written until the directory is empty.
@@ -180,6 +183,27 @@ export class Replica {
     this.#storeAndEnqueue(record, change, toDiskRecord(scannedFile, clock), scannedFile.date);
     if (change.type === 'DELETE') this.#closeConflictIfLastCopy(change.file.path);
     return change;
+  }
+
+  #markIfMetadataOnly(change: ChangeEvent, record: FileRecord | undefined): ChangeEvent {
+    if (record === undefined || change.type !== 'METADATA') return change;
+    // The content on disk may belong to a version whose successor has not been written yet.
+    return markIfMetadataOnly(change, [...record.versions, ...this.#predecessorsOf(change, record)]);
+  }
+
+  /** Publishes narrower readers for the version on disk. */
+  restrictReaders(record: FileRecord, readers: Readers): void {
+    const clock = this.#nextClock(baseClockOf(record), record);
+    const change = this.#createChange({ ...record.versions[0].file, readers }, record, clock);
+    this.#storeAndEnqueue(record, this.#markIfMetadataOnly(change, record), record.disk);
+  }
+
+  /** Returns who may read the entry of this kind at a path, or who could read it last if it has been removed. */
+  lastReadersOf(path: string, kind: FileMetadata['kind']): Readers | undefined {
+    const versions = this.records.file(path)?.versions ?? [];
+    const hasKind = ({ file }: ChangeEvent): boolean => file.kind === kind;
+    const last = versions.find(hasKind) ?? this.history.timeline.listNewestFirst(path).find(hasKind);
+    return last && withCommonReaders(last.file, versions).readers;
   }
 
   /** Stops git's automatic rewrite of an internal file from closing a conflict that the user has not reviewed. */
@@ -211,7 +235,8 @@ export class Replica {
       (record?.versions ?? []).map((version) => version.clock).reduce(mergeClocks, {}),
       record,
     );
-    this.#storeAndEnqueue(record, this.#createChange(file, record, clock), record?.disk);
+    const change = this.#createChange(withCommonReaders(file, record?.versions), record, clock);
+    this.#storeAndEnqueue(record, change, record?.disk);
   }
 
   /** Dates a local change, stores it and queues it, dropping any queued changes that it supersedes. */
@@ -266,7 +291,7 @@ export class Replica {
 
   /** Stores a new version set, and updates its conflict and pending-write states. */
   #storeVersions(record: FileRecord | undefined, versions: Versions, disk: DiskRecord | undefined): void {
-    const [{ file }] = versions;
+    const file = desiredFileOf(versions);
     const writeState = this.#hasDisk && !isOnDisk(file, disk) ? 'due' : 'done';
     this.records.put({
       path: file.path,
@@ -350,6 +375,9 @@ export class Replica {
   #dropUnsentDuplicate({ path, versions }: FileRecord, change: ChangeEvent): Versions | undefined {
     const [localVersion, ...olderVersions] = versions;
     if (olderVersions.length > 0 || localVersion.region !== this.region || !isSameFile(localVersion.file, change.file))
+      return versions;
+    // The received version would open the local file to more readers.
+    if (change.file.readers !== undefined && isNarrower(localVersion.file.readers, change.file.readers))
       return versions;
     const hasPredecessor = localVersion.type !== 'CREATE' || Object.keys(localVersion.clock).length > 1;
     if (localVersion.file.kind === 'deleted' || hasPredecessor) return versions;
@@ -465,7 +493,11 @@ export class Replica {
     const record = this.records.file(path);
     if (record === undefined) return;
     this.records.rejections.clear(path);
-    const writeState = compareTimes(record.versions[0].updatedAt, version.updatedAt) === 0 ? 'done' : 'due';
+    // A concurrent version that arrived during the write may have narrowed the readers.
+    const isCurrent =
+      compareTimes(record.versions[0].updatedAt, version.updatedAt) === 0 &&
+      desiredFileOf(record.versions).readers === version.file.readers;
+    const writeState = isCurrent ? 'done' : 'due';
     this.records.put({ ...record, disk: toDiskRecord(scannedFile, version.clock), writeState });
   }
 
@@ -501,7 +533,7 @@ export class Replica {
       if (winner === undefined || winner.file.kind === 'folder' || !this.records.hasLiveFilesBelow(path)) return false;
       if (winner.file.kind !== 'deleted')
         this.overrideVersions({ ...winner.file, path: forkCopyPath(path, winner.region) });
-      this.overrideVersions(contentlessMetadata(path, 'folder'));
+      this.overrideVersions(limitReaders(contentlessMetadata(path, 'folder'), this.lastReadersOf(path, 'folder')));
       return true;
     });
   }
@@ -510,7 +542,7 @@ export class Replica {
 
   /** Marks a conflict as resolved in favour of the first version. */
   markResolved(record: FileRecord, versions: Versions): void {
-    const writeState = isOnDisk(versions[0].file, record.disk) ? 'done' : 'due';
+    const writeState = isOnDisk(desiredFileOf(versions), record.disk) ? 'done' : 'due';
     const conflict = losingVersions(versions).length === 0 ? 'none' : 'decided';
     this.records.put({ ...record, versions, conflict, writeState });
   }
@@ -605,7 +637,7 @@ export class Replica {
     if (!hasContent || path.endsWith(sharedMemorySuffix)) return;
     const conflictPath = this.conflictCopyPathOf(version);
     if (this.records.countConflictCopies(conflictPath) >= conflictCopiesMax) return;
-    this.#applyIdempotent(createConflictCopyChange(version, this.region, conflictPath, copyKeyOf(conflictPath, file)));
+    this.#applyCopy(version, conflictPath);
     // If this is a SQLite journal, copy its database too. The journal holds the latest writes but is useless without
     // the database.
     const databaseVersions = journalSuffixPattern.test(conflictPath)
@@ -613,15 +645,14 @@ export class Replica {
       : undefined;
     const databaseVersion = databaseVersions?.find(({ region }) => region === version.region) ?? databaseVersions?.[0];
     const databaseCopy = conflictPath.replace(journalSuffixPattern, '');
-    if (databaseVersion?.file.kind === 'file')
-      this.#applyIdempotent(
-        createConflictCopyChange(
-          databaseVersion,
-          this.region,
-          databaseCopy,
-          copyKeyOf(databaseCopy, databaseVersion.file),
-        ),
-      );
+    if (databaseVersion?.file.kind === 'file') this.#applyCopy(databaseVersion, databaseCopy);
+  }
+
+  #applyCopy(version: ChangeEvent, copyPath: string): void {
+    const file = withCommonReaders(version.file, this.records.file(version.file.path)?.versions);
+    this.#applyIdempotent(
+      createConflictCopyChange({ ...version, file }, this.region, copyPath, copyKeyOf(copyPath, file)),
+    );
   }
 
   /** Applies a change idempotently, because other replicas may have made the same one. */

@@ -18,6 +18,7 @@ import { contentHash, hashOf, inlineBytesMax, pieceBytes, releasePieceBuffer } f
 import { ReplicationError } from '../messages/errors.ts';
 import { gitWriteOrder, isGitObject, isWithin, joinPath, privateDirName, repositoryOf } from '../messages/paths.ts';
 import type { ScannedFile } from './comparing.ts';
+import { recordReadersOnce } from './compat.ts';
 import type { FolderContext, LocalContext, ReplicaContext } from './context.ts';
 import { type DiskEntry, isChangeIgnored, isSystemError, readAndHash } from './disk.ts';
 import { acceptMatchingDisks, heldDeletionsKey, refreshRules, reportHiddenPaths } from './exclusions.ts';
@@ -100,6 +101,7 @@ const scanFolder = async (
   const yielder = new Yielder(world.clock, signal);
   await refreshIgnoreRules(world, context, yielder);
   await acceptMatchingDisks(context, yielder);
+  await recordReadersOnce(context, yielder);
   const startMs = world.clock.now();
   const { records, tables } = context.replica;
   const scan = new Scan(world, context, signal, dateChange);
@@ -205,7 +207,8 @@ class Scan {
       }
       const file = await this.#readMetadata(path, entry);
       // The result is undefined if the file is unreadable, or is being written and will be rescanned.
-      if (file !== undefined) await this.#recordFile({ file, date, stamp: entry.stamp });
+      if (file !== undefined)
+        await this.#recordFile({ file, date, stamp: entry.stamp, isRestricted: entry.isRestricted });
     } else if (entry === undefined && lastStamp === undefined && disk.isDeleted(path)) this.#markRepositoryBusy(path);
     if (path === '' || entry?.kind === 'folder') await this.scanDirectory(path);
   }
@@ -416,8 +419,8 @@ class Scan {
 
   /** Reads and hashes a file. Returns undefined if it changed while it was being read. */
   async #readMetadata(path: string, entry: DiskEntry): Promise<FileMetadata | undefined> {
-    const { kind, size, modifiedMs, isExecutable, isPrivate, target } = entry;
-    const file = { path, kind, size, hash: target, modifiedMs, isExecutable, isPrivate };
+    const { kind, size, modifiedMs, isExecutable, readers, target } = entry;
+    const file = { path, kind, size, hash: target, modifiedMs, isExecutable, readers };
     if (kind !== 'file') return file;
     const { busyFiles, disk } = this.#context;
     const isGrowingLog = this.#isGrowingLog(path, size);

@@ -3,13 +3,17 @@
  * files are then replaced atomically. A local edit that has not been scanned is never overwritten: the file's *stamp*,
  * a fingerprint of its stat data, must still be the recorded one.
  */
+
 import { errorText } from '../../protocol/errors.ts';
 import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import type { ChangeEvent, FileMetadata } from '../messages/change.ts';
+import { compareClocks } from '../messages/clocks.ts';
 import { isLarge, takeBatch } from '../messages/content.ts';
 import { ReplicationError, withoutPathPrefix } from '../messages/errors.ts';
 import { gitWriteOrder, isGitObject, joinPath, parentOf, repositoryOf } from '../messages/paths.ts';
+import { desiredFileOf } from '../messages/versions.ts';
 import { CaseRenames } from './caseRenames.ts';
+import { sendRestrictedReaders } from './compat.ts';
 import type { FolderContext } from './context.ts';
 import { type DiskEntry, isDiskFull, type TargetFile } from './disk.ts';
 import { restoreListedTables } from './git/reftables.ts';
@@ -41,7 +45,9 @@ export const applyPendingWrites = async (
   context.disk.refresh();
   if (!isReadOnlyReplica(context)) await restoreListedTables(context);
   const writer = new FolderWriter(world, context, timeSliceMs, signal);
-  return writer.run();
+  const hasMoreWork = await writer.run();
+  if (!hasMoreWork && !isReadOnlyReplica(context)) await sendRestrictedReaders(context.replica);
+  return hasMoreWork;
 };
 
 class FolderWriter {
@@ -246,13 +252,22 @@ class FolderWriter {
   }
 
   async #writeAndTrack(record: FileRecord, stagedName: string): Promise<void> {
-    const entry = await this.#write(record, record.versions[0], stagedName);
+    const entry = await this.#write(record, this.#fileToWrite(record), stagedName);
     if (entry !== false) this.#trackWrite(record, entry);
+  }
+
+  /** A file that lost its group here was made private. Later edits must not open it to the group that it has now. */
+  #fileToWrite({ disk, path, versions }: FileRecord): FileMetadata {
+    const file = desiredFileOf(versions);
+    if (file.readers !== 'group' || disk?.isPrivate !== true) return file;
+    const knownVersions = [...versions, ...this.#context.replica.history.timeline.withContent(path, disk.hash)];
+    const written = knownVersions.find(({ clock }) => compareClocks(clock, disk.clock) === 'equal');
+    return written?.file.readers === 'group' ? { ...file, readers: 'owner' } : file;
   }
 
   /** Remembers a write for the next `#flush` to record. `entry` is undefined after a deletion. */
   #trackWrite(record: FileRecord, entry: DiskEntry | undefined): void {
-    const [winner] = record.versions;
+    const winner = { ...record.versions[0], file: desiredFileOf(record.versions) };
     this.#writtenCount++;
     const stamp = entry?.stamp ?? '';
     const file =
@@ -262,7 +277,7 @@ class FolderWriter {
             ...winner.file,
             modifiedMs: entry.modifiedMs,
             isExecutable: entry.isExecutable,
-            isPrivate: entry.isPrivate,
+            readers: entry.readers,
           };
     this.#unflushedWrites.push({ version: winner, scannedFile: { file, stamp } });
     this.#context.writtenStamps.set(record.path, stamp);
@@ -270,9 +285,8 @@ class FolderWriter {
   }
 
   /** Writes one version. Returns the new disk state, undefined after a deletion, or false if the write must wait. */
-  async #write(record: FileRecord, winner: ChangeEvent, stagedName: string): Promise<DiskEntry | undefined | false> {
+  async #write(record: FileRecord, file: FileMetadata, stagedName: string): Promise<DiskEntry | undefined | false> {
     const { disk } = this.#context;
-    const { file } = winner;
     const { path } = record;
     const currentEntry = disk.stat(path);
     // While a local mass deletion awaits confirmation, remote changes to the missing files are still written.
@@ -364,7 +378,7 @@ class FolderWriter {
     stagedName: string,
   ): DiskEntry | undefined {
     const { disk } = this.#context;
-    if (file.kind === 'folder') return disk.makeFolder(file.path, file.isPrivate);
+    if (file.kind === 'folder') return disk.makeFolder(file.path, file.readers);
     if (file.kind === 'link') return disk.makeLink(targetFile, file.hash);
     const oldHash = record.disk?.kind === 'file' ? record.disk.hash : undefined;
     const newEntry =
@@ -384,7 +398,7 @@ class FolderWriter {
     if (parent === '' || entry?.kind === 'folder') return true;
     if (entry !== undefined) return this.#handleOccupiedPath(parent);
     if (!(await this.#makeParents(parent))) return false;
-    disk.makeFolder(parent, this.#context.replica.records.file(parent)?.versions[0].file.isPrivate);
+    disk.makeFolder(parent, this.#context.replica.lastReadersOf(parent, 'folder'));
     scheduleRescan(this.#world, this.#context, parent);
     return true;
   }

@@ -5,7 +5,7 @@ import { hashOf, pieceBytes } from '../../messages/content.ts';
 import { isGitBranch, parentOf, pathProblem, repositoryOf } from '../../messages/paths.ts';
 import { losingVersions } from '../../messages/versions.ts';
 import type { FolderContext } from '../context.ts';
-import { type Disk, type TargetFile, tryRead } from '../disk.ts';
+import { type TargetFile, tryRead } from '../disk.ts';
 import { createParentDirectories } from '../history/retention.ts';
 import type { FileRecord } from '../records.ts';
 import type { Replica } from '../replica.ts';
@@ -81,16 +81,17 @@ const wasPrunedLocally = (branch: FileRecord | undefined, refContent: Uint8Array
  * not block the rest of the folder.
  */
 const writeLooseRef = async (
-  disk: Disk,
+  context: Pick<FolderContext, 'disk' | 'replica'>,
   targetFile: TargetFile,
   refContent: Uint8Array,
   isPackedRefsUnchanged: () => boolean,
 ): Promise<boolean> => {
+  const { disk } = context;
   try {
     await disk.stage(stagedRefFileName, 0, refContent);
     return (
       isPackedRefsUnchanged() &&
-      createParentDirectories(disk, targetFile.path) &&
+      createParentDirectories(context, targetFile.path) &&
       disk.install(targetFile, stagedRefFileName, undefined) !== undefined
     );
   } catch {
@@ -109,9 +110,11 @@ const writeLooseRef = async (
  * exist without the loose refs.
  */
 export const unpackBranches = async (
-  { disk, replica: { records } }: Pick<FolderContext, 'disk' | 'replica'>,
+  context: Pick<FolderContext, 'disk' | 'replica'>,
   repository: string,
 ): Promise<readonly string[]> => {
+  const { disk } = context;
+  const { records } = context.replica;
   const packedRefsPath = `${repository}/packed-refs`;
   const packedRefsEntry = disk.stat(packedRefsPath);
   if (packedRefsEntry?.kind !== 'file' || packedRefsEntry.size > pieceBytes || disk.isReadOnly) return [];
@@ -126,8 +129,8 @@ export const unpackBranches = async (
     const refContent = utf8(`${commit}\n`);
     if (pathProblem(path) !== undefined || disk.isIgnored(path, false) || !disk.isDeleted(path)) continue;
     if (!isPackedLocally && !wasPrunedLocally(records.file(path), refContent)) continue;
-    const targetFile = { path, modifiedMs: packedRefsEntry.modifiedMs, isExecutable: false, stamp: undefined };
-    if (await writeLooseRef(disk, targetFile, refContent, isPackedRefsUnchanged)) unpackedPaths.push(path);
+    const targetFile = { ...packedRefsEntry, path, isExecutable: false, stamp: undefined };
+    if (await writeLooseRef(context, targetFile, refContent, isPackedRefsUnchanged)) unpackedPaths.push(path);
     else if (!isPackedRefsUnchanged()) break;
   }
   return unpackedPaths;

@@ -14,7 +14,7 @@ import type { ChangeType, FileMetadata } from '../../messages/change.ts';
 import { repositoryOf } from '../../messages/paths.ts';
 import { isDiskFull } from '../disk.ts';
 import { noLimit, pathRangeOf } from '../pagination.ts';
-import type { DiskRecord, ReplicaRecords } from '../records.ts';
+import { type DiskRecord, type ReplicaRecords, recordedReaders } from '../records.ts';
 import { thinningIntervalMs } from './policy.ts';
 import { decodeVersion, Timeline } from './timeline.ts';
 
@@ -49,8 +49,10 @@ const historyTableSql = [
 
 const columns = 'path, until, region, type, file, name, stamp';
 
+const withRecordedReaders = (file: FileMetadata): FileMetadata => ({ ...file, readers: recordedReaders(file) });
+
 const toOldVersion = ([path, until, region, type, file, name, stamp]: Row): OldVersion => ({
-  file: { ...(decodeCbor(file as Uint8Array) as FileMetadata), path: path as string },
+  file: { ...withRecordedReaders(decodeCbor(file as Uint8Array) as FileMetadata), path: path as string },
   untilMs: until as number,
   region: region as string,
   type: type as ChangeType,

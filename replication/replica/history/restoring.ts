@@ -10,6 +10,7 @@ import type { FileMetadata } from '../../messages/change.ts';
 import { pieceBytes, takeBatch } from '../../messages/content.ts';
 import { ReplicationError, simplifyErrorText } from '../../messages/errors.ts';
 import { isWithin, parentOf, pathProblem } from '../../messages/paths.ts';
+import { limitReaders } from '../../messages/readers.ts';
 import type { Disk } from '../disk.ts';
 import { Yielder } from '../yielder.ts';
 import type { HistoryGap } from './gaps.ts';
@@ -204,10 +205,10 @@ class FolderRestore {
       const oldHash =
         entry?.kind === 'file' ? await hashFileOnDisk(this.#context, path, entry, this.#yielder) : undefined;
       if (entry?.kind === 'file' && oldHash === undefined) continue;
-      if (!createParentDirectories(disk, path)) throw new Error('its folder has been replaced by a file');
-      const target = { ...file, path, stamp: entry?.stamp };
+      if (!createParentDirectories(this.#context, path)) throw new Error('its folder has been replaced by a file');
+      const target = { ...limitReaders(file, entry?.readers), path, stamp: entry?.stamp };
       dirtyPaths?.add(path);
-      if (file.kind === 'folder' && disk.makeFolder(path, file.isPrivate)) return;
+      if (file.kind === 'folder' && disk.makeFolder(path, target.readers)) return;
       if (file.kind === 'link' && disk.makeLink(target, file.hash)) return;
       if (file.kind === 'file' && disk.install(target, stagedName, oldHash)) return;
     }
@@ -264,7 +265,7 @@ class FolderRestore {
     const hash = entry.kind === 'file' ? await hashFileOnDisk(this.#context, path, entry, this.#yielder) : undefined;
     if ((entry.kind === 'file' && hash === undefined) || !disk.remove(path, entry.stamp, hash)) return undefined;
     dirtyPaths?.add(path);
-    if (entry.kind === 'folder') return () => disk.makeFolder(path, entry.isPrivate);
+    if (entry.kind === 'folder') return () => disk.makeFolder(path, entry.readers);
     if (entry.kind === 'link') return () => disk.makeLink({ ...entry, path, stamp: undefined }, entry.target);
     const archivedName = replica.history.lastArchivedName;
     return () => disk.unarchive(archivedName, path);

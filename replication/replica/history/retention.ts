@@ -77,12 +77,12 @@ const recoverLateWrite = async (
   report: ReportProblem,
   yielder: Yielder,
 ): Promise<void> => {
-  const { disk, replica } = context;
+  const { disk } = context;
   if (stamp === disk.archive.stat(name)?.stamp) return;
   const version = await ensureHistoryRow(context, name, yielder);
   if (version === undefined || !(await isArchivedFileModified(disk, name, version, yielder))) return;
   const { path } = version.file;
-  const copyPath = unarchiveAsCopy(disk, name, path, replica.region);
+  const copyPath = unarchiveAsCopy(context, name, path);
   if (copyPath === undefined) report(path, 'an application is still writing to it, but its folder has been deleted');
   else log.warn('late_change', { path, copy: copyPath });
 };
@@ -112,9 +112,9 @@ const ensureHistoryRow = async (
   const archivedFile = disk.archive.stat(name);
   // No row is needed if the file has left the archive in the meantime.
   if (archivedFile === undefined || hash === undefined) return undefined;
-  const { isExecutable, archivedAtMs, modifiedMs, size, stamp } = archivedFile;
+  const { isExecutable, archivedAtMs, modifiedMs, readers, size, stamp } = archivedFile;
   const recoveredRow: OldVersion = {
-    file: { path: parsedName.path ?? name, kind: 'file', size, hash, modifiedMs, isExecutable },
+    file: { path: parsedName.path ?? name, kind: 'file', size, hash, modifiedMs, isExecutable, readers },
     untilMs: Math.floor(archivedAtMs),
     region: '',
     type: '',
@@ -254,19 +254,24 @@ const hashArchivedFile = (disk: Disk, name: string, yielder: Yielder): Promise<s
  * Moves an archived file back into the folder as a conflict copy. The file is moved rather than copied, so that further
  * writes by the application are detected as normal changes.
  */
-const unarchiveAsCopy = (disk: Disk, name: string, path: string, region: string): string | undefined => {
-  if (!createParentDirectories(disk, path)) return undefined;
+const unarchiveAsCopy = (context: FolderContext, name: string, path: string): string | undefined => {
+  const { region } = context.replica;
+  if (!createParentDirectories(context, path)) return undefined;
   for (let count = 1; ; count++) {
     const copyPath = forkCopyPath(originalPathOf(path), count === 1 ? region : `${region}-${count}`);
-    if (disk.unarchive(name, copyPath)) return copyPath;
+    if (context.disk.unarchive(name, copyPath)) return copyPath;
   }
 };
 
 /** Returns false if an ancestor of the path is not a directory, or could not be created. */
-export const createParentDirectories = (disk: Disk, path: string): boolean => {
+export const createParentDirectories = (context: Pick<FolderContext, 'disk' | 'replica'>, path: string): boolean => {
+  const { disk, replica } = context;
   const parent = parentOf(path);
   if (parent === '') return true;
   const entry = disk.stat(parent);
   if (entry !== undefined) return entry.kind === 'folder';
-  return createParentDirectories(disk, parent) && disk.makeFolder(parent) !== undefined;
+  return (
+    createParentDirectories(context, parent) &&
+    disk.makeFolder(parent, replica.lastReadersOf(parent, 'folder')) !== undefined
+  );
 };

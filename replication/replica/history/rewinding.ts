@@ -4,8 +4,10 @@
  * A git repository that still exists is left untouched, because it has its own history and rewinding it would lose
  * commits. A deleted repository is restored in full.
  */
+
 import { contentlessMetadata, type FileMetadata, isSameFile } from '../../messages/change.ts';
 import { ignoreFile, isWithin, joinPath, parentOf, repositoryOf } from '../../messages/paths.ts';
+import { limitReaders } from '../../messages/readers.ts';
 import { type Disk, type DiskEntry, readAndHash } from '../disk.ts';
 import { paginate } from '../pagination.ts';
 import type { FileRecord } from '../records.ts';
@@ -116,8 +118,13 @@ class ViewBuilder {
     this.#fallBackToOldestVersion();
     for (const path of this.#pastFiles.keys()) this.#addParent(path);
     const gaps = this.#gaps.list();
+    const files: FileMetadata[] = [];
+    for (const file of this.#pastFiles.values()) {
+      await yielder.yieldIfDue();
+      if (!this.#unchangedPaths.has(file.path)) files.push(this.#withLaterRestrictions(file));
+    }
     return {
-      files: [...this.#pastFiles.values()].filter(({ path }) => !this.#unchangedPaths.has(path)).sort(byPath),
+      files: files.sort(byPath),
       later: [...this.#kindsOnDisk]
         .flatMap(([path, kind]) => (this.#pastFiles.get(path)?.kind === kind ? [] : [{ path, kind }]))
         .sort((a, b) => byPath(b, a)),
@@ -126,6 +133,14 @@ class ViewBuilder {
       isPartial: this.#isPartial,
       isNewer: gaps.some(({ cause }) => cause === 'tooEarly'),
     };
+  }
+
+  /** A restore brings back content, but not the access of users who have been excluded since. */
+  #withLaterRestrictions(file: FileMetadata): FileMetadata {
+    const { disk, replica } = this.#context;
+    const entry = disk.stat(file.path);
+    const localReaders = entry?.kind === file.kind && entry.isRestricted ? entry.readers : undefined;
+    return limitReaders(file, replica.lastReadersOf(file.path, file.kind), localReaders);
   }
 
   /** Whether the server may have changes from before the requested time that this replica has not read. */

@@ -59,3 +59,21 @@ it('a new file gets the group of its directory only if that is setgid', async ()
   await exchangeAll();
   expect(names.map((name) => statSync(join(there, name, 'plan')).gid === teamGid)).toEqual([true, false]);
 });
+
+it("later edits do not open a file to the group that has replaced the team's", async () => {
+  const { here, there, exchangeAll } = createPair();
+  writeFileSync(join(there, 'plan'), 'old');
+  chmodSync(join(there, 'plan'), 0o640);
+  await exchangeAll();
+  model.gidsByInode.set(statSync(join(there, 'plan')).ino, teamGid);
+  model.isChownRefused = true;
+  for (const text of ['newer', 'the newest']) {
+    writeFileSync(join(here, 'plan'), text);
+    await exchangeAll();
+    expect([readFileSync(join(there, 'plan'), 'utf8'), statSync(join(there, 'plan')).mode & 0o777]).toEqual([
+      text,
+      0o600,
+    ]);
+    model.gidsByInode.clear();
+  }
+});

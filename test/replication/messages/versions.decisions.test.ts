@@ -39,9 +39,9 @@ test.each([
   [{ size: 9 }, 1],
   [{ kind: 'link' }, 1],
   [{ isExecutable: true }, 1],
-  [{ isPrivate: true }, 1],
+  [{ readers: 'owner' }, 0],
 ] as const)('concurrent versions that differ in %o have %i losers', (difference, count) => {
-  const file = { ...eu.file, isPrivate: false };
+  const file = { ...eu.file, readers: 'everybody' as const };
   expect(losingVersions([changeOf('us', 11, { ...file, ...difference }), { ...eu, file }])).toHaveLength(count);
 });
 
