@@ -1,10 +1,11 @@
 /** `isochron replicate serve` runs a server for synced folders, and prints the invitation for joining it. */
 
-import { existsSync, readdirSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { basename, join, resolve } from 'node:path';
-import { shellQuote } from '../../cluster/commandText.ts';
+import { basename, dirname, join, resolve } from 'node:path';
+import { commandText, shellQuote } from '../../cluster/commandText.ts';
 import { UsageError } from '../../cluster/errors.ts';
+import { secretFile } from '../../cluster/files/write.ts';
 import { isPortFree } from '../../cluster/host/servers/ports.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { ownValue } from '../../protocol/ownValue.ts';
@@ -14,6 +15,7 @@ import { type Host, handleInvite } from '../../replication/host/handlers.ts';
 import {
   createHostDirectory,
   type HostFile,
+  hostFilePath,
   isHostDirectory,
   readCaPublicKey,
   readHostFile,
@@ -34,6 +36,7 @@ import { UserService } from '../systemd/userService.ts';
 import { waitForAbort } from '../terminal.ts';
 import { dateMinuteText } from '../times.ts';
 import { defaultHostedGroup } from './hostedGroup.ts';
+import { rememberFile } from './settingsChange.ts';
 
 const portDefault = 4222;
 const portAttemptsMax = 20;
@@ -82,44 +85,92 @@ const warnAboutGlobalOptions = ({ cwd, globals, output }: Context, dir: string):
 };
 
 export const serve = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode> => {
-  const { clock, cwd, output, random, signal } = context;
+  const { clock, cwd, output, signal } = context;
   const dir = resolve(cwd, args.paths[0] ?? serverDirectory());
   const service = args.systemd ? new UserService(context, { kind: 'server', directory: dir }) : undefined;
   const syncGroup = args.share ?? service?.installedValueOf('share') ?? defaultHostedGroup(context, dir, args.encrypt);
   checkNameOption('share', syncGroup);
   warnAboutGlobalOptions(context, dir);
-  if (!isHostDirectory(dir)) checkServerDirectory(dir);
-  else if (args.encrypt) checkCanEncrypt(readHostFile(dir), syncGroup);
-  // The running server would overwrite the changes to its file.
-  await service?.stop();
-  const hostFile = isHostDirectory(dir)
-    ? readHostFile(dir)
-    : createHostDirectory(dir, { port: await findFreePort() }, random);
-  if (await isAlreadyServing(dir, hostFile))
-    throw new UsageError(
-      `${dir} is already being served. To invite another folder, run: isochron replicate invite ${shellQuote(dir)}. To change its options, stop it first`,
-    );
-  const unstartedServer = new UnstartedSyncServer(dir, applyHostOptions(hostFile, args), clock);
-  const initialInvitation = ensureFirstInvitation(unstartedServer, syncGroup, args.encrypt, context);
-  const { addresses, file } = unstartedServer;
-  const notify = (text: string, isWarning: boolean): void => (isWarning ? output.warn(text) : output.message(text));
+  const change = new ServerChange(args, dir, syncGroup);
+  change.check();
   if (service !== undefined) {
-    // The other options have been saved in the directory.
-    await service.install(['replicate', 'serve', service.directory, '--share', syncGroup, ...outputArguments(context)]);
+    // The other options are saved in the directory, while the server is stopped and cannot overwrite them.
+    const words = ['replicate', 'serve', service.directory, '--share', syncGroup, ...outputArguments(context)];
+    await service.install(words, {
+      optionNames: [],
+      save: () => change.save(context),
+      undo: async () => change.undo(),
+    });
     output.message(`systemd is now running the server; check it with: systemctl --user status ${service.name}`);
-    printServerInfo(context, unstartedServer, syncGroup, initialInvitation);
+    printServerInfo(context, dir, syncGroup, change.invitation);
     return exitCodes.ok;
   }
-  const host = await FolderHost.start({ dir, file, clock, addresses, report: notify });
+  const report = (text: string, isWarning: boolean): void => (isWarning ? output.warn(text) : output.message(text));
+  let host: FolderHost;
+  try {
+    await change.save(context);
+    const file = readHostFile(dir);
+    host = await FolderHost.start({ dir, file, clock, addresses: () => addressesOf(file), report });
+  } catch (error) {
+    change.undo();
+    throw error;
+  }
   try {
     output.message(`serving synced folders from ${dir}, with ${bytesText(host.freeSpace.freeBytes)} available`);
-    printServerInfo(context, unstartedServer, syncGroup, initialInvitation);
+    printServerInfo(context, dir, syncGroup, change.invitation);
     await waitForAbort(signal);
     return exitCodes.ok;
   } finally {
     await host.stop();
   }
 };
+
+/** Returns a function that removes whatever has been created since in a missing or empty directory. */
+const rememberEmptyDirectory = (dir: string): (() => void) => {
+  if (!existsSync(dirname(dir))) return rememberEmptyDirectory(dirname(dir));
+  const existed = existsSync(dir);
+  return () => {
+    const paths = existed ? readdirSync(dir).map((name) => join(dir, name)) : [dir];
+    for (const path of paths.filter(existsSync)) rmSync(path, { recursive: true, force: true });
+  };
+};
+
+/** Saves the command's options and the first invitation in the server's directory, and can undo that. */
+class ServerChange {
+  invitation: FirstInvitation;
+  undo: () => void = () => undefined;
+  readonly #args: Arguments<'replicate'>;
+  readonly #dir: string;
+  readonly #syncGroup: string;
+
+  constructor(args: Arguments<'replicate'>, dir: string, syncGroup: string) {
+    this.#args = args;
+    this.#dir = dir;
+    this.#syncGroup = syncGroup;
+  }
+
+  /** @throws UsageError */
+  check(): void {
+    if (!isHostDirectory(this.#dir)) checkServerDirectory(this.#dir);
+    else if (this.#args.encrypt) checkCanEncrypt(readHostFile(this.#dir), this.#syncGroup);
+  }
+
+  async save(context: Context): Promise<void> {
+    const dir = this.#dir;
+    const oldFile = isHostDirectory(dir) ? readHostFile(dir) : undefined;
+    if (oldFile !== undefined && (await isAlreadyServing(dir, oldFile)))
+      throw new UsageError(
+        `${dir} is already being served. To invite another folder, run: isochron replicate invite ${shellQuote(dir)}. To change its options, stop it first`,
+      );
+    const port = oldFile?.port ?? (await findFreePort());
+    // A replica may have joined before the service stopped.
+    this.check();
+    this.undo = oldFile === undefined ? rememberEmptyDirectory(dir) : rememberFile(hostFilePath(dir), secretFile);
+    const file = oldFile ?? createHostDirectory(dir, { port }, context.random);
+    const server = new UnstartedSyncServer(dir, applyHostOptions(file, this.#args), context.clock);
+    this.invitation = ensureFirstInvitation(server, this.#syncGroup, this.#args.encrypt, context);
+  }
+}
 
 /**
  * Returns whether another process is already serving this directory. That process would overwrite any change made here.
@@ -158,16 +209,17 @@ type FirstInvitation = ReturnType<typeof ensureFirstInvitation>;
 
 const printServerInfo = (
   { output }: Context,
-  { addresses, file }: UnstartedSyncServer,
+  dir: string,
   syncGroup: string,
   initialInvitation: FirstInvitation,
 ): void => {
-  const serverAddresses = addresses();
+  const file = readHostFile(dir);
+  const serverAddresses = addressesOf(file);
   output.message(
     `others can reach it at ${serverAddresses.join(', ')}; the firewall must allow incoming TCP port ${file.port}`,
   );
   if (initialInvitation === undefined) {
-    output.message(`replicas of '${syncGroup}': ${replicasText(file, syncGroup)}`);
+    output.message(`replicas of '${syncGroup}': ${replicasText(file, dir, syncGroup)}`);
     return;
   }
   const { line: invitationLine, untilMs: expiresAtMs } = initialInvitation;
@@ -196,16 +248,18 @@ const applyHostOptions = (file: HostFile, args: Arguments<'replicate'>): HostFil
   };
 };
 
-const replicasText = ({ shares }: HostFile, syncGroup: string): string => {
-  const names = Object.entries(ownValue(shares, syncGroup)?.people ?? {}).flatMap(([name, { isRemoved }]) =>
-    isRemoved ? [] : [name],
-  );
-  return `${names.join(', ') || 'none'}; to add another, run this on one of them: isochron replicate invite <folder>`;
+const replicasText = ({ shares }: HostFile, dir: string, syncGroup: string): string => {
+  const { isEncrypted, people = {} } = ownValue(shares, syncGroup) ?? {};
+  const names = Object.entries(people).flatMap(([name, { isRemoved }]) => (isRemoved ? [] : [name]));
+  if (names.length > 0)
+    return `${names.join(', ')}; to add another, run this on one of them: isochron replicate invite <folder>`;
+  const words = isEncrypted ? ['serve', dir, '--systemd'] : ['invite', dir];
+  return `none; for an invitation, run: ${commandText(['replicate', ...words, '--share', syncGroup])}`;
 };
 
 /**
  * Returns the initial invitation for a sync group. It is reused until it expires, and is renewed only if no replica has
- * joined yet.
+ * joined yet. A service gets none, because its output is stored in a log that others may read.
  */
 const ensureFirstInvitation = (
   host: UnstartedSyncServer,
@@ -216,27 +270,34 @@ const ensureFirstInvitation = (
   const { clock, random } = context;
   const invitationFields = { share: syncGroup, nats: host.addresses().join(','), authority: readCaPublicKey(host.dir) };
   const existingGroup = ownValue(host.file.shares, syncGroup);
-  if (existingGroup !== undefined) {
+  const usesEncryption = isEncrypted || existingGroup?.isEncrypted === true;
+  const resetGroup = (): void => {
+    const group = { people: {}, invitations: [], ...(usesEncryption && { isEncrypted: true }) };
+    host.reconfigure({ ...host.file, shares: { ...host.file.shares, [syncGroup]: group } });
+  };
+  // An unused sync group without encryption is replaced if the operator now asks for encryption.
+  const isSuitable = existingGroup !== undefined && (existingGroup.isEncrypted === true || !isEncrypted);
+  if (isService(context)) {
+    if (!isSuitable) resetGroup();
+    return undefined;
+  }
+  if (isSuitable) {
     const secret = fromHex(existingGroup.secret ?? '');
     const { untilMs: expiresAtMs = 0 } =
       existingGroup.invitations.find(({ key }) => key === invitationCredentials(secret).publicKey) ?? {};
-    // An invitation to an unencrypted group is replaced if the operator now asks for encryption.
-    if (expiresAtMs > clock.now() && (!isEncrypted || existingGroup.isEncrypted === true))
+    if (expiresAtMs > clock.now())
       return { line: encodeInvitation({ ...invitationFields, secret }), untilMs: expiresAtMs };
     if (Object.keys(existingGroup.people).length > 0) return undefined;
-    // The secret of an encrypted group is not stored. A new one would revoke the invitation that --systemd has printed.
-    if (isService(context) && existingGroup.invitations.some(({ untilMs }) => untilMs > clock.now())) return undefined;
-    host.reconfigure({ ...host.file, shares: { ...host.file.shares, [syncGroup]: { people: {}, invitations: [] } } });
   }
+  resetGroup();
   const secret = random.bytes(secretBytes);
   const invitation = { key: invitationCredentials(secret).publicKey, may: 'write', isForAll: true } as const;
-  const usesEncryption = isEncrypted || existingGroup?.isEncrypted === true;
   // The first member seals the group key with this secret, so the server of an encrypted group must not keep it.
   const { untilMs: expiresAtMs } = handleInvite(
     host,
     syncGroup,
     invitation,
-    usesEncryption ? { isEncrypted: true } : { secret: toHex(secret) },
+    usesEncryption ? {} : { secret: toHex(secret) },
   );
   return { line: encodeInvitation({ ...invitationFields, secret, isEncrypted: usesEncryption }), untilMs: expiresAtMs };
 };

@@ -34,7 +34,7 @@ export interface PreparedFolder {
 const readIfPresent = (file: string): string | undefined => (existsSync(file) ? readFileSync(file, 'utf8') : undefined);
 
 /** Returns a function that gives a file its current content again, or removes the file if it does not exist yet. */
-const rememberFile = (file: string, describe: typeof secretFile): (() => void) => {
+export const rememberFile = (file: string, describe: typeof secretFile): (() => void) => {
   const text = readIfPresent(file);
   return () => {
     if (text === undefined) rmSync(file, { force: true });

@@ -132,22 +132,16 @@ export class UserService {
     return readUnit(this.#file)?.words.find((_, index, words) => words[index - 1] === `--${option}`);
   }
 
-  /** Stops the service if it is installed, which releases its directory. @throws UsageError */
-  async stop(): Promise<void> {
-    if (this.isInstalled) await this.#systemctl(['stop', this.name], `${this.name} could not be stopped`);
-  }
-
   /**
    * Writes the unit, and starts or restarts the service. After a failure, the previous unit and settings are restored.
    * @param words the arguments after `isochron`, with absolute paths
    * @throws UsageError if systemd rejects it, and the errors of `settings.save`
    */
-  async install(words: readonly string[], settings?: DirectorySettings): Promise<void> {
+  async install(words: readonly string[], settings: DirectorySettings): Promise<void> {
     const { output } = this.#context;
-    const savedOptionNames = settings?.optionNames ?? [];
     const description = `Isochron ${this.#kind === 'server' ? 'sync server in' : 'sync of'} ${this.directory}`;
     const text = renderUnitFile({ description, ...serviceCommandOf(this.#context), words });
-    const keptNames = [...settingNamesOf(parseUnitFile(text)), ...savedOptionNames.map((name) => `--${name}`)];
+    const keptNames = [...settingNamesOf(parseUnitFile(text)), ...settings.optionNames.map((name) => `--${name}`)];
     const lostNames = new Set(settingNamesOf(readUnit(this.#file)).filter((name) => !keptNames.includes(name)));
     const undoSteps: (() => unknown)[] = [];
     try {
@@ -168,11 +162,7 @@ export class UserService {
   }
 
   /** @param undoSteps receives the steps that undo what has been done so far, in the order in which they must run */
-  async #replaceService(
-    text: string,
-    settings: DirectorySettings | undefined,
-    undoSteps: (() => unknown)[],
-  ): Promise<void> {
+  async #replaceService(text: string, settings: DirectorySettings, undoSteps: (() => unknown)[]): Promise<void> {
     const { isInstalled, name } = this;
     const rejection = `systemd rejected ${name}, so it was not ${isInstalled ? 'updated' : 'installed'}`;
     const previousText = isInstalled ? readText(this.#file) : undefined;
@@ -184,13 +174,11 @@ export class UserService {
     undoSteps.push(() => this.#run('systemctl', ['--user', 'daemon-reload']));
     await this.#systemctl(['enable', name], rejection);
     if (!wasEnabled) undoSteps.unshift(() => this.#run('systemctl', ['--user', 'disable', name]));
-    if (settings !== undefined) {
-      // A running service would act on new settings immediately, even if they have to be undone.
-      await this.stop();
-      undoSteps.unshift(settings.undo);
-    }
     if (wasActive) undoSteps.push(() => this.#run('systemctl', ['--user', 'start', name]));
-    await settings?.save();
+    // A running service would act on new settings immediately, even if they have to be undone.
+    if (isInstalled) await this.#systemctl(['stop', name], `${name} could not be stopped`);
+    undoSteps.unshift(settings.undo);
+    await settings.save();
     await this.#systemctl(['restart', name], rejection);
   }
 

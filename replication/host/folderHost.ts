@@ -21,7 +21,7 @@ import {
   storageLimitMb,
   summarizeFreeSpace,
 } from './capacity.ts';
-import { type Host, handleJoin, handleMemberRequest } from './handlers.ts';
+import { eraseExpiredSecrets, type Host, handleJoin, handleMemberRequest } from './handlers.ts';
 import { hostConfig, streamProbeSubjects } from './hostConfig.ts';
 import { type HostFile, readCaPublicKey, readHostFile, writeHostFile } from './hostFile.ts';
 
@@ -230,9 +230,18 @@ export class FolderHost implements Host {
       await this.#updateCapacity(checkNumber % checksPerFullScan === 0);
       if (checkNumber >= lastRestartCheck + checksBetweenRestartsMin && (await this.#restartIfNeeded()))
         lastRestartCheck = checkNumber;
+      if (checkNumber % checksPerFullScan === 1) this.#eraseExpiredSecrets();
       const { freeSpace } = this;
       if (freeSpace.isNearlyFull !== previousSpace.isNearlyFull || freeSpace.isDiskFull !== previousSpace.isDiskFull)
         this.#options.report(capacityText(freeSpace, this.dir), freeSpace.isNearlyFull);
+    }
+  }
+
+  #eraseExpiredSecrets(): void {
+    try {
+      eraseExpiredSecrets(this);
+    } catch (error) {
+      this.#options.report(`cannot erase expired invitations: ${errorText(error)}`, true);
     }
   }
 

@@ -97,6 +97,19 @@ export const handleInvite = (
   return { untilMs: expiresAtMs };
 };
 
+/** Erases the secrets and sealed group keys of expired invitations. Their entries stay, to explain a refused join. */
+export const eraseExpiredSecrets = (host: Host): void => {
+  const isValid = ({ untilMs }: HostInvitation): boolean => untilMs > host.clock.now();
+  for (const [share, { invitations, secret }] of Object.entries(host.file.shares)) {
+    const isSecretExpired = secret !== undefined && !invitations.some((entry) => entry.isForAll && isValid(entry));
+    if (isSecretExpired) updateShare(host, share, { secret: undefined });
+    if (invitations.some((entry) => entry.shareKey !== undefined && !isValid(entry)))
+      updateShare(host, share, {
+        invitations: invitations.map((entry) => (isValid(entry) ? entry : { ...entry, shareKey: undefined })),
+      });
+  }
+};
+
 const handleRemove = (host: Host, share: string, region: string): HostReply<'remove'> => {
   const { people: members = {} } = ownValue(host.file.shares, share) ?? {};
   const member = ownValue(members, region);

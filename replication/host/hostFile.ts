@@ -36,8 +36,8 @@ const shareSchema = z.object({
   /** `usedBy` is the public key of the replica that redeemed the invitation, which makes joining idempotent. */
   invitations: z.array(invitationSchema.extend({ usedBy: z.string().optional() })),
   /**
-   * The secret of the first invitation in hex, so that it can be printed at every start. It is not stored for an
-   * encrypted sync group.
+   * The secret of the first invitation in hex, so that it can be printed again until it expires. It is not stored for
+   * an encrypted sync group.
    */
   secret: z.string().optional(),
   isEncrypted: z.boolean().optional(),
@@ -57,7 +57,7 @@ const hostSchema = z.object({
 });
 export type HostFile = z.infer<typeof hostSchema>;
 
-const hostFilePath = (dir: string): string => join(dir, 'folders.json');
+export const hostFilePath = (dir: string): string => join(dir, 'folders.json');
 export const isHostDirectory = (dir: string): boolean => existsSync(hostFilePath(dir));
 
 /** @throws FileError */

@@ -1,13 +1,23 @@
 /** A unit belongs to one directory, and depends on neither the shell nor the version of Node.js that installed it. */
 // @module-tag slow
-import { mkdirSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  fstatSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
-import { serviceCommandOf } from '../../../cli/systemd/serviceCommand.ts';
+import { isService, serviceCommandOf } from '../../../cli/systemd/serviceCommand.ts';
 import { readHostFile } from '../../../replication/host/hostFile.ts';
 import { type Cli, createCli } from '../../support/cli.ts';
 import { reservePort } from '../../support/servers/ports.ts';
 import { standInSystemd } from '../../support/systemd.ts';
+import { treeOf } from '../../support/trees.ts';
 
 const absentServer = `nats://127.0.0.1:${await reservePort()}`;
 
@@ -160,4 +170,37 @@ test('the command says what the service will do', async () => {
   const { unit, ...settings } = JSON.parse(result.stdout);
   expect(systemd.units()).toMatchObject([{ name: `${unit}.service` }]);
   expect(settings).toEqual({ folder: join(cli.root, 'work'), only: ['docs,notes'] });
+});
+
+test.each(['daemon-reload', 'enable', 'restart'])('a server is left as it was if %s fails', async (step) => {
+  const serve = (dir: string, ...words: readonly string[]) =>
+    cli.call('replicate', 'serve', dir, '--systemd', ...words);
+  await serve('srv');
+  const stateOf = () => [treeOf(join(cli.root, 'srv')), systemd.units()];
+  const [before, callCount] = [stateOf(), systemd.calls().length];
+  systemd.fail(step);
+  expect((await serve('srv', '--room', '5', '--share', 'second')).code).toBe(2);
+  const stopsAndStarts = systemd
+    .calls()
+    .slice(callCount)
+    .flatMap((call) => /^--user (stop|start) /.exec(call)?.[1] ?? []);
+  expect(stopsAndStarts).toEqual(step === 'restart' ? ['stop', 'start'] : []);
+  expect((await serve('new/srv')).code).toBe(2);
+  expect([stateOf(), existsSync(join(cli.root, 'new'))]).toEqual([before, false]);
+});
+
+test('a server that cannot start in the foreground keeps its settings', async () => {
+  await cli.call('replicate', 'serve', 'srv', '--systemd');
+  const before = readHostFile(join(cli.root, 'srv'));
+  const broken = cli.with({ env: { NATS_SERVER_BIN: join(cli.root, 'missing') } });
+  expect((await broken.run('replicate', 'serve', 'srv', '--room', '5')).code).not.toBe(0);
+  expect(readHostFile(join(cli.root, 'srv'))).toEqual(before);
+});
+
+test('a unit that somebody else wrote is a service only if its output goes to the journal', () => {
+  const { dev, ino } = fstatSync(1, { bigint: true });
+  expect([ino, ino + 1n].map((inode) => isService({ env: { JOURNAL_STREAM: `${dev}:${inode}` } }))).toEqual([
+    true,
+    false,
+  ]);
 });

@@ -290,3 +290,19 @@ test('a server at its storage limit reports it, and resumes when the limit is ra
   to.signal('SIGTERM');
   rmSync(pathOf('to/.isochron'), { recursive: true, force: true });
 });
+
+test('a service prints no invitation, and leaves the one from its installation valid', async () => {
+  const { server, line } = await serve('service');
+  server.signal('SIGTERM');
+  await server.ended;
+  const service = cli.start(['replicate', 'serve', pathOf('service')], { ISOCHRON_SERVICE: '1' });
+  let log = '';
+  service.child.stderr?.on('data', (text) => {
+    log += text;
+  });
+  await until('the service to start', () => log.includes('replicate invite') || undefined);
+  expect((await cli.call('replicate', 'join', pathOf('invited'), line, '--once')).code).toBe(0);
+  service.signal('SIGTERM');
+  const { stdout, stderr } = await service.ended;
+  expect(stdout + stderr).not.toMatch(/isochron\d/);
+});

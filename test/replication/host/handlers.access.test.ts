@@ -1,7 +1,13 @@
 /** Who may join a hosted sync group, invite others and remove them. */
 import { expect, test } from 'vitest';
 import { nkeyOf } from '../../../protocol/identity/identity.ts';
-import { type Host, handleInvite, handleJoin, handleMemberRequest } from '../../../replication/host/handlers.ts';
+import {
+  eraseExpiredSecrets,
+  type Host,
+  handleInvite,
+  handleJoin,
+  handleMemberRequest,
+} from '../../../replication/host/handlers.ts';
 import { hostConfig } from '../../../replication/host/hostConfig.ts';
 import { type HostFile, readHostFile, writeHostFile } from '../../../replication/host/hostFile.ts';
 import type { AccessLevel } from '../../../replication/messages/hosting.ts';
@@ -142,4 +148,26 @@ test('only a writer can revoke the open invitations', async () => {
   expect(await join('eu')).toBe('accepted');
   await ask({ ask: 'revokeInvitations' });
   expect(await join('us')).toBe('INVITATION_OVER');
+});
+
+test('the secret and the sealed group key of an invitation are erased when it expires, and no earlier', async () => {
+  const { host, clock, invite, join } = startHost();
+  handleInvite(
+    host,
+    'files',
+    { key: keyOf('first'), may: 'write', isForAll: true, shareKey: 'AAAA' },
+    { secret: 'abcd' },
+  );
+  const storedSecrets = () => {
+    eraseExpiredSecrets(host);
+    return JSON.stringify(host.file.shares).match(/abcd|AAAA|BBBB/g);
+  };
+  await clock.advance(86_399_999);
+  invite({ shareKey: 'BBBB' });
+  expect(storedSecrets()?.sort()).toEqual(['AAAA', 'BBBB', 'abcd']);
+  await clock.advance(1);
+  expect(storedSecrets()).toEqual(['BBBB']);
+  expect([join('anna', { invitation: 'first' }), join('ben')]).toEqual(['INVITATION_OVER', 'accepted']);
+  await clock.advance(86_400_000);
+  expect(storedSecrets()).toBeNull();
 });
