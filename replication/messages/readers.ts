@@ -26,7 +26,7 @@ export const limitReaders = <File extends { readonly readers?: Readers }>(
  * The markers on the wire. Release 0.10 reads only the first of each list, so it makes a group's file private instead
  * of public. A list comes before the shorter one that it contains.
  */
-const markersByClass = new Map<Readers | undefined, readonly string[]>([
+const markersByClass = new Map<Readers, readonly string[]>([
   ['group', ['#private', '#group']],
   ['owner', ['#private']],
   ['everybody', ['#everybody', '#others']],
@@ -34,7 +34,7 @@ const markersByClass = new Map<Readers | undefined, readonly string[]>([
 ]);
 
 export const encodeReadersMarkers = (readers: Readers | undefined): readonly string[] =>
-  markersByClass.get(readers) ?? [];
+  (readers && markersByClass.get(readers)) ?? [];
 
 export const parseReadersMarkers = (markers: readonly string[]): { readonly readers?: Readers } => {
   for (const [readers, expected] of markersByClass)

@@ -10,12 +10,14 @@ import { type ActorWorld, defineActor } from '../../runtime/core/definition/defi
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { actor } from '../../runtime/supervisor/tree.ts';
 import { StoreError } from '../../storage/errors.ts';
+import { delay } from '../../timing/waiting.ts';
 import { pieceBytes } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { folderMachine } from '../statecharts/folder.ts';
 import { replicationMachine } from '../statecharts/replication.ts';
 import { conflictResolverInput, createConflictEffects } from './conflicts.ts';
 import { type FolderContext, hasDisk, type ReplicaContext } from './context.ts';
+import { DeletionBatch } from './deletionBatch.ts';
 import { isDiskFull } from './disk.ts';
 import { evictionCandidates, evictVersions } from './history/retention.ts';
 import { mirrorRemoteLocks } from './openDocuments.ts';
@@ -219,12 +221,25 @@ const defineConflictResolverActor = (context: ReplicaContext) =>
     }),
   });
 
+/** A single sync ends after the first round, so its scan has to wait for the batch of deletions. */
+const completeDeletions = async (world: ActorWorld, context: FolderContext, signal: AbortSignal): Promise<void> => {
+  while (context.deletionBatch !== undefined && context.deletionBatch.dates.size > 0) {
+    await delay(world.clock, context.deletionBatch.remainingMs, signal);
+    const isLastScan = context.deletionBatch.remainingMs === 0;
+    await scanChanged(world, context, signal);
+    // A busy git repository can defer a complete batch, which must not keep the command running.
+    if (isLastScan && context.deletionBatch.remainingMs === 0) return;
+  }
+};
+
 const defineFolderActor = (context: FolderContext, watchDisk: WatchDisk) =>
   defineActor({
     name: 'folder',
     machine: folderMachine,
     input: () => ({ rescanMinMs: context.rescanMinMs ?? rescanMinMsDefault, rescanMaxMs, debounceMs }),
     effects: (world) => {
+      if (context.allowsManyDeletions !== true)
+        context.deletionBatch = new DeletionBatch(world.clock, () => void world.self.send({ type: 'disk.changed' }));
       const notifyQueued = (): void => {
         context.downloads.hasNewChanges = true;
         world.actor('replication').send({ type: 'changes.queued' });
@@ -238,6 +253,7 @@ const defineFolderActor = (context: FolderContext, watchDisk: WatchDisk) =>
         scan: async (_input, signal) => {
           const startMs = world.clock.elapsed();
           await scanAll(world, context, signal);
+          if (context.isOnce === true) await completeDeletions(world, context, signal);
           await mirrorRemoteLocks(world, context);
           return { scanDurationMs: world.clock.elapsed() - startMs };
         },

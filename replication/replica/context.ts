@@ -4,12 +4,14 @@
  * A `region` is the name of a replica, and a `share` is its sync group. A *blob* is content stored under its hash, and
  * large files consist of 4 MB *pieces*. A *stamp* is a fingerprint of a file's stat data.
  */
+
 import type { Timeout } from '../../timing/timeout.ts';
 import type { FileMetadata } from '../messages/change.ts';
 import type { ReplicationError } from '../messages/errors.ts';
 import type { HostState } from '../messages/hosting.ts';
 import type { ReplicaState } from '../messages/regionState.ts';
 import type { Coordinator } from '../server/coordinator.ts';
+import type { DeletionBatch } from './deletionBatch.ts';
 import { DeletionGuard } from './deletionGuard.ts';
 import type { Disk } from './disk.ts';
 import type { ReceivedChanges, Replica, StreamPosition } from './replica.ts';
@@ -268,6 +270,8 @@ export interface ReplicaContext extends ReplicaContextOptions {
   scannedRulesRevision: number;
   /** Holds back deletions for the user's confirmation when most files vanish at once. */
   readonly deletionGuard: DeletionGuard;
+  /** The deletions that wait to be judged together. Without a batch, each scan judges its own. */
+  deletionBatch?: DeletionBatch;
   readonly link: ServerLink;
   readonly sending: OutgoingTransfers;
   readonly backgroundUploads: BackgroundUploads;

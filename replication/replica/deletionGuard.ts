@@ -2,9 +2,14 @@
  * The mass-deletion guard. An unmounted disk looks like an empty folder, so when most files vanish at once, the
  * deletions are held until the user confirms them.
  */
+import { join } from 'node:path';
+import { commandText } from '../../cluster/commandText.ts';
+import { isWithin, parentOf } from '../messages/paths.ts';
+import { noLimit } from './pagination.ts';
+import type { Replica } from './replica.ts';
 
-/** Minimum number of deletions that can trigger the guard. */
-const massDeletionCountMin = 10;
+/** Minimum number of files in a folder whose loss counts as a mass deletion. */
+export const massDeletionCountMin = 10;
 /**
  * With at least this many deletions, losing more than half of the files counts as a mass deletion. Below this number,
  * only losing all files does.
@@ -32,6 +37,7 @@ interface ScanResult {
   readonly missingCount: number;
   /** Number of files known before the scan. New files found by the scan are not counted. */
   readonly fileCount: number;
+  /** When these deletions began, on the monotonic clock. */
   readonly nowMs: number;
   /** Whether the scan covered the whole folder. */
   readonly isFullScan: boolean;
@@ -58,11 +64,12 @@ export class DeletionGuard {
 
   /** Returns the number of vanished files if the deletions must be held, or 0 if they may be propagated. */
   async evaluate({ fileCount, countVanished, missingCount, isFullScan, nowMs }: ScanResult): Promise<number> {
-    const recentCount = this.#countRecentDeletions(fileCount, nowMs);
+    const recentCount = missingCount === 0 ? 0 : this.#countRecentDeletions(fileCount, nowMs);
     const isMassDeletion = (count: number, total: number): boolean => {
-      if (count < massDeletionCountMin) return false;
+      if (count === 0) return false;
       // Deletions that already await confirmation stay blocked, even if new files have raised the total.
-      if (this.heldCount > 0 || count >= total) return true;
+      if (this.heldCount > 0) return count >= Math.min(this.heldCount, massDeletionCountMin);
+      if (count >= total && count >= massDeletionCountMin) return true;
       const countInWindow = count + recentCount;
       return countInWindow >= majorityCheckDeletionsMin && countInWindow > (total + recentCount) / 2;
     };
@@ -89,3 +96,31 @@ export class DeletionGuard {
     return Math.max(0, Math.min(this.#window.deletedCount, this.#window.peakFileCount - fileCount));
   }
 }
+
+const commonAncestorOf = (folder: string, path: string): string =>
+  folder === '' || isWithin(path, folder) ? folder : commonAncestorOf(parentOf(folder), path);
+
+/**
+ * Describes the part of a slow deletion that was synced before the guard held the rest, or returns '' if there is none.
+ * @param heldSinceMs when the first of the held paths disappeared, in Unix ms
+ */
+export const describeSyncedDeletions = (
+  root: string,
+  { history, records, region }: Replica,
+  heldPaths: ReadonlySet<string>,
+  heldSinceMs: number,
+): string => {
+  const paths = new Set<string>();
+  let sinceMs = heldSinceMs;
+  for (const { file, region: author, type, untilMs } of history.list('', noLimit)) {
+    if (untilMs < sinceMs - windowMs) break;
+    if (type !== 'DELETE' || author !== region || records.file(file.path)?.disk !== undefined) continue;
+    paths.add(file.path);
+    sinceMs = Math.min(sinceMs, untilMs);
+  }
+  if (paths.size === 0) return '';
+  const folder = join(root, [...paths, ...heldPaths].reduce(commonAncestorOf));
+  const command = commandText(['replicate', 'restore', folder, '--at', new Date(sinceMs - 1).toISOString()]);
+  const subject = paths.size === 1 ? '1 more file was' : `${paths.size} more files were`;
+  return `. ${subject} deleted just before, and that has already been synced. To restore everything, run: ${command}`;
+};

@@ -20,6 +20,7 @@ import { gitWriteOrder, isGitObject, isWithin, joinPath, privateDirName, reposit
 import type { ScannedFile } from './comparing.ts';
 import { recordReadersOnce } from './compat.ts';
 import type { FolderContext, LocalContext, ReplicaContext } from './context.ts';
+import { describeSyncedDeletions, massDeletionCountMin } from './deletionGuard.ts';
 import { type DiskEntry, isChangeIgnored, isSystemError, readAndHash } from './disk.ts';
 import { acceptMatchingDisks, heldDeletionsKey, refreshRules, reportHiddenPaths } from './exclusions.ts';
 import { packedRefsDirs, unpackBranches } from './git/repositories.ts';
@@ -47,6 +48,8 @@ const logSyncIntervalMs = 30_000;
 const logGrowthFractionMax = 0.01;
 /** The key under which held deletions are reported in `ReplicaContext.failures`. */
 const heldDeletionsFailureKey = 'deletions_wait';
+/** Metadata key for the description of the deletions that were synced before the rest was held. */
+const syncedDeletionsKey = 'syncedDeletions';
 
 /** The error code for a file that cannot be read or whose name cannot be synced. */
 const unreadableCode = 'UNREADABLE';
@@ -157,7 +160,7 @@ class Scan {
   #hasOfferedStreaming = false;
 
   constructor(world: ActorWorld, context: LocalContext, signal: AbortSignal, dateChange: DateChange) {
-    this.#dateChange = dateChange;
+    this.#dateChange = (path) => context.deletionBatch?.dates.get(path) ?? dateChange(path);
     this.#world = world;
     this.#context = context;
     this.#yielder = new Yielder(world.clock, signal);
@@ -189,7 +192,7 @@ class Scan {
     if (entry === undefined) {
       this.#clearPathState(path);
       disk.checkAccessible(path);
-    }
+    } else this.#context.deletionBatch?.dates.delete(path);
     if (entry?.kind === 'link' && this.#isMaskingLink(path)) return;
     const writtenStamp = writtenStamps.get(path);
     const lastStamp = this.#gitRefs.get(path)?.stamp ?? replica.records.lastSeenStamp(path);
@@ -292,12 +295,14 @@ class Scan {
    * again once it is no longer ignored.
    */
   async collectMissing(path: string, missingPaths = this.#missingPaths): Promise<void> {
-    const { disk, replica } = this.#context;
+    const { disk, replica, writtenStamps } = this.#context;
     const ignoredMissingPaths: string[] = [];
     const checkPath = (candidate: string): void => {
       if (disk.isMasked(candidate) || !disk.isDeleted(candidate)) return;
-      const isFolder = replica.records.file(candidate)?.disk?.kind === 'folder';
-      if (disk.isIgnored(candidate, isFolder)) ignoredMissingPaths.push(candidate);
+      const diskRecord = replica.records.file(candidate)?.disk;
+      // This replica has just applied another replica's deletion.
+      if (diskRecord === undefined || writtenStamps.get(candidate) === '') return;
+      if (disk.isIgnored(candidate, diskRecord.kind === 'folder')) ignoredMissingPaths.push(candidate);
       else missingPaths.add(candidate);
     };
     if (path !== '' && replica.records.lastSeenStamp(path) !== undefined)
@@ -313,6 +318,7 @@ class Scan {
   /** Finishes the scan. New files are recorded before deletions, so that they are sent first. */
   async finish({ isFullScan }: { readonly isFullScan: boolean }): Promise<void> {
     await this.#flush();
+    const hasWholeBatch = await this.#collectBatchIfComplete();
     const areRepositoriesRecorded = await this.#recordRepositories();
     this.#context.disk.refresh();
     reportHiddenPaths(this.#context);
@@ -321,24 +327,50 @@ class Scan {
     // While a repository is busy, defer all deletions to the next scan. A moved repository must be complete at its new
     // path before its old path is emptied.
     if (!areRepositoriesRecorded) for (const path of this.#missingPaths) this.#context.dirtyPaths.add(path);
-    else if (!(await this.#areDeletionsHeld(isFullScan))) {
-      await recordSelectionExits(this.#world, this.#context, this.#missingPaths, this.#dateChange, this.#yielder);
-      for (const deletion of toDeletions(this.#missingPaths))
-        await this.#addToBatch({ ...deletion, date: this.#dateChange(deletion.file.path) });
-      await this.#flush();
+    if (!this.#mustWaitForMoreDeletions(hasWholeBatch) && areRepositoriesRecorded) {
+      if (!(await this.#areDeletionsHeld(isFullScan))) await this.#recordDeletions();
+      this.#context.deletionBatch?.dates.clear();
     }
     if (this.#changeCount > 0) this.#world.log.info('changes_queued', { changes: this.#changeCount });
   }
 
+  /** Checks which paths of a complete batch of deletions are still missing. Returns false if it is not complete. */
+  async #collectBatchIfComplete(): Promise<boolean> {
+    const { deletionBatch } = this.#context;
+    if (deletionBatch === undefined || deletionBatch.remainingMs > 0) return false;
+    // The watcher may have missed some of many deletions, or lag behind them.
+    const paths = deletionBatch.dates.size < massDeletionCountMin ? [...deletionBatch.dates.keys()] : [''];
+    for (const path of paths) await this.collectMissing(path);
+    return true;
+  }
+
+  /** Adds the missing paths to the batch. Once the guard holds deletions, it also holds all that follow. */
+  #mustWaitForMoreDeletions(hasWholeBatch: boolean): boolean {
+    const { deletionBatch, deletionGuard } = this.#context;
+    if (deletionBatch === undefined || deletionGuard.heldCount > 0) return false;
+    deletionBatch.add(this.#missingPaths, this.#dateChange);
+    if (hasWholeBatch && deletionBatch.remainingMs === 0) return false;
+    deletionBatch.scheduleScan();
+    return true;
+  }
+
+  async #recordDeletions(): Promise<void> {
+    await recordSelectionExits(this.#world, this.#context, this.#missingPaths, this.#dateChange, this.#yielder);
+    for (const deletion of toDeletions(this.#missingPaths))
+      await this.#addToBatch({ ...deletion, date: this.#dateChange(deletion.file.path) });
+    await this.#flush();
+  }
+
   /** Whether so many files have vanished that the user must confirm their deletion before it is synced. */
   async #areDeletionsHeld(isFullScan: boolean): Promise<boolean> {
-    const { deletionGuard, replica } = this.#context;
+    const { deletionBatch, deletionGuard, replica } = this.#context;
     const fileCount = replica.records.countOnDisk() - this.#createdCount;
     const vanishedCount = await deletionGuard.evaluate({
       fileCount,
       missingCount: this.#missingPaths.size,
-      isFullScan,
-      nowMs: this.#world.clock.elapsed(),
+      // A full scan leaves its deletions to the batch, which must therefore use up a confirmation too.
+      isFullScan: isFullScan || (deletionBatch?.dates.size ?? 0) > 0,
+      nowMs: deletionBatch?.seriesStartMs ?? this.#world.clock.elapsed(),
       countVanished: () => this.#countVanished(),
     });
     if (vanishedCount > 0 || isFullScan) await this.#recordHeldDeletions(vanishedCount, fileCount);
@@ -347,7 +379,12 @@ class Scan {
 
   /** Stores how many deletions await confirmation, and reports them as a failure. A count of 0 clears the failure. */
   async #recordHeldDeletions(vanishedCount: number, fileCount: number): Promise<void> {
-    const { deletionGuard, failures, onFailure, replica } = this.#context;
+    const { deletionGuard, disk, failures, onFailure, replica } = this.#context;
+    if (deletionGuard.heldCount === 0 && vanishedCount > 0) {
+      const [firstPath = ''] = this.#context.deletionBatch?.dates.keys() ?? this.#missingPaths;
+      const text = describeSyncedDeletions(disk.root, replica, this.#missingPaths, this.#dateChange(firstPath).sinceMs);
+      await replica.tables.write(() => replica.records.setMetadata(syncedDeletionsKey, text));
+    }
     if (deletionGuard.heldCount !== vanishedCount)
       await replica.tables.write(() => replica.records.setMetadata(heldDeletionsKey, vanishedCount));
     deletionGuard.heldCount = vanishedCount;
@@ -357,7 +394,7 @@ class Scan {
     }
     const error = new ReplicationError(
       'MANY_DELETIONS',
-      `${vanishedCount} of ${fileCount} files have vanished; the deletions were not synced to other computers. Is a disk unmounted? If you deleted them, run: isochron replicate allow-deletions`,
+      `${vanishedCount} of ${fileCount} files have vanished; the deletions were not synced to other computers. Is a disk unmounted? If you deleted them, run: isochron replicate allow-deletions${replica.records.metadata(syncedDeletionsKey) ?? ''}`,
       { gone: vanishedCount, all: fileCount },
     );
     if (!failures.has(heldDeletionsFailureKey)) onFailure?.(error);

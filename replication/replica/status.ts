@@ -22,7 +22,10 @@ import { describeRepeatedFailure } from './transfer/progress.ts';
 /** The context available to status queries. The optional fields may be absent while the replica is stopped. */
 type StatusContext = Pick<ReplicaContext, 'replica' | 'share'> &
   Partial<
-    Pick<ReplicaContext, 'disk' | 'deletionGuard' | 'failures' | 'host' | 'link' | 'outages' | 'transfers' | 'peers'>
+    Pick<
+      ReplicaContext,
+      'disk' | 'deletionBatch' | 'deletionGuard' | 'failures' | 'host' | 'link' | 'outages' | 'transfers' | 'peers'
+    >
   >;
 
 /** Whether the replica has read-only access, in which case its local changes are never sent. */
@@ -49,7 +52,7 @@ export const buildReplicaState = (context: StatusContext, nowMs: number): Replic
   const { region, records } = context.replica;
   const counts = {
     ...records.counts(),
-    queued: records.queue.size,
+    queued: records.queue.size + (context.deletionBatch?.dates.size ?? 0),
     unstored: listLocalPendingUploads(context.replica).length,
   };
   const outage = findOutage(context);
