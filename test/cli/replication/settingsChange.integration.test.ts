@@ -30,9 +30,9 @@ const createHome = () => {
   const run = (command: string, ...words: readonly string[]) =>
     cli.call(
       'replicate',
-      ...(command === 'join' ? ['join', work, invitation] : [work, '--nats', server.url]),
-      '--region',
-      region,
+      ...(command === 'join' ? ['join', work, invitation] : [work]),
+      ...(command === 'join' || words.includes('--nats') ? [] : ['--nats', server.url]),
+      ...(words.includes('--region') ? [] : ['--region', region]),
       ...words,
     );
   const readSettings = async () => ({

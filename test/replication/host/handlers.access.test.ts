@@ -163,11 +163,11 @@ test('the secret and the sealed group key of an invitation are erased when it ex
     return JSON.stringify(host.file.shares).match(/abcd|AAAA|BBBB/g);
   };
   await clock.advance(86_399_999);
-  invite({ shareKey: 'BBBB' });
+  await invite({ shareKey: 'BBBB' });
   expect(storedSecrets()?.sort()).toEqual(['AAAA', 'BBBB', 'abcd']);
   await clock.advance(1);
   expect(storedSecrets()).toEqual(['BBBB']);
-  expect([join('anna', { invitation: 'first' }), join('ben')]).toEqual(['INVITATION_OVER', 'accepted']);
+  expect([await join('anna', { invitation: 'first' }), await join('ben')]).toEqual(['INVITATION_OVER', 'accepted']);
   await clock.advance(86_400_000);
   expect(storedSecrets()).toBeNull();
 });

@@ -16,7 +16,7 @@ it.each(['lww', 'fork'] as const)('five replicas converge with the %s strategy',
     regions: 5,
     // Few enough names that some changes replace others, so that the server has something to delete.
     files: 30,
-    hours: 0.5,
+    hours: 0.6,
     strategy,
   });
   const [first = {}, ...others] = trees;
