@@ -363,12 +363,9 @@ const isValidEvidence = (
   return verifyShareEvidence(commitmentAt(commitments, shareIndex), deliveryId, fromBase64(evidence));
 };
 
-/**
- * Compares a confirmation proof with the stored proof, if there is one. After a resharing, the server cannot verify the
- * proof of a version 0.3 client, so it trusts the first proof and requires later proofs to match.
- */
+/** After a resharing, the server has no proof to compare with, so only evidence can confirm the share. */
 const isExpectedProof = ({ proof: expectedProof }: Delivery, proof: Uint8Array): boolean =>
-  expectedProof === null ? proof.length > 0 : equalBytes(expectedProof, proof);
+  expectedProof !== null && equalBytes(expectedProof, proof);
 
 const toConfirmationEvent = (isReceived: boolean, isProven: boolean, reason: string) => {
   if (!isReceived) return { type: 'share.rejected', reason: reason || 'the client could not read it' } as const;

@@ -85,7 +85,7 @@ const subcommands = [
     summary: 'register a holder',
     description:
       "Registers the holder's public key (--key), or generates a key for the holder (-o). With neither option, an administrator signs the key that is already registered.",
-    json: '{client_id, public_key, file, held}',
+    json: '{client_id, public_key, file, held, undeliverable}',
     args: [clientArgument],
     options: [
       { name: 'key', summary: "the public key line that 'delivery key' printed", value: text('line') },

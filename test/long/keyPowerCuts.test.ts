@@ -1,5 +1,5 @@
 /** Real power cuts never change a device key that was handed out. `ISOCHRON_SEED` selects other moments. */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { expect, test } from 'vitest';
@@ -15,16 +15,9 @@ test(`${cutCount} power cuts change no key that was handed out (seed ${seed})`, 
 }, async () => {
   const random = createSeededRandom(seed);
   // A sole validator has no nats-server of its own, so the site has a second one that stays off during the cuts.
-  const site = await FieldSite.start(2);
-  const validator = site.validators[0]!;
   // With this tolerance, keys stay valid across several cuts, and each epoch still brings a new secret.
-  const configFile = join(site.root, 'site/nodes/validator-1/isochron.json');
-  const config = JSON.parse(readFileSync(configFile, 'utf8'));
-  writeFileSync(configFile, JSON.stringify({ ...config, parameters: { ...config.parameters, epochTolerance: 10 } }));
-  await site.cutPower(site.machines);
-  validator.install();
-  for (const machine of site.validators) machine.boot();
-  await Promise.all(site.validators.map((machine) => machine.next('keys_rotated')));
+  const site = await FieldSite.start(2, '--set', 'epochTolerance=10');
+  const validator = site.validators[0]!;
   writeFileSync(join(site.root, 'fleet.txt'), `060000000001 ${'09'.padEnd(64, '0')}\n`);
   expect(await site.admin('enrol', 'fleet.txt', '--dir', 'site')).toMatchObject({ code: 0 });
   await site.cutPower(site.validators.slice(1));

@@ -4,7 +4,9 @@
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { copyFileSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import Database from 'libsql';
 import { beforeEach, expect, test } from 'vitest';
 import { isRetryable } from '../../bus/hedgedRequests.ts';
 import { type Client, connectClient } from '../../client/index.ts';
@@ -177,3 +179,70 @@ test.each([
     }
   },
 );
+
+test('upgrade signs the parameters of 0.10 and deletes its shares, and a validator that was down erases its backup', {
+  timeout: 900_000,
+}, async () => {
+  const old = buildRelease('8c5221d4d');
+  const runOld = (line: string): string =>
+    execFileSync(process.execPath, [old, ...line.split(' ')], { cwd: cli.root, stdio: 'pipe' })
+      .toString()
+      .trim();
+  const run = (line: string) => cli.run(...line.split(' '), '--dir', dir, '--yes');
+  const statusSays = (pattern: RegExp, expectedCode: number) =>
+    until(`status to say ${pattern}`, async () => {
+      const { code, stdout, stderr } = await run('status --check');
+      return (code === expectedCode && pattern.test(stdout + stderr)) || undefined;
+    });
+  const backupsOf = (name: string): readonly string[] => {
+    const folder = join(dir, 'nodes', name, 'backups');
+    return (existsSync(folder) ? readdirSync(folder) : []).map((file) => join(folder, file));
+  };
+  runOld('init site --validators 3 --devices 1');
+  for (const name of validators) {
+    const file = join(dir, 'nodes', name, 'isochron.json');
+    writeFileSync(file, readFileSync(file, 'utf8').replace('"parameters": {', '$& "matRegion": "north",'));
+  }
+  const { start, stop, stopAll } = nodes();
+  const restart = async (main: string, name: string): Promise<void> => {
+    await stop(name);
+    start(main, name);
+    await synchronized(names);
+  };
+  try {
+    for (const name of names) start(old, name);
+    await synchronized(names);
+    for (const name of ['alice', 'bob'])
+      await until('a primary', () => runOld(`delivery register ${name} -o ${name}.key --dir site`));
+    writeFileSync(join(cli.root, 'secret'), 'the secret');
+    const id = runOld('delivery create secret --threshold 2 --to alice,bob --dir site');
+    for (const name of names) await restart(mainFile, name);
+    await signs(validators);
+    await statusSays(/different values of the parameters matRegion/, 1);
+    const plan = new RegExp(`backup ${id}[^]*"north" instead of "default".*device-1`);
+    expect(await run('upgrade --check')).toMatchObject({ code: 1, stdout: expect.stringMatching(plan) });
+    expect(await run('upgrade')).toMatchObject({ code: 1, stdout: expect.stringContaining('restart device-1,') });
+    expect(existsSync(join(dir, 'keys/dealings'))).toBe(false);
+    await statusSays(/device-1: still running with older values of the parameters matRegion/, 1);
+    await restart(mainFile, 'device-1');
+    await statusSays(/healthy/, 0);
+    expect(await isochron('upgrade', '--check')).toContain('is up to date');
+
+    const owner = await until('a backup', () => validators.find((name) => backupsOf(name).length > 0));
+    await stop(owner);
+    copyFileSync(backupsOf(owner)[0]!, join(cli.root, 'copy.sqlite'));
+    const database = new Database(join(cli.root, 'copy.sqlite'));
+    const rows = database.prepare('SELECT hex(encrypted_share) FROM delivery').raw().all() as [string][];
+    database.close();
+    const hasShares = (file: string) => rows.some(([hex]) => readFileSync(file).includes(Buffer.from(hex, 'hex')));
+    expect(backupsOf(owner).some(hasShares)).toBe(true);
+    for (const name of ['alice', 'bob']) await isochron('delivery', 'request', id, '--as', `${name}.key`, '-o', name);
+    start(mainFile, owner);
+    await until('the erasure', () => !validators.flatMap(backupsOf).some(hasShares) || undefined);
+
+    await restart(old, owner);
+    await signs(validators);
+  } finally {
+    await stopAll();
+  }
+});

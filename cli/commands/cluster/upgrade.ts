@@ -13,6 +13,7 @@ import {
   readClusterFiles,
   readClusterMembership,
 } from '../../../cluster/files/clusterFiles.ts';
+import { findUnrevokedMembers } from '../../../cluster/files/formerMembers.ts';
 import { listKeptSecrets, removeKeptShares } from '../../../cluster/files/keptShares.ts';
 import { prepareSingleServerFiles } from '../../../cluster/files/membershipFiles.ts';
 import type { SignedMembership } from '../../../cluster/files/nextMembership.ts';
@@ -29,16 +30,19 @@ import { commandFor, findCluster } from '../../../cluster/findCluster.ts';
 import { pushToNode } from '../../../cluster/membership/heldMembership.ts';
 import { type Membership, openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
 import { fetchValidatorChecks, waitForPlacement } from '../../../cluster/membership/placement.ts';
+import { findLossyServers } from '../../../cluster/status/servers.ts';
 import { findDeniedMethods, renewPermissions } from '../../../cluster/status/singleServer.ts';
 import { hasOutdatedSyncSetting, inspectClusterStorage } from '../../../cluster/status/storage.ts';
 import { ignoreIsochronError } from '../../../protocol/errors.ts';
+import { validatorNamesOf } from '../../../protocol/membership/types.ts';
+import { defaultThreshold } from '../../../protocol/tokens/groupKey.ts';
 import type { Arguments } from '../../arguments.ts';
 import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { formatCount } from '../../render/text.ts';
 import { confirmAndApplyMembership, pushResultLines, reportDelivery } from '../membership/signedChange.ts';
-import { loadAdministrator, rejectIfOutdated, signChange } from '../membership/signing.ts';
+import { loadAdministrator, observeThreshold, rejectIfOutdated, signChange } from '../membership/signing.ts';
 import { planParameters } from './upgradeParameters.ts';
 
 interface OutdatedReport {
@@ -63,7 +67,10 @@ export const run = async (context: Context, args: Arguments<'upgrade'>): Promise
   const plan = await planUpgrade(membership);
   const notices = await collectNotices(context, membership);
   for (const notice of notices) context.output.message(notice);
-  const report = (outdated: OutdatedReport, planned: readonly string[], next: readonly string[]): ExitCode => {
+  const { snapshot } = membership.currentMembership;
+  const lossyServers = connection ? await findLossyServers(files, snapshot, context.clock) : [];
+  const report = (outdated: OutdatedReport, planned: readonly string[], steps: readonly string[]): ExitCode => {
+    const next = [...lossyServers, ...steps];
     const lines = [...planned, ...(next.length === 0 ? [] : ['Next:', ...next.map((line) => `  ${line}`)])];
     const { cluster } = files.config;
     context.output.result({ cluster, ...outdated, planned, notices, next }, () =>
@@ -123,6 +130,15 @@ const collectNotices = async (context: Context, membership: Membership): Promise
   if (missingServerCount > 0)
     notices.push(
       `${missingServerCount} validators share one nats-server, which is a single point of failure. Give each its own with: ${command('upgrade', '--own-servers')}`,
+    );
+  for (const { name, role } of findUnrevokedMembers(files.dir, currentMembership.snapshot))
+    notices.push(
+      `The former ${role} ${name} is not revoked. To revoke all former members, which also ends all current tokens, run: ${command('mat', 'redeal', '--revoke')}`,
+    );
+  const majority = defaultThreshold(validatorNamesOf(currentMembership.snapshot).length);
+  if (majority > 1 && !currentMembership.snapshot.signsAlone && (await observeThreshold(membership)) === 1)
+    notices.push(
+      `Any one validator can sign tokens alone. Require a majority with: ${command('mat', 'redeal', '--threshold', String(majority))}`,
     );
   return notices;
 };

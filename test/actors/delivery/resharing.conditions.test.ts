@@ -106,11 +106,13 @@ test("a contribution needs its holder's consent and signature", async () => {
   expect(await progress()).toMatchObject({ taken: [] });
 });
 
-test('a new holder must prove that it has assembled its share', async () => {
+test.each([
+  ['wrong', toBase64(new Uint8Array(64).fill(1))],
+  ['no', undefined],
+])('a new holder cannot confirm its share with %s evidence', async (_what, evidence) => {
   const { contribute, holder, progress, ask, transport } = await startResharing();
   for (const name of to) await contribute(name);
   const { next_backup_id = '' } = await progress();
-  const evidence = toBase64(new Uint8Array(64).fill(1));
   const confirm = (message: Confirmation) => ask('delivery.confirm', { ...message, evidence });
   const carol = holder('carol', { transport: { ...transport, confirm } });
   expect(await verdictOf(() => carol.receive(next_backup_id, () => {}))).toBe('PROOF_INVALID');

@@ -81,10 +81,10 @@ export class FieldMachine extends Machine {
 
 export class FieldSite extends Site<FieldMachine> {
   /** Starts validators and one device. */
-  static async start(validatorCount: number): Promise<FieldSite> {
+  static async start(validatorCount: number, ...initOptions: readonly string[]): Promise<FieldSite> {
     const site = new FieldSite(temporaryDirectory(), mainFile, FieldMachine);
     onTestFinished(() => site.close());
-    await site.open(validatorCount);
+    await site.open(validatorCount, ...initOptions);
     for (const machine of site.machines) machine.install();
     for (const machine of site.machines) machine.boot();
     await site.works();

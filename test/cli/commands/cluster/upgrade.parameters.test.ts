@@ -1,6 +1,6 @@
 /** The signed membership is the source of shared parameters, and `isochron upgrade` carries a cluster of 0.10 over. */
 // @module-tag slow
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { checkParameters } from '../../../../cluster/checks/parameters.ts';
@@ -123,4 +123,12 @@ test("upgrade --check finds a duplicate key in a node's file", async () => {
   writeFileSync(join(dir, 'nodes/device-1/isochron.json'), read('nodes/device-1').replace('{', '{"parameters": {},'));
   const { code, text } = await run('upgrade --check');
   expect([code === 0, text]).toEqual([false, expect.stringMatching(/device-1.*"parameters" once.*on line 1/)]);
+});
+
+test('upgrade names a former member that is not revoked', async () => {
+  const [{ dir, run }, other] = [await createCluster(), await createCluster()];
+  cpSync(join(other.dir, 'nodes/device-1'), join(dir, 'nodes/pump-1'), { recursive: true });
+  expect((await run('upgrade --check')).text).toMatch(/former device pump-1 is not revoked.*mat redeal --revoke/);
+  expect((await run('mat redeal --revoke')).code).toBe(0);
+  expect((await run('upgrade --check')).text).not.toContain('pump-1');
 });
