@@ -25,5 +25,5 @@ test('a key is not taken for the name of another actor while its supervisor is d
   const inner = defineSupervisor({ name: 'inner', strategy: 'one_for_one', children: [keyed(counter)] });
   const { system } = await start([supervisor(inner), actor(counter, { name: 'admin' })]);
   await settle(system.terminateChild('inner'));
-  expect(wasHandled(system.actor(counter, 'admin').send({ type: 'add', by: 1 }))).toBe(false);
+  expect(await wasHandled(system.actor(counter, 'admin').send({ type: 'add', by: 1 }))).toBe(false);
 });

@@ -236,16 +236,13 @@ test('the copy of an event keeps the properties that a store would drop', async 
   expect([items instanceof Items, match.groups?.unit, price[tag]]).toEqual([true, 'kg', 'net']);
 });
 
-test('a dead letter that holds only a summary of its event causes a warning', async () => {
-  const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+test('a dead letter that holds only a summary of its event is logged', async () => {
   const machine = createMachine({ on: { link: { actions: () => expect.unreachable('a bug') } } });
   const order = defineActor({ name: 'order', machine, durable: { version: 1 } });
   const { start, settle, clock } = createDeployment('a local store');
-  const { system, stop } = await start([singleton(order)]);
+  const { system, stop, logged } = await start([singleton(order)]);
   await settle(wasHandled(system.actor(order).send({ type: 'link', url: new URL('https://example.com') })));
   await clock.advance(1_000);
   await stop();
-  const warnings = emitWarning.mock.calls.map(([text]) => text);
-  emitWarning.mockRestore();
-  expect(warnings).toContainEqual(expect.stringMatching(/'link'.*only a summary/));
+  expect(logged('event_not_stored')).toMatchObject([{ fields: { event: 'link' } }]);
 });

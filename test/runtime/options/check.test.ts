@@ -29,7 +29,6 @@ import { optionTable } from '../../../runtime/options/table.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
 import { connectOperator } from '../../support/runtime/operator.ts';
-import { captureWarnings } from '../../support/runtime/warnings.ts';
 
 const machine = createMachine({});
 const treeOf = (...children: ChildDefinition[]) => defineSupervisor({ name: 'app', strategy: 'one_for_one', children });
@@ -123,12 +122,4 @@ test('options that are not an object are refused', () => {
 
 test('a tree cannot be combined with children', async () => {
   await expect(createSystem({ tree: treeOf(), children: [] } as never)).rejects.toThrow('cannot be combined');
-});
-
-test('an event without a key gets a warning', async () => {
-  const warnings = captureWarnings();
-  const keyless = durableNamed('keyless');
-  const { system } = await createDeployment('a local store').start([keyed(keyless)]);
-  expect(system.actor(keyless, undefined).send({ type: 'any' })).toBe(false);
-  expect(warnings).toEqual([expect.stringContaining('without a key')]);
 });

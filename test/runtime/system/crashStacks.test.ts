@@ -178,6 +178,7 @@ describe.each(storageKinds)('on %s', (kind) => {
 
   it('no response, event stream or history has a stack', async () => {
     const { system, settle, clock } = await setUp([keyed(rates, { historyMs: 60_000, project: (view) => view })], kind);
+    await settle(system.create(rates, 'a'));
     const handler = httpHandler(system, { rates }, { authorize: () => true });
     const call = (init?: RequestInit) => settle(handler(new Request('http://app/rates/a', init)));
     const texts: string[] = [];

@@ -100,8 +100,10 @@ describe.each([['actor', 'a local store'] as const, ...durableKinds])(
             from: before.value,
             to: oracle.getSnapshot().value,
           };
-          if (kind === 'keyed' && !isListed)
-            await expect(send(type, { card })).rejects.toThrow(`does not handle it in the state '${before.value}'`);
+          if (kind === 'keyed' && !isTaken)
+            await expect(send(type, { card })).rejects.toThrow(
+              `${isListed ? 'rejected' : 'does not handle'} it in the state '${before.value}'`,
+            );
           else expect(await send(type, { card })).toEqual({ done: true, report, ...(!isTaken && { ignored: true }) });
         }
       });
@@ -217,14 +219,14 @@ test('a resent job reports whether it fails again or finishes', { tags: 'slow' }
 });
 
 test.each(storageKinds)(
-  'a request that takes no transition says so, even when retried after a restart on %s',
+  'a request that takes no transition is refused, even when retried after a restart on %s',
   { tags: 'slow' },
   async (storage) => {
     const { order, owner, process, children, start, settle } = await setUp('keyed', storage);
     const expectOutcomes = async ({ system }: typeof process): Promise<void> => {
       const request = (id: string, card: boolean) =>
         settle(system.actor(order, 'A 1').request({ type: 'pay', card }, { id }));
-      expect(await request('first', false)).toEqual({ outcome: 'handled', ignored: true });
+      expect(await request('first', false)).toEqual({ outcome: 'refused' });
       expect(await request('second', true)).toEqual({ outcome: 'handled' });
     };
     await expectOutcomes(process);

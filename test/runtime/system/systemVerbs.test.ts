@@ -92,11 +92,14 @@ test('reads neither create an actor nor activate a stored one', async () => {
 });
 
 test('only an operator can activate a keyed actor by reading it', async () => {
-  const { call, callAsViewer, tasks } = await setUp();
+  const { send, call, callAsViewer, system, clock } = await setUp();
+  const status = () => system.tree().children[0]?.state;
+  await send(false);
+  await clock.advance(1_000);
   expect(await callAsViewer('actor.snapshot', { wakes: true })).toMatchObject({ actor: 'tenant' });
-  expect(tasks()).toBe(0);
+  expect(status()).toBe('0 awake');
   await call('actor.snapshot', { wakes: true });
-  expect(tasks()).toBe(1);
+  expect(status()).toBe('1 awake');
 });
 
 test('a viewer can change nothing, even if the server lets its requests through', async () => {

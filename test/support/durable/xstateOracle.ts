@@ -146,6 +146,8 @@ export const isochronRunner = async (
   };
   const settled = async <T>(result: Promise<T>): Promise<T> => (await Promise.all([result, clock.advance(phaseMs)]))[0];
   await open();
+  // A machine that fails to start is compared through its first read.
+  if (kind === 'keyed') void system!.create(defineRelease(first), 'key').catch(String);
   const runner: Runner = {
     outside,
     emitted,

@@ -36,7 +36,7 @@ test.each<[string, AnyStateMachine]>([
   const { start, settle } = createDeployment('a local store');
   const cart = defineActor({ name: 'cart', machine, durable: { version: 1 } });
   const { system } = await start([keyed(cart)]);
-  for (const key of ['a', 'b']) expect((await settle(system.actor(cart, key).snapshot())).context.size).toBe(1);
+  for (const key of ['a', 'b']) expect((await settle(system.create(cart, key))).context.size).toBe(1);
 });
 
 test('a cache that a factory puts into an unstored field stays shared', async () => {

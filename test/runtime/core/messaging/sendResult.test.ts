@@ -6,7 +6,7 @@ import { createDeployment, storageKinds } from '../../../support/durable/deploym
 
 const machine = createMachine({
   initial: 'open',
-  states: { open: { on: { close: 'closed' } }, closed: { type: 'final' } },
+  states: { open: { on: { close: 'closed' } }, late: { on: { early: 'open' } }, closed: { type: 'final' } },
   on: {
     add: { actions: () => {} },
     guarded: { guard: () => false },

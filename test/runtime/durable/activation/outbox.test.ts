@@ -225,10 +225,10 @@ test('the events of a deleted actor still arrive, and its record is then removed
   expect(store.keys('keyed.order')).toEqual([]);
 });
 
-test('an event from the initial state is sent once, however often the actor is read', async () => {
+test('an event from the initial state is sent once, however often the actor is created', async () => {
   const { run, system, soon, got } = await open();
   for (let time = 0; time < 3; time++) {
-    await soon(system.actor(guest, 'a').snapshot());
+    await soon(system.create(guest, 'a'));
     await run.clock.advance(5_000);
   }
   expect(await got()).toEqual([1]);

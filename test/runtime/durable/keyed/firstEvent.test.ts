@@ -32,6 +32,8 @@ const setUp = async (kind: StorageKind) => {
     }).createMachine({
       context: ({ input }) => ({ plan: input.plan }),
       entry: 'announce',
+      initial: 'new',
+      states: { new: {}, late: { on: { early: 'new' } } },
       invoke: { src: 'provision' },
       after: { 1000: { actions: () => void ran.timer++ } },
       on: {

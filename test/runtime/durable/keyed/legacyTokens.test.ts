@@ -27,7 +27,7 @@ test('an actor under a token that no subject can hold moves with its timer, hist
   const actors = (started.mock.contexts[0] as KeyedUnit).byKey;
   started.mockRestore();
   // Release 0.5 passed the key as the token. The padding moves the first steps into a history segment.
-  for (const type of ['add', 'add', 'fail']) await settle(actors.send(key, key, { type, padding: 'x'.repeat(9_000) }));
+  for (const type of ['add', 'add', 'fail']) await settle(actors.post(key, key, { type, padding: 'x'.repeat(9_000) }));
   const history = await settle(actors.reading.history(key, {}));
   await old.stop();
 

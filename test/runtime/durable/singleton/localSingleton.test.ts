@@ -118,7 +118,7 @@ const openCrashed = async () => {
   const { system, clock } = await open(singleton({ ...fragile, effects }, { backoff: { minMs: 5_000 } }));
   const ref = system.actor(fragile);
   expect(ref.send({ type: 'add' })).toBe(true);
-  expect(wasHandled(ref.send({ type: 'fail' }))).toBe(false);
+  expect(await wasHandled(ref.send({ type: 'fail' }))).toBe(false);
   while (startCount < 2) await clock.advance(100);
   return { system, clock, ref };
 };
@@ -128,7 +128,7 @@ test('an event that waits in the mailbox is acknowledged only once its effect is
   const add = { type: 'add' };
   const results: boolean[] = [];
   for (const event of [add, add, { type: 'fail' }])
-    void Promise.resolve(ref.send(event)).then((result) => results.push(result));
+    void wasHandled(ref.send(event)).then((result) => results.push(result));
   await clock.advance(1);
   expect(results).toEqual([]);
   await clock.advance(60_000);
@@ -140,5 +140,5 @@ test('a sender learns that its waiting event was not stored before the system st
   const { system, ref } = await openCrashed();
   const result = ref.send({ type: 'add' });
   await system.stop();
-  expect(await result).toBe(false);
+  await expect(result).rejects.toMatchObject({ code: 'SEND_FAILED', details: { reason: 'stopped' } });
 });
