@@ -345,7 +345,7 @@ export interface StoredItem {
   /**
    * `record` is a keyed actor's state, `past` a history segment, `letter` a dead letter, and `singleton` a singleton's
    * state. The other kinds describe the store, and come last:
-   * - `shards`: the definition's shard count is in `name`.
+   * - `shards`: the definition's shard count is in `name`, and `data` lists the namespaces that have adopted it.
    * - `store`: the source was a local store, and all of its other entries follow.
    * - `entry`: one such entry of `world.store`, with its key in `name` and no `actor`.
    */

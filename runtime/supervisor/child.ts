@@ -37,6 +37,7 @@ import {
 } from '../core/messaging/mailbox.ts';
 import type { Notice } from '../core/messaging/notices.ts';
 import type { RuntimeWorld } from '../core/runtimeWorld.ts';
+import { adoptState } from '../core/state/adoptState.ts';
 import { FlightRecorder, StepCopier, stepWithoutPayload } from '../inspect/flightRecorder.ts';
 import { createActorIncarnation } from '../isolation/isolatedUnit.ts';
 import { type ActorMeters, actorMeters } from '../observability/metrics/metricsActor.ts';
@@ -46,7 +47,7 @@ import type { Directory, DirectoryEntry } from './directory.ts';
 import type { ExitPrediction } from './explain.ts';
 import type { ChildState, SupervisorAction, SupervisorInput } from './model.ts';
 import type { SupervisorState } from './state.ts';
-import { type ChildDefinition, childNameOf, fromTemplate, type SupervisorDefinition } from './tree.ts';
+import { type ChildDefinition, childNameOf, fromTemplate, restartOf, type SupervisorDefinition } from './tree.ts';
 
 type StartAction = Extract<SupervisorAction, { type: 'start' }>;
 
@@ -103,11 +104,8 @@ export class Child implements MailboxHost, DirectoryEntry {
   lastState: PersistedState | undefined;
   /** The last exit reason, as reported to the supervisor. */
   lastExit: ExitReason | undefined;
-  /**
-   * Whether the next start reruns a durable actor that has reached its final state. Children added at run time always
-   * rerun.
-   */
-  completionPolicy: CompletionPolicy = 'repeat';
+  /** Whether the next start reruns a durable actor that has reached its final state. */
+  completionPolicy: CompletionPolicy = 'keep';
   /** The final state of a durable actor that stays finished. */
   finalView: MachineView | undefined;
   /** The dead letters of a singleton that has finished. */
@@ -206,12 +204,12 @@ export class Child implements MailboxHost, DirectoryEntry {
 
   #createUnit(incarnation: Incarnation, { isolation, resume }: StartAction): ChildHandle {
     const { definition, directory, id } = this;
-    const world = this.#world;
     const { number } = incarnation;
-    const completion = this.#takeCompletionPolicy();
+    const context = { id, world: this.#world, reach: directory, completion: this.#takeCompletionPolicy() };
     switch (definition.kind) {
       case 'actor': {
         const { heapMb, hungAfterMs, input } = definition.options;
+        if (definition.definition.durable !== undefined) adoptState(context);
         return createActorIncarnation(definition.definition, {
           id,
           incarnation: number,
@@ -219,7 +217,7 @@ export class Child implements MailboxHost, DirectoryEntry {
           heapMb,
           hungAfterMs,
           input,
-          context: { world, reach: directory, completion },
+          context,
           hooks: incarnation,
           restore: resume ? this.lastState : undefined,
           keep: this.mayResume,
@@ -229,7 +227,7 @@ export class Child implements MailboxHost, DirectoryEntry {
       case 'supervisor':
         return this.supervisor.createNestedSupervisor(definition.definition, id, incarnation);
       case 'program':
-        return definition.definition.start(incarnation, number, { id, world, reach: directory, completion });
+        return definition.definition.start(incarnation, number, context);
     }
   }
 
@@ -245,17 +243,15 @@ export class Child implements MailboxHost, DirectoryEntry {
     this.finalView = undefined;
     this.finalDeadLetters = undefined;
     if (completionPolicy === 'reset') this.completionPolicy = 'keep';
-    return (this.baseDefinition.options.restart ?? 'permanent') === 'permanent' ? 'repeat' : completionPolicy;
+    return restartOf(this.baseDefinition) === 'permanent' ? 'repeat' : completionPolicy;
   }
 
   /** Records that the child's machine has reached a final state. */
   recordFinalState(unit: ChildHandle | undefined): void {
-    const { options } = this.baseDefinition;
     const actor = this.destination.definition;
     if (actor?.durable === undefined) return;
     this.finalView = unit?.finalView ?? this.directory.durable?.finalViewOf(this.id, actor);
-    if ((options.restart ?? 'permanent') !== 'permanent') this.finalDeadLetters = unit?.deadLetters;
-    if (options.restart === undefined) this.#world.log.warn('workflow_repeats', { unit: this.id });
+    if (restartOf(this.baseDefinition) !== 'permanent') this.finalDeadLetters = unit?.deadLetters;
   }
 
   /** Whether a failure rule may restart the child from its last good state. */

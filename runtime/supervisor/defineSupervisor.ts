@@ -12,7 +12,14 @@ import { DefinitionError, type DefinitionFault } from '../options/definitionErro
 import { oneOf } from '../options/rules.ts';
 import { invalidNameMessage, isActorName, optionTable } from '../options/table.ts';
 import type { AutoShutdown, FailureRule, Strategy } from './model.ts';
-import type { ActorChild, ChildDefinition, ChildOptions, PoolDefinition, SupervisorDefinition } from './tree.ts';
+import {
+  type ActorChild,
+  type ChildDefinition,
+  type ChildOptions,
+  type PoolDefinition,
+  restartOf,
+  type SupervisorDefinition,
+} from './tree.ts';
 
 /**
  * The default restart intensity. It is higher than OTP's one restart in five seconds, because children use hardware,
@@ -189,7 +196,7 @@ const validateChild = (supervisor: SupervisorDefinition, child: ChildDefinition,
     ...validateChildKind(child, path),
     ...withPathPrefix(`${path}.`, findOptionFaults<ChildOptions>(optionsWithName, rules)),
     ...validateFailureRules(child, path),
-    ...validateSignificance(supervisor, options, path),
+    ...validateSignificance(supervisor, child, path),
   ];
 };
 
@@ -241,14 +248,14 @@ const validateMachine = (machine: unknown, path: string): DefinitionFault[] => {
 /** OTP: a significant child must not be permanent or dynamic, and its supervisor needs `autoShutdown`. */
 const validateSignificance = (
   supervisor: SupervisorDefinition,
-  { significant, restart }: ChildOptions,
+  child: ChildDefinition,
   path: string,
 ): DefinitionFault[] => {
-  if (significant !== true) return [];
+  if (child.options.significant !== true) return [];
   const { autoShutdown = 'never', strategy } = supervisor;
   return [
     ...checkCondition(
-      (restart ?? 'permanent') !== 'permanent',
+      restartOf(child) !== 'permanent',
       `${path}.significant`,
       'must be false: a permanent child is always restarted',
     ),

@@ -9,6 +9,7 @@ import type { ChildHandle, ChildHooks, ChildView } from '../core/child/child.ts'
 import { type ExitReason, exitFields, isAbnormal } from '../core/child/exitReason.ts';
 import { crashFields, toExitReason, UnitNotFoundError } from '../core/errors.ts';
 import { type AttributionTarget, runAttributedTo } from '../core/instance/attribution.ts';
+import type { CompletionPolicy } from '../core/machine/persistedState.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { Observer, RuntimeWorld } from '../core/runtimeWorld.ts';
 import { countRestart } from '../observability/metrics/metricsActor.ts';
@@ -76,8 +77,7 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
     this.#definition = definition;
     this.state = initialState(supervisorRulesOf(definition));
     this.#observer = world.observerOf(id);
-    // With `keep`, a durable actor that has reached its final state stays finished, unless it is a permanent child.
-    for (const child of definition.children) this.#register(child).completionPolicy = 'keep';
+    for (const child of definition.children) this.#register(child);
   }
 
   start(): void {
@@ -143,7 +143,12 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
     this.#add(child, onSettled);
   }
 
-  #add(child: ChildDefinition, onSettled?: (outcome: ChildOutcome) => void, ownOptions?: DynamicChildOptions): void {
+  #add(
+    child: ChildDefinition,
+    onSettled?: (outcome: ChildOutcome) => void,
+    ownOptions?: DynamicChildOptions,
+    completion: CompletionPolicy = 'keep',
+  ): void {
     const rules = childRulesOf(child);
     const input = { type: 'command.add', rules } as const;
     this.#checkCommand(input, rules.id);
@@ -151,6 +156,7 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
     const { template } = this.#definition;
     const newChild =
       ownOptions === undefined || template === undefined ? this.#register(child) : this.#register(template, ownOptions);
+    newChild.completionPolicy = completion;
     if (onSettled !== undefined) newChild.wait(onSettled);
     this.input(input);
   }
@@ -163,6 +169,7 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
     name: string,
     input: { readonly input?: unknown },
     onSettled?: (outcome: ChildOutcome) => void,
+    completion?: CompletionPolicy,
   ): void {
     const { template } = this.#definition;
     if (template === undefined)
@@ -175,7 +182,7 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
       ...(templateInput !== undefined && { input: templateInput }),
       ...input,
     };
-    this.#add(fromTemplate(template, ownOptions), onSettled, ownOptions);
+    this.#add(fromTemplate(template, ownOptions), onSettled, ownOptions, completion);
   }
 
   /**
@@ -198,7 +205,7 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
     this.#definition = definition;
     for (const child of children) {
       const existingChild = this.#children.get(childNameOf(child));
-      if (existingChild === undefined) this.#register(child).completionPolicy = 'keep';
+      if (existingChild === undefined) this.#register(child);
       else
         existingChild.baseDefinition =
           existingChild.dynamicOptions === undefined || template === undefined ? child : template;

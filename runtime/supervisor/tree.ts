@@ -13,7 +13,7 @@ import type { AutoShutdown, ChildRules, FailureRule, Restart, Shutdown, Strategy
 export interface ChildOptions {
   /** The child's name. Set it to use one definition more than once. Default: the definition's name. */
   readonly name?: string;
-  /** When the child is restarted after it exits. Default: `permanent`. */
+  /** When the child is restarted after it exits. Default: `transient` for a durable actor, and otherwise `permanent`. */
   readonly restart?: Restart;
   /**
    * The graceful shutdown timeout in milliseconds, or `kill` or `infinity`. Default: `infinity` for supervisors, and
@@ -192,13 +192,19 @@ export const leafChildrenOf = (child: ChildDefinition): readonly ChildDefinition
   return [...children, ...(template === undefined ? [] : [template])].flatMap(leafChildrenOf);
 };
 
+/** Returns a child's restart policy. By default, a durable actor that has finished does not repeat its work. */
+export const restartOf = ({ kind, definition, options }: ChildDefinition): Restart => {
+  const actor = kind === 'program' ? definition.actor : kind === 'actor' ? definition : undefined;
+  return options.restart ?? (actor?.durable === undefined ? 'permanent' : 'transient');
+};
+
 /** Converts a child's options to rules for `decide`. As in OTP, a supervisor has no shutdown timeout by default. */
 export const childRulesOf = (child: ChildDefinition): ChildRules => {
   const { kind, options } = child;
   return {
     id: childNameOf(child),
     kind: kind === 'supervisor' ? 'supervisor' : 'worker',
-    restart: options.restart ?? 'permanent',
+    restart: restartOf(child),
     shutdown: options.shutdown ?? (kind === 'supervisor' ? 'infinity' : workerShutdownMs),
     significant: options.significant ?? false,
     backoff: options.backoff === undefined ? defaultBackoff : withBackoffDefaults(options.backoff),

@@ -354,7 +354,9 @@ export class ActorSystem {
     checkOptions('startChild', child, optionTable.startChild);
     const { name = this.#generateChildName(supervisor.definition), ...input } = child;
     const id = this.#toFullId(name);
-    await startAndWait(id, (onSettled) => supervisor.addFromTemplate(name, input, onSettled));
+    // The next process generates the same names for other work, so such a child must not be remembered as finished.
+    const completion = child.name === undefined ? 'repeat' : 'keep';
+    await startAndWait(id, (onSettled) => supervisor.addFromTemplate(name, input, onSettled, completion));
     return createActorRef(this.#system, id);
   }
 

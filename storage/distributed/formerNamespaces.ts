@@ -31,7 +31,7 @@ type Registrations = z.infer<typeof registrationsSchema>;
 
 const registryPrefix = 'services.keyed.';
 
-export const readText = async (bucket: Bucket, key: string): Promise<string | undefined> => {
+const readText = async (bucket: Bucket, key: string): Promise<string | undefined> => {
   const value = (await bucket.get(key).catch(undefinedIfMissing))?.value;
   return value && fromUtf8(value);
 };
@@ -51,8 +51,11 @@ export interface FormerUse {
 
 export const findFormerUse = async (bucket: Bucket, tree: string, definition: SharedDefinition): Promise<FormerUse> => {
   const { kind, name, words = [] } = definition;
-  if (kind === 'singleton')
-    return { namespace: (await readText(bucket, singletonOwnerKey(name))) === '=' ? '' : undefined, others: [] };
+  if (kind === 'singleton') {
+    const owner = (await readText(bucket, singletonOwnerKey(name)))?.slice(1);
+    const wasShared = owner === '' || (owner !== undefined && (await findAssignedTrees(bucket, owner)).length > 0);
+    return { namespace: wasShared ? '' : undefined, others: [] };
+  }
   const registrations = await readRegistrations(bucket, registryPrefix + escapeKeyPart(name));
   const listed = registrations.filter(({ trees }) => trees.includes(tree));
   const owned = listed.filter(({ owner }) => !owner || owner === tree);

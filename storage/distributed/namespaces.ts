@@ -7,7 +7,6 @@
  * that would hide it is refused. The first start records these decisions as *claims*, so that they do not depend on the
  * tree's name any longer.
  */
-import { z } from 'zod';
 import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -15,6 +14,7 @@ import { type Broker, isBrokerFailure } from '../broker.ts';
 import { registeredStates } from '../commitLog/registry.ts';
 import { retry } from '../retry.ts';
 import { Bucket } from './bucket.ts';
+import { type Claim, isSameDefinition, readClaims } from './claims.ts';
 import {
   type FormerUse,
   findAssignedTrees,
@@ -40,18 +40,11 @@ export interface Server {
   readonly cluster: string;
 }
 
-/** Says that the definition `name` of `namespace` has its data in the namespace `storedIn`. */
-const claimSchema = z.object({ namespace: z.string(), kind: z.string(), name: z.string(), storedIn: z.string() });
-type Claim = z.infer<typeof claimSchema>;
-
-const claimsKey = 'services.claims';
 /** `createSystem({ children })` gives this name to every tree, so it does not identify a service. */
 const defaultTreeName = 'root';
 const registerTimeoutMs = 30_000;
 
 const bucketOf = ({ broker, cluster }: Server): Bucket => new Bucket(broker, actorsBucket(cluster));
-const isSame = (a: Pick<Claim, 'kind' | 'name'>, b: SharedDefinition): boolean =>
-  a.kind === b.kind && a.name === b.name;
 
 /** Returns the namespaces that hold data of a definition, as a function of that definition. */
 const listStoredNamespaces = async ({ broker, cluster }: Server) => {
@@ -96,7 +89,7 @@ export const adviseNamespace = async (server: Server, service: Omit<Service, 'na
   const values = [...new Set(candidates)].map((namespace) => `namespace: '${namespace}'`).join(' or ');
   if (values === '') return `Nothing is stored for these actors yet, so give the application ${newService}`;
   return uses.length > 0
-    ? `To keep the actors that this application has stored, pass ${values}`
+    ? `To keep the actors that this application has stored, pass ${values}. Only a new application needs ${newService}`
     : `If this is a new application, give it ${newService}. If it has stored actors, they need ${values}`;
 };
 
@@ -119,49 +112,45 @@ const planClaims = async (server: Server, service: Service, claims: readonly Cla
   const uses = await readFormerUses(server, service);
   const assignedTrees = await findAssignedTrees(bucketOf(server), namespace);
   const storedNamespacesOf = await listStoredNamespaces(server);
-  const ownClaims = claims.filter((claim) => claim.namespace === namespace);
+  const isUpgraded = claims.some((claim) => claim.namespace === namespace);
   const decide = (use: (typeof uses)[number]): string | undefined => {
     if (use.namespace === namespace) return namespace;
     if (use.others.includes(namespace)) return undefined;
     // The service has already run with this namespace.
     if (storedNamespacesOf(use).includes(namespace)) return namespace;
-    const isClaimed = claims.some((claim) => isSame(claim, use) && claim.storedIn === use.namespace);
+    const isClaimed = claims.some((claim) => isSameDefinition(claim, use) && claim.storedIn === use.namespace);
     if (use.kind === 'keyed') {
       if (assignedTrees.includes(tree)) return use.namespace;
       return isClaimed && tree === defaultTreeName ? namespace : undefined;
     }
     // Services that have shared a singleton continue to do so, but one that is added after the upgrade is separate.
-    if (assignedTrees.length > 0 && !(isClaimed && ownClaims.length > 0)) return use.namespace;
+    if (assignedTrees.length > 0 && !(isClaimed && isUpgraded)) return use.namespace;
     return isClaimed ? namespace : undefined;
   };
-  return uses
-    .filter((use) => !ownClaims.some((claim) => isSame(claim, use)))
-    .map((use) => {
-      const storedIn = decide(use);
-      if (storedIn === undefined) throw new NamespaceHidesDataError(service, use, namespaceThatKeeps(uses));
-      return { namespace, kind: use.kind, name: use.name, storedIn };
-    });
+  return uses.map((use) => {
+    const storedIn = decide(use);
+    if (storedIn === undefined) throw new NamespaceHidesDataError(service, use, namespaceThatKeeps(uses));
+    return { namespace, kind: use.kind, name: use.name, storedIn };
+  });
 };
 
 /** Returns the namespace that holds a definition's data, and records the service's claims if it has former data. */
 const resolveNamespace = async (server: Server, service: Service, definition: SharedDefinition): Promise<string> => {
   const { tree, namespace } = service;
   const bucket = bucketOf(server);
-  const entry = await bucket.get(claimsKey);
-  const claims = z.array(claimSchema).parse(entry?.value ? JSON.parse(fromUtf8(entry.value)) : []);
-  const isOwn = (claim: Claim): boolean => claim.namespace === namespace && isSame(claim, definition);
+  const { claims, add } = await readClaims(bucket);
+  const use = await findFormerUse(bucket, tree, definition);
+  const isOwn = (claim: Claim): boolean => claim.namespace === namespace && isSameDefinition(claim, definition);
   const knownClaim = claims.find(isOwn);
-  if (knownClaim !== undefined) return knownClaim.storedIn;
-  if (!hasFormerData(await findFormerUse(bucket, tree, definition))) return namespace;
-  const definitions = [definition, ...service.definitions.filter((other) => !isSame(other, definition))];
+  // A claim is of no use to a tree that asks for the namespace of another service, which `planClaims` refuses.
+  const isSettled = knownClaim !== undefined && !use.others.includes(namespace);
+  if (isSettled || !hasFormerData(use)) return knownClaim?.storedIn ?? namespace;
+  const definitions = [definition, ...service.definitions.filter((other) => !isSameDefinition(other, definition))];
   const newClaims = await planClaims(server, { ...service, definitions }, claims);
-  if (newClaims.length > 0)
-    await bucket
-      .put(claimsKey, utf8(JSON.stringify([...claims, ...newClaims])), entry?.revision ?? 0)
-      .catch((error) => {
-        // A full server must not prevent a start that could free space. The next start decides again.
-        if (!isBrokerFailure(error, 'full')) throw error;
-      });
+  await add(newClaims).catch((error: unknown) => {
+    // A full server must not prevent a start that could free space. The next start decides again.
+    if (!isBrokerFailure(error, 'full')) throw error;
+  });
   return newClaims.find(isOwn)?.storedIn ?? namespace;
 };
 
@@ -177,6 +166,13 @@ const ownsUnqualifiedName = async (server: Server, name: string, namespace: stri
   if (namespace !== '' && ((await hasState(qualifiedName(namespace, name))) || !(await hasState(name)))) return false;
   await bucket.put(singletonOwnerKey(name), utf8(`=${namespace}`), entry?.revision ?? 0);
   return true;
+};
+
+/** Lets release 0.10 find an adopted singleton after a rollback, whether or not the application keeps its namespace. */
+const recordSingletonOwner = async (server: Server, name: string, namespace: string): Promise<void> => {
+  const entry = await bucketOf(server).get(singletonOwnerKey(name));
+  if (entry?.value !== undefined && fromUtf8(entry.value) === '=')
+    await bucketOf(server).put(singletonOwnerKey(name), utf8(`=${namespace}`), entry.revision);
 };
 
 /**
@@ -195,7 +191,10 @@ export const resolveStoredName = async (
   const attempt = async (): Promise<string> => {
     const isOwner = kind === 'singleton' && (await ownsUnqualifiedName(server, name, service?.namespace ?? ''));
     if (service === undefined || (isOwner && service.namespace !== '')) return name;
-    return qualifiedName(await resolveNamespace(server, service, definition), name);
+    const storedIn = await resolveNamespace(server, service, definition);
+    if (kind === 'singleton' && storedIn !== service.namespace)
+      await recordSingletonOwner(server, name, service.namespace);
+    return qualifiedName(storedIn, name);
   };
   return retry(attempt, {
     clock: server.clock,

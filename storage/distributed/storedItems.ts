@@ -17,8 +17,16 @@ import * as commitLogNames from '../commitLog/names.ts';
 import { commitLogDefinitions } from '../commitLog/registry.ts';
 import { retry } from '../retry.ts';
 import { Bucket } from './bucket.ts';
+import { encodeClaims, readClaims } from './claims.ts';
 import { setCommitsPaused } from './commitPause.ts';
-import { type ActorAddress, actorsBucket, heartbeatSubject, parseStreamName, shardCountOf } from './layout.ts';
+import {
+  type ActorAddress,
+  actorsBucket,
+  heartbeatSubject,
+  parseStreamName,
+  qualifiedName,
+  shardCountOf,
+} from './layout.ts';
 import { findDataLosses } from './losses.ts';
 import { subscribeToCombinedHeartbeats } from './ownership/combinedHeartbeats.ts';
 import { inParallel, readMessages } from './readAll.ts';
@@ -208,13 +216,21 @@ export async function* readSharedItems(
   }
 }
 
-/** Yields one item for each definition in the commit log. Its `name` field holds the definition's shard count. */
+/**
+ * Yields one item for each definition in the commit log. Its `name` field holds the definition's shard count,
+ * and its data the claims of other namespaces that have adopted it.
+ */
 export async function* readShardCounts(broker: Broker, cluster: string, clock: Clock): AsyncGenerator<StoredItem> {
+  const { claims } = await readWithRetries(clock, () => readClaims(new Bucket(broker, actorsBucket(cluster))));
   for (const [actor, storedShardCount] of await readWithRetries(clock, () =>
     commitLogDefinitions(broker, cluster, clock),
   )) {
     const count = shardCountOf({ storedShardCount });
-    yield { kind: 'shards', actor, name: String(count), data: new Uint8Array() };
+    const adoptions = claims.filter(
+      ({ kind, name, namespace, storedIn }) =>
+        kind === 'keyed' && namespace !== storedIn && qualifiedName(storedIn, name) === actor,
+    );
+    yield { kind: 'shards', actor, name: String(count), data: encodeClaims(adoptions) };
   }
 }
 

@@ -11,8 +11,6 @@ type Entries = Readonly<Record<string, Uint8Array>>;
 
 /** A backup from NATS does not know the name of the process, so it is restored under an empty process name. */
 export const unknownProcessName = '';
-/** If a singleton has records under several process names, `holder.singleton.<name>` names the one in use. */
-const singletonHolderPrefix = 'holder.singleton.';
 /** Stands in for a state that cannot be read, so that the actor's `unreadable` policy still applies to it. */
 export const damagedState = { damaged: null };
 
@@ -21,6 +19,9 @@ export const singletonNameOf = (id: string): string => id.slice(id.indexOf('/') 
 
 /** Whether a store key is the singleton's state, or one of the entries that accompany it. */
 export const isOwnKey = (id: string, key: string): boolean => key === `actor.${id}` || key.startsWith(`actor.${id}.`);
+
+export const listOwnKeys = (store: Store, id: string): readonly string[] =>
+  store.keys(`actor.${id}`).filter((key) => isOwnKey(id, key));
 
 export class LocalSingletonStore {
   readonly #store: Store;
@@ -33,42 +34,6 @@ export class LocalSingletonStore {
     this.#store = store;
     this.#id = id;
     this.#name = singletonNameOf(id);
-  }
-
-  /**
-   * Takes over a record that was restored without a process name, or that was stored before the system was renamed.
-   * Returns the names of the other processes if it is unclear whose record is meant.
-   * @throws StoreError
-   */
-  adopt(): readonly string[] {
-    const ownName = this.#id.slice(0, -this.#name.length - 1);
-    const holderKey = singletonHolderPrefix + this.#name;
-    const names = this.#listProcessNames();
-    const otherNames = names.filter((name) => name !== ownName);
-    if (otherNames.length === 0) return [];
-    const holder = this.#store.get(holderKey);
-    const formerName = names.length === 1 ? names[0] : names.find((name) => name === holder);
-    // The record to continue from: a restored one, or else this process's own, or else that of its former name.
-    const sourceName = [unknownProcessName, ownName, formerName].find((name) => names.some((other) => other === name));
-    const entries: Record<string, StoreValue> = names.length > 1 && holder !== ownName ? { [holderKey]: ownName } : {};
-    const obsoleteKeys: string[] = [];
-    if (sourceName !== undefined && sourceName !== ownName) {
-      const sourceId = `${sourceName}/${this.#name}`;
-      for (const key of this.#listKeys(sourceId))
-        entries[`actor.${this.#id}${key.slice(`actor.${sourceId}`.length)}`] = this.#store.get(key) ?? damagedState;
-      obsoleteKeys.push(...this.#listKeys(sourceId), ...this.#listKeys(this.#id).filter((key) => !(key in entries)));
-    }
-    if (Object.keys(entries).length > 0) writeAll(this.#store, entries, obsoleteKeys);
-    return sourceName === undefined ? otherNames : [];
-  }
-
-  /** Lists the process names under which the store has a record of this singleton. */
-  #listProcessNames(): readonly string[] {
-    const names = this.#store.keys('actor.').flatMap((key) => {
-      const name = key.slice('actor.'.length, key.indexOf('/'));
-      return isOwnKey(`${name}/${this.#name}`, key) ? [name] : [];
-    });
-    return [...new Set(names)];
   }
 
   /** Returns the encoded entries by their portable keys. */
@@ -93,13 +58,9 @@ export class LocalSingletonStore {
     });
   }
 
-  #listKeys(id: string): readonly string[] {
-    return this.#store.keys(`actor.${id}`).filter((key) => isOwnKey(id, key));
-  }
-
   #read(id: string): Entries {
     const entries: Record<string, Uint8Array> = {};
-    for (const key of this.#listKeys(id)) {
+    for (const key of listOwnKeys(this.#store, id)) {
       const value = this.#store.get(key);
       const portableKey = `actor.${this.#name}${key.slice(`actor.${id}`.length)}`;
       // Keep a damaged entry as invalid bytes instead of dropping it, so that the actor's `unreadable` policy applies.

@@ -60,7 +60,7 @@ export const beyond: Cases = {
     assert.deepEqual(run.orders().slice(2), ['stop b', 'stop a']);
     assert.ok(!run.history.some((line) => line.includes('→')));
   },
-  'snapshot_rejected_by_version: A state that cannot be migrated is set aside, the child starts from its initial state, and the reason is logged.':
+  'snapshot_rejected_by_version: A child whose state cannot be migrated does not start, and its state is kept for a rollback.':
     async (h) => {
       const durableChild = (version: 'lasting' | 'changed') => h.child(version, { name: 'kept' });
       const run = await h.start({ children: [durableChild('lasting')] });
@@ -71,10 +71,10 @@ export const beyond: Cases = {
       assert.equal(await readCount(run, 'kept'), 1);
       run.change({ children: [durableChild('changed')] });
       await run.terminate('kept');
+      await assert.rejects(run.restart('kept'), /of version 1, not 2/);
+      run.change({ children: [durableChild('lasting')] });
       await run.restart('kept');
-      assert.equal(await readCount(run, 'kept'), 0);
-      const [line] = run.lines('restore_failed');
-      assert.match(String(line?.fields.why), /of version 1, not 2/);
+      assert.equal(await readCount(run, 'kept'), 1);
     },
   'one_name_twice: Only one of two supervisors gets a contested name, and the other can use it once it is free.':
     async (h) => {

@@ -23,9 +23,11 @@ const comparisonKeyOf = (work: DelayedEvent | PersistedChild): string =>
  */
 export const migrateState = (options: DurableOptions, version: number, state: PersistedState): PersistedState => {
   const { version: targetVersion, migrate, renamed } = options;
-  const needsOnlyRenames = migrate === undefined && renamed !== undefined && version < targetVersion;
-  if (version === targetVersion || needsOnlyRenames) return state;
   const versionText = `of version ${version}, not ${targetVersion}`;
+  if (version > targetVersion)
+    throw new Error(`the stored state is ${versionText}: roll back under a version above ${version}, with \`migrate\``);
+  const needsOnlyRenames = migrate === undefined && renamed !== undefined;
+  if (version === targetVersion || needsOnlyRenames) return state;
   if (migrate === undefined)
     throw new Error(`the stored state is ${versionText}, and the definition has no \`migrate\``);
   const childrenBefore = collectChildren(state);

@@ -1,7 +1,7 @@
 /**
  * Stores the state of a durable actor after each dispatch that changes it, so that it resumes from there after a
- * restart (docs/durable.md). If a state cannot be restored, the actor either refuses to start, or starts from scratch.
- * The old state is then *set aside*: it is archived under the key `actor.<id>.rejected`, from which a rollback can
+ * restart (docs/durable.md). If a state cannot be restored, the actor refuses to start, unless `unreadable: 'restart'`
+ * lets it start from scratch. The old state is then *set aside*: it is archived under the key `actor.<id>.rejected`, from which a rollback can
  * recover it. A set-aside state is an *original* if the actor had to abandon it and start from scratch.
  *
  * Format: the entry `actor.<id>` holds `{version, state}`. `version` is that of the definition, and `state` is a
@@ -33,7 +33,7 @@ import { machineSnapshotOf } from './storedTree.ts';
 import { copyStateReusingTimers, type Measure } from './timerCopies.ts';
 import { copyState, type StateCopy, UnstorableError, undefinedField } from './values.ts';
 
-/** An actor's stored state is unusable, and its definition forbids starting from scratch. */
+/** An actor's stored state is unusable, and its definition does not allow starting from scratch. */
 export class StateUnreadableError extends IsochronError {
   /** Why the state is unusable. */
   readonly reason: string;
@@ -147,14 +147,20 @@ export class DurableState {
   /**
    * Sets an incompatible state aside. Returns an earlier set-aside state if this definition can use one, as after a
    * rollback.
-   * @throws StateUnreadableError unless the actor may start from scratch
+   * @throws StateUnreadableError unless the actor may start from scratch, or recovers such a state
    */
-  #replaceIncompatibleState({ severity, why: reason }: Finding): PersistedState | undefined {
-    const { unreadable = severity === 'ambiguous' ? 'refuse' : 'restart' } = this.#options;
-    if (unreadable === 'refuse') throw this.#unreadableError(reason);
+  #replaceIncompatibleState({ why: reason }: Finding): PersistedState | undefined {
     const usableState = this.#findUsableState();
-    this.reject(reason, { mayRecover: true, replacement: usableState });
-    return usableState?.state;
+    if (this.#options.unreadable === 'restart') {
+      this.reject(reason, { mayRecover: true, replacement: usableState });
+      return usableState?.state;
+    }
+    if (usableState === undefined) throw this.#unreadableError(reason);
+    const recoveredState = this.#recoverSetAsideState(undefined);
+    if (recoveredState !== undefined) return recoveredState;
+    throw this.#unreadableError(
+      `${reason}. To resume from an earlier state that was set aside, add \`durable.recover\``,
+    );
   }
 
   /**
@@ -192,7 +198,9 @@ export class DurableState {
       const fault = findInvalidStateField(state);
       if (fault !== undefined)
         throw new DefinitionError(this.#definition.name, 'durable.recover', `returned a value that ${fault}`);
-      this.#setAside('replaced by `recover`', { mayRecover: false, replacement: { ...usableState, state } });
+      // `recover` has not seen a current state that is incompatible, so another version may still need it.
+      const mayRecover = current === undefined && this.#world.store.get(this.#key) !== undefined;
+      this.#setAside('replaced by `recover`', { mayRecover, replacement: { ...usableState, state } });
       return state;
     }
     if (unreadable !== 'restart' && this.#isRollbackTo(usableState.entry)) {
@@ -389,18 +397,15 @@ export class DurableState {
 
   /**
    * Logs why a state is not used, and sets it aside.
-   * @throws StateUnreadableError if the definition forbids starting from scratch
-   * @throws StoreError if the state cannot be set aside, because the actor would then overwrite the only copy
+   * @throws StateUnreadableError unless the definition allows starting from scratch
    */
   reject(reason: unknown, options: SetAsideOptions = { mayRecover: false }): void {
     const { log, metrics } = this.#world;
     const text = errorText(reason);
-    if (this.#options.unreadable === 'refuse') throw this.#unreadableError(text);
+    if (this.#options.unreadable !== 'restart') throw this.#unreadableError(text);
     log.warn('restore_failed', { why: text, key: `${this.#key}.rejected` });
     metrics.count('restore_failures_total', { actor: this.#definition.name });
-    const setAside = (): void => this.#setAside(text, options);
-    if (this.#options.unreadable === 'restart') this.#tryWrite(setAside);
-    else setAside();
+    this.#tryWrite(() => this.#setAside(text, options));
   }
 
   #unreadableError(reason: string): StateUnreadableError {

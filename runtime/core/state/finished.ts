@@ -10,6 +10,7 @@ import type { ChildHandle, ChildHooks } from '../child/child.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import { fieldsSignatureOf } from '../evolution/initialContext.ts';
 import { matchFinalState, type StoredFinalState } from '../evolution/matchStored.ts';
+import { taskKeysSuffix } from '../evolution/taskKeys.ts';
 import type { CompletionPolicy } from '../machine/persistedState.ts';
 import { type MachineView, storedStateToView, type VisibleState } from '../machine/view.ts';
 import { withoutLiveRefs } from './actorRefs.ts';
@@ -64,6 +65,20 @@ export const readFinalView = (store: Store, id: string, definition: AnyDefinitio
 };
 
 /**
+ * Stores the final state of an actor that finished while it was `permanent`, which was the default up to release 0.10.
+ * Such a run deletes its state and stores no result, so only the idempotency keys of its tasks can reveal it.
+ */
+const markFinishedRun = (store: Store, id: string, definition: AnyDefinition): void => {
+  const key = `actor.${id}`;
+  if (store.get(key + taskKeysSuffix) === undefined) return;
+  const keys = store.keys(key);
+  if ([key, finishedKey(id), `${key}.rejected`].some((other) => keys.includes(other))) return;
+  const [finalState, ...others] = Object.values(definition.machine.states).filter(({ type }) => type === 'final');
+  const value = finalState !== undefined && others.length === 0 ? finalState.key : {};
+  store.put(finishedKey(id), { value, context: {}, version: definition.durable?.version ?? 0 });
+};
+
+/**
  * Must be called before a durable actor starts. If the actor has already finished and must not run again, returns a
  * stub child that exits at once.
  */
@@ -72,11 +87,13 @@ export const applyCompletionPolicy = (
   { id, store, completion }: { readonly id: string; readonly store: Store; readonly completion: CompletionPolicy },
   hooks: ChildHooks,
 ): ChildHandle | undefined => {
+  if (completion === 'keep' && definition.durable !== undefined) markFinishedRun(store, id, definition);
   const view = readFinalView(store, id, definition);
   if (view === undefined) return undefined;
   if (completion !== 'keep') {
     // Delete the running state too. It still exists if the process died right after storing the result.
     store.delete(`actor.${id}`);
+    store.delete(`actor.${id}${taskKeysSuffix}`);
     store.delete(finishedKey(id));
     return undefined;
   }

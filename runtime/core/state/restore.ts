@@ -26,7 +26,7 @@ export interface DurableOptions {
    * The version of the context and the states, a positive integer. Raise it whenever stored states become incompatible.
    */
   readonly version: number;
-  /** Converts a state of `fromVersion` to this version. If it throws, `unreadable` decides what happens. */
+  /** Converts a state of an older version to this version. If it throws, `unreadable` decides what happens. */
   readonly migrate?: (old: PersistedState, fromVersion: number) => PersistedState;
   /**
    * The new paths of renamed states, as in `{ charging: 'paying' }`. Their timers, invokes, history and idempotency keys
@@ -40,9 +40,8 @@ export interface DurableOptions {
    */
   readonly index?: readonly string[];
   /**
-   * What happens if the stored state is unusable. With `restart`, the actor starts from scratch. With `refuse`, it does
-   * not start, and nothing is changed. The default is `refuse` for keyed actors, and for timers, children and
-   * context fields that no longer match the machine. Otherwise it is `restart`.
+   * What happens if the stored state is unusable. With `refuse`, the default, the actor does not start, and nothing is
+   * changed. With `restart`, it starts from scratch.
    */
   readonly unreadable?: 'restart' | 'refuse';
   /**

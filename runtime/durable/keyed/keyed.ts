@@ -65,9 +65,6 @@ export const keyedWithRunner = (
     ...definition,
     // Timers must keep their wall-clock deadlines, because time passes while an actor is passivated.
     restore: { ...restore, delays: { '*': 'deadline' } as const },
-    // By default, refuse an unreadable state instead of starting from scratch, so that a faulty deployment destroys no
-    // data.
-    durable: { ...durable, unreadable: durable.unreadable ?? 'refuse' },
   };
   const settings = toKeyedSettings(actor, options, runner);
   const start = (hooks: ChildHooks, _incarnation: number, context?: ProgramContext): ChildHandle =>

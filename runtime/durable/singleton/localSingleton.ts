@@ -33,6 +33,7 @@ import {
 } from '../../core/messaging/envelope.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import type { Observer } from '../../core/runtimeWorld.ts';
+import { adoptState } from '../../core/state/adoptState.ts';
 import type { PendingRecord } from '../activation/actorRecord.ts';
 import { type Awaitable, andThen } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
@@ -83,10 +84,7 @@ export class LocalSingleton implements ChildHandle {
     this.id = id;
     this.#settings = settings;
     this.#store = new LocalSingletonStore(store, id);
-    // Take over a record that is stored under another process name. If several could be meant, none is taken over.
-    const ambiguousNames = this.#store.adopt();
-    if (ambiguousNames.length > 0)
-      world.log.warn('singleton_state_ambiguous', { unit: id, names: ambiguousNames.join(', ') });
+    adoptState(context);
     this.#monitor = new StorageMonitor(world, id, definition.name);
     this.#sender = randomId(random);
     const processId = processIds.get(store) ?? this.#sender;

@@ -4,6 +4,7 @@ import { decodeCbor } from '../../../../bus/codec.ts';
 import { toHex, utf8 } from '../../../../protocol/bytes.ts';
 import { sha256 } from '../../../../protocol/crypto.ts';
 import type { SingletonItem, StoredItem } from '../../../../storage/actorStorage.ts';
+import { type Claim, decodeClaims } from '../../../../storage/distributed/claims.ts';
 import { namespaceOf } from '../../../../storage/distributed/layout.ts';
 import { isActorState } from '../backup.ts';
 
@@ -28,6 +29,8 @@ export class Inventory {
   readonly definitions = new Map<string, DefinitionInventory>();
   /** The encoded entries of `world.store`. Undefined unless the items are from a database and list them all. */
   entries: Map<string, Uint8Array> | undefined;
+  /** The definitions that a namespace has adopted from another one. */
+  readonly claims: Claim[] = [];
   /** A hash of all items, by which a repeated restore recognises the same backup. */
   id = '';
 
@@ -65,6 +68,8 @@ export class Inventory {
     if (kind === 'store' || kind === 'entry') return;
     const definition = this.get(actor);
     this.definitions.set(actor, definition);
+    if (kind === 'shards')
+      this.claims.push(...decodeClaims(data).map((claim) => ({ ...claim, storedIn: namespaceOf(actor) })));
     if (kind === 'singleton') {
       const { entries, inbox } = decodeCbor(data) as SingletonItem;
       if (Object.keys(entries).length + inbox.length > 0) definition.singletons.set(name, entries);

@@ -36,10 +36,6 @@ class ExtraActorsError extends IsochronError {
   }
 }
 
-/** A singleton from a server has no process name, and matches the record of any process. */
-const isSameSingleton = (processName: string, others: DefinitionInventory['singletons']): boolean =>
-  others.has(processName) || others.has(unknownProcessName) || (processName === unknownProcessName && others.size > 0);
-
 export class Comparison {
   /** What the target had before this run. */
   readonly stored: Inventory;
@@ -66,7 +62,8 @@ export class Comparison {
     for (const [actor, { records, singletons }] of this.#definitions) {
       const stored = this.stored.get(actor);
       for (const [token, isActor] of records) if (isActor && stored.records.get(token)) keys.push(keyOf(token));
-      if ([...singletons.keys()].some((name) => isSameSingleton(name, stored.singletons))) keys.push(actor);
+      // A singleton or plain actor is the same actor under every process name.
+      if (singletons.size > 0 && stored.singletons.size > 0) keys.push(actor);
     }
     for (const [key, entry] of this.#backup.entries ?? [])
       if (compareBytes(this.stored.entries?.get(key) ?? entry, entry) !== 0) keys.push(key);
@@ -81,8 +78,7 @@ export class Comparison {
       for (const [token, isActor] of records)
         if (isActor && !backup.records.get(token)) keys.push(`${actor} '${keyOf(token)}'`);
       for (const name of singletons.keys())
-        if (!isSameSingleton(name, backup.singletons))
-          keys.push(name === unknownProcessName ? actor : `${name}/${actor}`);
+        if (backup.singletons.size === 0) keys.push(name === unknownProcessName ? actor : `${name}/${actor}`);
     }
     if (keys.length > 0) throw new ExtraActorsError(location, keys);
   }

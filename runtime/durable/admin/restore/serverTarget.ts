@@ -14,6 +14,7 @@ import { LayoutRegistry, readyState, registeredStates, usesCommitLog } from '../
 import { reshard } from '../../../../storage/commitLog/resharding.ts';
 import { createSharedActorStorage } from '../../../../storage/distributed/actorStorage.ts';
 import { Bucket } from '../../../../storage/distributed/bucket.ts';
+import { readClaims } from '../../../../storage/distributed/claims.ts';
 import * as layout from '../../../../storage/distributed/layout.ts';
 import { affects, type DataLoss, findDataLosses, sharedStreamsOwner } from '../../../../storage/distributed/losses.ts';
 import { RestoreMarkers } from '../../../../storage/distributed/restoreMarkers.ts';
@@ -192,6 +193,7 @@ export class ServerTarget implements RestoreTarget {
     const broker = this.#broker;
     this.#shardCounts = shardCounts;
     await this.#findLosses({ accepts: true });
+    await (await readClaims(new Bucket(broker, layout.actorsBucket(this.#cluster)))).add(this.#backup.claims);
     for (const [actor, shardCount] of Object.entries(shardCounts)) {
       const address = this.#addressOf(actor);
       const state = await new LayoutRegistry(broker, address, clock).state();

@@ -28,9 +28,6 @@ export const actorEvents = {
   receiver_failed: warn('the receiver of <actor> for <topic> threw an error, so the message was dropped: <error>', {
     fields: ['from', 'reason'],
   }),
-  workflow_repeats: warn(
-    "<unit> has finished and is being restarted, because its restart policy is 'permanent' by default. Use restart: 'transient' to run it once, or restart: 'permanent' to silence this",
-  ),
   worker_replaced: warn('the pool worker <unit> exited and is being replaced: <reason>', { fields: ['stack'] }),
   job_retrying: warn(
     "attempt <attempt> of the durable job '<key>' of <unit> failed, and the next is due in <delayMs> ms: <error>",
@@ -166,9 +163,6 @@ export const durableActorEvents = {
   }),
   singleton_taken: info('this process now runs the singleton <unit>'),
   singleton_lost: warn('this process no longer runs the singleton <unit>'),
-  singleton_state_ambiguous: warn(
-    '<unit> started from its initial state, because its store has states under several other system names: <names>',
-  ),
   too_few_shards: warn(
     '<unit>: <processes> processes share <shards> shards, so some of them run no actors. Raise the count with: isochron migrate --shards',
     { help: shardingHelp },

@@ -141,10 +141,13 @@ describe.each(kinds)("a migration of a task's input in a %s actor", (kind) => {
   });
 });
 
+/** The changes of a deployment that starts from scratch if it cannot read the state. */
+const restarting = (version = 1) => ({ durable: { version, unreadable: 'restart' } }) as const;
+
 test('a rollback resumes from the state that a faulty version has set aside', async () => {
   const it = await restartable('durable', plan({ entry: assign({ isOriginal: true }) }));
   await it.send('start');
-  await it.restart({ machine: plan({}, { name: 'running' }) });
+  await it.restart({ machine: plan({}, { name: 'running' }), changes: restarting() });
   await it.send('start');
   await it.restart();
   expect(await it.view()).toMatchObject({ value: 'active', context: { isOriginal: true } });
@@ -160,9 +163,9 @@ describe.each(['durable', 'singleton'] as const)('a %s actor whose state was rem
 
   test('resumes in a rollback, even after two faulty deployments', async () => {
     const it = await started();
-    await it.restart({ machine: plan({}, { name: 'running' }) });
+    await it.restart({ machine: plan({}, { name: 'running' }), changes: restarting() });
     await it.send('start');
-    await it.restart({ machine: plan({}, { name: 'live' }) });
+    await it.restart({ machine: plan({}, { name: 'live' }), changes: restarting() });
     await it.restart();
     await it.restart();
     expect(await it.view()).toMatchObject(original);
@@ -172,7 +175,7 @@ describe.each(['durable', 'singleton'] as const)('a %s actor whose state was rem
     const it = await started();
     const machine = plan({}, { name: 'running' });
     for (let attempt = 0; attempt < 2; attempt++) {
-      await it.restart({ machine, changes: { durable: { version: 2 } } });
+      await it.restart({ machine, changes: restarting(2) });
       await it.restart();
     }
     await it.restart({ machine, changes: { durable: { version: 2, renamed: { active: 'running' } } } });
@@ -181,7 +184,7 @@ describe.each(['durable', 'singleton'] as const)('a %s actor whose state was rem
 
   test('keeps its newer state if the old one returns much later', async () => {
     const it = await started();
-    await it.restart({ machine: plan({}, { name: 'running' }) });
+    await it.restart({ machine: plan({}, { name: 'running' }), changes: restarting() });
     await it.restart({ downMs: 8 * 24 * 3_600_000 });
     expect([(await it.view()).value, it.run.logged('state_recoverable').length]).toEqual(['new', 1]);
   });

@@ -17,7 +17,7 @@ import { testWorld } from '../../../support/runtime/runtime.ts';
 
 const stateKey = 'actor.node-1/courier';
 
-describe('an unusable state is logged, counted and set aside, and the actor starts from scratch', () => {
+describe('an unusable state', () => {
   const stored = (state: Readonly<Record<string, StoreValue>>, version: number | null = 1) => ({
     version,
     state: {
@@ -40,7 +40,7 @@ describe('an unusable state is logged, counted and set aside, and the actor star
       durable({ version: 2 }),
       'of version 1, not 2, and the definition has no `migrate`',
     ],
-    ['of a later version', stored({}, 3), courierDurable, 'of version 3, not 1, and the definition has no `migrate`'],
+    ['of a later version', stored({}, 3), courierDurable, 'of version 3, not 1: roll back'],
     ['whose migration throws', stored({}), durable({ version: 2, migrate: broken }), 'its migration failed: no'],
     ['without a version', stored({}, null), courierDurable, 'has no version'],
     [
@@ -72,11 +72,18 @@ describe('an unusable state is logged, counted and set aside, and the actor star
     ['that is not an object', 'nonsense', courierDurable, 'has no version'],
   ];
 
-  test.each(cases)('an entry %s', (_name, entry, options, why) => {
+  test.each(cases)('is kept, and the actor does not start: an entry %s', (_name, entry, options, why) => {
+    const world = testWorld();
+    world.world.store.put(stateKey, entry);
+    expect(() => startIncarnation(world, courier([], options))).toThrow(why);
+    expect([world.world.store.keys(''), world.world.store.get(stateKey)]).toEqual([[stateKey], entry]);
+  });
+
+  test.each(cases)("is logged, counted and set aside with 'restart': an entry %s", (_name, entry, options, why) => {
     const world = testWorld();
     const { store } = world.world;
     store.put(stateKey, entry);
-    const { exits, starts, state } = startIncarnation(world, courier([], options));
+    const { exits, starts, state } = startIncarnation(world, courier([], { ...options, unreadable: 'restart' }));
     expect([state(), starts(), exits]).toEqual(['awake.idle', 1, []]);
     expect(world.logged('restore_failed')).toMatchObject([{ level: 'warn', fields: { key: `${stateKey}.rejected` } }]);
     expect(world.logged('restore_failed')[0]?.fields.why).toContain(why);
@@ -85,12 +92,15 @@ describe('an unusable state is logged, counted and set aside, and the actor star
     expect(store.get(stateKey)).toMatchObject({ version: options.version, state: { value: { awake: 'idle' } } });
   });
 
-  test('an entry that a torn write has damaged', () => {
+  test('an entry that a torn write has damaged is set aside with `restart`', () => {
     const first = testWorld();
     const torn = createMemoryStore();
     startIncarnation(onStore(first, torn), courier()).send('send');
     const world = testWorld();
-    const { state } = startIncarnation(onStore(world, createMemoryStore({ image: torn.crash('tear') })), courier());
+    const { state } = startIncarnation(
+      onStore(world, createMemoryStore({ image: torn.crash('tear') })),
+      courier([], durable({ unreadable: 'restart' })),
+    );
     expect(state()).toBe('awake.idle');
     expect(world.logged('restore_failed')[0]?.fields.why).toBe('the stored state is damaged');
   });

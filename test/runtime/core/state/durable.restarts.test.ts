@@ -79,21 +79,21 @@ test('a version that returns after a rollback resumes from its own state', async
   const second = { version: 2, migrate: (old: PersistedState) => old };
   await run(counter, { version: 1 }, ['add', 'add']);
   expect((await run(counter, second, ['add'])).n).toBe(3);
-  expect((await run(counter, { version: 1 }, ['add'])).n).toBe(1);
+  expect((await run(counter, { version: 1, unreadable: 'restart' }, ['add'])).n).toBe(1);
   expect((await run(counter, second, ['add'])).n).toBe(4);
   expect((await run(counter, second, [])).n).toBe(4);
   expect(world.store.get('actor.node-1/one.rejected')).toMatchObject({ stored: { version: 1 } });
 });
 
-test('with unreadable: refuse, an actor does not start without its state, which stays unchanged', async () => {
+test('an actor does not start without its state, which stays unchanged', async () => {
   const { run, world } = onOneStore();
   await run(counter, { version: 2 }, ['add']);
   const before = world.store.get('actor.node-1/one');
-  const refused = run(counter, { version: 1, unreadable: 'refuse' }, []);
+  const refused = run(counter, { version: 1 }, []);
   await expect(refused).rejects.toMatchObject({ code: 'START_FAILED', reason: { code: 'STATE_UNREADABLE' } });
   expect(world.store.get('actor.node-1/one')).toEqual(before);
   const other = setup({}).createMachine({ initial: 'a', context: { n: 0 }, states: { a: {} } });
-  await expect(run(other, { version: 2, unreadable: 'refuse' }, [])).rejects.toMatchObject({ code: 'START_FAILED' });
+  await expect(run(other, { version: 2 }, [])).rejects.toMatchObject({ code: 'START_FAILED' });
   expect((await run(counter, { version: 2 }, ['add'])).n).toBe(2);
 });
 

@@ -321,7 +321,7 @@ test('a state from which a fact cannot be computed is set aside unchanged, and t
   const definition = defineActor({
     name: 'a',
     machine,
-    durable: { version: 2, migrate: (old) => old },
+    durable: { version: 2, migrate: (old) => old, unreadable: 'restart' },
     states: (state) => [state(fact('a.place'), ({ value }) => placeOf(value))],
   });
   const world = testWorld();

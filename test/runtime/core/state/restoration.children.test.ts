@@ -139,18 +139,12 @@ describe.each(['durable', 'singleton'] as const)('a finished %s actor', (kind) =
     expect([runs.count, (await it.view()).status]).toEqual([2, 'done']);
   });
 
-  test.each([
-    [{}, 1],
-    [{ restart: 'permanent' }, 0],
-  ] as const)(
-    'starts over under the permanent policy, with a warning unless that was chosen (%o)',
-    async (options, warnings) => {
-      const { runs, machine } = payout();
-      const it = await restartable(kind, machine, {}, options);
-      await it.send('pay');
-      expect([runs.count, it.run.logged('workflow_repeats').length]).toEqual([2, warnings]);
-    },
-  );
+  test('starts over under the permanent policy', async () => {
+    const { runs, machine } = payout();
+    const it = await restartable(kind, machine, {}, { restart: 'permanent' });
+    await it.send('pay');
+    expect(runs.count).toBe(2);
+  });
 });
 
 test('a keyed actor is passivated while its child machines only wait, and their timers wake it', async () => {
