@@ -113,7 +113,6 @@ const toSingletonResult = (child: DestinationChild, outcome: EventOutcome): Send
  * effect is stored. `send` returns a promise, unless the event was already committed or declined synchronously.
  */
 class CommitDestination extends ChildDestination {
-  readonly reportsSentEvents = true;
   /** The senders that are waiting, oldest first. There can be several, because one object can be sent repeatedly. */
   readonly #receipts = new Map<AnyEventObject, Receipt[]>();
 

@@ -6,13 +6,17 @@ const transferLists = new WeakMap<object, readonly Transferable[]>();
 
 /**
  * Marks `buffers` inside `value` for zero-copy transfer, and returns `value`. When the value is sent to a thread, the
- * buffers move with it and become empty in the sender. An inline actor receives the value itself, and a process
- * receives a copy.
+ * buffers move with it and become empty in the sender. An inline actor or job receives the value itself, and a process
+ * receives a copy. A queue does not copy such a value, even if `buffers` is empty, so do not change it afterwards.
  */
 export const transfer = <T extends object>(value: T, buffers: readonly Transferable[]): T => {
   transferLists.set(value, buffers);
   return value;
 };
+
+/** Copies a value that is about to wait in a queue, unless its sender has handed it over with `transfer`. */
+export const copyUnlessTransferred = <T>(value: T, copy: (value: T) => unknown): T =>
+  typeof value !== 'object' || value === null || transferLists.has(value) ? value : (copy(value) as T);
 
 const noBuffers: readonly Transferable[] = [];
 

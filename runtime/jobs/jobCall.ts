@@ -6,7 +6,6 @@ import { IsochronError } from '../../protocol/errors.ts';
 import { Fifo } from '../base/fifo.ts';
 import { describeExit, type ExitReason } from '../core/child/exitReason.ts';
 import type { RunOptions } from '../core/definition/job.ts';
-import { copyInput, unchangedInput } from '../core/messaging/copyEvent.ts';
 import type { MailboxOptions } from '../core/messaging/mailbox.ts';
 import type { OutgoingCalls } from '../durable/activation/outgoingCalls.ts';
 import type { TraceContext } from '../world/world.ts';
@@ -35,12 +34,10 @@ export interface JobCallHooks {
 
 export class JobCall {
   readonly callId: number;
-  readonly input: unknown;
+  input: unknown;
   readonly #hooks: JobCallHooks;
   readonly #onSettled: (outcome: JobCallOutcome) => void;
   #cleanups: (() => void)[] | undefined;
-  /** A copy of the input from before the first inline attempt. */
-  #preservedInput: unknown;
   failedAttempts: number;
   /** Whether the current attempt has exceeded its time limit. */
   isOverdue = false;
@@ -64,17 +61,6 @@ export class JobCall {
 
   get outgoingCalls(): OutgoingCalls | undefined {
     return this.#hooks.outgoingCalls;
-  }
-
-  /**
-   * Returns the input for an attempt in this thread, which could change it for the later attempts. A durable job shares
-   * its input with its stored state and its dead letter. Any other job first gets the caller's own object.
-   */
-  nextInlineInput(hasRetries: boolean): unknown {
-    if (this.isDurable) return copyInput(this.input);
-    if (this.#preservedInput !== undefined) return unchangedInput(this.input, this.#preservedInput);
-    if (hasRetries) this.#preservedInput = copyInput(this.input);
-    return this.input;
   }
 
   beforeStart(): Promise<unknown> | undefined {

@@ -29,11 +29,12 @@ import type { ExitReason } from '../core/child/exitReason.ts';
 import type { PoolStatus, RunOptions } from '../core/definition/job.ts';
 import { UnitStateError } from '../core/errors.ts';
 import { isInWatchedDispatch } from '../core/instance/watchedDispatch.ts';
+import { copyInput } from '../core/messaging/copyEvent.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import type { MailboxOptions } from '../core/messaging/mailbox.ts';
 import { decodeValue } from '../core/state/values.ts';
 import { hasBroker } from '../durable/openStorage.ts';
-import { getTransferList, transfer } from '../isolation/transfer.ts';
+import { copyUnlessTransferred, getTransferList, transfer } from '../isolation/transfer.ts';
 import { type Backoff, backoffDelayMs } from '../options/backoff.ts';
 import { startProgram } from '../supervisor/tree.ts';
 import type { JobReport } from './defineJob.ts';
@@ -209,7 +210,8 @@ export class JobPool implements ChildHandle, WorkerHooks {
     const { clock } = this.#context.world;
     return new Promise((resolve, reject) => {
       const hooks = { resolve, reject, onProgress: onProgress && bindToCurrentContext(onProgress) };
-      const call = this.#createCall(input, hooks, 0);
+      const isInline = this.#options.isolation === 'inline';
+      const call = this.#createCall(isInline ? copyUnlessTransferred(input, copyInput) : input, hooks, 0);
       if (signal !== undefined) call.onEnd(this.#abortListeners.on(signal, (reason) => this.#cancel(call, reason)));
       if (withinMs !== undefined) {
         const onTimeout = (): void => this.#cancel(call, new DeadlineError(`a job of ${this.id}`, withinMs));
@@ -217,6 +219,9 @@ export class JobPool implements ChildHandle, WorkerHooks {
         call.onEnd(() => clock.cancel(timer));
       }
       this.#enqueue(call);
+      // A thread or process that has taken the job at once already has a copy for the first attempt.
+      if (!isInline && (call.state === 'waiting' || this.#options.job.retries > 0))
+        call.input = copyUnlessTransferred(input, copyInput);
     });
   }
 
@@ -300,7 +305,8 @@ export class JobPool implements ChildHandle, WorkerHooks {
       });
     try {
       const isIsolated = isolation !== 'inline';
-      const input = isIsolated ? call.input : call.nextInlineInput(job.retries > 0);
+      // An inline attempt could change the input of later attempts, or of a durable job's stored state.
+      const input = !isIsolated && (call.isDurable || job.retries > 0) ? copyInput(call.input) : call.input;
       worker.send(transfer({ type: 'job', call: call.callId, input, isIsolated }, getTransferList(input)));
     } catch (error) {
       worker.attemptTimer.cancel();

@@ -7,6 +7,7 @@ import type { ChildHandle, ChildHooks, Isolation, ProgramContext } from '../core
 import { describeExit, type ExitReason } from '../core/child/exitReason.ts';
 import type { JobDefinition } from '../core/definition/job.ts';
 import { toExitReason } from '../core/errors.ts';
+import { copyRequest } from '../core/messaging/copyEvent.ts';
 import type { ActorRouter } from '../core/messaging/recipient.ts';
 import { decodeValue } from '../core/state/values.ts';
 import { findDifferentFile } from '../isolation/codeVersion.ts';
@@ -75,7 +76,8 @@ export class Worker implements ChildHooks {
     const { reach: router } = options.context;
     const calls: CallRouter = {
       pool: (job, name) => (this.#callTarget as CallRouter).pool(job, name),
-      request: (...request) => (this.#callTarget as CallRouter).request(...request),
+      request: (to, event, requestOptions) =>
+        (this.#callTarget as CallRouter).request(to, ...copyRequest(event, requestOptions)),
     };
     this.#hostCalls = new HostCalls(calls, (reply) => this.send(reply));
     this.#router = {

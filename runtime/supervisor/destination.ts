@@ -8,6 +8,7 @@ import { describeExit, type ExitReason } from '../core/child/exitReason.ts';
 import type { AnyDefinition } from '../core/definition/define.ts';
 import { UnitNotFoundError, UnitStateError } from '../core/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
+import { copyQueuedEvent } from '../core/messaging/copyEvent.ts';
 import { type DeadLetterSource, toStoppedDeadLetter } from '../core/messaging/deadLetterQueue.ts';
 import type { Addressee } from '../core/messaging/deadLetters.ts';
 import { type EventOutcome, externalEnvelope, type ReportListener } from '../core/messaging/envelope.ts';
@@ -15,6 +16,7 @@ import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import type { Mailbox, SendResult } from '../core/messaging/mailbox.ts';
 import type { StoredEvent } from '../core/messaging/recipient.ts';
 import type { Observer } from '../core/runtimeWorld.ts';
+import { copyUnlessTransferred } from '../isolation/transfer.ts';
 import type { ChildDefinition } from './tree.ts';
 
 export interface Destination {
@@ -23,8 +25,8 @@ export interface Destination {
   readonly deadLetters: DeadLetterSource | undefined;
   /** The target for requests, which only keyed actors accept. */
   readonly keyed?: KeyedActorTarget;
-  /** Whether observations name the event that caused them (`sentEvent`), because several may wait for one commit. */
-  readonly reportsSentEvents?: boolean;
+  /** Whether `send` could now keep the event object beyond the call. Senders then pass it through `eventFor`. */
+  readonly retainsEvents?: boolean;
   send(event: AnyEventObject, onReport?: ReportListener): SendResult;
   /** Tells a waiting sender that its event's effect is stored, or that the event has become a dead letter. */
   settle?(event: AnyEventObject, outcome: EventOutcome): void;
@@ -48,6 +50,10 @@ export interface Destination {
   peek(): MachineView | Promise<MachineView | undefined>;
   watch(observer: Observer | undefined, wantsEmitted: boolean): void;
 }
+
+/** Returns the object to send, which is a copy if it has to wait, because its sender may change or share the original. */
+export const eventFor = (destination: Destination, event: AnyEventObject): AnyEventObject =>
+  destination.retainsEvents ? copyUnlessTransferred(event, copyQueuedEvent) : event;
 
 /** What a destination needs from a supervised child. */
 export interface DestinationChild {
@@ -94,6 +100,10 @@ export class ChildDestination implements Destination {
     const { kind, definition } = this.child.baseDefinition;
     if (kind === 'program') return definition.actor ?? this.unit?.byKey?.definition;
     return kind === 'actor' ? definition : undefined;
+  }
+
+  get retainsEvents(): boolean {
+    return this.child.baseDefinition.kind !== 'actor' || !this.child.mailbox.isReady;
   }
 
   get deadLetters(): DeadLetterSource | undefined {

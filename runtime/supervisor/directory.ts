@@ -17,7 +17,7 @@ import {
 } from '../core/messaging/recipient.ts';
 import { rejectSend } from '../core/messaging/sendResult.ts';
 import type { RuntimeWorld } from '../core/runtimeWorld.ts';
-import type { Destination, DestinationChild, DurableExtension } from './destination.ts';
+import { type Destination, type DestinationChild, type DurableExtension, eventFor } from './destination.ts';
 import { DetachedCrashes } from './detachedCrashes.ts';
 import { type ChildDefinition, childNameOf, leafChildrenOf } from './tree.ts';
 import { TreeDrain } from './treeDrain.ts';
@@ -185,7 +185,7 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
    */
   send(id: string, event: AnyEventObject): SendResult {
     const destination = this.resolve(id);
-    if (destination !== undefined) return destination.send(event);
+    if (destination !== undefined) return destination.send(eventFor(destination, event));
     this.undelivered({ id, actor: 'none', incarnation: 0 }, event, 'stopped');
     if (this.#durableKinds.has(this.hostIdOf(id))) return rejectSend(id, 'stopped');
     if (this.lastingPlace(id) !== undefined) this.checkAddress(parseActorId(id).name, id);

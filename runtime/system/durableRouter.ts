@@ -4,6 +4,7 @@ import type { Clock } from '../../timing/clock.ts';
 import { markHandled } from '../../timing/promises.ts';
 import { DeadlineError } from '../../timing/waiting.ts';
 import type { RequestOptions, RequestOutcome } from '../core/definition/replies.ts';
+import { copyQueuedEvent } from '../core/messaging/copyEvent.ts';
 import type { DurableRouter, PoolFinder } from '../core/messaging/recipient.ts';
 import { withRemainingTime } from '../core/messaging/remainingTime.ts';
 import type { Child } from '../supervisor/child.ts';
@@ -31,7 +32,8 @@ export const createDurableRouter = ({
 
   const send: DurableRouter['send'] = (id, event) => {
     const childId = directory.hostIdOf(id);
-    const result = waits.whenAvailable(childId, () => directory.send(id, event));
+    const sent = waits.mustWait(childId) ? copyQueuedEvent(event) : event;
+    const result = waits.whenAvailable(childId, () => directory.send(id, sent));
     if (typeof result === 'boolean') return result;
     return markHandled(result.catch(() => unlessInterrupted(childId, result)));
   };

@@ -47,12 +47,16 @@ export class SiblingWaits {
     return !hasFinished;
   }
 
+  mustWait(childId: string): boolean {
+    return this.#queuesByChild.has(childId) || this.isUnavailable(childId);
+  }
+
   /**
    * Makes a call once the child serves calls, and after the calls that are already queued for it.
    * @throws DeadlineError, or the reason of `signal`
    */
   whenAvailable<T>(childId: string, call: () => T, options: WaitOptions = {}): T | Promise<Awaited<T>> {
-    if (!this.#queuesByChild.has(childId) && !this.isUnavailable(childId)) return call();
+    if (!this.mustWait(childId)) return call();
     const { signal, withinMs = Number.POSITIVE_INFINITY } = options;
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();

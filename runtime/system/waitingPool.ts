@@ -1,7 +1,9 @@
 /** The pool handle of a durable task or job. Its calls wait for the pool to start, and continue after it restarts. */
 import type { Clock } from '../../timing/clock.ts';
 import type { Pool, RunOptions } from '../core/definition/job.ts';
+import { copyInput } from '../core/messaging/copyEvent.ts';
 import { withRemainingTime } from '../core/messaging/remainingTime.ts';
+import { copyUnlessTransferred } from '../isolation/transfer.ts';
 import { PoolStoppedError } from '../jobs/jobCall.ts';
 import type { Child } from '../supervisor/child.ts';
 import type { Directory } from '../supervisor/directory.ts';
@@ -28,13 +30,23 @@ export const waitingForPool = <Input, Output>(
   /** A job without an id may have begun when its pool stops, so it is never repeated. */
   const runOnce = async (input: Input, options: RunOptions): Promise<Output> => {
     const getOptions = withRemainingTime(clock, options);
-    return waits.whenAvailable(pool.id, () => pool.run(input, getOptions()), options);
+    const copy = waits.mustWait(pool.id) ? copyUnlessTransferred(input, copyInput) : input;
+    return waits.whenAvailable(pool.id, () => pool.run(copy, getOptions()), options);
+  };
+  /** The input is copied, because the caller may change it before the call is repeated. */
+  const repeatWithInput = <Options extends RunOptions, T>(
+    input: Input,
+    options: Options,
+    call: (input: Input, options: Options) => Promise<T>,
+  ): Promise<T> => {
+    const copy = copyInput(input) as Input;
+    return repeat(options, (current) => call(copy, current));
   };
   return {
     ...pool,
     run: (input, options = {}) =>
-      options.id === undefined ? runOnce(input, options) : repeat(options, (current) => pool.run(input, current)),
-    submit: (input, options) => repeat(options, (current) => pool.submit(input, current)),
+      options.id === undefined ? runOnce(input, options) : repeatWithInput(input, options, pool.run),
+    submit: (input, options) => repeatWithInput(input, options, pool.submit),
     resultOf: (id, options = {}) => repeat(options, (current) => pool.resultOf(id, current)),
     statusOf: (id) => repeat({}, () => pool.statusOf(id)),
     cancel: (id) => repeat({}, () => pool.cancel(id)),

@@ -3,7 +3,6 @@
 import type { AnyEventObject } from 'xstate';
 import { IsochronError } from '../../protocol/errors.ts';
 import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
-import { isPlainObject } from '../../protocol/valueTypes.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import { DeadlineError, rejectOnAbort } from '../../timing/waiting.ts';
@@ -14,9 +13,11 @@ import type { ExitReason } from '../core/child/exitReason.ts';
 import { ActorEndedError, MachineStartError, UnitStateError } from '../core/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { WaitOptions } from '../core/messaging/actorRef.ts';
+import { exposeCaller } from '../core/messaging/caller.ts';
 import { checkEvent } from '../core/messaging/mailbox.ts';
 import type { Notice } from '../core/messaging/notices.ts';
 import type { Observer } from '../core/runtimeWorld.ts';
+import { eventFor } from '../supervisor/destination.ts';
 import type { RunningTree } from './runningTree.ts';
 
 /** The default timeout. It is long enough for a restart with backoff. */
@@ -205,8 +206,9 @@ export const ask = <T>(
   new Promise((resolve, reject) => {
     const wait = new PendingWait(resolve, reject, abortSignal);
     const destination = tree.resolve(id);
-    // Concurrent calls may pass the same object, so each sends a copy by which it recognises its dispatch.
-    const event = destination?.reportsSentEvents && isPlainObject(givenEvent) ? { ...givenEvent } : givenEvent;
+    checkEvent(givenEvent);
+    // Concurrent calls may pass the same object, so each recognises its dispatch and its dead letter by its copy.
+    const event = destination === undefined ? givenEvent : eventFor(destination, exposeCaller(givenEvent));
     let isReceived = false;
     const onNotice = (notice: Notice): void => {
       if (notice.type === 'deadLetter' && notice.event === event) {
@@ -236,8 +238,8 @@ export const ask = <T>(
       if (!wait.isSettled) checkView(event, await tree.look(id));
     };
     try {
-      checkEvent(event);
-      if (destination?.sendAndRead === undefined) void tree.send(id, event);
+      if (destination === undefined) void tree.send(id, event);
+      else if (destination.sendAndRead === undefined) void destination.send(event);
       else
         destination
           .sendAndRead(event, abortSignal)

@@ -75,13 +75,14 @@ export class DeferredEvents {
 
   /** Defers an unhandled event if the definition says so and there is space. */
   offer(
-    event: AnyEventObject,
+    unhandled: AnyEventObject,
     log: Log,
-    arrival = internalEnvelope(event),
+    arrival = internalEnvelope(unhandled),
   ): 'deferred' | 'overflow' | 'invalid' | 'unhandled' {
-    if (!this.defers(event)) return 'unhandled';
+    if (!this.defers(unhandled)) return 'unhandled';
     if (this.size >= deferredEventsMax) return 'overflow';
-    const sent = this.#isTransactional ? copyEvent(arrival.event) : arrival.event;
+    const sent = copyEvent(arrival.event);
+    const event = this.#isTransactional ? unhandled : copyEvent(unhandled);
     const base = arrival.source === 'external' ? externalEnvelope(sent) : internalEnvelope(event);
     const entry = { event, envelope: { ...base, id: arrival.id, isResent: arrival.isResent } };
     const stored = this.#durable !== undefined && isStorable(event) ? encodeEntry(entry) : undefined;

@@ -51,5 +51,6 @@ const shareOtherProperties = (source: object, copy: object): void => {
   }
 };
 
-/** Copies any typed array. `Buffer` overrides `slice` with a version that does not copy. */
-const copyTypedArray = (bytes: ArrayBufferView): unknown => Uint8Array.prototype.slice.call(bytes);
+/** Copies a typed array, unless it views shared memory. `Buffer` overrides `slice` with a version that does not copy. */
+const copyTypedArray = (bytes: ArrayBufferView): unknown =>
+  bytes.buffer[Symbol.toStringTag] === 'SharedArrayBuffer' ? bytes : Uint8Array.prototype.slice.call(bytes);

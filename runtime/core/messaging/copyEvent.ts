@@ -1,20 +1,23 @@
 /**
- * Protects an event that may be stored or delivered again. A schema or a handler can change its event in place before it
- * throws, and the dead letter would otherwise hold the changed event.
+ * Protects an event or an input that is queued, stored or delivered again. Its sender can change it while it waits. A
+ * schema or a handler can change its event in place before it throws, and the dead letter would then hold that event.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { AnyEventObject } from 'xstate';
 import { isPlainObject } from '../../../protocol/valueTypes.ts';
+import type { RequestOptions } from '../definition/replies.ts';
 import { deepCopy } from '../machine/deepCopy.ts';
 import { isStorable } from '../state/values.ts';
 import { callerOf, hideCaller, withCaller } from './caller.ts';
+
+const isData = (value: object): boolean => ArrayBuffer.isView(value) || isStorable(value);
 
 const copyStorableFields = <T extends object>(source: T): T => {
   const copy = { ...source } as Record<string, unknown>;
   let copies: Map<unknown, unknown> | undefined;
   for (const name of Object.keys(copy)) {
     const value = copy[name];
-    if (typeof value !== 'object' || value === null || !isStorable(value)) continue;
+    if (typeof value !== 'object' || value === null || !isData(value)) continue;
     copies ??= new Map();
     copy[name] = deepCopy(value, copies);
   }
@@ -34,10 +37,17 @@ export const copyEvent = (event: AnyEventObject): AnyEventObject => hideCaller(c
  */
 export const copyInput = (input: unknown): unknown => {
   if (typeof input !== 'object' || input === null) return input;
-  if (isStorable(input)) return deepCopy(input);
-  if (!isPlainObject(input) || Object.values(input).some((field) => typeof field === 'function')) return input;
+  if (!isPlainObject(input)) return isData(input) ? deepCopy(input) : input;
+  if (Object.values(input).some((field) => typeof field === 'function')) return input;
   return Object.setPrototypeOf(copyStorableFields(input), Object.getPrototypeOf(input) as object | null);
 };
+
+/** Copies the event and the input of a request that may have to wait. */
+export const copyRequest = (event: AnyEventObject, options: RequestOptions | undefined) =>
+  [
+    copyQueuedEvent(event),
+    options?.input === undefined ? options : { ...options, input: copyInput(options.input) },
+  ] as const;
 
 /**
  * Returns an input as it was when `copyInput` made `preserved`. The original is preferred while it is unchanged, because

@@ -131,13 +131,18 @@ export class Mailbox {
     return oldest === undefined ? 0 : this.#host.clock.elapsed() - oldest.atMs;
   }
 
+  /** Whether a message that is posted now would be handled before `post` returns. */
+  get isReady(): boolean {
+    const receiver = this.#receiver;
+    return !this.#host.scheduler.busy && receiver !== undefined && this.depth === 0 && !this.#isAtCapacity(receiver);
+  }
+
   /** Handles a message at once if the system is idle and the child is up, and otherwise queues it. */
   post(envelope: Envelope): SendResult {
     const { scheduler } = this.#host;
     this.#meters?.recordEnqueue(this.depth);
-    if (scheduler.busy || this.#receiver === undefined || this.depth > 0 || this.#isAtCapacity(this.#receiver))
-      return this.#enqueue(envelope);
     const receiver = this.#receiver;
+    if (receiver === undefined || !this.isReady) return this.#enqueue(envelope);
     const trace = this.#host.tracing?.here();
     scheduler.begin();
     try {

@@ -27,7 +27,7 @@ import { delay } from '../../../timing/waiting.ts';
 import type { JobDefinition, Pool } from '../../core/definition/job.ts';
 import { errorCode } from '../../core/errors.ts';
 import type { JobEvent } from '../../core/machine/taskLogic.ts';
-import { copyInput, copyQueuedEvent } from '../../core/messaging/copyEvent.ts';
+import { copyRequest } from '../../core/messaging/copyEvent.ts';
 import type { ActorRouter, EventOrigin, PoolFinder, StoredEvent } from '../../core/messaging/recipient.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import type { World } from '../../world/world.ts';
@@ -154,10 +154,9 @@ export class Outbox {
     };
     const pool: PoolFinder = (job, name) => this.#createPool(job, name, isInAction);
     const request: ActorRouter['request'] = async (id, event, options) => {
-      // The caller may change its objects during the wait.
-      const request = [id, copyQueuedEvent(event), options && { ...options, input: copyInput(options.input) }] as const;
+      const request = copyRequest(event, options);
       if (!(await this.#waitForTurn(router.lastingPlace?.(id)))) return neverSettle();
-      return this.#isClosed ? { outcome: 'failed', reason: 'stopped' } : this.calls.request(...request);
+      return this.#isClosed ? { outcome: 'failed', reason: 'stopped' } : this.calls.request(id, ...request);
     };
     return {
       request,

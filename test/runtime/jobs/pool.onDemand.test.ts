@@ -41,7 +41,12 @@ const open = async () => {
   const options = {
     ...{ job: job as JobDefinition, workers, permanentWorkers: 1 },
     isolation: 'inline',
-    ...{ queue: defaultMailbox, backoff: defaultBackoff, attemptTimeoutMs: Number.POSITIVE_INFINITY },
+    ...{
+      queue: defaultMailbox,
+      retryBackoff: defaultBackoff,
+      restartBackoff: defaultBackoff,
+      attemptTimeoutMs: Number.POSITIVE_INFINITY,
+    },
     storage: { keepMs: 1_000, runsHere: true, shutdown: 1_000 },
   } as const;
   const child = program({
