@@ -19,7 +19,7 @@ import { warnNotInspectable } from '../world/inspection.ts';
 import { ActorSystem } from './actorSystem.ts';
 import type { CreateSystemOptions } from './createSystemOptions.ts';
 import { openWorld, type WorldHandle } from './libraryWorld.ts';
-import { warnIfModuleMissing } from './missingModules.ts';
+import { checkModulesExist } from './missingModules.ts';
 import { trackSignals } from './processExit.ts';
 import { checkHasStore, lacksNamespace, refuseMissingNamespace, sharedDefinitionsOf } from './storageOptions.ts';
 
@@ -63,7 +63,7 @@ const startSystem = async (options: CreateSystemOptions): Promise<ActorSystem> =
   checkNesting(options.tree);
   const root = supervisorChild(options.tree);
   checkHasStore(root, options);
-  warnIfModuleMissing(root);
+  checkModulesExist(root);
   const { world, close } = await resolveWorld(options);
   if (lacksNamespace(root, options)) await refuseMissingNamespace(root, options.tree.name, world).finally(close);
   autoRunDueCallbacks(world.clock);

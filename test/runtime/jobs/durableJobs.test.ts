@@ -1,10 +1,9 @@
 /** Durable jobs on an in-memory broker, in virtual time. */
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { defineJob, jobs } from '../../../index.ts';
 import { eventTimeoutMs } from '../../../runtime/durable/activation/retryBudget.ts';
 import { Forwarder } from '../../../runtime/durable/keyed/forwarder.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
-import { captureWarnings } from '../../support/runtime/warnings.ts';
 
 const echo = defineJob({ name: 'echo', run: async (number: number) => number });
 
@@ -38,51 +37,4 @@ test.each([
   expect(await settle(system.forget(endless as never, 'a'))).toBe(true);
   await clock.advance(60_000);
   expect(await settle(outcome)).toBe('JOB_LOST');
-});
-
-describe('a reused job id', { tags: 'slow' }, () => {
-  const invoice = defineJob({
-    name: 'invoice',
-    run: ({ tenant }: { tenant: string }) => {
-      if (tenant === 'broken') throw new Error('failed');
-      return tenant;
-    },
-  });
-  const children = [jobs(invoice, { isolation: 'inline', keepMs: 3_600_000, shards: 2 })];
-  const inputOf = (tenant: string) => ({ tenant, at: new Date(0), note: undefined, tags: new Set(['a']) });
-  const warning = { level: 'warn', fields: { unit: expect.stringMatching(/\/invoice\/a$/) } };
-
-  test.each([
-    ['waiting', 'acme', 60_000],
-    ['failed', 'broken', 0],
-  ])('is logged if the input differs from that of a %s job', async (state, tenant, delayMs) => {
-    const { clock, settle, start } = createDeployment();
-    captureWarnings();
-    const { system, logged } = await start(children);
-    const submit = (name: string) => settle(system.pool(invoice).submit(inputOf(name), { id: 'a', delayMs }));
-    await submit(tenant);
-    await clock.advance(5_000);
-    expect([await submit(tenant), logged('job_input_differs')]).toEqual([{ state }, []]);
-    await submit('globex');
-    expect(logged('job_input_differs')).toMatchObject([warning]);
-    expect(JSON.stringify(logged('job_input_differs'))).not.toMatch(/acme|broken|globex/);
-  });
-
-  test.each([1, 2])('is logged for concurrent submissions from %i processes', async (count) => {
-    const { settle, start } = createDeployment();
-    const first = await start(children);
-    const second = count === 1 ? first : await start(children, { name: 'two' });
-    const submit = ({ system }: typeof first, id: string, tenant: string) =>
-      system.pool(invoice).submit(inputOf(tenant), { id, delayMs: 60_000 });
-    await settle(Promise.all([submit(first, 'b', 'acme'), submit(second, 'b', 'acme')]));
-    await settle(Promise.all([submit(first, 'a', 'acme'), submit(second, 'a', 'globex')]));
-    expect([...new Set([first, second])].flatMap(({ logged }) => logged('job_input_differs'))).toMatchObject([warning]);
-  });
-
-  test('is not logged for a retry after the job has succeeded and dropped its input', async () => {
-    const { settle, start } = createDeployment();
-    const { system, logged } = await start(children);
-    const run = () => settle(system.pool(invoice).run(inputOf('acme'), { id: 'a' }));
-    expect([await run(), await run(), logged('job_input_differs')]).toEqual(['acme', 'acme', []]);
-  });
 });

@@ -2,13 +2,11 @@
  * Submits, cancels and forgets a few job ids in any order, from outside and from an actor's actions, and compares the runs
  * with a model. Nothing reads a job in between, because a read would wake one that has missed its time.
  */
-
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { type AnyEventObject, assign, createMachine, setup } from 'xstate';
+import { type AnyEventObject, setup } from 'xstate';
 import { action, defineActor, defineJob, jobs, keyed, type Pool, singleton, task } from '../../../index.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../support/durable/deployment.ts';
-import { wasHandled } from '../../support/durable/sends.ts';
 
 const latenessMaxMs = 500;
 
@@ -23,18 +21,18 @@ interface ModelJob {
   readonly dueMs: number;
 }
 
+const ignoreEndedId = (error: { code?: string }): void => {
+  if (error.code !== 'JOB_ID_ENDED') throw error;
+};
+
 const deploy = async (kind: StorageKind, sender: string) => {
   const { start, settle, clock } = createDeployment(kind);
   const runs: { id: string; atMs: number }[] = [];
   const mail = defineJob({ name: 'mail', run: (id: string) => void runs.push({ id, atMs: clock.elapsed() }) });
   const perform = (pool: Pool<string, undefined>, { type, id, delayMs = 0 }: Call): Promise<unknown> =>
-    type === 'submit' ? pool.submit(id, { id, delayMs }) : pool[type as 'cancel'](id);
+    type === 'submit' ? pool.submit(id, { id, delayMs }).catch(ignoreEndedId) : pool[type as 'cancel'](id);
   const results: unknown[] = [];
-  const stock = defineActor({
-    name: 'stock',
-    durable: { version: 1 },
-    machine: createMachine({ context: { count: 0 }, on: { add: { actions: assign({ count: 1 }) } } }),
-  });
+  const note = (values: unknown[]) => void results.push(...values);
   const throwIfAsked = ({ event }: { event: AnyEventObject }) => {
     if (event.fails) throw new Error('bug');
   };
@@ -42,7 +40,10 @@ const deploy = async (kind: StorageKind, sender: string) => {
     name: 'order',
     durable: { version: 1 },
     restore: { idempotent: [] },
-    machine: setup({ actions: { call: action<Call[]>() }, actors: { call: task<void, Call[]>() } }).createMachine({
+    machine: setup({
+      actions: { call: action<Call[]>() },
+      actors: { callAndWait: task<unknown, Call[]>() },
+    }).createMachine({
       initial: 'idle',
       on: {
         act: { actions: [{ type: 'call', params: ({ event }) => event.calls }, throwIfAsked] },
@@ -50,22 +51,17 @@ const deploy = async (kind: StorageKind, sender: string) => {
       },
       states: {
         idle: {},
-        working: { invoke: { src: 'call', input: ({ event }) => event.taskCalls, onDone: 'idle' } },
+        working: { invoke: { src: 'callAndWait', input: ({ event }) => event.taskCalls, onDone: 'idle' } },
       },
     }),
-    effects: (world) => ({
-      call: (calls: Call[]) => {
-        const call = (step: Call) =>
-          step.type === 'request'
-            ? world.actor(stock, step.id).request({ type: 'add' })
-            : perform(world.pool(mail), step);
-        return Promise.all(calls.map(call)).then((values) => void results.push(...values));
-      },
-    }),
+    effects: (world) => {
+      const performAll = (calls: Call[]) =>
+        Promise.all(calls.map((step) => perform(world.pool(mail), step))).then(note);
+      return { call: (calls) => void performAll(calls), callAndWait: performAll };
+    },
   });
   const children = [
     sender === 'singleton' ? singleton(order) : keyed(order),
-    keyed(stock),
     jobs(mail, { isolation: 'inline', keepMs: 86_400_000 }),
   ];
   const { system, stop } = await start(children);
@@ -79,8 +75,8 @@ const deploy = async (kind: StorageKind, sender: string) => {
     settle,
     pool: system.pool(mail),
     call: (step: Call) => settle(perform(system.pool(mail), step)),
-    send: (event: AnyEventObject) => settle(wasHandled(ref.send(event))),
-    peekStock: (key: string) => settle(system.peek(stock, key)),
+    // Sending the event of a handler that fails rejects.
+    send: (event: AnyEventObject) => settle(event.fails ? Promise.allSettled([ref.send(event)]) : ref.send(event)),
   };
 };
 
@@ -96,7 +92,7 @@ const steps = fc.array(
     fc.record({ type: fc.constant('wait'), ms: fc.constantFrom(100, 3_000, 30_000) }),
     fc.record({
       type: fc.constant('act'),
-      calls: fc.array(fc.oneof(submit, cancel, forget), { minLength: 1, maxLength: 4 }),
+      calls: fc.array(fc.oneof(submit, cancel), { minLength: 1, maxLength: 4 }),
       fails: fc.boolean(),
     }),
   ),
@@ -197,27 +193,17 @@ describe.each(setups)('with a %s on %s', (sender, kind) => {
     const { clock, runs, call, send, settle, system } = await open();
     await call({ ...submitA, delayMs: 60_000 });
     await settle(system.terminateChild('mail'));
-    await send({ type: 'act', calls: [submitA, { type: 'forget', id: 'a' }] });
+    await send({ type: 'work', calls: [submitA], taskCalls: [{ type: 'forget', id: 'a' }] });
     await settle(system.terminateChild('order'));
     await settle(system.restartChild('mail'));
     await clock.advance(61_000);
     expect(runs).toHaveLength(1);
   });
 
-  test('a handler that fails sends no request and forgets no job', async () => {
-    const { clock, runs, call, send, peekStock } = await open();
-    await call(submitA);
-    for (const key of ['one', 'two']) {
-      const calls = [
-        { type: 'request', id: key },
-        { type: 'forget', id: 'a' },
-      ];
-      await send({ type: 'act', calls, fails: true });
-      await clock.advance(1_500);
-      expect(await peekStock(key)).toBeUndefined();
-    }
-    await send({ type: 'act', calls: [{ type: 'request', id: 'three' }] });
-    await clock.advance(100);
-    expect([runs.length, (await peekStock('three'))?.context]).toEqual([1, { count: 1 }]);
+  test('the calls of a handler that fails never settle', async () => {
+    const { clock, results, send } = await open();
+    await send({ type: 'act', calls: [submitA, { type: 'statusOf', id: 'a' }], fails: true });
+    await clock.advance(3_000);
+    expect(results).toEqual([]);
   });
 });

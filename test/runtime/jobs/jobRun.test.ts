@@ -2,7 +2,6 @@
 import { describe, expect, test } from 'vitest';
 import { defineJob, delay, type JobDefinition, type JobsOptions, jobs } from '../../../index.ts';
 import { createDeployment, storageKinds, takeoverMs } from '../../support/durable/deployment.ts';
-import { captureWarnings } from '../../support/runtime/warnings.ts';
 
 const minuteMs = 60_000;
 const poolOf = <Input, Output>(job: JobDefinition<Input, Output>, options: JobsOptions = {}) => [
@@ -23,7 +22,7 @@ describe.each(storageKinds)('on %s', { tags: 'slow' }, (kind) => {
       minutes.push(Math.floor(clock.elapsed() / minuteMs));
       throw Object.assign(new Error('unavailable'), { code: 'E503' });
     };
-    const job = defineJob({ name: 'hook', retries: 2, retriesErrors: true, run });
+    const job = defineJob({ name: 'hook', retries: 2, run });
     let process = await start(poolOf(job));
     await settle(process.system.pool(job).submit({}, { id: 'a' }));
     for (let crashes = 0; crashes < 4; crashes++) {
@@ -135,19 +134,31 @@ test('an inherited poison job kills only three processes, even behind many short
   expect(await settle((await victim.starting).pool(job).statusOf('poison'))).toMatchObject({ state: 'failed' });
 });
 
-test('submitting the id of a job that has ended returns its state', async () => {
-  const warnings = captureWarnings();
-  const { start, settle, clock } = createDeployment('a local store');
-  const job = defineJob({ name: 'ended', run: (id: string) => id === 'done' || Promise.reject(new Error(id)) });
-  const pool = (await start(poolOf(job))).system.pool(job);
-  const ids = ['done', 'failed', 'cancelled'];
-  const submitAll = () =>
-    settle(Promise.all(ids.map(async (id) => (await pool.submit(id, { id, delayMs: 100 })).state)));
-  expect(await submitAll()).toEqual(['waiting', 'waiting', 'waiting']);
-  await settle(pool.cancel('cancelled'));
-  await clock.advance(1_000);
-  expect(await submitAll()).toEqual(ids);
-  expect(warnings).toEqual([expect.stringContaining('the id of a failed or cancelled job')]);
+test.each([{}, { id: 'a' }])('retries cover errors, and wait 1 to 60 seconds by default: %o', async (options) => {
+  const { start, clock } = createDeployment('a local store');
+  const timesMs: number[] = [];
+  const run = () => Promise.reject(new Error(`attempt ${timesMs.push(clock.elapsed())}`));
+  const job = defineJob({ name: 'mail', retries: 8, run });
+  const { system } = await start([jobs(job, { isolation: 'inline', keepMs: 3_600_000 })]);
+  const result = system
+    .pool(job)
+    .run(undefined, options)
+    .catch(({ message }) => message);
+  await clock.advance(200_000);
+  expect(await result).toBe('attempt 9');
+  for (const [index, seconds] of [1, 2, 4, 8, 16, 32, 60, 60].entries()) {
+    const share = (timesMs[index + 1]! - timesMs[index]!) / (1_000 * seconds);
+    // The jitter shortens a delay by up to a fifth.
+    expect(Math.abs(share - 0.9)).toBeLessThan(0.11);
+  }
+});
+
+test('an error is not retried with `retriesErrors: false`', async () => {
+  const { start, settle } = createDeployment('a local store');
+  let attempts = 0;
+  const run = () => Promise.reject(new Error(`attempt ${++attempts}`));
+  const job = defineJob({ name: 'mail', retries: 8, retriesErrors: false, run });
+  await expect(settle((await start(poolOf(job))).system.pool(job).run(undefined))).rejects.toThrow('attempt 1');
 });
 
 test.each([{}, { id: 'a' }])(

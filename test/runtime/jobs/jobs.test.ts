@@ -301,7 +301,7 @@ describe('durable jobs', () => {
     const result = again.pool.run({ steps: 5 }, { id: 'a', onProgress: (step) => void progress.push(step) });
     await run.clock.advance(5_500);
     expect([await result, progress]).toEqual(['5 steps', [2, 1, 2, 3, 4, 5]]);
-    const known = again.pool.run({ steps: 1 }, { id: 'a' });
+    const known = again.pool.run({ steps: 5 }, { id: 'a' });
     await run.clock.advance(100);
     expect(await known).toBe('5 steps');
     await run.clock.advance(61_000);
@@ -369,9 +369,9 @@ describe('durable jobs', () => {
     expect(await result).toBe('1 steps');
     (run.world.clock as NodeClock).step(3_600_000);
     await run.clock.advance(50_000);
-    const known = pool.run({ steps: 2 }, { id: 'a' });
+    const known = pool.run({ steps: 1 }, { id: 'a' });
     await run.clock.advance(100);
-    expect(await known).toBe('1 steps');
+    expect([pool.status().done, await known]).toEqual([1, '1 steps']);
     await run.clock.advance(20_000);
     expect(run.store.keys('keyed.')).toEqual([]);
   });

@@ -2,7 +2,6 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { createMachine } from 'xstate';
 import { actor, type ChildDefinition, createSystem, defineActor, defineSupervisor } from '../../../index.ts';
-import { captureWarnings } from '../../support/runtime/warnings.ts';
 
 const start = async (name: string, children: ChildDefinition[] = []) => {
   const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children });
@@ -19,13 +18,12 @@ test('pod names become distinct node names, and other names are unchanged or rej
   for (const name of ['Web', 'a'.repeat(254)]) await expect(start(name)).rejects.toThrow('[a-z0-9-]{1,32}');
 });
 
-test('a missing module is reported at startup, even if only a later promotion needs it', async () => {
-  const warnings = captureWarnings();
+test('a missing module is refused at startup, even if only a later promotion needs it', async () => {
   const define = (name: string, module: string) => defineActor({ name, module, machine: createMachine({}) });
   await start('local', [
-    actor(define('omitted', 'file:///missing/actor.js'), { promoteAfter: 2 }),
     actor(define('inline', 'file:///missing/actor.js')),
     actor(define('present', import.meta.url), { promoteAfter: 2 }),
   ]);
-  expect(warnings).toEqual([expect.stringMatching(/^omitted .*actor\.js does not exist/)]);
+  const omitted = actor(define('omitted', 'file:///missing/actor.js'), { promoteAfter: 2 });
+  await expect(start('local', [omitted])).rejects.toThrow(/omitted.*actor\.js, which does not exist/);
 });

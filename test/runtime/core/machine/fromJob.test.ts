@@ -111,6 +111,20 @@ describe.each(storageKinds)('on %s', (kind) => {
       expect(next.system.deadLetters().letters).toEqual([]);
     });
 
+    test.each([0, 1_000])('a deletion after %i ms decides about the job, even if the process dies', async (afterMs) => {
+      const { order, parcels, clock, settle, start } = createShop(kind, { cancels });
+      const { system, kill } = await start();
+      await settle(system.actor(order, 'A').send({ type: 'place' }));
+      await clock.advance(afterMs);
+      // The pool is down, so only the stored outbox can tell the job.
+      await settle(system.terminateChild('ship'));
+      expect(await settle(system.forget(order, 'A'))).toBe(true);
+      kill();
+      const next = await start();
+      await clock.advance(2 * jobMs);
+      expect([parcels, await settle(next.system.peek(order, 'A'))]).toEqual([expectedParcels, undefined]);
+    });
+
     test('a timeout that passes while no process runs decides about the job too', async () => {
       const { order, parcels, clock, settle, start } = createShop(kind, { cancels }, 20_000);
       const first = await start();
@@ -122,6 +136,34 @@ describe.each(storageKinds)('on %s', (kind) => {
       expect([(await settle(system.peek(order, 'A')))?.value, parcels]).toEqual(['withdrawn', expectedParcels]);
     });
   });
+});
+
+test.each(['readable', 'unreadable'])('a deletion cancels the jobs of a child machine in a %s state', async (kind) => {
+  const { settle, clock, start } = createDeployment('a local store');
+  const wait = defineJob({
+    name: 'wait',
+    run: (_input: undefined, signal, world) => delay(world.clock, jobMs, signal),
+  });
+  const step = setup({ actors: { wait: fromJob(wait) } }).createMachine({ invoke: [{ src: 'wait' }, { src: 'wait' }] });
+  const define = (state: string) =>
+    defineActor({
+      name: 'flow',
+      durable: { version: 1 },
+      machine: setup({ actors: { step } }).createMachine({
+        initial: 'new',
+        states: { new: { on: { begin: state } }, [state]: { invoke: { src: 'step' } } } as never,
+      }),
+    });
+  const pool = jobs(wait, { isolation: 'inline', keepMs: 100 * jobMs, workers: 1 });
+  const [before, after] = [define('waiting'), define(kind === 'readable' ? 'waiting' : 'renamed')];
+  const first = await start([keyed(before), pool]);
+  await settle(first.system.actor(before, 'A').send({ type: 'begin' }));
+  await clock.advance(1_000);
+  first.kill();
+  const { system } = await start([keyed(after), pool]);
+  await settle(system.forget(after, 'A'));
+  await clock.advance(5_000);
+  expect((await settle(system.keys(wait, { state: 'cancelled' }))).total).toBe(2);
 });
 
 test('an actor that is not keyed runs the job in memory, and cancels it with its state', async () => {
