@@ -18,8 +18,6 @@ import { hashJob, trackedJob } from './isochronJob.ts';
 import { calibrateRoundsPerMs } from './work.ts';
 
 const threadCount = 4;
-/** The hang timeout is long, so that a worker that is starved on a busy machine is not considered hung. */
-const hungAfterMs = 60_000;
 
 interface PoolOptions {
   readonly logProgress: (line: string) => void;
@@ -75,7 +73,7 @@ const jobsPerSecond = async ({ run }: Contestant, count: number, rounds: number)
 };
 
 const openIsochron = async (): Promise<Contestant> => {
-  const children = [jobs(hashJob, { workers: threadCount, hungAfterMs, queue: { capacity: warmUpJobs } })];
+  const children = [jobs(hashJob, { workers: threadCount, queue: { capacity: warmUpJobs } })];
   const system = await createSystem({ tree: defineSupervisor({ name: 'bench', strategy: 'one_for_one', children }) });
   const pool = system.pool(hashJob);
   return { name: 'Isochron', run: (rounds) => pool.run(rounds), close: () => system.stop() };
@@ -107,7 +105,7 @@ const measureWorkerKills = async ({ killDurationMs }: PoolOptions): Promise<Part
   const folder = mkdtempSync(join(tmpdir(), 'isochron-pool-'));
   const file = join(folder, 'began');
   writeFileSync(file, '');
-  const children = [jobs(trackedJob, { workers: threadCount, hungAfterMs })];
+  const children = [jobs(trackedJob, { workers: threadCount })];
   const system = await createSystem({ tree: defineSupervisor({ name: 'bench', strategy: 'one_for_one', children }) });
   const pool = system.pool(trackedJob);
   const pendingOutcomes: Promise<'answered' | 'died'>[] = [];

@@ -5,11 +5,7 @@ import { isModuleLoading } from '../base/builtModule.ts';
 
 export type WarningCode =
   | 'ISOCHRON_NOT_INSPECTABLE'
-  | 'ISOCHRON_MISSING_MODULE'
   | 'ISOCHRON_UNVERIFIED_CODE'
-  | 'ISOCHRON_JOB_ID_ENDED'
-  | 'ISOCHRON_FORGET_IN_ACTION'
-  | 'ISOCHRON_JOB_HUNG'
   | 'ISOCHRON_FILTER_NEVER_MATCHES';
 
 /**

@@ -25,8 +25,14 @@ const copyStorableFields = <T extends object>(source: T): T => {
 };
 
 /** Returns a deep copy of an event. A field that cannot be stored, such as a client or a stream, stays shared. */
-export const copyQueuedEvent = (event: AnyEventObject): AnyEventObject =>
-  isPlainObject(event) ? withCaller(copyStorableFields(event), callerOf(event)) : event;
+export const copyQueuedEvent = (event: AnyEventObject): AnyEventObject => {
+  try {
+    return isPlainObject(event) ? withCaller(copyStorableFields(event), callerOf(event)) : event;
+  } catch {
+    // A getter has thrown, so the event is not plain data. Its handler gets the error if it reads that field.
+    return event;
+  }
+};
 
 /** Returns a deep copy of an event for a machine, with its caller hidden. */
 export const copyEvent = (event: AnyEventObject): AnyEventObject => hideCaller(copyQueuedEvent(event));

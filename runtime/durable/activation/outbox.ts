@@ -204,9 +204,10 @@ export class Outbox {
 
   /** Adds the events that end a deleted actor's waits for jobs, so that they are committed with the deletion. */
   addJobEvents(events: readonly JobEvent[]): void {
+    if (events.length === 0) return;
     const router = this.createRouter(() => '');
     for (const { pool, id, event } of events) void router.send(router.idOfDurable?.(pool, id) ?? id, event);
-    if (events.length > 0) this.acceptDispatch();
+    this.acceptDispatch();
   }
 
   #pendingEntriesFor(receiver: string | undefined): readonly OutboxEntry[] {

@@ -4,6 +4,7 @@
  */
 import type { AnyEventObject } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
+import { markHandled } from '../../../timing/promises.ts';
 import {
   legacyKeepLetter,
   type Pool,
@@ -72,12 +73,9 @@ export const createOutboxPool = <Input, Output>(
     if (to === undefined) throw poolNotDurableError(pool.id);
     const encoded = encodeValue(input, 'job.input');
     const request = { input: decodeValue(encoded), inputHash: hashJobInput(encoded), delayMs };
-    const result = outbox
-      .send(to, { ...submitEvent(request, clock.now()), ...legacyKeepLetter })
-      .then((isAccepted) => start(request.input, isAccepted));
+    const outcome = outbox.send(to, { ...submitEvent(request, clock.now()), ...legacyKeepLetter });
     // An action may ignore the result, because a refused submission and a failed job both leave a dead letter.
-    result.catch(() => undefined);
-    return result;
+    return markHandled(outcome.then((isAccepted) => start(request.input, isAccepted)));
   };
 
   return {

@@ -183,7 +183,8 @@ export class StoredMachine {
   get jobEventsOnDeletion(): readonly JobEvent[] {
     try {
       const keys = this.#idempotencyKeys;
-      if (this.#record.finalState !== undefined || Object.keys(keys).length === 0) return [];
+      const { exists, finalState } = this.#record;
+      if (!exists || finalState !== undefined || Object.keys(keys).length === 0) return [];
       const state =
         matchForRestore(this.#definition, this.#stateEntry, keys).state ??
         attachIdempotencyKeys(decodeState(this.#stateEntry.state as PersistedState), keys);

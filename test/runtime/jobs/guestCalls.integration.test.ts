@@ -6,7 +6,7 @@ import { createSystem, jobs, keyed, singleton } from '../../../index.ts';
 import { recordingLog } from '../../support/runtime/runtime.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
-const { caller, counter, double, relay } = await import(
+const { caller, counter, double, impatient, relay } = await import(
   new URL('../../support/runtime/callingJobs.mjs', import.meta.url).href
 );
 const isolations = ['inline', 'thread', 'process'] as const;
@@ -17,7 +17,7 @@ test.each(isolations)(
   'a job calls pools and keyed actors, and is not repeated for its result: %s',
   async (isolation) => {
     const children = [
-      jobs(caller, { isolation, workers: 1, keepMs, hungAfterMs }),
+      jobs(caller, { isolation, workers: 1, keepMs }),
       jobs(double, { isolation: 'inline', keepMs }),
       keyed(counter),
     ];
@@ -38,6 +38,16 @@ test.each(isolations)(
     expect((await system.peek(counter, 'unsendable'))?.context).toEqual({ count: 1 });
   },
 );
+
+test.each(isolations)("a request in a singleton's action fails its event: %s", async (isolation) => {
+  const children = [singleton(impatient, { isolation, hungAfterMs }), keyed(counter)];
+  const system = await createSystem({ children, store: ':memory:', log: recordingLog([]) });
+  onTestFinished(async () => void (await system.stop()));
+  await expect(system.actor(impatient).send({ type: 'ask' })).rejects.toThrow('crashed');
+  await expect
+    .poll(async () => (await system.deadLettersOf(impatient).list()).letters)
+    .toMatchObject([{ error: expect.stringContaining('`request` is not allowed in an action') }]);
+});
 
 test.each(isolations)('a graceful restart interrupts no task of a singleton: %s', async (isolation) => {
   const children = [singleton(relay, { isolation, hungAfterMs, shutdown: 'infinity' }), keyed(counter)];

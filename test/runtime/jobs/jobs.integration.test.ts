@@ -21,6 +21,7 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 interface Order {
   readonly how?: string;
   readonly bytes?: Uint8Array;
+  readonly items?: number[];
 }
 // The module is JavaScript that imports from dist/, so it has no types.
 const file = new URL('../../support/runtime/jobs.mjs', import.meta.url).href;
@@ -29,9 +30,7 @@ const { deed } = (await import(file)) as { readonly deed: JobDefinition<Order, u
 describe.each(isolations)('in a %s', (isolation) => {
   test('only the job that exits, exhausts or hangs its worker fails, and its error gives the reason', async () => {
     const limits = { workers: 2, isolation, heapMb: 48 };
-    // Garbage collection of a full heap can take long on a slow machine, and must not count as a hang.
-    const patient = jobs(deed, { ...limits, hungAfterMs: 60_000 });
-    const children = [patient, jobs(deed, { ...limits, name: 'strict', workers: 1, hungAfterMs: 2_000 })];
+    const children = [jobs(deed, limits), jobs(deed, { ...limits, name: 'strict', workers: 1, hungAfterMs: 2_000 })];
     const system = await createSystem({ tree: defineSupervisor({ name: 'app', strategy: 'one_for_one', children }) });
     const pool = system.pool(deed);
     const ended = (how: string, one = pool) => one.run({ how }).catch((error: Error) => error.message);
@@ -51,6 +50,26 @@ describe.each(isolations)('in a %s', (isolation) => {
     expect(bytes.length).toBe(isolation === 'thread' ? 0 : 1_000_000);
     await system.stop();
   });
+
+  test('a queued job gets its input as it was', async () => {
+    const system = await createSystem({ children: [jobs(deed, { workers: 1, isolation })] });
+    const input = { items: [0] };
+    const results = [1, 2, 3].map((item) => {
+      input.items[0] = item;
+      return system.pool(deed).run(input);
+    });
+    input.items[0] = -1;
+    expect(await Promise.all(results)).toEqual([[1], [2], [3]]);
+    await system.stop();
+  });
+});
+
+test('by default, a job may block its thread or process for longer than an actor', async () => {
+  const children = isolations.map((isolation) => jobs(deed, { name: isolation, isolation }));
+  const system = await createSystem({ children });
+  const results = isolations.map((name) => system.pool(deed, name).run({ how: 'block' }));
+  expect(await Promise.all(results)).toEqual(['done', 'done']);
+  await system.stop();
 });
 
 test('a job that its worker had not begun runs in the next worker', async () => {

@@ -1,7 +1,7 @@
 /** A job that calls a pool and a keyed actor, and a singleton with two tasks, for any isolation. */
 
 import { assign, createMachine, setup } from 'xstate';
-import { defineActor, defineJob, delay, task } from '../../../dist/runtime/actor.js';
+import { action, defineActor, defineJob, delay, task } from '../../../dist/runtime/actor.js';
 
 const module = import.meta.url;
 
@@ -27,7 +27,6 @@ export const caller = defineJob({
   name: 'caller',
   module,
   retries: 2,
-  retriesErrors: true,
   run: async (input, signal, world) => {
     const pool = world.pool(double);
     const { reply, view } = await world.actor(counter, input).request({ type: 'add' });
@@ -48,6 +47,14 @@ export const caller = defineJob({
       isCancelled: await pool.cancel('later'),
     };
   },
+});
+
+export const impatient = defineActor({
+  name: 'impatient',
+  module,
+  durable: { version: 1 },
+  machine: setup({ actions: { ask: action() } }).createMachine({ on: { ask: { actions: 'ask' } } }),
+  effects: ({ actor }) => ({ ask: () => void actor(counter, 'impatient').request({ type: 'add' }) }),
 });
 
 export const relay = defineActor({

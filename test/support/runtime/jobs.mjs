@@ -22,10 +22,12 @@ const endSoon = async () => {
 export const deed = defineJob({
   name: 'deed',
   module: import.meta.url,
-  run: ({ how, bytes }) => {
+  run: ({ how, bytes, items }) => {
+    if (items !== undefined) return items;
     if (how === 'exit') process.exit(3);
     if (how === 'fill') fill();
     while (how === 'hang');
+    if (how === 'block') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 16_000);
     if (how === 'function') return () => {};
     if (how === 'end soon') void endSoon();
     if (bytes === undefined) return 'done';

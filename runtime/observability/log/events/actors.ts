@@ -103,13 +103,6 @@ export const durableActorEvents = {
     'the dead-letter queue of <actor> is full, and is discarding ignored events and events whose callers were told of the failure',
     { fields: ['reason'], help: 'Resend or remove the [dead letters](failed-work.md#resend-a-dead-letter).' },
   ),
-  job_input_differs: warn(
-    'the durable job <unit> was submitted again with a different input, which is ignored. Give each job its own id',
-    {
-      fields: ['reason'],
-      help: 'Every caller gets the result for the first input. A job that has succeeded no longer stores its input, so reusing its id is not detected.',
-    },
-  ),
   job_unconfirmed: warn('the durable job <unit> may not have been stored, and no caller is waiting for it: <reason>', {
     help: 'Submit it again with the same id, which is safe even if it was stored.',
   }),
