@@ -148,7 +148,7 @@ class Guest {
       return;
     }
     const options = { clock, log, name: id, hungAfterMs, watchFd: guestWatchFd, parentPid: process.ppid, group: true };
-    void startWatchdog(options).watching.then((isWatching) => isWatching && this.#port.send({ type: 'watched' }));
+    startWatchdog(options);
   }
 
   /** Routes events to other actors through the host, which reports whether each event was accepted. */

@@ -505,9 +505,6 @@ export class IsolatedChild implements ChildHandle {
       case 'awaitCommit':
         this.#replyWhenCommitted(message.call);
         break;
-      // The guest's watchdog has started, which concerns only the link.
-      case 'watched':
-        break;
       default:
         runInTrace(this.#options.world.tracing, 'trace' in message ? message.trace : undefined, () =>
           this.#hostWorld.handle(message),

@@ -12,7 +12,7 @@ import { Timeout } from '../../timing/timeout.ts';
 import { guestMarkerArgument, isGuest, markModuleLoading, resolveCompiledModule } from '../base/builtModule.ts';
 import { guestCacheOptions } from '../base/compileCache.ts';
 import type { ExitReason } from '../core/child/exitReason.ts';
-import { type Activity, ActivityBoard } from '../watchdog/activityBoard.ts';
+import { type Activity, ActivityBoard, hungAfterMsDefault } from '../watchdog/activityBoard.ts';
 import { monitorBoard } from '../watchdog/boardMonitor.ts';
 import { isInspectorOpen } from '../watchdog/inspector.ts';
 import { monitorWatchdogPipe } from '../watchdog/liveness.ts';
@@ -203,7 +203,7 @@ export class ProcessLink implements GuestLink {
       stdio: ['ignore', 'inherit', 'pipe', 'ipc', 'pipe', 'pipe'],
       ...guestCacheOptions(),
     });
-    const timeoutMs = startTimeoutMs + (Number.isFinite(hungAfterMs) ? hungAfterMs : 0);
+    const timeoutMs = startTimeoutMs + (Number.isFinite(hungAfterMs) ? hungAfterMs : hungAfterMsDefault);
     this.#startupTimer = new Timeout(clock);
     this.#startupTimer.start(timeoutMs, () => hooks.onHung(undefined, timeoutMs));
     this.#listen();
@@ -230,11 +230,7 @@ export class ProcessLink implements GuestLink {
   #listen(): void {
     const child = this.#child;
     const { clock, hungAfterMs } = this.#options;
-    child.on('message', (message: MessageToHost) => {
-      // `watched` says that the guest's own watchdog is now running.
-      if (message.type === 'watched') this.#startupTimer.cancel();
-      this.#hooks.message(prepareReceivedMessage(message));
-    });
+    child.on('message', (message: MessageToHost) => this.#hooks.message(prepareReceivedMessage(message)));
     child.once('exit', () => {
       this.#hooks.onExited();
       this.#unwatch();
@@ -254,6 +250,8 @@ export class ProcessLink implements GuestLink {
     const pipes: readonly unknown[] = child.stdio ?? [];
     serveBlockingCalls(pipes[syncCallFd] as Duplex | undefined, this.#hooks);
     const watchdogPipe = pipes[guestWatchFd] as Readable | undefined;
+    // The first heartbeat shows that the guest's watchdog is running, even if a job already blocks its event loop.
+    watchdogPipe?.once('data', () => this.#startupTimer.cancel());
     this.#unwatch = monitorWatchdogPipe(watchdogPipe, { clock, hungAfterMs }, ({ activity, heldMs: blockedMs }) =>
       this.#hooks.onHung(activity, blockedMs),
     );

@@ -200,9 +200,7 @@ export type MessageToHost =
   | { readonly type: 'awaitCommit'; readonly call: number }
   /** The guest has spawned a subprocess, or reaped one. */
   | { readonly type: 'spawned'; readonly pid: number }
-  | { readonly type: 'reaped'; readonly pid: number }
-  /** The guest's own watchdog is now running. */
-  | { readonly type: 'watched' };
+  | { readonly type: 'reaped'; readonly pid: number };
 
 /** A serialised `MachineView`. */
 export interface SerializedView {

@@ -19,7 +19,7 @@ const definitions = `
   const module = import.meta.url;
   const hang = () => new Promise(() => {});
   const run = ({ isBad }) => (isBad ? Promise.reject(new Error('relay is closed')) : hang());
-  export const mail = defineJob({ name: 'mail', module, retries: 3, retriesErrors: true, run });
+  export const mail = defineJob({ name: 'mail', module, retries: 3, run });
   export const fax = defineJob({ name: 'fax', module, run });
   const crash = () => { throw new Error('bad amount'); };
   const placed = { after: { 3600000: 'declined' }, on: { pay: 'charging', crash: { actions: crash }, remind: {} } };
@@ -39,7 +39,7 @@ const application = `
   for (const id of ['bounced', 'alpha', 'omega']) await system.pool(mail).submit({ isBad: id === 'bounced' }, { id });
   await system.pool(mail).submit({}, { id: 'later', delayMs: 86_400_000 });
   await system.actor(order, 'A-1').send({ type: 'pay' });
-  for (const type of ['remind', 'crash']) await system.actor(order, 'A 2').send({ type });
+  for (const type of ['remind', 'crash']) await system.actor(order, 'A 2').send({ type }).catch(String);
   console.log('ready');`;
 
 beforeAll(async () => {
