@@ -200,6 +200,10 @@ export class SimulatedCluster {
       macs: options.macs,
       genesisMs,
       deltaTMs: parseParameters(options.preset, options.parameters).epochDurationMs,
+      // Validators read this parameter only from the membership.
+      ...(options.parameters?.onlySealedSecrets === false && {
+        settings: { preset: options.preset, parameters: { onlySealedSecrets: false } },
+      }),
       random: (length) => random.bytes(length),
     });
     const threshold = options.threshold ?? defaultThreshold(options.validators ?? 2);

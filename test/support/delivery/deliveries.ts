@@ -55,6 +55,7 @@ export class DeliveryCluster {
       seed: 1,
       preset: 'field',
       devices: 0,
+      parameters: { onlySealedSecrets: false },
       openTables,
     });
     cluster.startAll();
