@@ -40,9 +40,15 @@ class ChangeCopier {
   #copyFields(value: object, previous: object, depth: number): object {
     const copy: Fields =
       Object.getPrototypeOf(value) === null ? Object.assign(Object.create(null), value) : { ...value };
-    if (Object.values(copy).some((field) => typeof field === 'function')) return value;
     this.#copies.set(value, copy);
-    for (const name of Object.keys(copy)) copy[name] = this.copy(copy[name], (previous as Fields)[name], depth);
+    for (const name of Object.keys(copy)) {
+      const field = copy[name];
+      if (typeof field === 'function') {
+        this.#copies.set(value, value);
+        return value;
+      }
+      if (isObject(field)) copy[name] = this.copy(field, (previous as Fields)[name], depth);
+    }
     return copy;
   }
 

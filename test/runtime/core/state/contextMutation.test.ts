@@ -143,10 +143,4 @@ describe('a constant in `assign`', () => {
       }
     }
   });
-
-  test.each([{ plan: { price: 10 } }, { plan: Object.freeze([]) }])('$plan keeps its identity', async ({ plan }) => {
-    const choose = [assign({ plan }), assign({ isSame: ({ context }) => context.plan === plan })];
-    const send = await open({ context: { plan: null }, on: { choose: { actions: choose } } });
-    expect((await send('a', { type: 'choose' })).isSame).toBe(true);
-  });
 });

@@ -171,7 +171,13 @@ describe.each([
     test.each([
       ['handled', 'declined', { idempotent: true, retriesErrors: true }, [], [true]],
       ['retried', undefined, { idempotent: true }, [{ state: 'running', failedAttempts: 1 }], [true, false]],
-      ['abandoned', undefined, {}, [{ state: 'failed', lastError: expect.stringContaining('by an operator') }], [true]],
+      [
+        'abandoned',
+        undefined,
+        { idempotent: [] },
+        [{ state: 'failed', lastError: expect.stringContaining('by an operator') }],
+        [true],
+      ],
     ])('an interruption has the result %s', async (result, onError, restore, work, aborts) => {
       const signals: AbortSignal[] = [];
       const charge = (_input: unknown, signal: AbortSignal) => {
