@@ -106,7 +106,7 @@ export const parametersSchema = z.strictObject({
       'Number of epochs between feature configuration changes. Lower values change the subcarriers more often.',
     ),
   matTtlMs: durationSchema(
-    'Lifetime of an admission token. Default: `epochTolerance` epochs, and at least one. Higher values mean fewer renewals but make revocation more important.',
+    'Maximum lifetime of an admission token. Default: `epochTolerance` epochs, and at least one. A token also ends with the `epochTolerance` epochs that follow its own, so raise that parameter for fewer renewals.',
   ),
   matRegion: z
     .string()

@@ -8,11 +8,12 @@ import { fromBase64, fromHex, toBase64, toHex } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Members } from '../../protocol/membership/types.ts';
 import { type Mat, type MatFields, signatureBytes } from '../../protocol/messages.ts';
+import { epochStart } from '../../protocol/time/epochs.ts';
 import { decodeToken, generateTokenId } from '../../protocol/tokens/mats.ts';
 import type { Commitment } from '../../protocol/tokens/thresholdSigner.ts';
 import type { CommitmentJson, SignRequest, TokenReply } from '../../protocol/tokens/verbs.ts';
 import { signedBytes } from '../../protocol/wire.ts';
-import { assertEpochTolerated, clusterNow, membersFact } from '../facts.ts';
+import { assertEpochTolerated, clusterNow, epochTiming, membersFact } from '../facts.ts';
 import { perIncarnation } from '../perIncarnation.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { PendingRequests } from './pendingRequests.ts';
@@ -53,23 +54,31 @@ export const pendingTokens = perIncarnation(
 
 // ── Token encoding ──
 
-/** Builds the fields of an unsigned token. `issuers` are the MACs of the validators that will sign it. */
+/**
+ * Builds the fields of an unsigned token. `issuers` are the MACs of the validators that will sign it. Its lifetime is
+ * `matTtlMs`, unless verifiers stop accepting its epoch before that.
+ */
 export const newToken = (
   world: Pick<NodeActorWorld, 'clock' | 'config' | 'facts' | 'identity' | 'random'>,
   request: TokenRequest,
   issuers: readonly Uint8Array[],
-): MatFields => ({
-  type: 'mat',
-  issuers: [...issuers].sort((a, b) => (toHex(a) < toHex(b) ? -1 : 1)),
-  devicePseudonym: fromHex(request.devicePseudonym),
-  epoch: request.epoch,
-  ttlMs: world.config.parameters.matTtlMs,
-  region: world.config.parameters.matRegion,
-  matId: generateTokenId({ clusterId: world.identity.cluster, genesisMs: world.config.genesisMs }, (length) =>
-    world.random.bytes(length),
-  ),
-  issuedAtMs: Math.floor(clusterNow(world)),
-});
+): MatFields => {
+  const { epochTolerance, matRegion, matTtlMs } = world.config.parameters;
+  const issuedAtMs = Math.floor(clusterNow(world));
+  const lastValidMs = epochStart(request.epoch + epochTolerance + 1, epochTiming(world)) - 1;
+  return {
+    type: 'mat',
+    issuers: [...issuers].sort((a, b) => (toHex(a) < toHex(b) ? -1 : 1)),
+    devicePseudonym: fromHex(request.devicePseudonym),
+    epoch: request.epoch,
+    ttlMs: Math.max(0, Math.min(matTtlMs, lastValidMs - issuedAtMs)),
+    region: matRegion,
+    matId: generateTokenId({ clusterId: world.identity.cluster, genesisMs: world.config.genesisMs }, (length) =>
+      world.random.bytes(length),
+    ),
+    issuedAtMs,
+  };
+};
 
 /**
  * Decodes a token that another validator wants signed, and checks that this one would issue it too.
@@ -89,7 +98,7 @@ export const validateSignRequest = (world: NodeActorWorld, { token, commitments 
   )
     throw new UnsignableError('issuers');
   if (mat.region !== matRegion) throw new UnsignableError('region');
-  if (mat.ttlMs !== matTtlMs) throw new UnsignableError('ttlMs');
+  if (mat.ttlMs > matTtlMs) throw new UnsignableError('ttlMs');
   if (Math.abs(mat.issuedAtMs - clusterNow(world)) > beaconFreshnessMs) throw new UnsignableError('issuedAtMs');
   assertEpochTolerated(world, mat.epoch);
   return mat;

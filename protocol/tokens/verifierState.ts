@@ -57,7 +57,7 @@ export const verifierStateMethod = {
     genesisMs: z.number().describe('The start of epoch 0, Unix ms.'),
     epochDurationMs: z.int().positive(),
     epochTolerance: z.int().min(0).max(255),
-    ttlMs: z.int().positive().describe('The lifetime of new tokens.'),
+    ttlMs: z.int().positive().describe('The maximum lifetime of new tokens.'),
     region: z.string(),
     groupKeys: z.array(hex(32)).describe('The current group key, followed by the recently replaced ones.'),
     threshold: z.int().describe('The number of validators that must have signed a token.'),

@@ -203,12 +203,38 @@ describe('the statechart', () => {
   });
 });
 
+describe('the lifetime of a new token', () => {
+  // The node's time is two seconds into epoch 10, and an epoch lasts five seconds.
+  test.each([
+    { epoch: 10, epochTolerance: 1, matTtlMs: 5_000, ttlMs: 5_000 },
+    { epoch: 11, epochTolerance: 1, matTtlMs: 5_000, ttlMs: 5_000 },
+    { epoch: 9, epochTolerance: 1, matTtlMs: 5_000, ttlMs: 2_999 },
+    { epoch: 10, epochTolerance: 0, matTtlMs: 5_000, ttlMs: 2_999 },
+    { epoch: 10, epochTolerance: 1, matTtlMs: 3_600_000, ttlMs: 7_999 },
+    { epoch: 8, epochTolerance: 1, matTtlMs: 5_000, ttlMs: 0 },
+  ])('is shortened only where its epoch ends first: %o', ({ epoch, ttlMs, ...change }) => {
+    const { world } = createValidator();
+    const config = { ...world.config, parameters: { ...world.config.parameters, ...change } };
+    expect(newToken({ ...world, config }, { ...claim, epoch }, fields.issuers).ttlMs).toBe(ttlMs);
+  });
+
+  test('is not shortened in the last millisecond of its epoch, because version 0.10 would not co-sign it', async () => {
+    const { clock, world } = createValidator();
+    await clock.advance(2_999);
+    expect(newToken(world, claim, fields.issuers).ttlMs).toBe(5_000);
+  });
+});
+
 describe('co-signing', () => {
   const commitments = [1, 2].map((index) => ({ index, hiding: '00'.repeat(32), binding: '00'.repeat(32) }));
   const requestOf = (change: Partial<MatFields>) => ({ token: toBase64(tokenOf(change)), commitments });
 
   test.each([-1_000, 1_000])('accepts a token dated %i ms from now', (offsetMs) => {
     expect(validateSignRequest(createValidator().world, requestOf({ issuedAtMs: startMs + offsetMs })).epoch).toBe(10);
+  });
+
+  test.each([2_999, 5_000])('accepts %i ms for the previous epoch, which version 0.10 does not shorten', (ttlMs) => {
+    expect(validateSignRequest(createValidator().world, requestOf({ epoch: 9, ttlMs })).ttlMs).toBe(ttlMs);
   });
 
   test.each<[string, Partial<MatFields>, object]>([
