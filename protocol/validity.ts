@@ -4,6 +4,9 @@
  * A node needs both documents before it can obtain the time, so an unsynchronised node waives the check for "not yet
  * valid". It still checks expiry. A document's start date is evidence for that one check only, and sets no clock.
  *
+ * A certificate that is valid by the system clock needs no other check. Cluster time never goes back, so after one wrong
+ * date it would reject every certificate, including that of the server through which a correction must arrive.
+ *
  * A rebuild discards the time of the lost cluster, which may have been years ahead. An unsynchronised node therefore
  * checks the membership of a newer rebuild as a new node would, and checks its expiry once it is synchronised.
  */

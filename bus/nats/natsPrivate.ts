@@ -241,19 +241,18 @@ class ClockTolerantTransport extends NodeTransport {
   override async startTLS(): Promise<TLSSocket> {
     const { tls } = this.options;
     if (!tls) return super.startTLS();
-    const { ca, caFile, fingerprints, knownTime } = tls as ServerTlsOptions;
+    const { ca, caFile, fingerprints } = tls as ServerTlsOptions;
     // nats.js reports an unreadable file when it reads it again.
     const pem = caFile === undefined ? ca : await this.loadFile(caFile).catch(() => '');
     const trust = 'onClockBehind' in tls ? readClusterTrust(pem) : undefined;
-    const verifiesItself = this.#dateError !== undefined || fingerprints !== undefined || trust !== undefined;
-    if (!verifiesItself && knownTime === undefined) return super.startTLS();
-    if (verifiesItself) this.options = { ...this.options, tls: { ...tls, ...{ rejectUnauthorized: false } } };
+    if (this.#dateError === undefined && fingerprints === undefined && trust === undefined) return super.startTLS();
+    this.options = { ...this.options, tls: { ...tls, ...{ rejectUnauthorized: false } } };
     const socket = await super.startTLS();
     try {
       const certificate = socket.getPeerX509Certificate();
-      if (verifiesItself) this.#verifyServer(socket, certificate, tls as ServerTlsOptions, pem, trust);
-      if (certificate !== undefined && fingerprints === undefined)
+      if (certificate !== undefined && this.#dateError !== undefined && !socket.authorized)
         this.#checkExpiry(certificate, tls as ServerTlsOptions);
+      this.#verifyServer(socket, certificate, tls as ServerTlsOptions, pem, trust);
       return socket;
     } catch (error) {
       socket.destroy();
@@ -261,12 +260,12 @@ class ClockTolerantTransport extends NodeTransport {
     }
   }
 
-  /** A system clock that shows an image's build date lets OpenSSL accept a certificate that has expired since. */
+  /** The cluster time decides only about a certificate that the system clock has rejected (protocol/validity.ts). */
   #checkExpiry(certificate: X509Certificate, { knownTime }: ServerTlsOptions): void {
     const time = knownTime?.();
     if (time === undefined) return;
     if (time.atMs > expiryOf(certificate)) {
-      const message = `the server's certificate expired at ${certificate.validTo}, according to the cluster time`;
+      const message = `the server's certificate expired at ${certificate.validTo}, according to the cluster time. Renew it, or set this machine's clock if that date has not passed`;
       throw Object.assign(new Error(message), { code: 'CERT_EXPIRED_IN_CLUSTER_TIME' });
     }
     if (!time.isSynchronized) this.uncheckedExpiryMs = expiryOf(certificate);

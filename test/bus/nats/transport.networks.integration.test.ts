@@ -100,9 +100,9 @@ describe('a clock that is years behind the server certificate', () => {
   });
 });
 
-describe("a node checks a certificate's expiry against the cluster time", { tags: 'openssl' }, () => {
+describe("the expiry of a server's certificate", { tags: 'openssl' }, () => {
   /** Starts a server whose self-signed certificate ends with this year. */
-  const startExpiring = async (year: number) => {
+  const startExpiring = async (year: number, firstYear = 2000) => {
     const cwd = temporaryDirectory();
     const openssl = (args: string) => execFileSync('openssl', args.split(' '), { cwd, stdio: 'pipe' });
     const authority = 'database = index\nserial = serial\nnew_certs_dir = .\ndefault_md = sha256\npolicy = names';
@@ -118,28 +118,44 @@ describe("a node checks a certificate's expiry against the cluster time", { tags
     for (const [name, text] of Object.entries(files)) writeFileSync(join(cwd, name), text);
     openssl('req -new -config config -key key -subj /CN=localhost -out request');
     const signer = '-config config -name authority -extensions extensions -keyfile key -in request -selfsign';
-    openssl(`ca -batch -notext ${signer} -startdate 20000101000000Z -enddate ${year}1231000000Z -out cert`);
+    openssl(`ca -batch -notext ${signer} -startdate ${firstYear}0101000000Z -enddate ${year}1231000000Z -out cert`);
     const caFile = join(cwd, 'cert');
     return { server: await startServer({ tls: { certFile: caFile, keyFile: join(cwd, 'key') } }), tls: { caFile } };
   };
 
+  it.each([false, true])(
+    'is not checked against a cluster time (synchronised: %s) if the system clock accepts it',
+    async (isSynchronized) => {
+      const { server, tls } = await startExpiring(2500);
+      let time = { atMs: Date.UTC(2501, 0), isSynchronized };
+      const bus = (await connect(server, { tls, knownTime: () => time })) as NatsBus;
+      time = { ...time, isSynchronized: true };
+      bus.recheckCertificate();
+      await bus.flush();
+      expect(bus.status().type).toBe('connected');
+    },
+  );
+
   it.each([
-    ['ahead', 2010],
-    ['behind', 2500],
-  ])('if its system clock is %s, and again once it is synchronised', async (_, year) => {
-    const { server, tls } = await startExpiring(year);
-    let time = { atMs: Date.UTC(year + 1, 0), isSynchronized: false };
-    const options = { tls, knownTime: () => time };
-    await expect(connect(server, options)).rejects.toThrow(/expired/i);
-    time = { atMs: Date.UTC(year, 0), isSynchronized: false };
-    const bus = (await connect(server, options)) as NatsBus;
-    bus.recheckCertificate();
-    await bus.flush();
-    time = { atMs: Date.UTC(year + 1, 0), isSynchronized: true };
-    const disconnected = waitForStatus(bus, 'reconnecting');
-    bus.recheckCertificate();
-    await disconnected;
-  });
+    ['ahead', 2010, 2000],
+    ['behind', 2500, 2400],
+  ])(
+    'is checked against the cluster time if the system clock is %s, and again after synchronising',
+    async (_, year, firstYear) => {
+      const { server, tls } = await startExpiring(year, firstYear);
+      let time = { atMs: Date.UTC(year + 1, 0), isSynchronized: false };
+      const options = { tls, knownTime: () => time };
+      await expect(connect(server, options)).rejects.toThrow(/expired/i);
+      time = { atMs: Date.UTC(year, 0), isSynchronized: false };
+      const bus = (await connect(server, options)) as NatsBus;
+      bus.recheckCertificate();
+      await bus.flush();
+      time = { atMs: Date.UTC(year + 1, 0), isSynchronized: true };
+      const disconnected = waitForStatus(bus, 'reconnecting');
+      bus.recheckCertificate();
+      await disconnected;
+    },
+  );
 });
 
 it.each([-3_600_000, 3_600_000])('a wall clock step of %s ms does not prevent a reconnect', async (stepMs) => {
