@@ -117,7 +117,7 @@ export const issueAdminProof = (
     {
       clusterId: cluster,
       peerId: admin,
-      validFromNs: sinceNs,
+      validFromNs: sinceNs < fromNs ? sinceNs : fromNs,
       validToNs: fromNs + BigInt(adminProofLifetimeMs) * nsPerMs,
       generation,
     },

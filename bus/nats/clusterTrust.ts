@@ -15,7 +15,7 @@ import { splitPemCertificates } from './certificateChain.ts';
 export interface Succession {
   /** The key identifier of the cluster's first CA, in hex. */
   readonly lineage: string;
-  /** The issue time of the membership that introduced this CA. */
+  /** The date that orders this CA among CAs and server keys. After a rebuild, it is not a real time. */
   readonly createdAtNs: bigint;
   /** The cluster's public system key, in hex. */
   readonly systemKey: string;

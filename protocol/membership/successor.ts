@@ -33,7 +33,10 @@ export const nextSnapshot = (
 ): SnapshotFields => {
   const { adminProof: _proof, hash: prevHash, issuerPeerId: _issuer, weight: _weight, ...fields } = current;
   const nowNs = BigInt(Math.floor(nowMs)) * nsPerMs;
-  const issuedAtNs = nowNs > fields.issuedAtNs ? nowNs : fields.issuedAtNs + 1n;
+  // A rebuild wins by its generation, so it need not inherit the date of a cluster whose time was ahead.
+  const isRebuild = (change.rebuild?.generation ?? 0) > adminGeneration(current);
+  const earliestNs = isRebuild ? BigInt(fields.genesisMs) * nsPerMs : fields.issuedAtNs + 1n;
+  const issuedAtNs = nowNs > earliestNs ? nowNs : earliestNs;
   // The new snapshot gets the same lifetime as the current one.
   const { expiresAtNs } = fields;
   const expiry = expiresAtNs === undefined ? {} : { expiresAtNs: issuedAtNs + expiresAtNs - fields.issuedAtNs };

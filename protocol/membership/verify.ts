@@ -86,7 +86,8 @@ export const verifySnapshot = (envelope: unknown, expected: SnapshotExpectations
 
 /**
  * Verifies a received snapshot by the rule in `validity.ts`. If `current` is dated in the future because an
- * administrator's clock was ahead, its successors are too, and they must still be accepted.
+ * administrator's clock was ahead, its successors are too, and they must still be accepted. A rebuild ends that,
+ * so the future date does not count against its authorisation.
  */
 export const verifySuccessor = (
   envelope: unknown,
@@ -94,9 +95,11 @@ export const verifySuccessor = (
   current?: Pick<Snapshot, 'adminProof' | 'issuedAtNs'>,
 ): Snapshot => {
   const snapshot = verifySnapshot(envelope, expected);
-  const atMs = Math.max(time.atMs, nsToMs(current?.issuedAtNs ?? 0n));
   const isNewerRebuild = current !== undefined && lastRebuildGeneration(snapshot) > generationOf(current);
-  const nowMs = validationTimeMs({ ...time, atMs }, nsToMs(snapshot.issuedAtNs), isNewerRebuild);
+  const issuedAtMs = nsToMs(snapshot.issuedAtNs);
+  const currentMs = nsToMs(current?.issuedAtNs ?? 0n);
+  const atMs = Math.max(time.atMs, isNewerRebuild ? Math.min(currentMs, issuedAtMs) : currentMs);
+  const nowMs = validationTimeMs({ ...time, atMs }, issuedAtMs, isNewerRebuild);
   assertValidAtTime(snapshot, msToNs(nowMs));
   return snapshot;
 };

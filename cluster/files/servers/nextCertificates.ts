@@ -64,8 +64,6 @@ interface CertificateRequest extends CertificateOptions {
   readonly system: Nkey | undefined;
   readonly isCaExposed: boolean;
   readonly isRebuild?: boolean;
-  /** The signing time in Unix ms. The membership's date is later if its predecessor is dated in the future. */
-  readonly nowMs: number;
   /** A stolen certificate may have obtained the current route secret, so a new CA is useless without a new secret. */
   readonly hasNewRouteSecret: boolean;
 }
@@ -158,26 +156,30 @@ const issueCertificates = (
   };
 };
 
-/** How far the lost cluster's time may have been ahead of the workstation's. A day covers a wrong time zone. */
-const rebuildLeadMs = 86_400_000;
-const nsPerMs = 1_000_000n;
+const nsPerSecond = 1_000_000_000n;
+/** The factor that separates the two ten-digit halves of a date after a rebuild. */
+const rebuildDateFactor = 10n ** 10n;
+/** The lowest date after a rebuild. As a time in Unix ns, it is in the year 2286. */
+const rebuildDateMin = 10n ** 19n;
+
+const latest = (...dates: readonly bigint[]): bigint => dates.reduce((a, b) => (b > a ? b : a));
 
 /**
- * Returns the date of a new CA and of new server keys, which orders them (bus/nats/clusterTrust.ts). A rebuild must
- * also come after the CAs and keys that its backup lacks, which were dated in the lost cluster's time. A key is
- * dated ahead only together with its CA, because the next CA must come after it in order to revoke it.
+ * Returns the date of a new CA and of new server keys. It is only compared with other such dates, to order them
+ * (bus/nats/clusterTrust.ts), and until the first rebuild it is the membership's date in Unix ns.
  *
- * The lead counts from the workstation's clock. The membership's date can be the same in two rebuilds from one backup,
- * and the second must come after the first.
+ * A rebuild must come after all CAs and keys that its backup lacks, however far ahead the lost cluster's time was. From
+ * then on, a date therefore consists of the time of the last rebuild, followed by the membership's date, both in Unix
+ * seconds. A key gets such a date only together with its CA, because the next CA must come after it to revoke it.
  */
-const certificationDate = (
-  { isRebuild, next, nowMs }: CertificateRequest,
-  currentCa: string,
-  isNewCa: boolean,
-): bigint => {
-  const rebuildDateNs = isRebuild && isNewCa ? BigInt(Math.floor(nowMs) + rebuildLeadMs) * nsPerMs : 0n;
-  const earliestNs = creationTimeOf(currentCa) + BigInt(isNewCa);
-  return [next.issuedAtNs, rebuildDateNs, earliestNs].reduce((latest, dateNs) => (dateNs > latest ? dateNs : latest));
+const certificationDate = ({ isRebuild, next }: CertificateRequest, currentCa: string, isNewCa: boolean): bigint => {
+  const caDate = creationTimeOf(currentCa);
+  const issuedAtSeconds = next.issuedAtNs / nsPerSecond;
+  const lastRebuildSeconds = caDate / rebuildDateFactor;
+  if (isRebuild && isNewCa)
+    return latest(issuedAtSeconds, lastRebuildSeconds + 1n) * rebuildDateFactor + issuedAtSeconds;
+  const date = caDate < rebuildDateMin ? next.issuedAtNs : lastRebuildSeconds * rebuildDateFactor + issuedAtSeconds;
+  return latest(date, caDate + BigInt(isNewCa));
 };
 
 /** A new CA would lock out a server whose public key is unknown. */

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { fromBase64 } from '../../../protocol/bytes.ts';
 import { type Envelope, signEnvelope } from '../../../protocol/membership/envelope.ts';
 import { signAdminProof } from '../../../protocol/membership/sign.ts';
-import type { AdminProofFields } from '../../../protocol/membership/types.ts';
+import type { AdminProofFields, SnapshotFields } from '../../../protocol/membership/types.ts';
 import { verifyAdminProof, verifySuccessor } from '../../../protocol/membership/verify.ts';
 import {
   adminId,
@@ -90,6 +90,35 @@ test('a successor may be dated in the future only if the current snapshot is', (
   const current = verify(envelopeOf({}));
   expect(verifySuccessor(envelope, { systemKey, time }, { ...current, issuedAtNs }).seq).toBe(1);
   expect(refusal(() => verifySuccessor(envelope, { systemKey, time }, current)).code).toBe('MEMBERSHIP_FROM_FUTURE');
+});
+
+const yearMs = 365 * 86_400_000;
+const ofGeneration = (generation: number, change: Partial<SnapshotFields> = {}) =>
+  envelopeOf(change, signAdminProof({ ...proofFields, generation }, system));
+const rebuilt = (generation: number) => ofGeneration(generation, { rebuild: { base: 0, generation } });
+
+test.each<[string, Envelope, Envelope, string]>([
+  ['an authorisation', envelopeOf(), envelopeOf(), 'ADMIN_PROOF_EXPIRED'],
+  ['a membership', envelopeOf(), envelopeOf({ expiresAtNs: nowNs + 1n }), 'MEMBERSHIP_EXPIRED'],
+  ['a hand-over', envelopeOf(), ofGeneration(1), 'ADMIN_PROOF_EXPIRED'],
+  ['a membership of the rebuild that it follows', rebuilt(7), rebuilt(7), 'ADMIN_PROOF_EXPIRED'],
+])('an unsynchronised node refuses %s that has expired by its stored time', (_, current, next, code) => {
+  const time = { atMs: nowMs + (code === 'MEMBERSHIP_EXPIRED' ? 1 : yearMs), isSynchronized: false };
+  expect(refusal(() => verifySuccessor(next, { systemKey, time }, verify(current))).code).toBe(code);
+});
+
+test('only an unsynchronised node ignores its time for a newer rebuild', () => {
+  const check = (isSynchronized: boolean) =>
+    verifySuccessor(rebuilt(8), { systemKey, time: { atMs: nowMs + yearMs, isSynchronized } }, verify(rebuilt(7)));
+  expect(check(false).rebuild?.generation).toBe(8);
+  expect(refusal(() => check(true)).code).toBe('ADMIN_PROOF_EXPIRED');
+});
+
+test("the current snapshot's future date expires any successor except a newer rebuild", () => {
+  const current = { ...verify(envelopeOf()), issuedAtNs: ns(nowMs + 5 * yearMs) };
+  const expected = { systemKey, time: { atMs: nowMs, isSynchronized: true } };
+  expect(verifySuccessor(rebuilt(7), expected, current).rebuild?.generation).toBe(7);
+  expect(refusal(() => verifySuccessor(ofGeneration(1), expected, current)).code).toBe('ADMIN_PROOF_EXPIRED');
 });
 
 test.each([

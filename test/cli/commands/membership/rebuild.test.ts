@@ -4,7 +4,7 @@
 import { cpSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
-import { beforeEach, expect, test, vi } from 'vitest';
+import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { runAndCaptureOutput } from '../../../../cli/commandLine.ts';
 import { readClusterFiles, readClusterMembership } from '../../../../cluster/files/clusterFiles.ts';
 import { readNodeFiles } from '../../../../cluster/files/nodeFiles.ts';
@@ -98,14 +98,44 @@ const rebuildMethods = {
 };
 const methodNames = Object.keys(rebuildMethods) as (keyof typeof rebuildMethods)[];
 
-/** Makes a change as a cluster does whose time is two hours ahead of the workstation's. */
+const yearMs = 365 * 86_400_000;
+const { now } = Date;
+
+/** Moves the workstation's clock for the rest of the test. */
+const stepClock = (stepMs: number): void => {
+  const offsetMs = Date.now() - now() + stepMs;
+  const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() + offsetMs);
+  onTestFinished(() => clock.mockRestore());
+};
+
+/** Makes a change as a cluster does whose time is five years ahead of the workstation's. */
 const changeAhead = async (line: string): Promise<void> => {
-  const { now } = Date;
   const { seq } = snapshotIn('site');
-  const fastClock = vi.spyOn(Date, 'now').mockImplementation(() => now() + 7_200_000);
-  await run(line).finally(() => fastClock.mockRestore());
+  stepClock(5 * yearMs);
+  await run(line);
+  stepClock(-5 * yearMs);
   expect(snapshotIn('site').seq).toBe(seq + 1);
 };
+
+test.each(methodNames)('"%s" does not inherit a future date, and authorises for one year', async (method) => {
+  await changeAhead('membership renew');
+  rmSync(join(cwd, 'site.backup'));
+  await succeed('backup site.backup');
+  renameSync(join(cwd, 'site'), join(cwd, 'lost'));
+  await succeed('restore site.backup');
+  for (const line of rebuildMethods[method]) await run(line);
+  await expectRebuilt();
+  const { adminProof, issuedAtNs } = snapshotIn('site');
+  expect(Number(issuedAtNs / 1_000_000n)).toBeLessThanOrEqual(Date.now());
+  expect(Number((adminProof.validToNs - issuedAtNs) / 1_000_000n) / yearMs).toBeCloseTo(1);
+});
+
+test('a rebuild is never dated before the creation of the cluster, where cluster time starts', async () => {
+  stepClock(-2 * yearMs);
+  await succeed('rebuild');
+  const { genesisMs, issuedAtNs } = snapshotIn('site');
+  expect(Number(issuedAtNs / 1_000_000n)).toBe(genesisMs);
+});
 
 const readNodeFile = (dir: string, name: string, file: string): string =>
   readFileSync(join(cwd, dir, 'nodes', name, file), 'utf8');
@@ -127,6 +157,8 @@ test.each(methodNames.flatMap((first) => methodNames.map((second) => [first, sec
       await changeAhead('replace validator-2 --revoke --accept-loss');
       const lostDir = `lost-${lostDirs.length}`;
       lostDirs.push(lostDir);
+      // Rebuilds are ordered by the second.
+      stepClock(2_000);
       renameSync(join(cwd, 'site'), join(cwd, lostDir));
       await succeed('restore site.backup');
       const backedUpSecret = readServerFile(nodeDir('validator-1'))?.routes.secret;
@@ -142,6 +174,27 @@ test.each(methodNames.flatMap((first) => methodNames.map((second) => [first, sec
     }
   },
 );
+
+test.each([0, 5])('a rebuild ends trust in a server that was added after the backup, %i years ahead', async (years) => {
+  stepClock(years * yearMs);
+  await loseSiteAfter('membership add validator-3 --role validator --server tls://v3.example.com:4222');
+  stepClock(-years * yearMs);
+  await succeed('rebuild');
+  const lostServer = readNodeFile('lost', 'validator-3', 'cert.pem');
+  expect(nodeAccepts(readFileSync(join(cwd, 'site/ca.pem'), 'utf8'), lostServer)).toBe(false);
+});
+
+test('after a rebuild, the later of two CA changes from the same directory still wins', async () => {
+  await succeed('rebuild');
+  cpSync(join(cwd, 'site'), join(cwd, 'copy'), { recursive: true });
+  for (const name of validatorNames) await run(`replace ${name} --revoke --accept-loss`);
+  renameSync(join(cwd, 'site'), join(cwd, 'lost'));
+  renameSync(join(cwd, 'copy'), join(cwd, 'site'));
+  stepClock(60_000);
+  await run('replace validator-1 --revoke --accept-loss');
+  expect(acceptedServers('lost', 'site')[0]).toBe(true);
+  expect(acceptedServers('site', 'lost')).toEqual([false, false]);
+});
 
 test('custodians can rebuild, and a validator can take the old address of another', async () => {
   await succeed('deputies anna ben');
