@@ -16,7 +16,7 @@ export type {
 } from './actors/ledger/chain.ts';
 export * from './actors/ledger/deprecated.ts';
 export type { BlacklistReason } from './actors/ledger/errors.ts';
-export { SyncArgumentError } from './actors/ledger/errors.ts';
+export { SyncArgumentError, SyncEndedError } from './actors/ledger/errors.ts';
 export { KeyValueMachine } from './actors/ledger/keyValue.ts';
 export type { DownloadTask, TaskId } from './actors/ledger/library.ts';
 export {
@@ -40,7 +40,6 @@ export {
 } from './actors/ledger/sync/progress.ts';
 export {
   createSyncManager,
-  SyncEndedError,
   SyncIncompleteError,
   type SyncManager,
   type SyncManagerOptions,

@@ -61,6 +61,8 @@ export type SyncEvent =
   | { readonly type: 'sync.stop' }
   /** A peer announced a block that this node does not have. */
   | { readonly type: 'block.announced' }
+  /** A final block differs from the local chain, or from another final block. */
+  | { readonly type: 'conflict.found' }
   /** A validator has become reachable again. */
   | { readonly type: 'peer.returned' }
   /** A strategy has fetched all blocks, or has failed with an error code. */
@@ -191,7 +193,11 @@ export const syncMachine = sync.createMachine({
     reason: null,
   }),
   initial: 'looking',
-  on: { 'sync.stop': '.stopped', 'peer.returned': {} },
+  on: {
+    'sync.stop': '.stopped',
+    'conflict.found': { target: '.halted', actions: { type: 'recordFailure', params: { code: conflictCode } } },
+    'peer.returned': {},
+  },
   states: {
     looking: {
       description: 'Polls the peers for their chain tips, and accepts only those with a finality proof.',

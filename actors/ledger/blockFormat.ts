@@ -2,8 +2,9 @@
 import { equalBytes } from '../../protocol/crypto.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { type BlockHeader, hashBytes, noStateRoot, unlistedProposerIndex } from '../../protocol/ledger/block.ts';
+import type { BlockStore } from './blockStore.ts';
 import type { BlockFormat, BlockMetadata, ChainTip } from './chain.ts';
-import { PeerFaultError } from './errors.ts';
+import { MissingBlockError, PeerFaultError } from './errors.ts';
 
 /**
  * Calls `format.read` and validates its result.
@@ -68,4 +69,16 @@ export const parseConsecutiveBlocks = (
 export const parseTrustedBlock = (format: BlockFormat, block: Uint8Array): ChainTip => {
   const [header] = parseConsecutiveBlocks(format, [block]);
   return { header: { ...(header as BlockHeader), parent: noStateRoot } };
+};
+
+/** Returns the hash of the local chain's block at a height, if that block or its child is known. */
+export const findStoredHash = (blocks: BlockStore, format: BlockFormat, height: number): Uint8Array | undefined => {
+  const hash = blocks.knownHeaderAt(height)?.payloadRoot;
+  if (hash !== undefined || height + 1 !== blocks.first) return hash;
+  try {
+    return blocks.read(height + 1, height + 1).map(({ payload }) => format.read(payload).parent)[0];
+  } catch (error) {
+    if (error instanceof MissingBlockError) return undefined;
+    throw error;
+  }
 };

@@ -211,6 +211,11 @@ export class BlockStore {
     return entry && headerAt(entry.headers, height - entry.start);
   }
 
+  /** Like `headerAt`, but includes a chain tip that came from a snapshot or a trusted block, and is not stored. */
+  knownHeaderAt(height: number): BlockHeader | undefined {
+    return height === this.height ? this.#lastHeader : this.headerAt(height);
+  }
+
   // ── Lost blocks ──
 
   /** Whether all stored blocks have been read since startup, and none has been found missing. */

@@ -28,7 +28,7 @@ export type PeerId = string;
 
 /** The transport through which a node finds its peers and sends them requests. */
 export interface PeerLink {
-  /** Returns the peers that may have blocks, excluding this node. */
+  /** Returns the peers that may have blocks, excluding this node. A call that hangs times out and is retried. */
   discover(): readonly PeerId[] | Promise<readonly PeerId[]>;
   /** Sends a request to a peer. Rejects if the peer is unreachable or does not reply in time. */
   ask(
@@ -69,7 +69,7 @@ export interface StateMachine {
 
 /** External state, such as a database. It receives every block in order, once the block is stored locally. */
 export interface Database {
-  /** Returns the height of the last block that it has applied, or 0 if there is none. */
+  /** Returns the height of the last block that it has applied, or 0 if there is none. A hung call is retried. */
   height(): number | Promise<number>;
   /** Atomically applies consecutive blocks and records the height of the last one. Calls never overlap. */
   apply(blocks: readonly Block[]): void | Promise<void>;

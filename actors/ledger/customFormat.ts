@@ -13,7 +13,7 @@ import { equalBytes } from '../../protocol/crypto.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { type BlockHeader, blockHash, decodeBlocks, encodeHeader, noStateRoot } from '../../protocol/ledger/block.ts';
 import { isPromiseLike } from '../../timing/promises.ts';
-import { parseConsecutiveBlocks } from './blockFormat.ts';
+import { findStoredHash, parseConsecutiveBlocks } from './blockFormat.ts';
 import type { BlockFormat, BlockRange, ChainTip, PeerId } from './chain.ts';
 import { LocalFaultError, PeerFaultError, PeerUnavailableError, UselessReplyError } from './errors.ts';
 import { applySegments } from './sync/apply.ts';
@@ -69,7 +69,7 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
     for (let from: number | undefined; ; ) {
       const [header] = parseConsecutiveBlocks(this.format, rawBlocks, from);
       if (header === undefined) throw blockNotFinalError();
-      const localHash = blocks.headerAt(header.height)?.payloadRoot;
+      const localHash = findStoredHash(blocks, this.format, header.height);
       if (localHash !== undefined && equalBytes(localHash, header.payloadRoot)) return { header };
       if (this.isFinal(rawBlocks)) {
         if (localHash !== undefined) haltOnConflict(this.#context, header.height, header.payloadRoot, localHash);
@@ -94,11 +94,26 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
     const headers = parseConsecutiveBlocks(this.format, rawBlocks);
     const firstHeight = headers[0]?.height ?? 0;
     const lastHeight = headers.at(-1)?.height ?? 0;
+    this.compareWithStored(headers, rawBlocks);
     if (lastHeight <= height) return 'known';
     if (firstHeight > height + 1) return 'ahead';
     if (!this.isFinal(rawBlocks)) throw blockNotFinalError(lastHeight);
     this.append(headers, rawBlocks);
     return 'applied';
+  }
+
+  /**
+   * Checks that consecutive blocks agree with the local chain. The highest known one vouches for its ancestors.
+   * @throws ConflictError if they differ and are final, PeerFaultError if they differ and are not
+   */
+  compareWithStored(headers: readonly BlockHeader[], rawBlocks: readonly Uint8Array[]): void {
+    for (const { height, payloadRoot: hash } of headers.toReversed()) {
+      const storedHash = findStoredHash(this.#context.blocks, this.format, height);
+      if (storedHash === undefined) continue;
+      if (equalBytes(storedHash, hash)) return;
+      if (this.isFinal(rawBlocks)) haltOnConflict(this.#context, height, hash, storedHash);
+      throw new PeerFaultError('bad_blocks', `block ${height} differs from the stored block at that height`);
+    }
   }
 
   /** @throws ConflictError if these final blocks do not extend the local chain, LocalFaultError */

@@ -88,6 +88,20 @@ export class LocalFaultError extends IsochronError {
   }
 }
 
+/** The sync was stopped or closed, or it halted because two final blocks have the same height. */
+export class SyncEndedError extends IsochronError {
+  constructor(state: string, reason: string | null) {
+    super('SYNC_ENDED', 409, `sync is ${state}${reason === null ? '' : ` (${reason})`}`);
+  }
+}
+
+/** A callback of the application is taking unusually long. The status reports this, and it is never thrown. */
+export class SlowCallbackError extends IsochronError {
+  constructor(name: string, openMs: number) {
+    super('SYNC_CALLBACK_SLOW', 503, `\`${name}\` has not returned for ${Math.floor(openMs / 1_000)} s`);
+  }
+}
+
 /**
  * Two different blocks at the same height both have finality proofs, so more than a third of the validators are faulty.
  */

@@ -16,6 +16,7 @@ import {
 import { decodeProven, findProofFault, type ProvenHeader } from '../../../protocol/ledger/certificate.ts';
 import type { BlockAnnouncement, ChainTip } from '../chain.ts';
 import { LocalFaultError, PeerFaultError } from '../errors.ts';
+import { checkForConflicts } from './chainTips.ts';
 import type { SyncContext } from './context.ts';
 import { type BlockSegment, blocksAbove } from './segment.ts';
 
@@ -23,7 +24,7 @@ import { type BlockSegment, blocksAbove } from './segment.ts';
  * Applies an announced block if it extends the local chain.
  * @param onVerified called before the block is applied
  * @returns `ahead` if earlier blocks are missing
- * @throws PeerFaultError or WireError if the block is not proven, LocalFaultError
+ * @throws PeerFaultError or WireError if the block is not proven, ConflictError, LocalFaultError
  */
 export const applyAnnouncedBlock = (
   context: SyncContext,
@@ -33,10 +34,13 @@ export const applyAnnouncedBlock = (
   const { chain, blocks, sets } = context;
   const proven = decodeProven(proof);
   const { header } = proven;
-  if (header.height <= blocks.height) return 'known';
+  // A block that is no longer stored cannot be compared.
+  const knownHeader = header.height > blocks.height ? undefined : (blocks.knownHeaderAt(header.height) ?? header);
+  if (knownHeader !== undefined && equalBytes(blockHash(knownHeader), blockHash(header))) return 'known';
   if (header.height > blocks.height + 1 || header.set > sets.newest.number) return 'ahead';
   const fault = findProofFault(chain, proven, sets.lookup, sets.recoveryVoters);
   if (fault !== undefined) throw new PeerFaultError('bad_proof', `${fault} at height ${header.height}`);
+  if (knownHeader !== undefined) checkForConflicts(context, proven);
   const block = decodeBlock(bytes);
   if (!equalBytes(blockHash(block.header), blockHash(header))) {
     throw new PeerFaultError('bad_blocks', `the proof is for a different block at height ${header.height}`);

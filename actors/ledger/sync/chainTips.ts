@@ -182,7 +182,7 @@ export const checkForConflicts = (
 ): void => {
   const { height } = provenTip.header;
   const hash = blockHash(provenTip.header);
-  const localHeader = context.blocks.headerAt(height);
+  const localHeader = context.blocks.knownHeaderAt(height);
   const finalTips = [...(localHeader === undefined ? [] : [{ header: localHeader }]), ...otherTips];
   const conflictingTip = finalTips.find(
     ({ header }) => header.height === height && !equalBytes(blockHash(header), hash),
@@ -200,12 +200,14 @@ export const conflictEvidenceKey = 'ledger.conflict';
 
 /** Stores the evidence for two conflicting final blocks, and throws the `ConflictError` that halts the sync. */
 export const haltOnConflict = (
-  { store, log }: SyncContext,
+  { store, log, onConflict }: SyncContext,
   height: number,
   evidence: Uint8Array,
   conflictingEvidence: Uint8Array,
 ): never => {
   store.put(conflictEvidenceKey, { height, one: evidence, other: conflictingEvidence });
   log.error('ledger_conflict', { height });
-  throw new ConflictError(height);
+  const error = new ConflictError(height);
+  onConflict?.(error);
+  throw error;
 };

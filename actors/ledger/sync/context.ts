@@ -11,13 +11,15 @@ import { parseSyncConfig, type SyncConfig, type SyncConfigInput } from '../../..
 import type { Log, Metrics, Random } from '../../../runtime/world/world.ts';
 import type { Store } from '../../../storage/store.ts';
 import type { Clock } from '../../../timing/clock.ts';
-import { parseTrustedBlock } from '../blockFormat.ts';
+import { isPromiseLike } from '../../../timing/promises.ts';
+import { findStoredHash, parseTrustedBlock } from '../blockFormat.ts';
 import { BlockStore } from '../blockStore.ts';
 import type { BlockFormat, ConsensusLink, Database, PeerLink, StateMachine } from '../chain.ts';
-import { toBlockBytes } from '../errors.ts';
+import { type ConflictError, SyncArgumentError, toBlockBytes } from '../errors.ts';
 import { KnownSets } from '../validatorSets.ts';
 import { votesKey } from '../voter.ts';
 import { Downloads } from './bandwidth.ts';
+import { CallbackRunner } from './callbacks.ts';
 import { DatabaseFeed } from './feed.ts';
 import { SyncPerformanceMonitor } from './monitor.ts';
 import { SyncPeerManager } from './peers.ts';
@@ -44,7 +46,7 @@ export interface ChainOptions {
   readonly database?: Database | undefined;
   readonly consensus?: ConsensusLink | undefined;
   readonly config?: SyncConfigInput | undefined;
-  /** Called before each poll of the peers. */
+  /** Called before each poll of the peers. Like `link.discover`, it times out and is retried. */
   readonly prepare?: ((signal: AbortSignal) => Promise<void>) | undefined;
   /** Called whenever the blocks up to this height are on disk. */
   readonly onApplied?: ((height: number) => void) | undefined;
@@ -74,12 +76,15 @@ type SharedOption = 'chain' | 'link' | 'state' | 'format' | 'consensus' | 'prepa
 export interface SyncContext extends Omit<ChainWorld, 'metrics'>, Pick<ChainOptions, SharedOption> {
   /** Checks whether all other validators have left the cluster, so that no peer can confirm the chain tip. */
   readonly isOnlyValidator?: () => boolean;
+  /** The `sync` actor sets this, so that it halts even on a conflict that none of its own steps has found. */
+  onConflict?: (error: ConflictError) => void;
   readonly config: SyncConfig;
   readonly blocks: BlockStore;
   /** The validator sets that have been verified so far. */
   readonly sets: KnownSets;
   /** Passes stored blocks to the application's database, if it has one. */
   readonly feed: DatabaseFeed | undefined;
+  readonly callbacks: CallbackRunner;
   readonly peers: SyncPeerManager;
   readonly downloads: Downloads;
   readonly progress: SyncProgressTracker;
@@ -89,18 +94,34 @@ export interface SyncContext extends Omit<ChainWorld, 'metrics'>, Pick<ChainOpti
   readonly inflate: ((bytes: Uint8Array, bytesMax: number) => Uint8Array) | undefined;
 }
 
-/** Wraps an application callback. If it throws, the error is logged once and the sync continues. */
-const guardCallback = <A extends readonly unknown[]>(log: Log, callbackName: string, call: (...args: A) => void) => {
+/** Wraps an application callback. If it throws or rejects, the error is logged once and the sync continues. */
+const guardCallback = <A extends readonly unknown[]>(log: Log, callbackName: string, call: (...args: A) => unknown) => {
   let lastError = '';
+  const report = (cause: unknown): void => {
+    const error = errorText(cause);
+    if (error !== lastError) log.error('callback_failed', { callback: callbackName, error });
+    lastError = error;
+  };
   return (...args: A): void => {
     try {
-      call(...args);
+      const result = call(...args);
+      if (isPromiseLike(result)) result.then(undefined, report);
     } catch (cause) {
-      const error = errorText(cause);
-      if (error !== lastError) log.error('callback_failed', { callback: callbackName, error });
-      lastError = error;
+      report(cause);
     }
   };
+};
+
+/** Starts an empty chain after a trusted block. @throws SyncArgumentError if a stored chain contradicts that block */
+const startAfter = (blocks: BlockStore, format: BlockFormat, block: Uint8Array): void => {
+  const tip = parseTrustedBlock(format, toBlockBytes('after', block));
+  const { height, payloadRoot: hash } = tip.header;
+  if (blocks.height === 0) blocks.restart(tip);
+  else if (!equalBytes(findStoredHash(blocks, format, height) ?? hash, hash))
+    throw new SyncArgumentError(
+      'after',
+      `the store holds a different block ${height}; use a new store for another chain`,
+    );
 };
 
 /** @throws SyncConfigError, WireError for an invalid validator set */
@@ -116,15 +137,15 @@ export const createContext = (options: ChainOptions, world: ChainWorld): SyncCon
     compression,
     consensus,
   } = options;
-  const { onProgress, onApplied, systemKey } = options;
+  const { onProgress, onApplied, prepare, systemKey } = options;
   const { clock, random, store, log, metrics } = world;
   const config = parseSyncConfig(options.config);
   const blocks = new BlockStore(store, originOf(chain));
   const trust = systemKey === undefined ? undefined : { chain, systemKey };
   const sets = new KnownSets(store, format === undefined ? validators : undefined, 'ledger', trust);
-  if (format !== undefined && trustedBlock !== undefined && blocks.height === 0) {
-    blocks.restart(parseTrustedBlock(format, toBlockBytes('after', trustedBlock)));
-  }
+  if (format !== undefined && trustedBlock !== undefined) startAfter(blocks, format, trustedBlock);
+  const callbacks = new CallbackRunner(clock);
+  const discover = () => callbacks.read('link.discover', () => link.discover());
   const supplier = new Supplier({
     snapshotInterval: config.snapshotInterval,
     blocks,
@@ -151,13 +172,16 @@ export const createContext = (options: ChainOptions, world: ChainWorld): SyncCon
     sets,
     supplier,
     inflate: compression?.inflate,
-    feed: database && new DatabaseFeed(database, blocks),
+    callbacks,
+    prepare:
+      prepare && ((signal) => callbacks.read('prepare', (timeout) => prepare(AbortSignal.any([signal, timeout])))),
+    feed: database && new DatabaseFeed(database, blocks, callbacks),
     onApplied: onApplied && guardCallback(log, 'onApplied', onApplied),
     consensus: consensus && {
       pause: guardCallback(log, 'consensus.pause', () => consensus.pause()),
       resume: guardCallback(log, 'consensus.resume', (height: number) => consensus.resume(height)),
     },
-    peers: new SyncPeerManager({ link, clock, random, config, book: { store, now: () => clock.now() } }),
+    peers: new SyncPeerManager({ link: { discover }, clock, random, config, book: { store, now: () => clock.now() } }),
     downloads: new Downloads(clock, config),
     progress: new SyncProgressTracker(clock, progressReports),
     monitor: new SyncPerformanceMonitor(config.performanceMonitoring ? metrics : undefined),

@@ -70,7 +70,7 @@ const consecutiveFailuresMax = 4;
 
 /** Tracks the failures of a sync. */
 export class FailureTracker {
-  readonly #context: Pick<SyncContext, 'blocks' | 'feed' | 'log' | 'peers'>;
+  readonly #context: Pick<SyncContext, 'blocks' | 'callbacks' | 'feed' | 'log' | 'peers'>;
   /** The most recent error. The statecharts carry only its code. */
   last: unknown;
   /** Number of consecutive failures during which neither the block store nor the application's database advanced. */
@@ -97,7 +97,7 @@ export class FailureTracker {
     try {
       return await work();
     } catch (error) {
-      if (!signal.aborted) this.record(error);
+      if (!signal.aborted && this.#context.callbacks.stopReason === undefined) this.record(error);
       throw error;
     }
   }

@@ -22,7 +22,8 @@ const bufferedBytesMax = 268_435_456;
 
 /**
  * Imports blocks in ascending order.
- * @throws SyncArgumentError, PeerFaultError for a block that is not final, LocalFaultError
+ * @throws SyncArgumentError, PeerFaultError for a block that is not final, ConflictError, LocalFaultError,
+ * SyncEndedError
  */
 export const importBlocks = async (
   context: SyncContext,
@@ -30,9 +31,11 @@ export const importBlocks = async (
   source: BlockSource,
 ): Promise<void> => {
   const { config, clock, feed } = context;
+  const { signal } = context.callbacks;
   const bufferedBatches: Batch[] = [];
   for await (const blocks of splitIntoBatches(source, config.blockBatchSize, clock)) {
     await feed?.catchUp();
+    signal.throwIfAborted();
     importBatch(context, customFormat, bufferedBatches, blocks);
   }
   if (bufferedBatches.length > 0) throw notFinalError(bufferedBatches);
@@ -74,6 +77,7 @@ const importBatch = (
   const headers = parseConsecutiveBlocks(customFormat.format, blocks);
   const firstHeight = headers[0]?.height ?? 0;
   const lastHeight = headers.at(-1)?.height ?? 0;
+  customFormat.compareWithStored(headers, blocks);
   if (lastHeight <= blockStore.height && blockStore.last !== undefined) return;
   if (firstHeight < 1 && blockStore.last === undefined)
     throw new SyncArgumentError('height', firstHeightHint(firstHeight));

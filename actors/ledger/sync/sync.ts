@@ -54,6 +54,10 @@ const defineSync = (
       };
       // If this actor was restarted alone, the strategy that it had started is still running, so cancel it.
       cancelStrategy({ strategy: run.activeStrategy });
+      run.context.onConflict = (error) => {
+        run.failures.record(error);
+        world.self.send({ type: 'conflict.found' });
+      };
       return {
         pollPeers: ({ requestedHeight }, signal) =>
           run.failures.track(signal, () => run.pollPeers(requestedHeight, signal)),

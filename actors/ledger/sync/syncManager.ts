@@ -22,7 +22,14 @@ import type { World } from '../../../runtime/world/world.ts';
 import type { Store } from '../../../storage/store.ts';
 import { DeadlineError } from '../../../timing/waiting.ts';
 import type { BlockAnnouncement, PeerId, StateMachine } from '../chain.ts';
-import { LocalFaultError, MissingBlockError, SyncArgumentError, toBlockBytes } from '../errors.ts';
+import {
+  ConflictError,
+  LocalFaultError,
+  MissingBlockError,
+  SyncArgumentError,
+  SyncEndedError,
+  toBlockBytes,
+} from '../errors.ts';
 import { DownloadCoordinator, SyncBlockValidator } from '../library.ts';
 import { applyAnnouncedBlock } from './apply.ts';
 import { CompatibleSyncRun } from './compat.ts';
@@ -73,17 +80,10 @@ export interface SyncStatus {
   readonly strategy: StrategyName | null;
   /** The number of peers that are currently preferred for downloads. */
   readonly peers: number;
-  /** The error code of the last failure (docs/ledger.md), or null. */
+  /** The error code of the last failure or of an overdue callback (docs/errors.md), or null. */
   readonly reason: string | null;
   /** The error message of the last failure, including errors thrown by your application. */
   readonly message: string | null;
-}
-
-/** The sync was stopped or closed, or it halted because two final blocks have the same height. */
-export class SyncEndedError extends IsochronError {
-  constructor(state: string, reason: string | null) {
-    super('SYNC_ENDED', 409, `sync is ${state}${reason === null ? '' : ` (${reason})`}`);
-  }
 }
 
 /** Consensus cannot resume, because blocks are still missing. */
@@ -154,6 +154,12 @@ export class SyncManager {
     return this.#system.actor('sync');
   }
 
+  /** Allows writes after a stop. @throws SyncEndedError after `close` */
+  #allowWrites(): void {
+    if (this.#state === 'closed') throw new SyncEndedError('closed', null);
+    this.context.callbacks.stopReason = undefined;
+  }
+
   /** Whether this node has every block that is known to be final. */
   get isInStep(): boolean {
     return this.#state === 'inStep';
@@ -183,6 +189,7 @@ export class SyncManager {
       return value === 'waiting' && failures.isPermanent ? 'failed' : undefined;
     };
     const sync = this.#sync;
+    this.#allowWrites();
     failures.reset();
     sync.send({ type: 'sync.start', to: targetHeight ?? null, strategy: strategy ?? null });
     let outcome = undefined as ReturnType<typeof waitOutcome>;
@@ -200,26 +207,30 @@ export class SyncManager {
     await feed?.catchUp();
   }
 
-  /** Stops syncing and following the chain until `startSync` is called. */
+  /**
+   * Stops syncing and following the chain until `startSync` is called. It waits for an open `database.apply`, so that
+   * callback must not await it.
+   */
   async stopSync(): Promise<void> {
     const sync = this.#sync;
     sync.send({ type: 'sync.stop' });
-    await sync.waitFor(({ value }) => value === 'stopped');
+    await Promise.all([sync.waitFor(({ value }) => value === 'stopped'), this.context.callbacks.stop('stopped')]);
   }
 
   /** Returns the state of the sync and its last failure. */
   async getSyncStatus(): Promise<SyncStatus> {
     const view = (await this.#sync.snapshot()) as View<typeof syncMachine>;
     const { targetHeight, activeStrategy, reason } = view.context;
-    const { blocks, peers } = this.context;
+    const { blocks, callbacks, peers } = this.context;
+    const delay = view.value === 'halted' ? undefined : callbacks.delay;
     return {
       state: view.value,
       height: blocks.height,
       targetHeight: Math.max(targetHeight, blocks.height),
       strategy: view.value === 'syncing' ? activeStrategy : null,
       peers: peers.active.length,
-      reason,
-      message: reason === null ? null : errorText(this.#run.failures.last),
+      reason: delay?.code ?? reason,
+      message: delay?.message ?? (reason === null ? null : errorText(this.#run.failures.last)),
     };
   }
 
@@ -246,7 +257,8 @@ export class SyncManager {
     } catch (error) {
       // After a local fault, start a sync, which fails for the same reason and reports it.
       if (error instanceof LocalFaultError) return false;
-      handlePeerError(this.context, from, error);
+      // A conflict has halted the sync, which the status reports.
+      if (!(error instanceof ConflictError)) handlePeerError(this.context, from, error);
       return true;
     }
   }
@@ -255,18 +267,20 @@ export class SyncManager {
    * Imports the blocks of an existing chain in ascending order, and resolves when they are stored and applied. Use it
    * to seed the first node, from which the others then sync. Blocks that `database` already has count as final.
    * @throws SyncArgumentError if the chain has no `format` or a block is missing, PeerFaultError if a block is not
-   * final, LocalFaultError
+   * final, ConflictError if a final block differs from the stored one, LocalFaultError, or SyncEndedError if the sync is
+   * stopped meanwhile
    */
   async fill(blocks: BlockSource): Promise<void> {
     const { customFormat } = this.#run;
     if (customFormat === undefined) throw new SyncArgumentError('format', 'fill() requires a custom block format');
+    this.#allowWrites();
     await importBlocks(this.context, customFormat, blocks);
   }
 
-  /** Stops the manager and releases its resources. It cannot be restarted. */
+  /** Stops the manager as `stopSync` does, and releases its resources. It cannot be restarted. */
   async close(): Promise<void> {
     this.#state = 'closed';
-    await this.#system.stop();
+    await Promise.all([this.context.callbacks.stop('closed'), this.#system.stop()]);
     await this.#close();
   }
 
@@ -357,8 +371,8 @@ export class SyncManager {
    */
   async downloadStateSnapshot(height?: number): Promise<boolean> {
     requireHeights({ height });
-    const { signal } = new AbortController();
     await this.stopSync();
+    const { signal } = this.context.callbacks;
     await this.context.peers.discoverSyncPeers();
     return installBestSnapshot(this.context, signal, height);
   }
@@ -443,7 +457,13 @@ export const createSyncManager = async (options: SyncManagerOptions): Promise<Sy
   );
   const worldHandle =
     options.world === undefined ? await openWorld(worldOptions) : { world: options.world, close: () => {} };
-  const chainContext = openChain(options, worldHandle.world);
+  let chainContext: SyncContext;
+  try {
+    chainContext = openChain(options, worldHandle.world);
+  } catch (error) {
+    await worldHandle.close();
+    throw error;
+  }
   const context = {
     ...chainContext,
     downloads: new DownloadCoordinator(chainContext.peers, chainContext.clock, chainContext.config),

@@ -83,15 +83,15 @@ const opened: SyncManager[] = [];
 afterEach(() => Promise.all(opened.splice(0).map((manager) => manager.close())));
 
 const open = async (peers: Readonly<Record<string, SyncManager>>, options: Partial<SyncManagerOptions> = {}) => {
+  const { got: _, ...parts } = { ...chainParts(), ...options };
   const manager = await createSyncManager({
     chain: 'own',
-    ...chainParts(),
     link: {
       discover: () => Object.keys(peers),
       ask: async (peer, question: Question) => peers[peer]?.answer('me', question) ?? {},
     },
     config: { progressReportIntervalMs: 20, blockBatchSize: 30, strategySwitchThreshold: 3 },
-    ...options,
+    ...parts,
   });
   opened.push(manager);
   return manager;

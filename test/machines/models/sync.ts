@@ -64,6 +64,7 @@ const predict = (state: string, trigger: string, step: Step<SyncMachineContext>)
     const context = { ...cleared, requestedHeight: event.to, requestedStrategy: event.strategy, initialPause: null };
     return { state: 'looking', effects: [...(resumeEffects[state] ?? []), 'pollPeers'], context };
   }
+  if (trigger === 'conflict.found') return afterFailure(before.context, 'LEDGER_CONFLICT');
   if (trigger === 'done') return afterPoll(before.context, event.output);
   if (trigger === 'error') return afterFailure(before.context, event.error.code);
   if (trigger === 'strategy.ended' && state === 'syncing') return afterStrategy(step);
@@ -81,6 +82,7 @@ export const sync = model<typeof syncMachine>({
     { type: 'sync.stop' },
     { type: 'block.announced' },
     { type: 'peer.returned' },
+    { type: 'conflict.found' },
     ...[null, ...errorCodes].map((code) => ({ type: 'strategy.ended', strategy: 'fast', code }) as const),
     { type: 'strategy.ended', strategy: 'parallel', code: 'NO_SYNC_PEER' },
   ],
@@ -107,7 +109,7 @@ export const sync = model<typeof syncMachine>({
       description: 'a stop or a halt survives a restart of the actor',
       holds: ({ before: { at, context } }) => {
         if (context.initialPause === 'halted' && context.reason !== 'LEDGER_CONFLICT') return false;
-        return context.initialPause === null || [context.initialPause, 'stopped'].includes(at.join());
+        return context.initialPause === null || [context.initialPause, 'stopped', 'halted'].includes(at.join());
       },
     },
     matchesPrediction<SyncMachineContext>(

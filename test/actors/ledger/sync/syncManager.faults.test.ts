@@ -12,6 +12,7 @@ import {
   type TestSyncManager,
   type TestSyncOptions,
 } from '../../../../ledger.ts';
+import { encodeBlock } from '../../../../protocol/ledger/block.ts';
 import { encodeProven } from '../../../../protocol/ledger/certificate.ts';
 import { encodeChunk, encodeDelta, KeyValueState } from '../../../../protocol/ledger/state.ts';
 import { replyBytesMax, type SyncPeerReply } from '../../../../protocol/ledger/verbs.ts';
@@ -526,6 +527,23 @@ describe('snapshots that are not delivered', () => {
     await sync.settle(4_200);
     expect(bytes / (200 * 50_000)).toBeLessThan(1.2);
   });
+});
+
+test('an announced block at a known height is compared with the stored one', async () => {
+  const chain = new TestChain({ hasState: false }).extend(20);
+  const fork = new TestChain({ hasState: false }).extend(10, () => Uint8Array.of(7));
+  const forgery = new TestChain({ hasState: false, seed: 2 }).extend(10, () => Uint8Array.of(7));
+  const sync = await start(chain);
+  await sync.settle(20);
+  const announce = async (from: PeerId, source: TestChain) => {
+    const block = encodeBlock(source.blocks.read(10, 10)[0]!);
+    sync.manager.noteNewBlock({ from, block, proof: encodeProven(source.proven(source.blocks.headerAt(10))) });
+    await sync.clock.settle();
+    return [await stateOf(sync), reasonOf(sync, from)];
+  };
+  expect(await announce('a', chain)).toEqual(['inStep', undefined]);
+  expect(await announce('b', forgery)).toEqual(['inStep', 'bad_proof']);
+  expect(await announce('c', fork)).toEqual(['halted', undefined]);
 });
 
 test('two final blocks at one height halt the sync and store both proofs, until it is restarted', async () => {
