@@ -1,7 +1,7 @@
 /** Operator stories on separate hosts (docs/contributing/chaos.md). `ISOCHRON_SEED` selects other generated ones. */
 import { describe, expect, test } from 'vitest';
 import { playStory } from '../chaos/runner/story.ts';
-import { generateStory, parseStory, testsClaim } from '../chaos/runner/storyPlan.ts';
+import { generateCentralStory, generateStory, parseStory, testsClaim } from '../chaos/runner/storyPlan.ts';
 import { mainFile } from '../support/cli.ts';
 import { buildRelease } from '../support/release.ts';
 import { scaled } from './scale.ts';
@@ -31,6 +31,14 @@ describe('no data is lost', { tags: 'network-namespaces' }, () => {
     const story = parseStory(generateStory(seed, 3));
     expect(await playStory(story, { mainFile, seed })).toBe(story.steps.filter(testsClaim).length);
   });
+
+  test.each(seeds)(
+    'and no wrong date locks a node out in the single-server story of seed %i',
+    { tags: 'openssl' },
+    async (seed) => {
+      expect(await playStory(parseStory(generateCentralStory(seed, 3)), { mainFile })).toBe(0);
+    },
+  );
 
   test.each([
     '2: add validator-3; upgrade',

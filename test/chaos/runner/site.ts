@@ -19,6 +19,7 @@ export interface CommandResult {
 }
 
 const subnet = '10.77.7';
+export const workstationAddress = `${subnet}.254`;
 
 export class Site<M extends Machine = Machine> {
   readonly root: string;
@@ -30,6 +31,8 @@ export class Site<M extends Machine = Machine> {
   workstationAheadMs = 0;
   /** The same for the machines that are added from now on. */
   machinesAheadMs = 0;
+  /** The server that all nodes share, if the validators run none of their own. */
+  centralServerUrl: string | undefined;
   readonly #machineClass: new (
     options: MachineOptions,
   ) => M;
@@ -52,9 +55,11 @@ export class Site<M extends Machine = Machine> {
     this.#workstation = await makeHost();
     this.workstation.run('for one in near far; do ip link add $one type bridge; ip link set $one up; done');
     // Without a fixed MAC address, a bridge adopts that of a new port, and its neighbours' ARP entries go stale.
-    this.workstation.run(`ip link set near address 02:00:00:00:00:fe; ip address add ${subnet}.254/24 dev near`);
+    this.workstation.run(
+      `ip link set near address 02:00:00:00:00:fe; ip address add ${workstationAddress}/24 dev near`,
+    );
     for (let number = 1; number <= validatorCount; number++) await this.addMachine(`validator-${number}`);
-    const urls = this.machines.map(({ url }) => url).join();
+    const urls = this.centralServerUrl ?? this.machines.map(({ url }) => url).join();
     await this.addMachine('device-1');
     const options = ['--validators', `${validatorCount}`, '--devices', '1', '--nats', urls, ...initOptions];
     const { code, text } = await this.admin('init', 'site', ...options);

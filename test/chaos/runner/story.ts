@@ -17,6 +17,7 @@ import { until } from '../../support/until.ts';
 import { Machine } from './machine.ts';
 import { holders, Operator } from './operator.ts';
 import { Site } from './site.ts';
+import { CentralServer } from './storyCentral.ts';
 import { Disaster } from './storyDisaster.ts';
 import { membershipIn } from './storyFiles.ts';
 import { Meters } from './storyMeters.ts';
@@ -104,6 +105,18 @@ const openSite = async (site: Site, { steps, validatorCount }: Story): Promise<v
   site.workstationAheadMs = 0;
 };
 
+/** A story on a single server has no redundancy to claim, so it checks only that every device keeps getting tokens. */
+const playCentral = async (operator: Operator, story: Story, { onProgress }: StoryOptions): Promise<number> => {
+  const server = new CentralServer(operator);
+  await server.open(story.validatorCount);
+  for (const step of story.steps) {
+    onProgress?.(step.text);
+    await server.perform(step, () => checkDeviceTokens(operator));
+    await checkDeviceTokens(operator);
+  }
+  return 0;
+};
+
 const play = async (operator: Operator, story: Story, { onProgress, seed = 1 }: StoryOptions): Promise<number> => {
   const { site } = operator;
   const random = createSeededRandom(seed).fork('disks');
@@ -161,8 +174,9 @@ export const playStory = async (story: Story, options: StoryOptions): Promise<nu
   const { earlierMainFile, mainFile, signal } = options;
   const site = new Site(mkdtempSync(join(tmpdir(), 'isochron-story-')), earlierMainFile ?? mainFile, Machine);
   const interrupted = new Promise<never>((_, reject) => signal?.addEventListener('abort', () => reject(signal.reason)));
+  const playSteps = story.steps[0]?.action === 'central' ? playCentral : play;
   const claimCount = await Promise.race([
-    play(new Operator(site, createClock(), mainFile, signal), story, options),
+    playSteps(new Operator(site, createClock(), mainFile, signal), story, options),
     interrupted,
   ])
     .catch((cause: unknown) => {

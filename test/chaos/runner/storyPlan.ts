@@ -4,8 +4,19 @@
  */
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 
-const nodeActions = ['add', 'remove', 'revoke', 'replace', 'move', 'away', 'off', 'return'] as const;
-const siteActions = ['reboot', 'upgrade', 'rollback', 'hand-over', 'backup', 'rebuild', 'ahead', 'behind'] as const;
+const nodeActions = ['add', 'remove', 'revoke', 'replace', 'move', 'away', 'off', 'return', 'misdate'] as const;
+const siteActions = [
+  'reboot',
+  'upgrade',
+  'rollback',
+  'hand-over',
+  'backup',
+  'rebuild',
+  'ahead',
+  'behind',
+  'central',
+  'renew',
+] as const;
 const actions = [...nodeActions, ...siteActions];
 const flagPattern =
   /^(dead|stolen|inplace|blind|singly|slow|long|hasty|interrupt|unchecked|(off|kill)=\S+|boot=(1970|build|future))$/;
@@ -43,7 +54,20 @@ const validatorsMax = 5;
 
 /** Whether a disk is destroyed after this step. Steps that change no validator have no new claim to test. */
 export const testsClaim = ({ action, flags, name }: StoryStep): boolean =>
-  !flags.has('unchecked') && !['backup', 'ahead', 'behind'].includes(action) && !name.startsWith('device');
+  !flags.has('unchecked') &&
+  !['backup', 'ahead', 'behind', 'central', 'renew', 'misdate'].includes(action) &&
+  !name.startsWith('device');
+
+/** Generates a story on a single server, in which machines boot with dates beyond the expiry of its certificate. */
+export const generateCentralStory = (seed: number, stepCount: number): string => {
+  const random = createSeededRandom(seed).fork('central story');
+  const pick = <T>(choices: readonly T[]): T => choices[Math.floor(random.fraction() * choices.length)] as T;
+  const misdate = (): string => `misdate ${pick(['validator', 'validator-1', 'validator-2', 'device-1'])}`;
+  const nextStep = (): string => pick([misdate(), misdate(), 'renew', 'reboot unchecked', 'rebuild unchecked']);
+  const steps = Array.from({ length: stepCount }, nextStep);
+  steps.splice(Math.floor(random.fraction() * stepCount), 0, 'misdate validator');
+  return `${pick([2, 3])}: central; ${steps.join('; ')}`;
+};
 
 /**
  * Generates a story in which one step is the loss of every validator and the workstation, some time after a backup. In
