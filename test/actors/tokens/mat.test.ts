@@ -114,13 +114,13 @@ describe('a token', () => {
     expect(await verdict(cluster, second, next.token)).toBe('expired');
   });
 
-  test('from the previous epoch is rejected when the next epoch begins, however new it is', async () => {
+  test('from the previous epoch expires when the next epoch begins, however new it is', async () => {
     const cluster = await startSimulatedCluster();
     await cluster.clock.advance(cluster.parameters.epochDurationMs / 2);
     const { token } = await grant(cluster, first, cluster.epochNow(first) - 1);
     expect(await verdict(cluster, second, token)).toBe('ok');
     await cluster.clock.advance(cluster.parameters.epochDurationMs / 2);
-    expect(await verdict(cluster, second, token)).toBe('epoch');
+    expect(await verdict(cluster, second, token)).toBe('expired');
   });
 
   test('can be granted and revoked by operators, whom the audit log records', async () => {
