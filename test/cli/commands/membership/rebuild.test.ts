@@ -81,20 +81,22 @@ test('a repeated rebuild finds a revocation in the store of a device of 0.8', as
 
 test('replacing the last validator of a backup supersedes the lost changes, and only once', async () => {
   await loseSiteAfter('membership new-logins', 'membership revoke device-2');
-  await succeed('replace validator-1');
+  // The exit code of `replace` says only that no validator has received the revocation.
+  await run('replace validator-1');
+  expect(snapshotIn('site').seq).toBe(2);
   expect(snapshotIn('site').rebuild).toBeUndefined();
-  await succeed('replace validator-2');
+  await run('replace validator-2');
   await expectRebuilt();
-  const { issuerPeerId } = snapshotIn('site');
-  await succeed('replace validator-2');
-  expect(snapshotIn('site').issuerPeerId).toBe(issuerPeerId);
+  const { issuerPeerId, seq } = snapshotIn('site');
+  await run('replace validator-2');
+  expect(snapshotIn('site')).toMatchObject({ issuerPeerId, seq: seq + 1 });
 });
 
 const validatorNames = ['validator-1', 'validator-2'];
 const rebuildMethods = {
   rebuild: ['rebuild'],
   replace: validatorNames.map((name) => `replace ${name}`),
-  'replace --revoke': validatorNames.map((name) => `replace ${name} --revoke`),
+  'replace --no-revoke': validatorNames.map((name) => `replace ${name} --no-revoke`),
 };
 const methodNames = Object.keys(rebuildMethods) as (keyof typeof rebuildMethods)[];
 
@@ -154,7 +156,7 @@ test.each(methodNames.flatMap((first) => methodNames.map((second) => [first, sec
     await succeed('backup site.backup');
     const lostDirs: string[] = [];
     for (const method of methods) {
-      await changeAhead('replace validator-2 --revoke --accept-loss');
+      await changeAhead('replace validator-2 --accept-loss');
       const lostDir = `lost-${lostDirs.length}`;
       lostDirs.push(lostDir);
       // Rebuilds are ordered by the second.
@@ -187,11 +189,11 @@ test.each([0, 5])('a rebuild ends trust in a server that was added after the bac
 test('after a rebuild, the later of two CA changes from the same directory still wins', async () => {
   await succeed('rebuild');
   cpSync(join(cwd, 'site'), join(cwd, 'copy'), { recursive: true });
-  for (const name of validatorNames) await run(`replace ${name} --revoke --accept-loss`);
+  for (const name of validatorNames) await run(`replace ${name} --accept-loss`);
   renameSync(join(cwd, 'site'), join(cwd, 'lost'));
   renameSync(join(cwd, 'copy'), join(cwd, 'site'));
   stepClock(60_000);
-  await run('replace validator-1 --revoke --accept-loss');
+  await run('replace validator-1 --accept-loss');
   expect(acceptedServers('lost', 'site')[0]).toBe(true);
   expect(acceptedServers('site', 'lost')).toEqual([false, false]);
 });
