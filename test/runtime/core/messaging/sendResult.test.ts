@@ -27,7 +27,7 @@ describe.each(storageKinds)('on %s', (kind) => {
     const isQueued = !isKeyed && kind === 'a broker';
     const setUp = async (definition = till) => {
       const { start, settle, clock } = createDeployment(kind);
-      const process = await start([isKeyed ? keyed(definition) : singleton(definition)]);
+      const process = await start([isKeyed ? keyed(definition) : singleton(definition, { restart: 'transient' })]);
       const ref = process.system.actor(definition, isKeyed ? 'a' : undefined);
       return { ...process, clock, ref, send: (type: string, data = {}) => settle(ref.send({ type, ...data })) };
     };
@@ -58,7 +58,8 @@ describe.each(storageKinds)('on %s', (kind) => {
       expect(system.deadLetters().letters).toHaveLength(1);
     });
 
-    test.runIf(!isQueued)('rejects if the event would be deferred only in memory', async () => {
+    if (isQueued) return;
+    test('rejects if the event would be deferred only in memory', async () => {
       const accepts = z.object({ type: z.string() }).transform((event) => ({ ...event, url: new URL('http://app') }));
       const { send } = await setUp(defineActor({ ...till, accepts, defers: ['early'] }) as typeof till);
       await expect(send('early')).rejects.toMatchObject(failure('invalid'));

@@ -59,7 +59,7 @@ const setUp = async (kind: StorageKind) => {
   });
   const deployment = createDeployment(kind);
   const children = [keyed(tenant, { historyMs: 60_000 }), keyed(audit)];
-  return { ...deployment, ...(await deployment.start(children)), children, tenant, ran };
+  return { ...(await deployment.start(children)), ...deployment, children, tenant, ran };
 };
 
 const handledTypes = ['touch', 'early'];
@@ -155,10 +155,8 @@ describe.each(storageKinds)('on %s', (kind) => {
   });
 
   test('an outbox event that the initial state does not take becomes a dead letter, and creates nothing', async () => {
-    const { start, settle, clock, tenant, ran } = await setUp(kind).then(async (first) => {
-      await first.stop();
-      return first;
-    });
+    const { start, stop, settle, clock, tenant, ran } = await setUp(kind);
+    await stop();
     const sender = defineActor({
       name: 'sender',
       machine: setup({ actions: { tell: action() } }).createMachine({ on: { go: { actions: 'tell' } } }),
