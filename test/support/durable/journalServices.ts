@@ -2,6 +2,7 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, onTestFinished } from 'vitest';
+import { root as current } from '../repository.ts';
 
 const service = new URL('./journalService.mjs', import.meta.url);
 
@@ -10,7 +11,13 @@ const service = new URL('./journalService.mjs', import.meta.url);
  * @param runsDirectory adds the children of `shipments.mjs`, which record their runs there
  */
 export const startService = async (root: string, name: string, url: string, runsDirectory?: string) => {
-  const settings = { SERVICE_ROOT: root, SERVICE_NAME: name, SERVICE_SERVERS: url, SERVICE_RUNS: runsDirectory };
+  const settings = {
+    SERVICE_ROOT: root,
+    SERVICE_IS_RELEASED: String(root !== current),
+    SERVICE_NAME: name,
+    SERVICE_SERVERS: url,
+    SERVICE_RUNS: runsDirectory,
+  };
   const child = fork(service, { env: { ...process.env, ...settings }, execArgv: [], stdio: 'ignore' });
   onTestFinished(() => void child.kill('SIGKILL'));
   const exited = once(child, 'exit');

@@ -30,12 +30,15 @@ const machine = setup({ actors: { pay: task(), dispatch: task() }, actions: { re
   },
 });
 
-/** @param report sends an id to the journals */
-export const defineShipments = (report) => {
+/**
+ * @param report sends an id to the journals
+ * @param ifReleased returns its options only in the previous release
+ */
+export const defineShipments = (report, keyedOptions, ifReleased) => {
   const shipment = defineActor({
     name: 'shipment',
     durable: { version: 1 },
-    restore: { idempotent: ['pay', 'dispatch'] },
+    restore: { idempotent: ['pay', 'dispatch'], ...ifReleased({ backoff: { minMs: 1_000, maxMs: 60_000 } }) },
     machine,
     effects: (world, id) => ({
       pay: async (_, signal) => runRecorded({ kind: 'task', id, key: await world.idempotencyKey() }, signal),
@@ -43,5 +46,11 @@ export const defineShipments = (report) => {
       report: (shippedId) => report(world, shippedId),
     }),
   });
-  return { shipment, children: [keyed(shipment, { shutdown }), jobs(dispatch, { keepMs, shutdown, workers: 1 })] };
+  const pool = jobs(dispatch, {
+    keepMs,
+    shutdown,
+    workers: 1,
+    ...ifReleased({ hungAfterMs: Number.POSITIVE_INFINITY }),
+  });
+  return { shipment, children: [keyed(shipment, { shutdown, ...keyedOptions }), pool] };
 };
