@@ -50,8 +50,8 @@ export const nodeMetrics = {
   }),
   keys_damaged_total: counter('Stored keys and enrolments that were found to be corrupt.'),
   keys_without_forward_secrecy_total: counter(
-    'Exchanges of device keys in the form of versions up to 0.7, which has no forward secrecy.',
-    { outcome: '`accepted`, or `refused` because of `onlyForwardSecretKeys`' },
+    'Key requests that were refused because they had no `replyKey`, and so no forward secrecy.',
+    { outcome: 'always `refused`' },
   ),
   leads: gauge('1 while this node is the leader, otherwise 0.'),
   members_away: gauge('Other members that this node cannot reach.'),

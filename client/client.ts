@@ -24,7 +24,7 @@ import { createRandom } from '../runtime/world/random.ts';
 import { watchEpoch } from './epochWatch.ts';
 import { LoginError, ReplyError } from './errors.ts';
 import { createKeyRequester } from './keyRequester.ts';
-import { type ClientCredentials, readLogin } from './login.ts';
+import { type ClientCredentials, readLogin, requireSystemKey } from './login.ts';
 import { withServerFailover } from './serverFailover.ts';
 import { askService } from './service.ts';
 import { openTokenVerifier, type TokenVerifier } from './tokenVerifier.ts';
@@ -215,15 +215,14 @@ export class Client {
    */
   tokenVerifier(options: { readonly maxAgeMs?: number } = {}): Promise<TokenVerifier> {
     refuseUnknownOptions('tokenVerifier', options, tokenVerifierOptions);
-    const { membership, systemKey } = this.#credentials;
     const random = createRandom();
     return openTokenVerifier(this.#bus, {
       clock: createClock(),
       random: (length) => random.bytes(length),
       maxAgeMs: options.maxAgeMs,
       startOffline: this.#startOffline,
-      systemKey,
-      membership,
+      systemKey: requireSystemKey(this.#credentials),
+      membership: this.#credentials.membership,
     });
   }
 

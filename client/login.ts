@@ -30,15 +30,22 @@ export interface ClientCredentials {
   readonly mac?: Uint8Array | undefined;
   readonly tls?: BusTls | undefined;
   /**
-   * The cluster's public system key (`U…`), with which the client authenticates the validators. Without it, a token
-   * verifier trusts the first membership that it receives, and the sender of device keys is not checked.
+   * The cluster's public system key (`U…`), with which the client authenticates the validators. Token verifiers
+   * and requests for device keys need it.
    */
   readonly systemKey?: string | undefined;
   /** The content of `membership.json`. With it, a token verifier knows from its start which validators are revoked. */
   readonly membership?: unknown;
-  /** Whether to refuse device keys that a validator sends without forward secrecy. Default: false. */
-  readonly onlyForwardSecretKeys?: boolean | undefined;
 }
+
+/** @throws LoginError */
+export const requireSystemKey = ({ systemKey }: ClientCredentials): string => {
+  if (systemKey !== undefined) return systemKey;
+  throw new LoginError(
+    'login.systemKey',
+    "expected the systemKey of the cluster's isochron.json, to verify the validators",
+  );
+};
 
 /**
  * Reads a node's credentials from its directory (`nodes/<name>`), or the operator's from the cluster directory.
@@ -82,7 +89,6 @@ const readCredentials = (directory: string): ClientCredentials => {
     name,
     natsSeed: readKey(directory, 'nats.nk'),
     kexSecret: readKey(directory, 'kex.key'),
-    onlyForwardSecretKeys: config.parameters?.onlyForwardSecretKeys,
     mac: snapshot.members.find((member) => member.name === name)?.mac,
   };
 };
@@ -115,7 +121,6 @@ const configSchema = z.object({
   name: z.string().optional(),
   role: z.enum(roles).default('operator'),
   systemKey: z.string(),
-  parameters: z.object({ onlyForwardSecretKeys: z.boolean().optional() }).optional(),
   nats: z.object({
     url: z.string(),
     servers: z.array(z.string()).optional(),

@@ -6,12 +6,11 @@
 import { readEpochSecrets } from '../actors/identity/epochSecrets.ts';
 import { decryptKeyEntry, keyEntryPrefix } from '../actors/identity/keyStorage.ts';
 import type { InTransit } from '../bus/memory.ts';
-import { fromBase64, fromHex, fromUtf8, toHex } from '../protocol/bytes.ts';
+import { fromHex, fromUtf8, toHex } from '../protocol/bytes.ts';
 import { createKeyAgreement } from '../protocol/crypto.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import { type FeatureKeys, type KeyContext, pseudonymOf } from '../protocol/identity/featureKeys.ts';
 import { openSecrets } from '../protocol/identity/keyTransport.ts';
-import { openKeyBatch, openKeys } from '../protocol/identity/seal.ts';
 import type { KeyDescription, KeyMaterialReply } from '../protocol/identity/verbs.ts';
 import { decodeEntry } from '../storage/entries.ts';
 import type { SimulatedCluster } from './cluster.ts';
@@ -26,7 +25,7 @@ export interface Derivation {
   readonly validatorMac: string;
   /** The virtual time of the first derivation. */
   readonly atMs: number;
-  /** Set if a caller gave up forward secrecy, by using the old form or by choosing an enrolled device's nonce. */
+  /** Set if a caller gave up forward secrecy, by choosing an enrolled device's nonce. */
   isExempt: boolean;
 }
 
@@ -38,7 +37,6 @@ export interface Leak {
 
 /** The fields that key requests and batches may have. */
 interface KeyMessage {
-  readonly announce?: true;
   readonly deviceMac?: string;
   readonly keys?: readonly KeyDescription[];
   readonly nonce?: string;
@@ -51,8 +49,8 @@ export interface EavesdropperListener {
   sawInClear?(leak: Leak, node: string): void;
   /** Called if the recorded messages and the long-term keys reveal a set of keys. */
   recovered?(leak: Leak): void;
-  /** Called for each reply or batch in the old form. `wasRequested` is false if the receiver had sent a reply key. */
-  sawOldForm?(sender: string, receiver: string, wasRequested: boolean): void;
+  /** Called for each reply or batch with keys that are not sealed for a reply key. */
+  sawOldForm?(sender: string, receiver: string): void;
 }
 
 const keyRequestPattern = /\.keys\.(?:get|derive|confirm|replicate)$/;
@@ -175,41 +173,31 @@ export class Eavesdropper {
     // A forwarding validator adds its own reply key, so the first request with a nonce decides.
     if (nonce !== undefined && !this.#sentNonces.has(nonce)) {
       const isMember = this.#cluster.nodes.some((node) => toHex(this.#cluster.member(node).mac) === deviceMac);
-      setBounded(this.#sentNonces, nonce, replyKey === undefined || !isMember);
+      setBounded(this.#sentNonces, nonce, !isMember);
     }
     if (descriptions === undefined || sealed === undefined) return;
-    if (replyKey === undefined) for (const listener of this.#listeners) listener.sawOldForm?.(from, to, false);
-    this.#tryToOpen(from, to, { descriptions, replyKey, sealed, isBatch: true });
+    this.#tryToOpen(from, to, { descriptions, replyKey, sealed });
   }
 
   #onReply(from: string, to: string, request: KeyMessage, reply: Partial<KeyMaterialReply>): void {
-    const { pseudonym = '', sealed, sealerKey } = reply;
+    const { sealed, sealerKey } = reply;
     if (!sealed) return;
-    if (sealerKey === undefined) {
-      const wasRequested = request.replyKey === undefined && !request.announce;
-      const keys = this.#byPseudonym.get(pseudonym);
-      if (wasRequested && keys !== undefined) keys.isExempt = true;
-      for (const listener of this.#listeners) listener.sawOldForm?.(from, to, wasRequested);
-    }
     const replyKey = sealerKey && request.replyKey;
-    this.#tryToOpen(from, to, { descriptions: [reply as KeyDescription], replyKey, sealed, isBatch: false });
+    this.#tryToOpen(from, to, { descriptions: [reply as KeyDescription], replyKey, sealed });
   }
 
   /** Tries the receiver's long-term key. A message without a reply key has the old form. */
-  #tryToOpen(from: string, to: string, { descriptions, isBatch, replyKey, sealed }: SealedMessage): void {
+  #tryToOpen(from: string, to: string, { descriptions, replyKey, sealed }: SealedMessage): void {
+    if (replyKey === undefined) for (const listener of this.#listeners) listener.sawOldForm?.(from, to);
     const { nodes } = this.#cluster;
     if (!nodes.includes(from) || !nodes.includes(to)) return;
     const { kex } = this.#cluster.member(to);
     if ((replyKey ?? kex.publicKey) !== kex.publicKey) return;
     const stolenKey = createKeyAgreement(fromHex(kex.secret));
-    const open = () => {
-      const linkSecret = stolenKey.agree(fromHex(this.#cluster.member(from).kex.publicKey));
-      if (replyKey !== undefined) return openSecrets(stolenKey, sealed, { descriptions, linkSecret });
-      const bytes = fromBase64(sealed);
-      return isBatch ? openKeyBatch(bytes, descriptions.length, stolenKey) : [openKeys(bytes, stolenKey)];
-    };
+    const linkSecret = stolenKey.agree(fromHex(this.#cluster.member(from).kex.publicKey));
     try {
-      for (const keys of open().flatMap(({ sessionKey }) => this.find(sessionKey)))
+      const secrets = openSecrets(stolenKey, sealed, { descriptions, linkSecret });
+      for (const keys of secrets.flatMap(({ sessionKey }) => this.find(sessionKey)))
         this.#recover(keys, `the long-term key of ${to} opened a message`);
     } catch (error) {
       if (!(error instanceof IsochronError)) throw error;
@@ -219,7 +207,6 @@ export class Eavesdropper {
 
 interface SealedMessage {
   readonly descriptions: readonly KeyDescription[];
-  readonly isBatch: boolean;
   readonly replyKey: string | undefined;
   readonly sealed: string;
 }

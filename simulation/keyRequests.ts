@@ -1,7 +1,7 @@
 /** Requests device keys in a simulated cluster as the client library does. */
 import { fromHex } from '../protocol/bytes.ts';
 import { createKeyAgreement } from '../protocol/crypto.ts';
-import { OldFormRefusedError, type OpenedKeyReply, requestKeys } from '../protocol/identity/keyTransport.ts';
+import { type OpenedKeyReply, requestKeys } from '../protocol/identity/keyTransport.ts';
 import type { DeriveRequest, KeyMaterialReply } from '../protocol/identity/verbs.ts';
 import type { NodeMaterial } from '../protocol/material.ts';
 import type { Random } from '../runtime/world/world.ts';
@@ -19,9 +19,6 @@ export const deriveKeysAs = (
     {
       random: (length) => random.bytes(length),
       linkSecretWith: (sealerKey) => createKeyAgreement(fromHex(requester.kex.secret)).agree(fromHex(sealerKey)),
-      acceptOldForm: () => {
-        throw new OldFormRefusedError(to);
-      },
     },
     request,
     (sent) => cluster.ask(to, 'keys.derive', sent, requester.name) as Promise<KeyMaterialReply>,

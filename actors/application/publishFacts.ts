@@ -9,6 +9,7 @@ import { startPolling } from '../../bus/polling.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { presenceIntervalMs } from '../../protocol/intervals.ts';
+import { verifyStateReply } from '../../protocol/tokens/stateTrust.ts';
 import { VerifierStateReplica } from '../../protocol/tokens/verifierState.ts';
 import type { FactBoard } from '../../runtime/core/messaging/facts.ts';
 import { clockFact, currentKeysFact, leaderFact, membersFact } from '../facts.ts';
@@ -59,13 +60,21 @@ const pollsAfterHint = 3;
  * gossip, so it fetches the list from the validators: after a broadcast or a reconnect, and otherwise once per presence
  * interval. Returns a function that stops the polling.
  */
-const publishRevocations = ({ askOwnNode, bus, clock, config, facts, identity, log }: PublishingNode): (() => void) => {
+const publishRevocations = (node: PublishingNode): (() => void) => {
+  const { askOwnNode, bus, clock, config, facts, identity, log, random } = node;
   const source: RequestSender =
     identity.role === 'validator' ? { ask: (_to, verb, request) => askOwnNode(verb, request) } : bus;
   const replica = new VerifierStateReplica({
     cluster: identity.cluster,
     clock,
     fetchPage: (to, request) => askVerb(source, to, 'mat.state', request),
+    isListOnly: true,
+    ...(identity.role !== 'validator' && {
+      trust: {
+        random: (length) => random.bytes(length),
+        authenticate: async (reply) => verifyStateReply(identity.cluster, facts.get(membersFact), reply),
+      },
+    }),
   });
   const idleIntervalMs = identity.role === 'validator' ? 0 : presenceIntervalMs(config.parameters);
   let polledAtMs = 0;

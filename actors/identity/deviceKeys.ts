@@ -121,9 +121,7 @@ export const deriveDeviceKeys = async (
   const { bus, config, identity } = world;
   const request = { deviceMac: toHex(identity.mac), epoch, prefetch: true } as const;
   const options = { timeoutMs: config.parameters.answerTimeoutMs, signal };
-  const reply = await askForKeys(world, validator.name, request, (sent) =>
-    askVerb(bus, validator.name, 'keys.derive', sent, options),
-  );
+  const reply = await askForKeys(world, request, (sent) => askVerb(bus, validator.name, 'keys.derive', sent, options));
   adoptKeys(world, validator, reply);
   return reply.channel;
 };
@@ -214,7 +212,7 @@ const runAgreement = async (
   radioLinks.historyFor(homeValidator.mac).markUsed(answer.windows);
   try {
     const { name } = homeValidator;
-    const confirmation = await askForKeys(world, name, { ...terms, ...agreementToJson(sketch) }, (sent) =>
+    const confirmation = await askForKeys(world, { ...terms, ...agreementToJson(sketch) }, (sent) =>
       askVerb(world.bus, name, 'keys.confirm', sent, options),
     );
     adoptKeys(world, homeValidator, confirmation, { ...bits, vector: measuredVector(agreementInput, answer) });

@@ -1,9 +1,8 @@
 /**
- * Both ends of a key request on a node (`protocol/identity/keyTransport.ts`), and the one rule for exchanges in the old
- * form, which has no forward secrecy: each is counted and reported with its peer, and `onlyForwardSecretKeys` refuses
- * it.
+ * Both ends of a key request on a node (`protocol/identity/keyTransport.ts`), and the refusal of requests in the old
+ * form, which has no forward secrecy. Each is counted and reported with its peer, so that an operator can find it.
  */
-import { toBase64, toHex } from '../../protocol/bytes.ts';
+import { toHex } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import {
   OldFormRefusedError,
@@ -11,7 +10,7 @@ import {
   requestKeys,
   sealSecrets,
 } from '../../protocol/identity/keyTransport.ts';
-import { type SealRecipient, sealKeys } from '../../protocol/identity/seal.ts';
+import type { SealRecipient } from '../../protocol/identity/seal.ts';
 import type { GetRequest, KeyDescription, KeyMaterialReply } from '../../protocol/identity/verbs.ts';
 import type { Member } from '../../protocol/membership/types.ts';
 import { memo } from '../../runtime/world/memory.ts';
@@ -33,7 +32,7 @@ export const ownRecipient = ({ facts, identity }: Pick<KeyExchangeWorld, 'facts'
 
 // ── The old form ──
 
-/** When each peer last used the old form, on the monotonic clock. */
+/** When each peer last tried the old form, on the monotonic clock. */
 const oldFormUses = memo('keys.oldFormUses', () => new Map<string, number>());
 /** A peer is reported for this long after its last exchange in the old form, and for at least two epochs. */
 const reportedMsMin = 600_000;
@@ -43,26 +42,16 @@ type ReportWorld = Pick<KeyExchangeWorld, 'clock' | 'config' | 'memory'>;
 const isRecent = ({ clock, config }: ReportWorld, usedAtMs = Number.NEGATIVE_INFINITY): boolean =>
   clock.elapsed() - usedAtMs < Math.max(reportedMsMin, 2 * config.parameters.epochDurationMs);
 
-/** Returns the peers that have recently exchanged keys with this node in the old form, or have tried to. */
+/** Returns the peers that have recently tried to exchange keys with this node in the old form. */
 export const oldFormPeers = (world: ReportWorld): readonly string[] =>
   [...oldFormUses.of(world)].flatMap(([peer, usedAtMs]) => (isRecent(world, usedAtMs) ? [peer] : [])).sort();
 
-export const refusesOldForm = ({ config }: Pick<KeyExchangeWorld, 'config'>): boolean =>
-  config.parameters.onlyForwardSecretKeys === true;
-
-/** Counts an exchange in the old form, and logs the peer's first one. */
-export const reportOldForm = (world: KeyExchangeWorld, peer: string): void => {
-  const outcome = refusesOldForm(world) ? 'refused' : 'accepted';
-  world.metrics.count('keys_without_forward_secrecy_total', { outcome });
-  if (!isRecent(world, oldFormUses.of(world).get(peer)))
-    world.log.warn('keys_without_forward_secrecy', { peer, outcome });
+/** Counts an attempt to use the old form, logs the peer's first one, and returns the refusal. */
+export const refuseOldForm = (world: KeyExchangeWorld, peer: string): OldFormRefusedError => {
+  world.metrics.count('keys_without_forward_secrecy_total', { outcome: 'refused' });
+  if (!isRecent(world, oldFormUses.of(world).get(peer))) world.log.warn('keys_without_forward_secrecy', { peer });
   oldFormUses.of(world).set(peer, world.clock.elapsed());
-};
-
-/** @throws OldFormRefusedError */
-export const admitOldForm = (world: KeyExchangeWorld, peer: string): void => {
-  reportOldForm(world, peer);
-  if (refusesOldForm(world)) throw new OldFormRefusedError(peer);
+  return new OldFormRefusedError(peer);
 };
 
 // ── Requests and replies ──
@@ -78,12 +67,10 @@ const linkSecretWithValidator = (world: KeyExchangeWorld, sealerKey: string): Ui
 
 /**
  * Sends a key request with a one-time reply key, and opens the reply. Every key request of a node passes through here.
- * @param to the validator that `send` addresses, or `any`
- * @throws KEYS_OUTDATED, OldFormRefusedError, and the errors of `requestKeys`
+ * @throws KEYS_OUTDATED, and the errors of `requestKeys`
  */
 export const askForKeys = <Request extends Pick<GetRequest, 'deviceMac' | 'epoch' | 'pseudonym'>>(
   world: KeyExchangeWorld,
-  to: string,
   request: Request,
   send: (request: Request & { readonly replyKey: string }) => Promise<KeyMaterialReply>,
 ): Promise<OpenedKeyReply> =>
@@ -91,18 +78,15 @@ export const askForKeys = <Request extends Pick<GetRequest, 'deviceMac' | 'epoch
     {
       random: (length) => world.random.bytes(length),
       linkSecretWith: (sealerKey) => linkSecretWithValidator(world, sealerKey),
-      acceptOldForm: () => {
-        // A reply in the old form does not name its sender.
-        admitOldForm(world, to === 'any' ? 'an unidentified validator' : to);
-        return ownRecipient(world);
-      },
     },
     request,
     send,
   );
 
-/** The member that receives a reply, and the fields of its request that select the reply's form. */
-export interface KeyRecipient extends Pick<GetRequest, 'announce' | 'replyKey'> {
+/** The member that receives a reply. */
+export interface KeyRecipient {
+  /** It is undefined for an announcement, whose reply has no keys. */
+  readonly replyKey: string | undefined;
   readonly member: Member;
 }
 
@@ -113,23 +97,21 @@ export interface KeyRecipient extends Pick<GetRequest, 'announce' | 'replyKey'> 
 export const admitRecipient = (
   world: KeyExchangeWorld,
   member: Member,
-  { announce, replyKey }: Omit<KeyRecipient, 'member'>,
+  { announce, replyKey }: Pick<GetRequest, 'announce' | 'replyKey'>,
 ): KeyRecipient => {
-  if (replyKey === undefined && !announce) admitOldForm(world, member.name);
-  return { member, announce, replyKey };
+  if (replyKey === undefined && !announce) throw refuseOldForm(world, member.name);
+  return { member, replyKey: announce ? undefined : replyKey };
 };
 
 /** Returns the fields of a reply that carry the keys. */
 export const sealForRecipient = (
   world: KeyExchangeWorld,
-  { announce, member, replyKey }: KeyRecipient,
+  { member, replyKey }: KeyRecipient,
   keys: KeyMaterial,
   description: KeyDescription,
-): Pick<KeyMaterialReply, 'nonce' | 'sealed' | 'sealerKey'> => {
+): Pick<KeyMaterialReply, 'sealed' | 'sealerKey'> => {
   const random = (length: number): Uint8Array => world.random.bytes(length);
-  if (announce) return { sealed: '' };
-  if (replyKey === undefined)
-    return { nonce: toHex(keys.nonce), sealed: toBase64(sealKeys(member.kexKey, keys, random)) };
+  if (replyKey === undefined) return { sealed: '' };
   const binding = { linkSecret: linkSecret(world, member), descriptions: [description] };
   return { sealerKey: toHex(ownRecipient(world).publicKey), sealed: sealSecrets(replyKey, [keys], binding, random) };
 };

@@ -5,11 +5,11 @@
  * when it first needs them.
  */
 import { askVerb } from '../../bus/askVerb.ts';
-import { fromBase64, fromHex, toHex } from '../../protocol/bytes.ts';
+import { toHex } from '../../protocol/bytes.ts';
 import { createKeyAgreement } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import { type KeySecrets, openSecrets, sealSecrets } from '../../protocol/identity/keyTransport.ts';
-import { openKeyBatch, type SealRecipient } from '../../protocol/identity/seal.ts';
+import { openSecrets, sealSecrets } from '../../protocol/identity/keyTransport.ts';
+import type { SealRecipient } from '../../protocol/identity/seal.ts';
 import { type KeyDescription, keysPerBatchMax } from '../../protocol/identity/verbs.ts';
 import type { Member } from '../../protocol/membership/types.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
@@ -19,17 +19,9 @@ import { perIncarnation } from '../perIncarnation.ts';
 import { checkReceivedKeys } from '../tokens/keys.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { findDeviceKey, linkSecret } from './fleet.ts';
-import { admitOldForm, ownRecipient, refusesOldForm, reportOldForm } from './keyExchange.ts';
+import { refuseOldForm } from './keyExchange.ts';
 import { type KeyMaterial, keyring } from './keyring.ts';
-import { announceKeysTo, optionalRequestTimeoutMs } from './peerKeys.ts';
-
-/**
- * The errors with which a validator, or a NATS server's permissions, reject batches up to version 0.6. Version 0.7
- * rejects this form of a batch as a bad request.
- */
-const unsupportedCodes: ReadonlySet<string> = new Set(['UNKNOWN_VERB', 'BUS_DENIED', 'BAD_REQUEST']);
-/** After such an error, keys are announced one by one for this long, because a server logs every denied request. */
-const unsupportedRetryMs = 600_000;
+import { optionalRequestTimeoutMs } from './peerKeys.ts';
 
 interface Batch {
   readonly keys: KeyMaterial[];
@@ -38,15 +30,13 @@ interface Batch {
 
 interface ReplicationState {
   openBatch: Batch | undefined;
-  /** For each validator that cannot receive batches, the time at which to try again. */
-  readonly retryAtMs: Map<string, number>;
   /** The key that each validator last named for its batches, in hex. */
   readonly peerKeys: Map<string, string>;
   ownKey: (SealRecipient & { readonly epoch: number | undefined }) | undefined;
 }
 
 const replicationState = perIncarnation(
-  (): ReplicationState => ({ openBatch: undefined, retryAtMs: new Map(), peerKeys: new Map(), ownKey: undefined }),
+  (): ReplicationState => ({ openBatch: undefined, peerKeys: new Map(), ownKey: undefined }),
 );
 
 /** Returns the public part of a device's keys, with what the receiver needs to check them against revocations. */
@@ -84,31 +74,20 @@ const offerBatch = async (
   return reply.replyKey === undefined;
 };
 
-/** Sends a batch to one validator. If that validator does not support batches, the keys are announced one by one. */
+/** Sends a batch to one validator, and repeats it once if that validator names another key. */
 const sendTo = async (
   world: NodeActorWorld,
   peer: Member,
   batch: readonly KeyMaterial[],
   descriptions: KeyDescription[],
 ): Promise<void> => {
-  const { clock } = world;
-  const { name } = peer;
-  const { peerKeys, retryAtMs } = replicationState(world);
-  if (clock.elapsed() >= (retryAtMs.get(name) ?? 0)) {
-    try {
-      if (!(await offerBatch(world, peer, batch, descriptions))) await offerBatch(world, peer, batch, descriptions);
-      return;
-    } catch (error) {
-      if (!(error instanceof IsochronError)) throw error;
-      // No key can be sealed for a small-order point, so a peer that named one must be asked again.
-      if (error.code === 'KEY_AGREEMENT_FAILED') peerKeys.delete(name);
-      if (!unsupportedCodes.has(error.code)) return;
-      // An announcement would make an earlier version send or request the keys in the old form.
-      if (refusesOldForm(world)) return reportOldForm(world, name);
-      retryAtMs.set(name, clock.elapsed() + unsupportedRetryMs);
-    }
+  try {
+    if (!(await offerBatch(world, peer, batch, descriptions))) await offerBatch(world, peer, batch, descriptions);
+  } catch (error) {
+    if (!(error instanceof IsochronError)) throw error;
+    // No key can be sealed for a small-order point, so a peer that named one must be asked again.
+    if (error.code === 'KEY_AGREEMENT_FAILED') replicationState(world).peerKeys.delete(peer.name);
   }
-  await Promise.all(batch.map((keys) => announceKeysTo(world, name, keys)));
 };
 
 const sendBatch = async (world: NodeActorWorld, queuedKeys: readonly KeyMaterial[]): Promise<void> => {
@@ -144,17 +123,6 @@ const currentBatchKey = (world: NodeActorWorld): SealRecipient => {
   return state.ownKey;
 };
 
-/** Opens a batch from version 0.7. An entry without a nonce is skipped. */
-const openOldFormBatch = (world: NodeActorWorld, sender: Member, descriptions: KeyDescription[], sealed: string) => {
-  admitOldForm(world, sender.name);
-  return openKeyBatch(fromBase64(sealed), descriptions.length, ownRecipient(world)).map(
-    (keys, position): KeySecrets | undefined => {
-      const nonce = descriptions[position]?.nonce;
-      return nonce === undefined ? undefined : { ...keys, nonce: fromHex(nonce) };
-    },
-  );
-};
-
 /**
  * Caches a batch from another validator, except for the keys that a revocation contradicts.
  * @throws DecryptionError, OldFormRefusedError
@@ -166,11 +134,9 @@ export const receiveKeyBatch = (
 ): VerbReply<'keys.replicate'> => {
   const batchKey = currentBatchKey(world);
   const wantedKey = toHex(batchKey.publicKey);
-  if (sealed === undefined || (replyKey ?? wantedKey) !== wantedKey) return { accepted: 0, replyKey: wantedKey };
-  const secrets =
-    replyKey === undefined
-      ? openOldFormBatch(world, sender, descriptions, sealed)
-      : openSecrets(batchKey, sealed, { linkSecret: linkSecret(world, sender), descriptions });
+  if (sealed !== undefined && replyKey === undefined) throw refuseOldForm(world, sender.name);
+  if (sealed === undefined || replyKey !== wantedKey) return { accepted: 0, replyKey: wantedKey };
+  const secrets = openSecrets(batchKey, sealed, { linkSecret: linkSecret(world, sender), descriptions });
   let accepted = 0;
   for (const [position, description] of descriptions.entries()) {
     const secret = secrets[position];

@@ -100,14 +100,13 @@ const checkNonce = (
 
 /**
  * Returns the caller's nonce if the derivation must use it. That nonce has crossed the network in the clear, so a
- * member gets a secret one instead. An enrolled device derives its own keys from the nonce that it chose, and a
- * requester that uses the old form may do the same.
+ * member gets a secret one instead. An enrolled device derives its own keys from the nonce that it chose.
  */
 const callerNonce = (
   { facts }: NodeActorWorld,
-  { deviceMac, nonce, replyKey }: Pick<DeriveRequest, 'deviceMac' | 'nonce' | 'replyKey'>,
+  { deviceMac, nonce }: Pick<DeriveRequest, 'deviceMac' | 'nonce'>,
 ): Uint8Array | undefined => {
-  const getsSecretNonce = replyKey !== undefined && facts.get(membersFact)?.byMac(deviceMac) !== undefined;
+  const getsSecretNonce = facts.get(membersFact)?.byMac(deviceMac) !== undefined;
   return nonce === undefined || getsSecretNonce ? undefined : fromHex(nonce, 16, 'nonce');
 };
 

@@ -21,7 +21,7 @@ import { delay } from '../../timing/waiting.ts';
 import { clockFact, membersFact } from '../facts.ts';
 import { checkKeyReply, fetchKeysFromPeers, type KeyLookup, type KeyReplyWorld } from '../tokens/keys.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { askForKeys, reportOldForm } from './keyExchange.ts';
+import { askForKeys } from './keyExchange.ts';
 import { type KeyMaterial, keyring } from './keyring.ts';
 import { replacesKeysInUse } from './keyUse.ts';
 import { forwardKeyRequest, type KeyMethod } from './sharedFleet.ts';
@@ -78,7 +78,7 @@ const askLeader = async (
     const canUseCachedKeys = cachedKeys !== undefined && !hasMeasurement(request);
     try {
       const options = { timeoutMs: canUseCachedKeys ? optionalRequestTimeoutMs : timeoutMs };
-      const reply = await askForKeys(world, leader, request, (sent) => askVerb(bus, leader, verb, sent, options));
+      const reply = await askForKeys(world, request, (sent) => askVerb(bus, leader, verb, sent, options));
       return cacheKeys(world, reply);
     } catch (error) {
       // Rethrow errors that are not retryable, except `DEVICE_UNKNOWN`. A leader on version 0.2 or earlier returns that
@@ -114,14 +114,10 @@ export const fetchKeysByPseudonym = async (
  * Announces keys to a validator by requesting them from it, whose cache miss then makes it fetch them. A validator that
  * misses this request fetches the keys when it first needs them, so a failure is ignored.
  */
-export const announceKeysTo = async (world: NodeActorWorld, validator: string, keys: KeyMaterial): Promise<void> => {
+const announceKeysTo = async (world: NodeActorWorld, validator: string, keys: KeyMaterial): Promise<void> => {
   const selector = { deviceMac: toHex(keys.deviceMac), epoch: keys.epoch, pseudonym: toHex(keys.pseudonym) };
   const options = { timeoutMs: optionalRequestTimeoutMs };
-  const reply = await askVerb(world.bus, validator, 'keys.get', { ...selector, announce: true }, options).catch(
-    () => undefined,
-  );
-  // Versions up to 0.7 ignore `announce`, and reply with the keys.
-  if (reply?.sealed) reportOldForm(world, validator);
+  await askVerb(world.bus, validator, 'keys.get', { ...selector, announce: true }, options).catch(() => undefined);
 };
 
 /** Announces a device's own keys to the validators that did not derive them. */

@@ -303,7 +303,7 @@ export const forwardKeyRequest = async (
   const unreachable: string[] = [];
   for (const name of isLocalOnly ? [] : otherValidators(world)) {
     try {
-      return await askForKeys(world, name, { ...payload, own: true } as const, (request) =>
+      return await askForKeys(world, { ...payload, own: true } as const, (request) =>
         askVerb(world.bus, name, verb, request, { timeoutMs: forwardTimeoutMs }),
       );
     } catch (error) {

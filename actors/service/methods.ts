@@ -140,7 +140,7 @@ const fetchServiceKeys = async (
   if (cachedKeys !== undefined && request.pseudonym !== undefined) return fromCache(cachedKeys);
   try {
     const options = cachedKeys === undefined || hasMeasurement(request) ? {} : { timeoutMs: cacheFallbackTimeoutMs };
-    const reply = await askForKeys(node, 'any', request, (sent) => askSelfOrValidator(node, verb, sent, options));
+    const reply = await askForKeys(node, request, (sent) => askSelfOrValidator(node, verb, sent, options));
     const material = checkKeyReply(node, reply);
     if (node.identity.role === 'device') keyring.of(node).put(material);
     return { ...toServiceKeys(node, material), ...measurementField(request, reply) };

@@ -121,7 +121,7 @@ export const fetchKeysFromPeers = async (
     // `own` tells the peer to reply from its own keys, without forwarding the request.
     const request = { deviceMac, epoch, pseudonym: devicePseudonym, own: true } as const;
     const options = { timeoutMs: peerTimeoutMs(world) };
-    const reply = await askForKeys(world, name, request, (sent) => askVerb(bus, name, 'keys.get', sent, options));
+    const reply = await askForKeys(world, request, (sent) => askVerb(bus, name, 'keys.get', sent, options));
     return checkKeyReply(world, reply);
   });
   // One reply is enough. Validators that lack the keys or do not reply are ignored.

@@ -4,7 +4,7 @@
  */
 
 import { clockFact, clusterNow, membersFact, presenceFact } from '../../actors/facts.ts';
-import { oldFormPeers, refusesOldForm } from '../../actors/identity/keyExchange.ts';
+import { oldFormPeers } from '../../actors/identity/keyExchange.ts';
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
 import { duplicateDetector, duplicateNodeText, duplicateStopReason } from '../../actors/membership/duplicateNodes.ts';
 import { describeExpiryFault } from '../../actors/membership/expiredSnapshots.ts';
@@ -237,12 +237,11 @@ const checkAuthorisation = ({ clock }: HealthCheckWorld, system: NodeSystem): re
   return [{ name: 'authorisation', ready: true, reason: `the ${dueRenewal}`, fix: renewalFix }];
 };
 
-/** Names the peers that exchange keys without forward secrecy. The check passes, so as not to block upgrades. */
+/** Names the peers that have asked for keys without forward secrecy. The check passes, because they got none. */
 const checkForwardSecrecy = (world: HealthCheckWorld, { memory }: NodeSystem): readonly HealthCheck[] => {
   const peers = oldFormPeers({ ...world, memory });
   if (peers.length === 0) return [];
-  const action = refusesOldForm(world) ? 'refused to exchange' : 'exchanged';
-  const warning = `${world.identity.name} ${action} device keys without forward secrecy with ${formatNameList(peers)}; upgrade those nodes, and the clients that use their credentials`;
+  const warning = `${world.identity.name} refused to exchange device keys without forward secrecy with ${formatNameList(peers)}; upgrade the clients that use those credentials, or add replyKey to their requests`;
   return [{ name: 'forward secrecy', ready: true, warning }];
 };
 

@@ -3,7 +3,7 @@
  * that exists only in the receiver's memory, so a recording stays closed when either end is stolen later. The link
  * secret, which is the long-term secret of the two ends, supplies HPKE's pre-shared key and so authenticates both.
  *
- * In the *old form* of versions up to 0.7, keys are sealed for the receiver's long-term key, and the nonce is public.
+ * In the *old form* of versions up to 0.7, keys were sealed for the receiver's long-term key. Both ends refuse it.
  */
 import { concatBytes, fromBase64, fromHex, lengthPrefixed, toBase64, toHex, u32Bytes, utf8 } from '../bytes.ts';
 import { createKeyAgreement, hmacSha256 } from '../crypto.ts';
@@ -11,7 +11,7 @@ import { DecryptionError } from '../cryptoTypes.ts';
 import { IsochronError } from '../errors.ts';
 import type { RandomBytes } from './identity.ts';
 import { type KeySecretName, keySecretFields, mapKeySecrets } from './keySecrets.ts';
-import { openKeys, openSealed, type SealContext, type SealRecipient, sealFor } from './seal.ts';
+import { openSealed, type SealContext, type SealRecipient, sealFor } from './seal.ts';
 import type { GetRequest, KeyDescription, KeyMaterialReply } from './verbs.ts';
 
 export type KeySecrets = Readonly<Record<KeySecretName, Uint8Array>>;
@@ -69,7 +69,7 @@ export const openSecrets = (replyKey: SealRecipient, sealed: string, binding: Ke
 /** An exchange in the old form was refused. */
 export class OldFormRefusedError extends IsochronError {
   constructor(peer: string) {
-    const message = `${peer} exchanges device keys without forward secrecy, which onlyForwardSecretKeys forbids; upgrade it, or add replyKey to its requests`;
+    const message = `${peer} tried to exchange device keys without forward secrecy; upgrade it, or add replyKey to its requests`;
     super('FORWARD_SECRECY_REQUIRED', 409, message, { details: { peer } });
   }
 }
@@ -79,8 +79,6 @@ export interface KeyRequester {
   readonly random: RandomBytes;
   /** Returns the link secret with the validator that has this public key (hex). It throws if there is none. */
   readonly linkSecretWith: (sealerKey: string) => Uint8Array | Promise<Uint8Array>;
-  /** Reports a reply in the old form, and returns the long-term key that opens it. It throws to refuse the reply. */
-  readonly acceptOldForm: () => SealRecipient;
 }
 
 type KeySelector = Pick<GetRequest, 'deviceMac' | 'epoch' | 'pseudonym'>;
@@ -94,24 +92,19 @@ const assertAnswers = (request: KeySelector, reply: KeyMaterialReply): void => {
     throw new IsochronError('REPLY_INVALID', 502, `the reply has the keys for another ${field} than was requested`);
 };
 
-const openOldForm = ({ nonce, sealed }: KeyMaterialReply, recipient: SealRecipient): KeySecrets => {
-  if (nonce === undefined) throw new DecryptionError();
-  return { ...openKeys(fromBase64(sealed), recipient), nonce: fromHex(nonce) };
-};
-
 /**
  * Sends a key request with a new reply key, and opens the reply. The request is never repeated without a reply key.
- * @throws DecryptionError, REPLY_INVALID, and the errors of `send` and of the requester
+ * @throws DecryptionError, OldFormRefusedError, REPLY_INVALID, and the errors of `send` and of the requester
  */
 export const requestKeys = async <Request extends KeySelector>(
-  { acceptOldForm, linkSecretWith, random }: KeyRequester,
+  { linkSecretWith, random }: KeyRequester,
   request: Request,
   send: (request: Request & { readonly replyKey: string }) => Promise<KeyMaterialReply>,
 ): Promise<OpenedKeyReply> => {
   const replyKey = createKeyAgreement(random(32));
   const reply = await send({ ...request, replyKey: toHex(replyKey.publicKey) });
   assertAnswers(request, reply);
-  if (reply.sealerKey === undefined) return { ...reply, secrets: openOldForm(reply, acceptOldForm()) };
+  if (reply.sealerKey === undefined) throw new OldFormRefusedError('a validator');
   const binding = { linkSecret: await linkSecretWith(reply.sealerKey), descriptions: [reply] };
   const [secrets] = openSecrets(replyKey, reply.sealed, binding) as [KeySecrets];
   return { ...reply, secrets };

@@ -5,12 +5,11 @@
 import { concatBytes, utf8 } from '../bytes.ts';
 import { aesGcmOpen, aesGcmSeal, createKeyAgreement, hmacSha256 } from '../crypto.ts';
 import { DecryptionError } from '../cryptoTypes.ts';
-import type { FeatureKeys } from './featureKeys.ts';
 import type { RandomBytes } from './identity.ts';
 
 /** The HPKE parameters, which must be the same for sender and receiver. */
 export interface SealContext {
-  /** Identifies the kind of data, such as `isochron/keys/v1`. */
+  /** Identifies the kind of data, such as `isochron/keys/v2`. */
   readonly info: Uint8Array;
   readonly aad?: Uint8Array;
   /** A pre-shared key of at least 32 bytes, and its ID. It selects PSK mode (RFC 9180 §5.1.2). */
@@ -108,39 +107,4 @@ const computeDhSecret = (agree: SealRecipient['agree'], ephemeralKey: Uint8Array
   } catch (cause) {
     throw new DecryptionError({ cause });
   }
-};
-
-// ── Device keys in the old form, for versions up to 0.7 (see keyTransport.ts) ──
-
-/** The two keys of a device that are transmitted between nodes. The receiver derives the remaining keys from them. */
-export type TransferredKeys = Pick<FeatureKeys, 'featureKey' | 'sessionKey'>;
-
-const context = { info: utf8('isochron/keys/v1') };
-const keyBytes = 32;
-
-/**
- * Encrypts a device's feature key and session key for one member.
- * @param publicKey the recipient's X25519 key, from the membership
- */
-export const sealKeys = (
-  publicKey: Uint8Array,
-  { featureKey, sessionKey }: TransferredKeys,
-  random: RandomBytes,
-): Uint8Array => sealFor(publicKey, concatBytes(featureKey, sessionKey), context, random);
-
-/** @throws DecryptionError if the keys were sealed for another member or were modified */
-export const openKeys = (sealed: Uint8Array, recipient: SealRecipient): TransferredKeys => {
-  const keys = openSealed(sealed, recipient, context);
-  if (keys.length !== 2 * keyBytes) throw new DecryptionError();
-  return { featureKey: keys.slice(0, keyBytes), sessionKey: keys.slice(keyBytes) };
-};
-
-const batchContext = { info: utf8('isochron/key-batch/v1') };
-
-/** @throws DecryptionError if the batch was sealed for another member, was modified, or has another size */
-export const openKeyBatch = (sealed: Uint8Array, count: number, recipient: SealRecipient): TransferredKeys[] => {
-  const plaintext = openSealed(sealed, recipient, batchContext);
-  if (plaintext.length !== 2 * keyBytes * count) throw new DecryptionError();
-  const keyAt = (position: number): Uint8Array => plaintext.slice(position * keyBytes, (position + 1) * keyBytes);
-  return Array.from({ length: count }, (_, i) => ({ featureKey: keyAt(2 * i), sessionKey: keyAt(2 * i + 1) }));
 };

@@ -28,7 +28,7 @@ const featureBytesMax = 1_024;
 const replyKeySchema = hex(32)
   .optional()
   .describe(
-    'A new X25519 public key, for which the reply is sealed. Without it, the reply has the old form, which lacks forward secrecy (docs/wire.md). Versions up to 0.7 ignore it.',
+    'A new X25519 public key, for which the reply is sealed. Except in an announcement, a request without it fails with `FORWARD_SECRECY_REQUIRED` (docs/wire.md).',
   );
 
 const keyRequestSchema = z.object({
@@ -82,7 +82,7 @@ const deriveRequestSchema = keyRequestSchema.extend({
   nonce: hex(16)
     .optional()
     .describe(
-      "Must be unique for each derivation. Default: the validator generates one. For a member's keys, a request with `replyKey` always gets a secret nonce, and this one only detects replays.",
+      "Must be unique for each derivation. Default: the validator generates one. A member's keys always get a secret nonce, and this one only detects replays.",
     ),
   features: z
     .object({
@@ -133,7 +133,6 @@ export const keyMaterialReplySchema = z.object({
   epoch: epochSchema,
   deviceMac: hex(6),
   validator: nodeName.describe('The validator that derived the keys. Its MAC address is an input to the derivation.'),
-  nonce: hex(16).optional().describe('Present only in the old form. Otherwise, it is sealed with the keys.'),
   counter: epochSchema.describe('Ci: the number of times keys were already derived for the device in this epoch.'),
   planDigest: hex(32).describe('Digest of the feature configuration that was used in the derivation.'),
   pseudonym: hex(12),
@@ -158,24 +157,16 @@ export const keyMaterialReplySchema = z.object({
   deviceKey: hex(32)
     .optional()
     .describe("The device's public X25519 key, if the sender knows it. Absent up to version 0.6."),
-  sealerKey: hex(32)
-    .optional()
-    .describe('The `kex_key` of the validator that sealed the reply. Absent in the old form.'),
-  sealed: base64.describe(
-    "K, Ks and the nonce, sealed for the request's `replyKey` (docs/wire.md). In the old form, K and Ks, sealed for the requester's `kex_key`.",
-  ),
+  sealerKey: hex(32).optional().describe('The `kex_key` of the validator that sealed the reply.'),
+  sealed: base64.describe("K, Ks and the nonce, sealed for the request's `replyKey` (docs/wire.md)."),
 });
 export type KeyMaterialReply = z.infer<typeof keyMaterialReplySchema>;
 
-/** The forms of a reply. A request without `replyKey` or `announce` always gets the old form, with its `nonce`. */
+/** The forms of a reply. */
 const keyReplyFormsSchema: z.ZodType<KeyMaterialReply> = z.union([
+  keyMaterialReplySchema.required({ sealerKey: true }).describe('The reply to a request with `replyKey`.'),
   keyMaterialReplySchema
-    .omit({ nonce: true })
-    .required({ sealerKey: true })
-    .describe('The reply to a request with `replyKey`.'),
-  keyMaterialReplySchema.omit({ sealerKey: true }).required({ nonce: true }).describe('The old form.'),
-  keyMaterialReplySchema
-    .omit({ nonce: true, sealerKey: true })
+    .omit({ sealerKey: true })
     .extend({ sealed: z.literal('') })
     .describe('The reply to an announcement.'),
 ]);
@@ -185,7 +176,6 @@ const keyDescriptionSchema = keyMaterialReplySchema.pick({
   epoch: true,
   deviceMac: true,
   validator: true,
-  nonce: true,
   counter: true,
   planDigest: true,
   pseudonym: true,
@@ -238,7 +228,7 @@ export const identityMethods = {
     summary: 'Copies keys that applications are using to another validator, so that they outlive the sender.',
     request: z.object({
       keys: z.array(keyDescriptionSchema).min(1).max(keysPerBatchMax),
-      replyKey: hex(32).optional().describe("The receiver's key for this epoch. Absent in the old form."),
+      replyKey: hex(32).optional().describe("The receiver's key for this epoch. Required with `sealed`."),
       sealed: base64
         .optional()
         .describe(

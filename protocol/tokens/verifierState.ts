@@ -82,9 +82,7 @@ export const verifierStateMethod = {
       .int()
       .optional()
       .describe('Grows with every revocation in that membership. Absent up to version 0.6.'),
-    signature: hex(64)
-      .optional()
-      .describe("The validator's signature (docs/wire.md), if the request has a `nonce`. Absent up to version 0.6."),
+    signature: hex(64).optional().describe("The validator's signature (docs/wire.md), if the request has a `nonce`."),
   }),
   ...publicQueryOptions,
   answeredBy: ['validator'],
@@ -100,11 +98,13 @@ interface ReplicaOptions {
   readonly fetchPage: (to: string, request: VerifierStateRequest) => Promise<VerifierStateReply>;
   /** Maximum age of the cached state, after which all tokens are rejected. Default: half of the token lifetime. */
   readonly maxAgeMs?: number | undefined;
-  /** Authenticates the replies (`stateTrust.ts`). A copy that verifies no tokens can do without it. */
+  /** Whether the copy only lists revocations, so that the validators need not confirm them with each other. */
+  readonly isListOnly?: boolean;
+  /** Authenticates the replies (`stateTrust.ts`). A validator that reads its own state can do without it. */
   readonly trust?: {
     readonly random: RandomBytes;
     authenticate(reply: VerifierStateReply): Promise<VerifierStateReply>;
-    countKeyRevocations(): number;
+    countKeyRevocations?(): number;
   };
 }
 
@@ -146,7 +146,7 @@ export class VerifierStateReplica {
    * @throws REPLY_INVALID or the errors of `fetchPage`, in which case the copy is unchanged
    */
   async refresh(): Promise<boolean> {
-    const { clock, trust } = this.#options;
+    const { clock, isListOnly, trust } = this.#options;
     const sentAtMs = clock.elapsed();
     const sentAtWallMs = clock.now();
     const { reply, roundTripMs } = await this.#fetchPage('any', {
@@ -155,14 +155,15 @@ export class VerifierStateReplica {
         this.#cursors.size === 0
           ? undefined
           : [...this.#cursors].map(([validator, cursor]) => ({ ...cursor, validator })),
-      confirmWithinMs: trust && Math.min(this.maxAgeMs / refreshesPerMaxAge, Number.MAX_SAFE_INTEGER),
+      confirmWithinMs:
+        isListOnly || !trust ? undefined : Math.min(this.maxAgeMs / refreshesPerMaxAge, Number.MAX_SAFE_INTEGER),
     });
     const timedReply = {
       reply,
       sentAtMs,
       sentAtWallMs,
       roundTripMs,
-      keyRevocations: trust?.countKeyRevocations() ?? 0,
+      keyRevocations: trust?.countKeyRevocations?.() ?? 0,
     };
     const entries = [...reply.revocations];
     for (let page = reply; page.more; ) {
@@ -180,8 +181,7 @@ export class VerifierStateReplica {
     const hasNewEntries = this.#revocations.merge(revocations, epoch).length > 0;
     const hasExpiredEntries = this.#revocations.forget(epoch);
     const isComplete = entries.every(({ matId }) => this.#revocations?.has(matId));
-    const isAuthentic = trust === undefined || reply.signature !== undefined;
-    if (isComplete && isAuthentic) this.#advanceCursor(reply, this.#revocations);
+    if (isComplete) this.#advanceCursor(reply, this.#revocations);
     return hasNewEntries || hasExpiredEntries;
   }
 
@@ -228,7 +228,7 @@ export class VerifierStateReplica {
 
   verify(mat: Mat | undefined): MatReason {
     const latest = this.#latestReply;
-    const keyRevocations = this.#options.trust?.countKeyRevocations() ?? 0;
+    const keyRevocations = this.#options.trust?.countKeyRevocations?.() ?? 0;
     if (latest?.keyRevocations !== keyRevocations) return 'stale_view';
     const { reply } = latest;
     // As in NTP, the validator is assumed to have read its clock halfway through the round trip.
@@ -262,10 +262,8 @@ export class VerifierStateReplica {
     const reply = await fetchPage(to, request);
     const roundTripMs = clock.elapsed() - sentAtMs;
     const { after, nonce, revocationsHash, since } = reply.request;
-    // Validators up to version 0.6 neither sign nor repeat the nonce.
-    const isFresh = reply.signature === undefined || nonce === request.nonce;
-    // Validators up to version 0.6 ignore the cursors, and list everything.
-    const hasOwnCursors = since === undefined || JSON.stringify(since) === JSON.stringify(request.since);
+    const isFresh = nonce === request.nonce;
+    const hasOwnCursors = JSON.stringify(since) === JSON.stringify(request.since);
     if (!isFresh || !hasOwnCursors || revocationsHash !== request.revocationsHash || after !== request.after)
       throw new IsochronError('REPLY_INVALID', 502, `${reply.validator} replied to a different mat.state request`);
     return { reply: (await trust?.authenticate(reply)) ?? reply, roundTripMs };

@@ -4,7 +4,6 @@
  */
 import { clockFact } from '../../actors/facts.ts';
 import { readEpochSecrets } from '../../actors/identity/epochSecrets.ts';
-import { oldFormPeers } from '../../actors/identity/keyExchange.ts';
 import { nodeActors } from '../../actors/nodeChildren.ts';
 import { toHex, utf8 } from '../../protocol/bytes.ts';
 import { ignoreIsochronError } from '../../protocol/errors.ts';
@@ -120,23 +119,20 @@ export const noClearSecrets: Invariant = {
   },
 };
 
-/** Number of periodic checks between two requests in the old form. The keys in each reply lose their protection. */
+/** Number of periodic checks between two requests in the old form. */
 const checksPerOldFormRequest = 24;
 
 /** All simulated nodes have the current version, so this invariant also plays a client of an earlier one. */
 export const noSilentDowngrade: Invariant = {
-  promise: 'keys are sent without forward secrecy only if the receiver asks for that, and the sender then warns',
+  promise: 'keys are never sent without forward secrecy, even if the receiver asks for that',
   watch: ({ cluster, traitors }, reportViolation) => {
     const eavesdropper = Eavesdropper.of(cluster);
     const nodeWithMac = (mac: string | undefined) =>
       cluster.nodes.find((node) => toHex(cluster.member(node).mac) === mac);
     let checkCount = 0;
     eavesdropper.listen({
-      sawOldForm: (sender, receiver, wasRequested) => {
-        if (traitors.has(sender) || traitors.has(receiver) || !cluster.isRunning(sender)) return;
-        if (!wasRequested) reportViolation(`it sent keys to ${receiver} in the old form, unasked`, sender);
-        else if (!oldFormPeers(cluster.world(sender)).includes(receiver))
-          reportViolation(`it sent keys to ${receiver} in the old form, without a warning`, sender);
+      sawOldForm: (sender, receiver) => {
+        if (!traitors.has(sender)) reportViolation(`it sent keys to ${receiver} in the old form`, sender);
       },
     });
     return {

@@ -1,5 +1,5 @@
-/** Tests that a client accepts keys only from validators, and how it treats the old form. */
-import { expect, onTestFinished, test, vi } from 'vitest';
+/** Tests that a client accepts keys only from validators. */
+import { expect, test, vi } from 'vitest';
 import { createKeyRequester } from '../../client/keyRequester.ts';
 import type { ClientCredentials } from '../../client/login.ts';
 import { toHex } from '../../protocol/bytes.ts';
@@ -56,10 +56,6 @@ test('neither an older nor a foreign membership supplies a key', async () => {
   await expect(foreign.linkSecretWith(toHex(validator.kexKey))).rejects.toThrow(/admin_proof/);
 });
 
-test('the old form causes a warning, or an error if the credentials forbid it', () => {
-  const emitWarning = vi.spyOn(process, 'emitWarning').mockReturnValue();
-  onTestFinished(() => emitWarning.mockRestore());
-  setUp().acceptOldForm();
-  expect(emitWarning.mock.calls).toMatchObject([[expect.any(String), { code: 'ISOCHRON_NO_FORWARD_SECRECY' }]]);
-  expect(setUp({ onlyForwardSecretKeys: true }).acceptOldForm).toThrow(/onlyForwardSecretKeys/);
+test('credentials without the system key are refused, because no sender could be verified', () => {
+  expect(() => setUp({ systemKey: undefined })).toThrow(/login.systemKey/);
 });

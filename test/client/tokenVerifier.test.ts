@@ -12,7 +12,7 @@ import { openTokenVerifier } from '../../client/tokenVerifier.ts';
 import { fromHex, toBase64, toHex } from '../../protocol/bytes.ts';
 import { createSigner } from '../../protocol/crypto.ts';
 import { signSnapshot } from '../../protocol/membership/sign.ts';
-import { nextSnapshot, withRevokedGroupKey, withRevokedMember } from '../../protocol/membership/successor.ts';
+import { nextSnapshot, withRevokedGroupKey } from '../../protocol/membership/successor.ts';
 import type { SnapshotFields } from '../../protocol/membership/types.ts';
 import type { MatFields } from '../../protocol/messages.ts';
 import { nkeySigner } from '../../protocol/nkeys.ts';
@@ -200,7 +200,15 @@ test('with startOffline, a verifier starts without validators and works once the
   const { bus, clock, node, sign } = await setUp();
   bus.setReady(false);
   const open = (startOffline: boolean) =>
-    settled<TokenVerifier>(node, openTokenVerifier(node.connect('device-2'), { clock, random, startOffline }));
+    settled<TokenVerifier>(
+      node,
+      openTokenVerifier(node.connect('device-2'), {
+        clock,
+        random,
+        systemKey: material.system.publicKey,
+        startOffline,
+      }),
+    );
   await expect(open(false)).rejects.toMatchObject({ code: 'NO_RESPONDERS' });
   const verifier = await open(true);
   expect(verifier.verify(sign()).reason).toBe('stale_view');
@@ -209,11 +217,7 @@ test('with startOffline, a verifier starts without validators and works once the
   expect(verifier.verify(sign()).reason).toBe('ok');
 });
 
-/** Removes the fields that version 0.6 does not send. */
-const asReleased = (reply: VerifierStateReply): object => {
-  const { membership: _m, revocationVersion: _r, signature: _s, unconfirmedMs: _u, request, ...fields } = reply;
-  return { ...fields, request: { after: request.after, revocationsHash: request.revocationsHash } };
-};
+const unsigned = ({ signature: _, ...reply }: VerifierStateReply): object => reply;
 
 test.each<[string, (reply: VerifierStateReply) => object, string]>([
   [
@@ -224,7 +228,7 @@ test.each<[string, (reply: VerifierStateReply) => object, string]>([
   ['an added field', (reply) => ({ ...reply, future: 1 }), 'signature is invalid'],
   ["another validator's name", (reply) => ({ ...reply, validator: 'validator-1' }), 'signature is invalid'],
   ["a device's name", (reply) => ({ ...reply, validator: 'device-2' }), 'not a validator'],
-  ['no signature', asReleased, 'not signed'],
+  ['no signature', unsigned, 'not signed'],
 ])('a reply with %s is ignored', async (_, alter, error) => {
   const { clock, sign, source, verifier } = await setUp();
   source.alter = alter;
@@ -240,16 +244,11 @@ test('a recorded reply cannot be replayed', async () => {
   expect(verifier.status()).toMatchObject({ stale: true, error: expect.stringContaining('different') });
 });
 
-test('a verifier works with a released validator, but does not take a revoked key from it', async () => {
-  const { clock, node, publish, sign, source } = await setUp();
-  source.alter = asReleased;
-  const verifier = await settled<TokenVerifier>(node, openTokenVerifier(node.connect('device-2'), { clock, random }));
-  expect(verifier.verify(sign()).reason).toBe('ok');
-  const groupKeys = [nextSigner, groupSigner].map(({ publicKey }) => toHex(publicKey));
-  source.alter = (reply) => ({ ...asReleased(reply), groupKeys });
-  publish({ ...withRevokedMember(firstSnapshot, 'validator-1'), groupKey: nextSigner.publicKey });
-  await clock.advance(1_000);
-  expect([sign(), sign({}, nextSigner)].map((token) => verifier.verify(token).reason)).toEqual(['bad_signature', 'ok']);
+test('a verifier does not start from unsigned state', async () => {
+  const { clock, node, source } = await setUp();
+  source.alter = unsigned;
+  const opened = openTokenVerifier(node.connect('device-2'), { clock, random, systemKey: material.system.publicKey });
+  await expect(settled(node, opened)).rejects.toThrow('not signed');
 });
 
 test('a validator that has missed the revocation of a key cannot bring the key back', async () => {

@@ -9,12 +9,18 @@ import { askService, type connectClient } from '../../client/index.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { x25519Public } from '../../protocol/crypto.ts';
 import { createCli, mainFile } from '../support/cli.ts';
-import { buildRelease } from '../support/release.ts';
+import { buildRelease, previousRelease } from '../support/release.ts';
 import { until } from '../support/until.ts';
 
-const commits = { '0.6': '5da0d597e', '0.7': '042908c80', current: undefined } as const;
+const commits = {
+  '0.6': '5da0d597e',
+  '0.7': '042908c80',
+  previous: previousRelease.commit,
+  current: undefined,
+} as const;
 type Version = keyof typeof commits;
-const versions = Object.keys(commits) as Version[];
+/** The versions that can run side by side. */
+const versions: readonly Version[] = ['previous', 'current'];
 const mainOf = (version: Version): string => (commits[version] ? buildRelease(commits[version]) : mainFile);
 
 const deviceMac = '020100000001';
@@ -82,7 +88,7 @@ const collectKeys = (site: Site) =>
   });
 
 test.each(versions)('all versions get equal keys from a leader on %s', { timeout: 900_000 }, async (leaderVersion) => {
-  const site = createSite('0.6');
+  const site = createSite('previous');
   await site.run(leader, leaderVersion);
   for (const standbyVersion of versions) {
     await site.run(standby, standbyVersion);
@@ -95,8 +101,7 @@ test.each(versions)('all versions get equal keys from a leader on %s', { timeout
     }
   }
   const { stdout } = await site.cli.run('status', '--dir', site.dir);
-  expect(stdout).toMatch(/without forward secrecy with .*device-1/);
-  if (leaderVersion !== 'current') expect(stdout).toMatch(/device-1 exchanged .* with .*validator-2/);
+  expect(stdout).not.toContain('without forward secrecy');
 });
 
 test.each(['0.6', '0.7'] as const)(

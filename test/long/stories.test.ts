@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { playStory } from '../chaos/runner/story.ts';
 import { generateCentralStory, generateStory, parseStory, testsClaim } from '../chaos/runner/storyPlan.ts';
 import { mainFile } from '../support/cli.ts';
-import { buildRelease } from '../support/release.ts';
+import { buildRelease, previousRelease } from '../support/release.ts';
 import { scaled } from './scale.ts';
 
 const firstSeed = Number(process.env.ISOCHRON_SEED ?? 1);
@@ -44,7 +44,9 @@ describe('no data is lost', { tags: 'network-namespaces' }, () => {
     '2: add validator-3; upgrade',
     '2: upgrade unchecked; rollback; upgrade unchecked; remove validator-1',
     '3: add validator-4; remove validator-1; add validator-5; remove validator-2; upgrade',
-  ])('when release 0.7 is upgraded in the story "%s"', async (text) => {
-    expect(await playStory(parseStory(text), { mainFile, earlierMainFile: buildRelease('042908c80') })).toBe(1);
+  ])('when the previous release is upgraded in the story "%s"', async (text) => {
+    expect(await playStory(parseStory(text), { mainFile, earlierMainFile: buildRelease(previousRelease.commit) })).toBe(
+      1,
+    );
   });
 });

@@ -15,7 +15,7 @@ import { createClock } from '../../index.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { delay } from '../../timing/waiting.ts';
 import { type Cli, createCli, mainFile } from '../support/cli.ts';
-import { buildRelease } from '../support/release.ts';
+import { buildRelease, previousRelease } from '../support/release.ts';
 import { requireNatsServer } from '../support/servers/natsServer.ts';
 import { until } from '../support/until.ts';
 
@@ -117,23 +117,18 @@ const startClient = async () => {
   };
 };
 
-test.each([
-  ['30369ad', 'one server for all'],
-  ['f1aa430', 'a server for each validator'],
-  ['5da0d597e', 'one server for all'],
-  ['042908c80', 'a server for each validator'],
-])(
-  'version %s with %s survives a rolling upgrade, a rollback and a second upgrade',
+test.each(['one server for all', 'a server for each validator'])(
+  'the previous release with %s survives a rolling upgrade, a rollback and a second upgrade',
   { timeout: 1_800_000 },
-  async (commit, layout) => {
-    const old = buildRelease(commit);
+  async (layout) => {
+    const old = buildRelease(previousRelease.commit);
     const url = `nats://127.0.0.1:${await findFreeServerPort(createRandom())}`;
     const isSingle = layout === 'one server for all';
     const size = ['--validators', '3', '--devices', '1', ...(isSingle ? ['--nats', url] : [])];
     execFileSync(process.execPath, [old, 'init', dir, ...size], { cwd: cli.root, stdio: 'pipe' });
     const startServer = () =>
       spawn(requireNatsServer(), ['-c', join(dir, 'nats.conf')], { cwd: cli.root, stdio: 'ignore' });
-    let server = isSingle ? startServer() : undefined;
+    const server = isSingle ? startServer() : undefined;
     const { start, stop, stopAll } = nodes();
     try {
       for (const name of names) start(old, name);
@@ -151,15 +146,6 @@ test.each([
       expect(failures).toEqual([]);
       expect(calls).toBeGreaterThan(names.length);
 
-      if (server !== undefined) {
-        // The server starts to sync its writes only when it restarts.
-        const { code, stdout } = await cli.run('upgrade', '--dir', dir, '--yes');
-        expect([code, stdout]).toEqual([1, expect.stringContaining('restart the nats-server')]);
-        server.kill('SIGTERM');
-        await once(server, 'close');
-        server = startServer();
-        await synchronized(names);
-      }
       expect(await isochron('upgrade')).toContain('is up to date');
       await isochron('membership', 'add', 'device-2', '--role', 'device');
       start(mainFile, 'device-2');

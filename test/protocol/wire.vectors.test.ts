@@ -4,21 +4,14 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { publicKeyToLine } from '../../client/delivery/index.ts';
 import { concatBytes, fromBase64, fromHex, toHex, utf8 } from '../../protocol/bytes.ts';
-import {
-  createKeyAgreement,
-  createSigner,
-  ed25519Public,
-  sha256,
-  x25519Agree,
-  x25519Public,
-} from '../../protocol/crypto.ts';
+import { createKeyAgreement, createSigner, ed25519Public, sha256 } from '../../protocol/crypto.ts';
 import { nodeCurve, openCurve } from '../../protocol/delivery/curve.ts';
 import { confirmationProof, openShare, requestSigningInput, sealShare } from '../../protocol/delivery/seal.ts';
 import { combineShares, readShare, shareFromText, shareToWords } from '../../protocol/delivery/share.ts';
 import { computeTokenRequestProof, deriveFeatureKeys, pseudonymOf } from '../../protocol/identity/featureKeys.ts';
 import { nkeyOf } from '../../protocol/identity/identity.ts';
 import { openSecrets, sealSecrets } from '../../protocol/identity/keyTransport.ts';
-import { openKeys, openSealed, sealKeys } from '../../protocol/identity/seal.ts';
+import { openSealed } from '../../protocol/identity/seal.ts';
 import { envelopeSchema, preAuthEncoding, signEnvelope } from '../../protocol/membership/envelope.ts';
 import { adminProofSchema, membershipPayloadType } from '../../protocol/membership/types.ts';
 import { verifyAdminProof, verifySnapshot } from '../../protocol/membership/verify.ts';
@@ -210,16 +203,6 @@ describe('docs/vectors.json', () => {
     const context = { info, aad: vector.aad, psk: { id: info, key: vector.psk } };
     expect(openSealed(fromBase64(sealed), replyKey, context)).toEqual(concatBytes(vector.K, vector.Ks, vector.nonce));
   });
-
-  check('sealed_keys', { recipient_secret: hex, ephemeral_secret: hex, K: hex, Ks: hex, sealed: z.string() })(
-    (vector) => {
-      const publicKey = x25519Public(vector.recipient_secret);
-      const keys = { featureKey: vector.K, sessionKey: vector.Ks };
-      expect(toHex(sealKeys(publicKey, keys, () => vector.ephemeral_secret))).toBe(vector.sealed);
-      const agree = (other: Uint8Array) => x25519Agree(vector.recipient_secret, other);
-      expect(openKeys(fromHex(vector.sealed), { publicKey, agree })).toEqual(keys);
-    },
-  );
 
   check('pseudonym', { key: hex, epoch: u, counter: u, pseudonym: z.string() })((vector) => {
     expect(toHex(pseudonymOf(vector.key, vector.epoch, vector.counter))).toBe(vector.pseudonym);

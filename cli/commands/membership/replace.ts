@@ -96,6 +96,8 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
   return confirmAndApplyMembership(context, membership, {
     ...signed,
     drafts,
+    // After the loss of several validators, all are replaced before any of them can start.
+    mayBeUndelivered: role === 'validator' && !args.revoke,
     followUp: plan && { admin: signed.admin, plan, newValidator: name, replacement, waits: args.wait },
     ...nextSteps(
       membership,

@@ -35,6 +35,8 @@ export interface MembershipChange extends SignedMembership {
   readonly notes?: readonly string[];
   /** A final line that describes what happens automatically. */
   readonly closingLine?: string;
+  /** Whether the command succeeds even if the change is a revocation that no node has received. */
+  readonly mayBeUndelivered?: boolean;
   /** It is set for a change of the validators. */
   readonly followUp?: FollowUp | undefined;
 }
@@ -188,7 +190,7 @@ export const confirmAndApplyMembership = async (
 export const reportDelivery = (
   context: Context,
   { currentMembership: { snapshot: before }, files: { dir } }: Membership,
-  next: SignedMembership,
+  next: MembershipChange,
   { isUndelivered, nodes: pushResults }: ReplaceResult,
 ): ExitCode => {
   const after = next.snapshot;
@@ -198,7 +200,7 @@ export const reportDelivery = (
   context.output.warn(
     `the change is saved in ${dir}, but is not in effect on nodes that are already deployed. When a validator is reachable, and before you start a new or replaced node, run: ${commandFor(context, dir, pushCommandWords(dir))}`,
   );
-  return isRevocation(before, after) || equalBytes(before.hash, after.hash)
+  return (isRevocation(before, after) && !next.mayBeUndelivered) || equalBytes(before.hash, after.hash)
     ? exitCodes.failure
     : pushExitCode(pushResults);
 };

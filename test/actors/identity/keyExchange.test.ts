@@ -1,32 +1,26 @@
-/** Tests that keys are sealed for one-time keys, and that the old form is counted, reported and refused on request. */
+/** Tests that keys are sealed for one-time keys, and that the old form is refused, counted and reported. */
+
 import { describe, expect, test } from 'vitest';
 import { deriveDeviceKeys } from '../../../actors/identity/deviceKeys.ts';
 import { askForKeys, oldFormPeers } from '../../../actors/identity/keyExchange.ts';
-import { describeKeys, replicateKeys } from '../../../actors/identity/keyReplication.ts';
+import { describeKeys } from '../../../actors/identity/keyReplication.ts';
 import { keyRotation } from '../../../actors/identity/keyRotation.ts';
 import { keyring } from '../../../actors/identity/keyring.ts';
-import { announceKeysTo } from '../../../actors/identity/peerKeys.ts';
 import { runNodeChecks } from '../../../cluster/host/nodeHealth.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import { x25519Public } from '../../../protocol/crypto.ts';
 import { DecryptionError } from '../../../protocol/cryptoTypes.ts';
-import { IsochronError } from '../../../protocol/errors.ts';
 import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
 import { getMemberByName } from '../../../protocol/membership/successor.ts';
-import { labParameters } from '../../../protocol/parameters.ts';
 import { treeOf } from '../../support/cluster/clusterViews.ts';
-import { openReply, replyKey, sealOldFormBatch } from '../../support/cluster/keyExchange.ts';
+import { openReply } from '../../support/cluster/keyExchange.ts';
+import { replyKey } from '../../support/cluster/replyKey.ts';
 import { filled, firstSnapshot, macOf, TestNode } from '../../support/cluster/testNode.ts';
 import { keysOf, settled } from '../../support/cluster/tokens.ts';
 
 const { signal } = new AbortController();
 const wanted = { deviceMac: toHex(macOf('device-1')), epoch: 10 };
 const load = (node = new TestNode()) => node.load(keyRotation, { context: { epoch: 10 } });
-const strict = (name: string): TestNode => {
-  const node = new TestNode(name);
-  Object.assign(node.world.config, { parameters: { ...labParameters, onlyForwardSecretKeys: true } });
-  return node;
-};
 const counted = ({ world }: TestNode) =>
   world.metrics
     .read()
@@ -61,7 +55,7 @@ describe('a reply to a request with a reply key', () => {
     ['from a device', {}, { sealerKey: kexKeyOf('device-2') }, 'KEYS_OUTDATED'],
     ['in the name of another validator', {}, { sealerKey: kexKeyOf('validator-3') }, 'DECRYPTION_FAILED'],
   ])('is rejected if a server obtains one %s', async (_, requestChange, replyChange, code) => {
-    const reply = askForKeys(new TestNode('validator-1').world, 'validator-2', wanted, async (request) => ({
+    const reply = askForKeys(new TestNode('validator-1').world, wanted, async (request) => ({
       ...(await load().request('validator-1', 'keys.derive', { ...request, ...requestChange })),
       ...replyChange,
     }));
@@ -106,10 +100,15 @@ describe('nonces', () => {
 });
 
 test('the reply to an announcement has no keys, and is not in the old form', async () => {
-  const node = strict('validator-2');
+  const node = new TestNode();
   const { pseudonym } = await load(node).request('device-1', 'keys.derive', { ...wanted, replyKey });
-  const reply = await load(node).request('device-1', 'keys.get', { ...wanted, pseudonym, announce: true });
-  expect([reply.sealed, reply.nonce, counted(node)]).toEqual(['', undefined, []]);
+  const reply = await load(node).request('device-1', 'keys.get', {
+    ...wanted,
+    pseudonym,
+    announce: true,
+    replyKey: undefined,
+  });
+  expect([reply.sealed, counted(node)]).toEqual(['', []]);
 });
 
 describe('the old form', () => {
@@ -120,87 +119,37 @@ describe('the old form', () => {
     return checks.find((check) => check.name === 'forward secrecy')?.warning;
   };
 
-  test('is served and counted, and the health check names the peer until it has stopped', async () => {
-    const node = new TestNode();
-    expect(await load(node).request('device-1', 'keys.derive', wanted)).toHaveProperty('nonce');
-    await load(node).request('device-1', 'keys.get', wanted);
-    expect(counted(node)).toEqual(['2 accepted']);
-    expect(warningOf(node)).toContain('without forward secrecy with device-1');
-    await node.clock.advance(600_000);
-    expect(warningOf(node)).toBeUndefined();
-  });
+  const refusal = { code: 'FORWARD_SECRECY_REQUIRED' };
 
-  test.each(['keys.get', 'keys.derive', 'keys.confirm'] as const)('of %s is refused on request', async (verb) => {
-    const node = strict('validator-2');
-    await expect(load(node).request('device-1', verb, wanted)).rejects.toMatchObject({
-      code: 'FORWARD_SECRECY_REQUIRED',
-    });
-    expect([counted(node), keyring.of(node.world).epochs()]).toEqual([['1 refused'], []]);
-    expect(warningOf(node)).toContain('refused');
-  });
+  test.each(['keys.get', 'keys.derive', 'keys.confirm'] as const)(
+    'of %s is refused, and the health check names the peer until it has stopped',
+    async (verb) => {
+      const node = new TestNode();
+      for (const _ of [1, 2])
+        await expect(load(node).request('device-1', verb, { ...wanted, replyKey: undefined })).rejects.toMatchObject(
+          refusal,
+        );
+      expect([counted(node), keyring.of(node.world).epochs()]).toEqual([['2 refused'], []]);
+      expect(warningOf(node)).toContain('without forward secrecy with device-1');
+      await node.clock.advance(600_000);
+      expect(warningOf(node)).toBeUndefined();
+    },
+  );
 
-  /** Lets a device request its keys from a validator that ignores the reply key. */
-  const deriveWithOldValidator = async (device: TestNode) => {
-    const reply = await load().request('device-1', 'keys.derive', wanted);
-    device.connect('validator-2').answer('keys.derive', () => reply);
-    return settled(device, deriveDeviceKeys(device.world, { epoch: 10, home: 'validator-2' }, signal));
-  };
-
-  test('of a reply is accepted and reported by a device', async () => {
+  test('of a reply is refused', async () => {
     const device = new TestNode('device-1');
-    await deriveWithOldValidator(device);
-    expect([counted(device), keyring.of(device.world).epochs()]).toEqual([['1 accepted'], [10]]);
-    expect(warningOf(device)).toContain('with validator-2');
-  });
-
-  test('of a reply is refused on request', async () => {
-    const device = strict('device-1');
-    await expect(deriveWithOldValidator(device)).rejects.toMatchObject({ code: 'FORWARD_SECRECY_REQUIRED' });
+    const { sealerKey: _, ...reply } = await load().request('device-1', 'keys.derive', wanted);
+    device.connect('validator-2').answer('keys.derive', () => ({ ...reply, nonce: '01'.repeat(16) }));
+    const derived = deriveDeviceKeys(device.world, { epoch: 10, home: 'validator-2' }, signal);
+    await expect(settled(device, derived)).rejects.toMatchObject({ code: 'REPLY_INVALID' });
     expect(keyring.of(device.world).epochs()).toEqual([]);
   });
 
-  const keys = { ...keysOf(10), deviceMac: macOf('device-1'), validatorMac: macOf('validator-2') };
-
-  test('of a batch is accepted and reported, or refused on request', async () => {
-    const send = (node: TestNode) =>
-      load(node).request('validator-2', 'keys.replicate', {
-        keys: [{ ...describeKeys(node.world, keys), nonce: toHex(keys.nonce) }],
-        sealed: sealOldFormBatch('validator-1', [keys]),
-      });
+  test('of a batch is refused', async () => {
     const node = new TestNode('validator-1');
-    await send(node);
-    expect([keyring.of(node.world).find(10, keys.pseudonym), oldFormPeers(node.world)]).toEqual([
-      keys,
-      ['validator-2'],
-    ]);
-    await expect(send(strict('validator-1'))).rejects.toMatchObject({ code: 'FORWARD_SECRECY_REQUIRED' });
+    const keys = { ...keysOf(10), deviceMac: macOf('device-1'), validatorMac: macOf('validator-2') };
+    const batch = { keys: [describeKeys(node.world, keys)], sealed: 'AAAA' };
+    await expect(load(node).request('validator-2', 'keys.replicate', batch)).rejects.toMatchObject(refusal);
+    expect(oldFormPeers(node.world)).toEqual(['validator-2']);
   });
-
-  test('is reported if a validator answers an announcement with the keys', async () => {
-    const device = new TestNode('device-1');
-    const reply = await load().request('device-1', 'keys.derive', wanted);
-    device.connect('validator-1').answer('keys.get', () => reply);
-    await settled(device, announceKeysTo(device.world, 'validator-1', keys));
-    expect(oldFormPeers(device.world)).toEqual(['validator-1']);
-  });
-
-  test.each([
-    [false, 1],
-    [true, 0],
-  ])(
-    'if refused (%s), a validator on version 0.7 gets %i announcements instead of a batch',
-    async (isStrict, count) => {
-      const sender = isStrict ? strict('validator-2') : new TestNode('validator-2');
-      const requests: unknown[] = [];
-      const receiver = sender.connect('validator-1');
-      receiver.answer('keys.replicate', ({ payload }) => {
-        expect(payload).not.toHaveProperty('sealed');
-        throw new IsochronError('BAD_REQUEST', 400, 'sealed: expected a string');
-      });
-      receiver.answer('keys.get', ({ payload }) => ({ received: requests.push(payload) }));
-      keyring.of(sender.world).put(keys);
-      await settled(sender, replicateKeys(sender.world, keys));
-      expect(requests).toHaveLength(count);
-    },
-  );
 });

@@ -21,10 +21,10 @@ const keysFor = (fill: number, epoch = 10): KeyMaterial => ({
 const fleetKeys = Array.from({ length: 20 }, (_, index) => keysFor(index + 1));
 
 /** Starts to replicate `fleetKeys` from validator-2, and records the requests that validator-1 receives. */
-const replicating = (method: 'keys.replicate' | 'keys.get') => {
+const replicating = () => {
   const sender = new TestNode('validator-2');
   const requests: unknown[] = [];
-  sender.connect('validator-1').answer(method, ({ payload }) => {
+  sender.connect('validator-1').answer('keys.replicate', ({ payload }) => {
     requests.push(payload);
     return { accepted: 0 } as never;
   });
@@ -56,14 +56,8 @@ test("the keys of one event loop turn reach a validator in one request, once the
   expect(await countRequests(fleetKeys.slice(15))).toBe(2);
 });
 
-test('a validator that knows no batches is told of each key', async () => {
-  const { sender, requests, sent } = replicating('keys.get');
-  await settled(sender, sent);
-  expect(requests).toHaveLength(fleetKeys.length);
-});
-
 test('keys that are erased while they wait for their batch are not sent', async () => {
-  const { sender, requests, sent } = replicating('keys.replicate');
+  const { sender, requests, sent } = replicating();
   keyring.of(sender.world).clear();
   await settled(sender, sent);
   expect(requests).toEqual([]);

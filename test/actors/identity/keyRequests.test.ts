@@ -1,4 +1,5 @@
 /** The order of storing, replicating and replying, and the conditions of each `keys.*` request. */
+
 import { describe, expect, test, vi } from 'vitest';
 import { configFact, membersFact } from '../../../actors/facts.ts';
 import { linkSecret } from '../../../actors/identity/fleet.ts';
@@ -21,6 +22,8 @@ import {
 } from '../../../protocol/radio/agreement.ts';
 import { LinkHistory } from '../../../protocol/radio/history.ts';
 import { deferred } from '../../../timing/promises.ts';
+import { openReply } from '../../support/cluster/keyExchange.ts';
+import { replyKey } from '../../support/cluster/replyKey.ts';
 import { filled, firstSnapshot, macOf, TestNode } from '../../support/cluster/testNode.ts';
 import { settled } from '../../support/cluster/tokens.ts';
 import { measure } from '../../support/servers/link.ts';
@@ -38,7 +41,7 @@ const load = (node = new TestNode()) => {
     const call = {
       from: 'device-1',
       verb: 'keys.derive',
-      payload: { ...wanted, ...fields },
+      payload: { ...wanted, replyKey, ...fields },
       format: 'json',
       ...routing,
     };
@@ -186,25 +189,22 @@ test('nobody is authorised before the membership is known', async () => {
 });
 
 describe('nonces', () => {
-  // Only requests in the old form supply the nonce of a member's keys.
-  const countsOf = ({ mock }: ReturnType<typeof load>['counted']) =>
-    mock.calls.filter(([name]) => name !== 'keys_without_forward_secrecy_total');
-
   const exhaustNonces = ({ world }: TestNode): void => {
     for (let byte = 128; byte < 256; byte++)
       checkNonceReplay(world, { topic: 'keys', from: deviceMac, nonce: filled(16, byte) });
   };
 
-  test('a new nonce is used although the device has keys with another one', async () => {
+  test('a new nonce is accepted although the device has keys with another one', async () => {
     const { derive, counted } = load();
     await derive({ nonce: nonceOf(1) });
-    expect(await derive({ epoch: 11, nonce: nonceOf(2) })).toMatchObject({ nonce: nonceOf(2) });
-    expect(countsOf(counted)).toEqual([['keys_made_total'], ['keys_made_total']]);
+    expect(await derive({ epoch: 11, nonce: nonceOf(2) })).toMatchObject({ epoch: 11 });
+    expect(counted.mock.calls).toEqual([['keys_made_total'], ['keys_made_total']]);
   });
 
   test('a flood is refused as such, but a stored nonce still counts as a replay', async () => {
     const first = load();
-    await first.derive({ nonce: nonceOf(1) });
+    // A member's keys have a secret nonce, which only its device can replay.
+    const storedNonce = toHex(openReply(await first.derive()).nonce);
     await first.derive({ epoch: 9 });
     const { node, derive, counted } = load(first.node.restart());
     exhaustNonces(node);
@@ -214,8 +214,8 @@ describe('nonces', () => {
       details: { deviceMac },
     });
     await expect(derive({ epoch: 11, nonce: nonceOf(2) })).rejects.toMatchObject(refusal('TOO_MANY_NONCES', 'omit'));
-    await expect(derive({ epoch: 11, nonce: nonceOf(1) })).rejects.toMatchObject(refusal('NONCE_REPLAYED', 'used'));
-    expect(countsOf(counted)).toEqual([['nonces_replayed_total', { verb: 'keys.derive' }]]);
+    await expect(derive({ epoch: 11, nonce: storedNonce })).rejects.toMatchObject(refusal('NONCE_REPLAYED', 'used'));
+    expect(counted.mock.calls).toEqual([['nonces_replayed_total', { verb: 'keys.derive' }]]);
   });
 });
 
@@ -266,7 +266,7 @@ test.each([
   const answer = replyFromJson(await request('device-1', 'keys.agree', { ...terms, ...agreementToJson(offer) }));
   const { sketch } = createSketchMessage(device, offer, answer, (length) => filled(length, 3));
   const reply = await request('device-1', 'keys.confirm', { ...terms, ...agreementToJson(sketch) });
-  expect(reply).toMatchObject({ ...wanted, nonce, channel: 'sampler' });
+  expect(reply).toMatchObject({ ...wanted, channel: 'sampler' });
   expect(keyring.of(node.world).isStored(10, deviceMac)).toBe(true);
   expect(node.events).toMatchObject([{ type: 'device.agreed', epoch: 10 }]);
   expect(counted).toHaveBeenCalledWith('keys_agreed_total');

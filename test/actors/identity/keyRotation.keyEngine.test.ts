@@ -1,4 +1,5 @@
 /** A user's key engine module derives the keys of a cluster. A broken module is reported before anything starts. */
+
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -12,6 +13,7 @@ import { deriveFeatureKeys } from '../../../protocol/identity/featureKeys.ts';
 import { type KeyEngine, wrapKeyEngine } from '../../../protocol/identity/keyEngine.ts';
 import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
 import { quantiseVector } from '../../../protocol/radio/quantise.ts';
+import { openSimulatedReply, replyKey } from '../../support/cluster/replyKey.ts';
 import { settled, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
@@ -22,13 +24,13 @@ test('a key engine loaded from a file derives the keys at both ends of a link', 
   const cluster = await startSimulatedCluster({ deriveKeys }, 12_500);
   const [device, validator] = [cluster.member('device-1'), cluster.member('validator-2')];
   const epoch = cluster.epochNow('device-1');
-  const request = { deviceMac: toHex(device.mac), epoch };
+  const request = { deviceMac: toHex(device.mac), epoch, replyKey };
   const asked = cluster.connect('device-1').ask('validator-2', 'keys.get', request);
   const reply = await settled<KeyMaterialReply>(cluster, asked);
   const context = {
     domain: 'sim',
     epoch,
-    nonce: fromHex(reply.nonce!),
+    nonce: openSimulatedReply(cluster, 'device-1', reply).nonce,
     counter: reply.counter,
     deviceMac: device.mac,
     validatorMac: validator.mac,
@@ -65,7 +67,7 @@ test('a key engine receives the raw measurement whenever its node has one', { ta
 
   const featureVector = Array.from({ length: 64 }, (_, i) => Math.sin(i));
   const epoch = cluster.epochNow('validator-2') + 1;
-  const request = { deviceMac: toHex(cluster.member('device-1').mac), epoch, featureVector };
+  const request = { deviceMac: toHex(cluster.member('device-1').mac), epoch, featureVector, replyKey };
   await settled(cluster, cluster.ask('validator-2', 'keys.derive', request, 'validator-1'));
   expect(vectors.at(-1)).toEqual(Float64Array.from(featureVector));
 });
@@ -112,7 +114,7 @@ test('a raw feature vector is quantised with alpha, and an invalid one is reject
       cluster.ask(
         'validator-2',
         'keys.derive',
-        { deviceMac, epoch: cluster.epochNow('validator-2') + 1, featureVector },
+        { deviceMac, epoch: cluster.epochNow('validator-2') + 1, featureVector, replyKey },
         'validator-1',
       ),
     );

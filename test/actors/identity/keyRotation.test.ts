@@ -1,17 +1,19 @@
 /** Epoch keys in a simulated cluster: pseudonyms, key material and rotation. */
+
 import { expect, test } from 'vitest';
 import { clockFact, isResyncForcedFact } from '../../../actors/facts.ts';
 import { enrol } from '../../../actors/identity/enrolled.ts';
 import { type KeyMaterial, keyring } from '../../../actors/identity/keyring.ts';
 import { storedEpochs } from '../../../actors/identity/keyStorage.ts';
 import { testChannel } from '../../../actors/radio/links.ts';
-import { fromBase64, fromHex, toHex, utf8 } from '../../../protocol/bytes.ts';
+import { fromHex, toHex, utf8 } from '../../../protocol/bytes.ts';
 import { x25519Agree, x25519Public } from '../../../protocol/crypto.ts';
 import { deriveFeatureKeys, pseudonymOf } from '../../../protocol/identity/featureKeys.ts';
-import { openKeys, openSealed } from '../../../protocol/identity/seal.ts';
+import { openSealed } from '../../../protocol/identity/seal.ts';
 import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
 import type { Verb } from '../../../protocol/verbs.ts';
 import { drawScenario, runScenario, type SimulatedCluster, type SimulationOptions } from '../../../simulation/index.ts';
+import { openSimulatedReply, replyKey, withReplyKey } from '../../support/cluster/replyKey.ts';
 import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const epochMs = 5_000;
@@ -23,7 +25,7 @@ const macOf = (cluster: SimulatedCluster, name: string): string => toHex(cluster
 
 /** Sends a request as a node would. An error is returned as its code. */
 const ask = async (cluster: SimulatedCluster, from: string, to: string, verb: Verb, request: object) => {
-  const reply = cluster.ask(to, verb, request, from).catch((error: { code: string }) => error.code);
+  const reply = cluster.ask(to, verb, withReplyKey(verb, request), from).catch((error: { code: string }) => error.code);
   await cluster.clock.advance(100);
   return reply as Promise<KeyMaterialReply & string>;
 };
@@ -127,14 +129,15 @@ test('keys for the next epoch can be derived early and idempotently, and their n
   const request = { deviceMac: macOf(cluster, 'device-1'), epoch, nonce: '0123456789abcdef0123456789abcdef' };
   const derive = (fields: object) => ask(cluster, 'device-1', 'validator-2', 'keys.derive', fields);
   const made = await derive(request);
-  expect(made).toMatchObject({ epoch, nonce: request.nonce, counter: 0 });
+  expect(made).toMatchObject({ epoch, counter: 0 });
   expect((await derive(request)).digest).toBe(made.digest);
   cluster.crash('validator-2');
   cluster.start('validator-2');
   await cluster.clock.advance(1_500);
   expect((await derive(request)).digest, 'after a restart').toBe(made.digest);
   expect((await derive({ ...request, nonce: 'ab'.repeat(16) })).digest).toBe(made.digest);
-  expect(await derive({ ...request, features: { count: 12, bits: 'q8A=' } })).toBe('NONCE_REPLAYED');
+  const nonce = toHex(openSimulatedReply(cluster, 'device-1', made).nonce);
+  expect(await derive({ ...request, nonce, features: { count: 12, bits: 'q8A=' } })).toBe('NONCE_REPLAYED');
 });
 
 test('a device that lost the reply gets the same keys, even after a validator restarts with a wrong clock', async () => {
@@ -142,7 +145,9 @@ test('a device that lost the reply gets the same keys, even after a validator re
   const request = { deviceMac: macOf(cluster, 'device-1'), epoch: cluster.epochNow('device-1') };
   const derive = () => ask(cluster, 'device-1', 'validator-1', 'keys.derive', request);
   const heal = cluster.network.cut(['validator-1'], ['device-1']);
-  const lost = cluster.ask('validator-1', 'keys.derive', request, 'device-1').catch(({ code }) => code);
+  const lost = cluster
+    .ask('validator-1', 'keys.derive', { ...request, replyKey }, 'device-1')
+    .catch(({ code }) => code);
   await cluster.clock.advance(100);
   heal();
   const keys = await derive();
@@ -170,7 +175,7 @@ test('channel bits produce new keys with the next Ci, which both ends can derive
     {
       domain: 'sim',
       epoch,
-      nonce: fromHex(reply.nonce!),
+      nonce: openSimulatedReply(cluster, 'device-1', reply).nonce,
       counter: 1,
       deviceMac: device.mac,
       validatorMac: validator.mac,
@@ -263,9 +268,7 @@ test('a request to any validator returns the same keys, whatever its vector and 
   for (const verb of ['keys.derive', 'keys.get', 'keys.derive', 'keys.get'] as const) {
     const reply = await any(verb);
     expect(reply.validator).toBe('validator-3');
-    const agree = (key: Uint8Array) => x25519Agree(fromHex(cluster.member('device-1').kex.secret), key);
-    const opener = { publicKey: fromHex(cluster.member('device-1').kex.publicKey), agree };
-    const { featureKey } = openKeys(fromBase64(reply.sealed), opener);
+    const { featureKey } = openSimulatedReply(cluster, 'device-1', reply);
     expect(toHex(pseudonymOf(featureKey, epoch, reply.counter))).toBe(reply.pseudonym);
   }
   const { digest } = await any('keys.get');
@@ -309,7 +312,7 @@ test('devices enrolled by public key derive the same keys from their private key
   const context = {
     domain: 'sim',
     epoch,
-    nonce: fromHex(reply.nonce!),
+    nonce: openSimulatedReply(cluster, 'validator-2', reply).nonce,
     counter: reply.counter,
     deviceMac: fromHex(deviceMac),
     validatorMac: validator.mac,
@@ -338,7 +341,9 @@ test('keys corrupted by a torn write are reported and derived again', async () =
     if (from === 'validator-1' && name === 'write:keys' && ++writeCount === 2) cluster.crashInWrite(from, 'tear');
     return false;
   });
-  const unanswered = cluster.ask('validator-1', 'keys.derive', request, 'device-1').catch(() => undefined);
+  const unanswered = cluster
+    .ask('validator-1', 'keys.derive', { ...request, replyKey }, 'device-1')
+    .catch(() => undefined);
   await cluster.clock.advance(100);
   expect(cluster.isRunning('validator-1')).toBe(false);
   cluster.start('validator-1');

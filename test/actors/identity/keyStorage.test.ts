@@ -1,4 +1,5 @@
 /** Tests that stored keys survive every crash, are unreadable once they expire, and are migrated from version 0.7. */
+
 import { copyFileSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
@@ -15,7 +16,8 @@ import { StoreError } from '../../../storage/errors.ts';
 import { createMemoryStore, type MemoryStore, type StoreImage } from '../../../storage/memory/store.ts';
 import { openStore } from '../../../storage/sqlite/store.ts';
 import type { Store, StoreValue } from '../../../storage/store.ts';
-import { openReply, replyKey } from '../../support/cluster/keyExchange.ts';
+import { openReply } from '../../support/cluster/keyExchange.ts';
+import { replyKey } from '../../support/cluster/replyKey.ts';
 import { filled, TestNode } from '../../support/cluster/testNode.ts';
 import { keysOf } from '../../support/cluster/tokens.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';

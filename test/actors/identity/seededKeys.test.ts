@@ -1,4 +1,5 @@
 /** Tests that enrolled devices cost no writes, and that their keys still survive restarts and end with revocations. */
+
 import { expect, test, vi } from 'vitest';
 import { bucketChecksums, countEnrolled, enrol } from '../../../actors/identity/enrolled.ts';
 import { keyHandlers } from '../../../actors/identity/keyRequests.ts';
@@ -12,6 +13,7 @@ import { removedDeviceKey } from '../../../protocol/identity/verbs.ts';
 import { banId } from '../../../protocol/tokens/mats.ts';
 import { encodeEntry } from '../../../storage/entries.ts';
 import { StoreError } from '../../../storage/errors.ts';
+import { replyKey } from '../../support/cluster/replyKey.ts';
 import { filled, TestNode } from '../../support/cluster/testNode.ts';
 import { settled } from '../../support/cluster/tokens.ts';
 
@@ -119,7 +121,7 @@ test('measured keys that are requested together share a write, which does not re
   const { derive, node, writes } = withFleet(41);
   const handle = keyHandlers(node.world)['keys.derive'] as (snapshot: unknown, request: unknown) => Promise<unknown>;
   const replies = Array.from({ length: 40 }, (_, n) => {
-    const payload = { deviceMac: toHex(deviceOf(n).mac), epoch: 10, own: true, features };
+    const payload = { deviceMac: toHex(deviceOf(n).mac), epoch: 10, own: true, features, replyKey };
     return handle({ context: { epoch: 10 } }, { from: 'validator-1', verb: 'keys.derive', payload });
   });
   await settled(node, Promise.all(replies));

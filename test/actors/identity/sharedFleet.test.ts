@@ -2,6 +2,7 @@
  * A validator with a new disk, or one that was down, recovers the enrolled fleet and the previous group key from the
  * others.
  */
+
 import { expect, test } from 'vitest';
 import { findEnrolled, isRemoved } from '../../../actors/identity/enrolled.ts';
 import { keyRotation } from '../../../actors/identity/keyRotation.ts';
@@ -15,6 +16,7 @@ import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import type { SimulatedCluster, SimulationOptions } from '../../../simulation/index.ts';
 import type { StoreValue } from '../../../storage/store.ts';
+import { replyKey } from '../../support/cluster/replyKey.ts';
 import { grant, settled, startSimulatedCluster, verdict } from '../../support/cluster/tokens.ts';
 
 const deviceMac = '060000000001';
@@ -29,7 +31,12 @@ const enrol = (cluster: SimulatedCluster, validators: readonly string[], kexKey 
 /** Requests the device's keys from `node` as another validator would. */
 const keysBy = async (cluster: SimulatedCluster, node: string, mac = deviceMac) => {
   const from = node === 'validator-1' ? 'validator-2' : 'validator-1';
-  const asked = cluster.ask(node, 'keys.derive', { deviceMac: mac, epoch: cluster.epochNow('device-1') }, from);
+  const asked = cluster.ask(
+    node,
+    'keys.derive',
+    { deviceMac: mac, epoch: cluster.epochNow('device-1'), replyKey },
+    from,
+  );
   const { validator, digest } = await settled<KeyMaterialReply>(cluster, asked);
   return { validator, digest };
 };

@@ -153,7 +153,7 @@ test.each<[string, Change, boolean]>([
   const reply = await keyActor(lagging).request('validator-2', 'keys.derive', { deviceMac, epoch: 10 });
   const node = enforcing();
   node.setMembers(change);
-  node.connect('validator-1').answer('keys.get', () => reply);
+  node.connect('validator-1').answer('keys.get', (request) => keyActor(lagging).handle(request));
   const claim = claimOf(keyring.of(lagging.world).find(10, reply.pseudonym)!);
   const outcome = await node
     .start(mat)
@@ -175,8 +175,8 @@ describe('a change of the token key', () => {
     ['that revokes the key ends all keys and tokens', withRevokedGroupKey(firstSnapshot), noKeys],
     ['with a revoked validator does too', withRevokedMember(firstSnapshot, 'validator-1'), noKeys],
     ['with a replaced validator does too', withNewKeys('validator-1', true), noKeys],
-    ['with new keys for a validator does too', withNewKeys('validator-1', false), noKeys],
-    ['with a hand-over does too', handOver, noKeys],
+    ['with a replacement for a destroyed disk is routine', withNewKeys('validator-1', false), everything],
+    ['with a hand-over ends all keys and tokens', handOver, noKeys],
   ])('%s', async (_, fields, expected) => {
     const change = { ...fields, groupKey: otherKey };
     const [running, stopped] = [enforcing(), enforcing()];

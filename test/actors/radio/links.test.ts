@@ -1,5 +1,6 @@
 /** Keys that also depend on a measured radio channel, in a simulated cluster (docs/hardware.md). */
 // @module-tag slow
+
 import { expect, test } from 'vitest';
 import { channelMeasurementsFact, configFact } from '../../../actors/facts.ts';
 import { keyring } from '../../../actors/identity/keyring.ts';
@@ -18,6 +19,7 @@ import { LinkHistory } from '../../../protocol/radio/history.ts';
 import type { Verb } from '../../../protocol/verbs.ts';
 import type { SimulatedCluster } from '../../../simulation/index.ts';
 import { localApiOf } from '../../../simulation/invariants/keys.ts';
+import { withReplyKey } from '../../support/cluster/replyKey.ts';
 import { settled, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const epochMs = 5_000;
@@ -30,7 +32,7 @@ const started = (radio: (node: string) => string | undefined, devices = 1) =>
 const macOf = (cluster: SimulatedCluster, name: string): string => toHex(cluster.member(name).mac);
 
 const ask = async (cluster: SimulatedCluster, to: string, verb: Verb, request: object, from = 'device-1') => {
-  const reply = cluster.ask(to, verb, request, from).catch((error: { code: string }) => error.code);
+  const reply = cluster.ask(to, verb, withReplyKey(verb, request), from).catch((error: { code: string }) => error.code);
   await cluster.clock.advance(100);
   return reply as Promise<KeyMaterialReply & string>;
 };

@@ -1,7 +1,9 @@
 /** A device is served despite a faulty leader, a broken link or a crashed actor. */
 // @module-tag slow
+
 import { describe, expect, test } from 'vitest';
 import { currentKeysFact } from '../../../actors/facts.ts';
+import { replyKey } from '../../support/cluster/replyKey.ts';
 import { Site } from '../../support/cluster/site.ts';
 
 /** The time that the manual states for the `lab` preset. */
@@ -135,7 +137,9 @@ describe('during holdover', () => {
     if (actor !== 'time') await site.advance(6_000);
     else await site.advance(1_000);
     const request = { deviceMac: '020100000001', epoch: site.cluster.epochNow('validator-1') };
-    expect(await site.settle(site.cluster.ask('validator-1', 'keys.get', request, 'device-1'))).toMatchObject(request);
+    expect(
+      await site.settle(site.cluster.ask('validator-1', 'keys.get', { ...request, replyKey }, 'device-1')),
+    ).toMatchObject(request);
   });
 });
 

@@ -1,15 +1,15 @@
 /** Admission tokens: issuing, threshold signing, excluding faulty signers, and expiry. */
+
 import { describe, expect, test, vi } from 'vitest';
 import { keyring } from '../../../actors/identity/keyring.ts';
 import type { AnyDefinition } from '../../../index.ts';
 import { fromBase64, fromHex, toHex } from '../../../protocol/bytes.ts';
-import { x25519Agree } from '../../../protocol/crypto.ts';
 import { computeTokenRequestProof } from '../../../protocol/identity/featureKeys.ts';
-import { openKeys } from '../../../protocol/identity/seal.ts';
 import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
 import type { TokenReply } from '../../../protocol/tokens/verbs.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
 import type { SimulatedCluster } from '../../../simulation/index.ts';
+import { openSimulatedReply, replyKey } from '../../support/cluster/replyKey.ts';
 import {
   ask,
   claimOf,
@@ -34,19 +34,16 @@ const askAsDevice = (cluster: SimulatedCluster, claim: object, node: string = fi
   settled<TokenReply>(cluster, cluster.connect(device).ask(node, 'mat.issue', claim));
 /** Derives keys with a validator, and returns the device's token request for them. */
 const derivedWith = async (cluster: SimulatedCluster, validator: string) => {
-  const { mac, kex } = cluster.member(device);
+  const { mac } = cluster.member(device);
   const epoch = cluster.epochNow(validator);
   // Use application-derived keys, because the device announces its own keys to the other validators.
-  const request = { deviceMac: toHex(mac), epoch, features: { count: 12, bits: 'q8A=' } };
+  const request = { deviceMac: toHex(mac), epoch, features: { count: 12, bits: 'q8A=' }, replyKey };
   const stopDroppingAnnouncements = cluster.onStep(({ name }) => name === 'keys.get' || name === 'keys.replicate');
   const asked = cluster.connect(device).ask(validator, 'keys.derive', request);
-  const { sealed, pseudonym } = await settled<KeyMaterialReply>(cluster, asked);
+  const reply = await settled<KeyMaterialReply>(cluster, asked);
   stopDroppingAnnouncements();
-  const opener = {
-    publicKey: fromHex(kex.publicKey),
-    agree: (key: Uint8Array) => x25519Agree(fromHex(kex.secret), key),
-  };
-  const { featureKey } = openKeys(fromBase64(sealed), opener);
+  const { pseudonym } = reply;
+  const { featureKey } = openSimulatedReply(cluster, device, reply);
   const proof = toHex(computeTokenRequestProof(featureKey, epoch, fromHex(pseudonym)));
   return { devicePseudonym: pseudonym, epoch, proof };
 };

@@ -142,22 +142,22 @@ describe('an invalid file', () => {
     expect(await nodeErrorOf('validator-1')).toMatch(/expected the key of this node/);
   });
 
-  it.each([
-    ['member.nk', false],
-    ['nats.nk', true],
-    ['kex.key', true],
-  ])('is rejected with a command that repairs it when %s is missing', { tags: ['slow'] }, async (name, revoke) => {
-    // `replace` looks for running nodes, so the cluster needs a port on which nothing listens.
-    dir = join(root, 'site');
-    const nats = { url: `nats://127.0.0.1:${await reservePort()}`, websocketPort: await reservePort() };
-    await writeCluster(dir, { nats });
-    const nodeDir = join(dir, 'nodes', 'device-1');
-    rmSync(join(nodeDir, name));
-    expect(await nodeErrorOf('device-1')).toContain(`replace device-1 ${revoke ? '--revoke ' : ''}--dir ${dir}`);
-    const { context, release } = commandContext({ globals: { dir, yes: true } });
-    await replaceNode(context, argumentsOf('replace', { node: 'device-1', revoke })).finally(release);
-    expect((await readNodeFiles(nodeDir)).member.name).toBe('device-1');
-  });
+  it.each(['member.nk', 'nats.nk', 'kex.key'])(
+    'is rejected with a command that repairs it when %s is missing',
+    { tags: ['slow'] },
+    async (name) => {
+      // `replace` looks for running nodes, so the cluster needs a port on which nothing listens.
+      dir = join(root, 'site');
+      const nats = { url: `nats://127.0.0.1:${await reservePort()}`, websocketPort: await reservePort() };
+      await writeCluster(dir, { nats });
+      const nodeDir = join(dir, 'nodes', 'device-1');
+      rmSync(join(nodeDir, name));
+      expect(await nodeErrorOf('device-1')).toContain(`replace device-1 --dir ${dir}`);
+      const { context, release } = commandContext({ globals: { dir, yes: true } });
+      await replaceNode(context, argumentsOf('replace', { node: 'device-1' })).finally(release);
+      expect((await readNodeFiles(nodeDir)).member.name).toBe('device-1');
+    },
+  );
 
   it('is rejected when the key share belongs to another cluster', async () => {
     copyFileSync(join(other, 'nodes', 'validator-1', 'mat.share'), join(dir, 'nodes', 'validator-1', 'mat.share'));

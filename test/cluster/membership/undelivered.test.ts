@@ -44,7 +44,7 @@ const storedSnapshot = (): Snapshot => readClusterMembership(readClusterFiles(di
 
 test.each<[string, number, Command]>([
   ['membership revoke', 1, revoke],
-  ['membership remove', 0, change({ action: 'remove', operand: 'device-1' })],
+  ['membership remove', 1, change({ action: 'remove', operand: 'device-1' })],
   ['membership new-logins', 1, change({ action: 'new-logins' })],
   ['membership hand-over', 1, change({ action: 'hand-over' })],
   ['membership push', 1, (context) => change({ action: 'push', operand: clusterPaths(dir).membership })(context)],
@@ -53,6 +53,8 @@ test.each<[string, number, Command]>([
     1,
     (context) => replaceNode(context, argumentsOf('replace', { node: 'validator-2', revoke: true })),
   ],
+  ['replace of a device', 1, (context) => replaceNode(context, argumentsOf('replace', { node: 'device-1' }))],
+  ['replace of a validator', 0, (context) => replaceNode(context, argumentsOf('replace', { node: 'validator-2' }))],
   ['mat redeal --revoke', 1, (context) => redeal(context, argumentsOf('mat', { revoke: true }))],
   ['mat redeal', 0, (context) => redeal(context, argumentsOf('mat', {}))],
   ['membership add', 0, change({ action: 'add', operand: 'device-2', role: 'device' })],

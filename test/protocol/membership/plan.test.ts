@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { createSigner } from '../../../protocol/crypto.ts';
-import { planChange, withPlannedRoutes } from '../../../protocol/membership/plan.ts';
+import { planChange, plannedFields, withPlannedRoutes } from '../../../protocol/membership/plan.ts';
 import { nextRank, withMember, withoutMember, withRevokedMember } from '../../../protocol/membership/successor.ts';
 import { type SnapshotFields, validatorNamesOf } from '../../../protocol/membership/types.ts';
 import { dealTokenKey, validatorsOf } from '../../../protocol/tokens/groupKey.ts';
@@ -27,12 +27,13 @@ const intentOf = (current: SnapshotFields, action: string) => {
   return (action === 'remove' ? withoutMember : withRevokedMember)(current, first!.name);
 };
 
-test('the membership names exactly the former validators that know the route secret, and none is revoked', async () => {
+test('the membership names exactly the former validators that know the route secret, and revokes all others', async () => {
   const actions = fc.array(fc.constantFrom('add', 'remove', 'remove', 'revoke', 'rotate'), { maxLength: 8 });
   const dealt = (await dealTokenKey(firstSnapshot.members, randomBytes, 1)).tokenShares;
   fc.assert(
     fc.property(actions, (story) => {
       let current: SnapshotFields = firstSnapshot;
+      const formerPeerIds = new Map<string, string>();
       let holders = validatorNamesOf(current);
       for (const action of story) {
         const intent = intentOf(current, action);
@@ -42,7 +43,11 @@ test('the membership names exactly the former validators that know the route sec
         const mustRotate = action === 'rotate' || (action === 'revoke' && leaving.length > 0);
         expect([secrets?.keepsRouteSecret, draining]).toEqual([!mustRotate, mustRotate ? [] : leaving]);
         holders = mustRotate ? names : [...new Set([...holders, ...names])];
-        current = { ...current, ...intent, tokenShares: withPlannedRoutes(current, intent, secrets!, dealt, true) };
+        for (const { name, peerId } of current.members) if (leaving.includes(name)) formerPeerIds.set(name, peerId);
+        const tokenShares = withPlannedRoutes(current, intent, secrets!, dealt, true);
+        current = { ...current, ...intent, ...plannedFields(secrets!, { ...current, ...intent }), tokenShares };
+        for (const [name, peerId] of formerPeerIds)
+          expect(current.revoked?.includes(peerId) ?? false).toBe(!holders.includes(name));
         expect(current.tokenShares?.formerHolders ?? []).toEqual(holders.filter((name) => !names.includes(name)));
       }
     }),
@@ -53,8 +58,10 @@ test('the threshold comes from the membership before any observation, and is nev
   const { members } = firstSnapshot;
   const { tokenShares } = await dealTokenKey(members, randomBytes, 3);
   const rotation = { members, rotatesSecrets: true };
-  expect(planChange({ ...firstSnapshot, tokenShares }, rotation, facts).secrets?.threshold).toBe(3);
-  expect(() => planChange(firstSnapshot, rotation, { ...facts, observedThreshold: undefined })).toThrow('threshold');
+  expect(planChange({ ...firstSnapshot, signsAlone: false, tokenShares }, rotation, facts).secrets?.threshold).toBe(3);
+  expect(() =>
+    planChange({ ...firstSnapshot, signsAlone: false }, rotation, { ...facts, observedThreshold: undefined }),
+  ).toThrow('threshold');
 });
 
 test('a dealer that cannot read the route secret keeps it during a removal', async () => {

@@ -17,7 +17,7 @@ test.each<[string, Partial<Snapshot>, boolean]>([
   ['the removal of a validator', { members: [first, device] }, false],
   ['the revocation of a device', { members: [first, second], revoked: [device.peerId] }, false],
   ['the revocation of one validator', { members: [first, device], revoked: [second.peerId] }, true],
-  ['a new key for one validator', { members: [{ ...first, peerId: device.peerId }, second] }, true],
+  ['a new key for a destroyed validator', { members: [{ ...first, peerId: device.peerId }, second] }, false],
   ['the revocation of the token key', { revoked: [encodeNkeyPublic(snapshot.groupKey)] }, true],
   ['a new administrator', ofGeneration(2), true],
 ])("after %s, the validators' secrets are treated correctly", (_, change, isExposed) => {

@@ -43,13 +43,10 @@ const sign = (reply: VerifierStateReply, cluster = 'lab') => ({
   ...reply,
   signature: toHex(validatorKey.sign(signedStateBytes(cluster, reply))),
 });
-/** Returns the reply of a validator up to version 0.6, which still lists a previous group key. */
-const releasedReplyOf = ({ reply }: Membership) =>
-  ({ validator: second.name, groupKeys: [...reply.groupKeys, 'previous'] }) as VerifierStateReply;
 
-const setUp = (options: Partial<StateTrustOptions> = { systemKey, membership: initial.envelope }) => {
+const setUp = (options: Partial<StateTrustOptions> = { membership: initial.envelope }) => {
   const fetchMembership = vi.fn<StateTrustOptions['fetchMembership']>();
-  const trust = new StateTrust({ cluster: 'lab', fetchMembership, ...options });
+  const trust = new StateTrust({ cluster: 'lab', systemKey, fetchMembership, ...options });
   const receive = (membership: Pick<Membership, 'envelope'>, reply: VerifierStateReply) => {
     fetchMembership.mockResolvedValue(membership.envelope);
     return trust.authenticate(reply);
@@ -84,9 +81,9 @@ describe('a reply', () => {
     await expect(setUp().receive(initial, reply)).rejects.toMatchObject(ignored(reason));
   });
 
-  test('must be signed once its validator has signed one', async () => {
+  test('must be signed, before and after its validator has signed one', async () => {
     const { receive } = setUp();
-    await receive(initial, replyOf(initial));
+    await expect(receive(initial, replyOf(initial))).rejects.toMatchObject(ignored('it is not signed'));
     await receive(initial, sign(replyOf(initial)));
     await expect(receive(initial, replyOf(initial))).rejects.toMatchObject(ignored('it is not signed'));
   });
@@ -101,17 +98,13 @@ describe('a reply', () => {
 describe('a membership', () => {
   const forged = { envelope: envelopeOf({}, signAdminProof(proofFields, stranger)) };
 
-  test('must descend from the given system key, or else from the first one seen', async () => {
-    await expect(setUp({ systemKey }).receive(forged, replyOf(initial))).rejects.toThrow(/admin_proof/);
-    const { receive } = setUp({});
-    await receive(initial, replyOf(initial));
-    await expect(receive(forged, replyOf(keyReplaced))).rejects.toThrow(/admin_proof/);
+  test('must descend from the system key', async () => {
+    await expect(setUp({}).receive(forged, replyOf(initial))).rejects.toThrow(/admin_proof/);
   });
 
   test('must be well formed, and belong to this cluster', async () => {
     await expect(setUp({}).trust.authenticate(replyOf(initial))).rejects.toMatchObject({
       code: 'MEMBERSHIP_ENVELOPE_INVALID',
-      message: 'envelope: expected a signed membership',
     });
     expect(() => setUp({ cluster: 'other', membership: initial.envelope })).toThrow(/cluster/);
   });
@@ -138,24 +131,15 @@ test.each<[string, Membership[], number]>([
   ['the revocation of a device', [initial, deviceRevoked], 0],
   ['the revocation of the key', [initial, keyRevoked], 1],
   ['a new key and any revocation', [initial, membershipOf(1, { ...withoutDevice, groupKey: newGroupKey })], 1],
-  [
-    'new keys for a validator',
-    [
-      initial,
-      membershipOf(1, { members: [validator, { ...first, ...second, peerId: first.peerId, peerKey: first.peerKey }] }),
-    ],
-    1,
-  ],
+  ['the revocation of a validator', [initial, membershipOf(1, { members: [validator], revoked: [second.peerId] })], 1],
   ['a revocation and another change', [deviceRevoked, membershipOf(2, withoutDevice)], 0],
   [
     'a revocation and a routine change of the key',
     [deviceRevoked, membershipOf(2, { ...withoutDevice, groupKey: thirdGroupKey })],
     0,
   ],
-])('after %s, an unsigned reply supplies no key besides that of the membership', async (_, history, revocations) => {
-  const { trust, receive } = setUp({ systemKey });
-  for (const membership of history) await receive(membership, replyOf(membership));
-  const last = history.at(-1)!;
-  const { groupKeys } = await receive(last, releasedReplyOf(last));
-  expect([trust.keyRevocations, groupKeys]).toEqual([revocations, last.reply.groupKeys]);
+])('after %s, the verifier knows whether earlier keys are revoked', async (_, history, revocations) => {
+  const { trust, receive } = setUp({});
+  for (const membership of history) await receive(membership, sign(replyOf(membership)));
+  expect(trust.keyRevocations).toBe(revocations);
 });

@@ -206,16 +206,9 @@ describe('fetching', () => {
     expect(replica.isStale).toBe(true);
   });
 
-  test('a validator up to version 0.6 need not repeat the nonce or the cursors', async () => {
-    const { refresh } = setUp({ hasTrust: true });
-    await refresh({ ...signed, cursor: cursorOf(1) });
-    expect(await refresh({ request: { revocationsHash: listOf().revocationsHash }, ...listOf(1) })).toBe(true);
-  });
-
   test.each<[string, Page, number]>([
     ['lists new entries', { ...signed, ...listOf(2) }, 2],
     ['omits a list that this copy holds', { ...signed, ...listOf(1), revocations: [] }, 2],
-    ['is not signed', listOf(2), 1],
     ['has no cursor', { ...signed, ...listOf(2), cursor: undefined }, 1],
     [
       'has an entry that cannot be merged yet',

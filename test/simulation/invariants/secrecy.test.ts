@@ -83,9 +83,9 @@ const storeInClear = () => {
 
 const ignoreReplyKeys = () => {
   const { sealForRecipient } = keyExchange;
-  vi.spyOn(keyExchange, 'sealForRecipient').mockImplementation((world, { member }, keys, description) =>
-    sealForRecipient(world, { member }, keys, description),
-  );
+  vi.spyOn(keyExchange, 'sealForRecipient').mockImplementation((world, { member }, keys, description) => ({
+    sealed: sealForRecipient(world, { member, replyKey: toHex(member.kexKey) }, keys, description).sealed,
+  }));
 };
 
 const publishNonces = () => {
@@ -104,8 +104,10 @@ const shareNonces = () => {
   });
 };
 
-const omitWarning = () =>
-  vi.spyOn(keyExchange, 'admitRecipient').mockImplementation((_, member, request) => ({ ...request, member }));
+const admitOldForm = () =>
+  vi
+    .spyOn(keyExchange, 'admitRecipient')
+    .mockImplementation((_, member, { replyKey = toHex(member.kexKey) }) => ({ member, replyKey }));
 
 test.each<[string, simulation.Invariant, () => unknown, RegExp]>([
   ['past keys: erasure', pastKeysStaySecret, keepSecrets, /its disk reveals/],
@@ -128,8 +130,8 @@ test.each<[string, simulation.Invariant, () => unknown, RegExp]>([
     () => vi.spyOn(redact, 'isSecretField').mockReturnValue(false),
     /inspection/,
   ],
-  ['downgrade: the reply key', noSilentDowngrade, ignoreReplyKeys, /unasked/],
-  ['downgrade: the warning', noSilentDowngrade, omitWarning, /without a warning/],
+  ['downgrade: the reply key', noSilentDowngrade, ignoreReplyKeys, /in the old form/],
+  ['downgrade: the refusal', noSilentDowngrade, admitOldForm, /in the old form/],
   ['erasure', secretsAreErased, keepSecrets, /it has the secret of epoch 0/],
 ])('a missing measure is detected (%s)', async (_, invariant, removeMeasure, expected) => {
   removeMeasure();

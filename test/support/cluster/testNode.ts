@@ -44,6 +44,7 @@ import { silentLog } from '../../../runtime/observability/log/log.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { createMemoryStore, type MemoryStore } from '../../../storage/memory/store.ts';
+import { withReplyKey } from './replyKey.ts';
 import { settled } from './tokens.ts';
 
 const genesisMs = Date.UTC(2026, 0, 1);
@@ -255,7 +256,8 @@ export class TestNode {
       /** Handles a request from the bus. Unlike `request`, it does not advance the clock. */
       handle: (request: Parameters<Handler>[1]) => handlers[request.verb as Verb](snapshot, request, { stateMs: 0 }),
       request: <V extends Verb>(from: string, verb: V, payload: GivenRequest<V>): Promise<VerbReply<V>> => {
-        const handle = async () => handlers[verb](snapshot, { from, verb, payload, format: 'json' }, { stateMs: 0 });
+        const request = { from, verb, payload: withReplyKey(verb, payload), format: 'json' } as const;
+        const handle = async () => handlers[verb](snapshot, request, { stateMs: 0 });
         return settled<VerbReply<V>>(this, handle());
       },
       /** Returns the event that a new value of a fact causes. */

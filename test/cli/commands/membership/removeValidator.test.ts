@@ -63,7 +63,7 @@ test('as machines come and go, stolen keys stay out and new devices find the cur
     if (isStolen) await redeal(context, argumentsOf('mat', { action: 'redeal', revoke: true }));
     urls[index] = `tls://new${number}.example.com:4222`;
     await change({ action: 'add', operand, role: 'validator', server: urls[index] });
-    expect.soft(keyOf(operand) === formerKey).toBe(!isStolen);
+    expect.soft(keyOf(operand)).not.toBe(formerKey);
     await change({ action: 'add', operand: `sensor-${number}`, role: 'device' });
     const deviceDir = join(dir, 'nodes', `sensor-${number}`);
     const configFile = join(deviceDir, 'isochron.json');

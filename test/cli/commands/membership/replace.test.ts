@@ -114,15 +114,22 @@ describe('replace', () => {
     expect(certificateOf('validator-3').checkHost('v3.example.com')).toBe('v3.example.com');
   });
 
-  it('reuses existing keys so that the ledger still recognises the validator, unless --revoke is given', async () => {
-    const before = await memberOf('validator-2');
-    await run(replaceNode, argumentsOf('replace', { node: 'validator-2' }));
-    expect(await memberOf('validator-2')).toMatchObject({ peerId: before.peerId, revoked: [] });
-    await run(replaceNode, argumentsOf('replace', { node: 'validator-2', revoke: true }));
-    const after = await memberOf('validator-2');
-    expect(after.revoked).toEqual([before.peerId, before.natsKey]);
-    expect(after.peerId).not.toBe(before.peerId);
-  });
+  it.each(['validator-2', 'device-1'])(
+    'gives %s new keys every time, and revokes the old ones unless told not to',
+    async (node) => {
+      const readCa = () => readFileSync(clusterPaths(dir).authority, 'utf8');
+      for (const flags of [{}, { noRevoke: true }, { revoke: true }, { noRevoke: true }, {}]) {
+        const [before, ca] = [await memberOf(node), readCa()];
+        await run(replaceNode, argumentsOf('replace', { node, ...flags }));
+        const after = await memberOf(node);
+        for (const key of ['peerId', 'natsKey', 'kexKey'] as const) expect(after[key]).not.toEqual(before[key]);
+        expect(after.revoked).toEqual([...before.revoked, ...(flags.noRevoke ? [] : [before.peerId, before.natsKey])]);
+        expect(readCa() !== ca).toBe(after.role === 'validator' && !flags.noRevoke);
+      }
+      const contradiction = argumentsOf('replace', { node, revoke: true, noRevoke: true });
+      await expect(run(replaceNode, contradiction)).rejects.toThrow('only one of');
+    },
+  );
 
   it('can change the server address at the same time', async () => {
     await run(replaceNode, argumentsOf('replace', { node: 'validator-2', server: 'tls://v8.example.com:4333' }));

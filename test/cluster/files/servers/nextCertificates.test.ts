@@ -25,7 +25,7 @@ test('routine changes keep the CA', async () => {
   const { change, read } = await createTlsSite();
   const ca = read('site/ca.pem');
   for (const line of ['membership revoke device-1', 'mat redeal', 'membership new-logins']) await change(line);
-  await change('replace validator-1 --accept-loss');
+  await change('replace validator-1 --no-revoke --accept-loss');
   expect(read('site/ca.pem')).toBe(ca);
 });
 

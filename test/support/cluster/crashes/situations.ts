@@ -1,4 +1,5 @@
 /** Scripts that together drive every actor of a node through all of its states. */
+
 import { expect } from 'vitest';
 import { configFact, isDeliveringSharesFact, isResyncForcedFact } from '../../../../actors/facts.ts';
 import { currentSnapshot } from '../../../../actors/membership/currentSnapshot.ts';
@@ -8,6 +9,7 @@ import { ignoreIsochronError } from '../../../../protocol/errors.ts';
 import { ledgerParametersSchema } from '../../../../protocol/ledger/config.ts';
 import { strategies } from '../../../../protocol/ledger/syncStrategies.ts';
 import type { EndFault, SimulationOptions } from '../../../../simulation/index.ts';
+import { replyKey } from '../replyKey.ts';
 import { forgeConflictingTip, sendCorruptConfig } from './forgeries.ts';
 import { device, follower, leader, type Stage } from './stage.ts';
 
@@ -173,7 +175,7 @@ const identitySituations: readonly Situation[] = [
       const deviceMac = toHex(cluster.member(device).mac);
       // The keys are requested an epoch ahead, before any agreement can shape them.
       for (let round = 0; round < 10; round++) {
-        const request = { deviceMac, epoch: cluster.epochNow(device) + 1 };
+        const request = { deviceMac, epoch: cluster.epochNow(device) + 1, replyKey };
         void cluster.ask(leader, 'keys.derive', request, device).catch(ignoreIsochronError);
         await stage.wait(cluster.parameters.epochDurationMs);
       }
