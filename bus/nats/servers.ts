@@ -16,11 +16,6 @@ export interface BusTls {
   readonly certFile?: string;
   /** The path of the private key for `certFile`. */
   readonly keyFile?: string;
-  /**
-   * Accepts any certificate. Only a joining node uses this, because it can verify the signature on the reply to its
-   * first request instead.
-   */
-  readonly rejectUnauthorized?: false;
   /** Accepts exactly the server certificates with these SHA-256 fingerprints (lower-case hex), instead of using a CA. */
   readonly fingerprints?: readonly string[];
 }

@@ -202,7 +202,7 @@ export const clusterCommands = [
     name: 'join',
     summary: 'prepare a new device and print its join request',
     description:
-      "Run this on the new device. It writes a node directory with a configuration and keys that never leave the machine, then prints a signed join request for an administrator. isochron node waits until the device has been added, and accepts only a membership authorised by the cluster's system key. Specify the servers with --nats, or discover them with --bootstrap.",
+      "Run this on the new device. It writes a node directory with a configuration and keys that never leave the machine, then prints a signed join request for an administrator. isochron node waits until the device has been added, and accepts only a membership authorised by the cluster's system key. Specify the servers with --nats, or discover them with --bootstrap. Servers with TLS need --ca or --fingerprint.",
     json: '{dir, cluster, name, role, request}',
     args: [
       {
@@ -230,7 +230,7 @@ export const clusterCommands = [
       dnsServerOption,
       {
         name: 'ca',
-        summary: 'CA certificate for verifying the servers (default: taken from the membership); also --tlsca',
+        summary: "CA certificate for verifying the servers, such as the cluster directory's ca.pem; also --tlsca",
         value: text('file', 'file'),
       },
       {
@@ -249,7 +249,7 @@ export const clusterCommands = [
       },
     ],
     examples: {
-      'isochron join device-9 --system-pubkey UABC… --bootstrap example.com':
+      'isochron join device-9 --system-pubkey UABC… --bootstrap example.com --ca ca.pem':
         'prepare a device that discovers its cluster through DNS',
     },
   },

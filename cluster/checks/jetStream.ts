@@ -38,7 +38,14 @@ const movingCheck = ({ leaving }: Observation): HealthCheck => {
 };
 
 const leaderlessCheck = ({ isLeaderless, leaving, members, peers }: Observation): HealthCheck => {
+  const absentNames = members.flatMap(({ state, validator }) => (state === 'absent' ? validator : []));
   const newcomer = members.findLast(({ formerNames, state }) => state === 'waiting' && formerNames.length > 0);
+  if (newcomer !== undefined && absentNames.length > 0)
+    return problem('warning', `JetStream is waiting for the server of ${formatNameList(absentNames)}`, {
+      advice:
+        'start every validator, because a new server joins only a working JetStream or a complete set of new ones',
+      command: ['servers'],
+    });
   if (newcomer !== undefined) return joiningCheck(newcomer.validator);
   if (!isLeaderless && leaving.length === 0) return pendingStorageCheck;
   const advice = peers.canEvacuate

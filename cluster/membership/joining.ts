@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { BusDeniedError, BusUnavailableError } from '../../bus/errors.ts';
 import { downloadMembership, type TransferProgress } from '../../bus/membershipTransfer.ts';
-import { type BusTls, splitServerUrls } from '../../bus/nats/servers.ts';
+import { splitServerUrls } from '../../bus/nats/servers.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { keepAliveMinMs } from '../../protocol/intervals.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
@@ -120,11 +120,8 @@ const describeJoinFailure = (error: IsochronError): string => {
   return error.message;
 };
 
-/** The CA arrives with the signed membership, so until then only a fingerprint can verify a server. */
-const tlsBeforeJoining = (dir: string): BusTls =>
-  existsSync(fingerprintsFile(dir))
-    ? { fingerprints: readText(fingerprintsFile(dir)).trim().split(/\s+/) }
-    : { rejectUnauthorized: false };
+/** A node that joins by fingerprint gets the CA with the signed membership. */
+const readFingerprints = (dir: string): readonly string[] => readText(fingerprintsFile(dir)).trim().split(/\s+/);
 
 const fetchOwnMembership = async (
   { clock, dir, random }: JoinContext,
@@ -136,8 +133,8 @@ const fetchOwnMembership = async (
   const servers = await resolveServers(config, undefined, (problem) => problems.push(problem));
   const { seed, publicKey } = readNkey(nodePaths(dir).natsKey);
   const { cluster, name, role, systemKey } = config;
-  const lacksCa = !hasCaCertificate && config.nats.tls === undefined && servers.some((url) => url.startsWith('tls:'));
-  const tlsOptions = lacksCa ? { tls: tlsBeforeJoining(dir) } : tlsOption(dir, config.nats.tls);
+  const lacksCa = !hasCaCertificate && config.nats.tls === undefined && existsSync(fingerprintsFile(dir));
+  const tlsOptions = lacksCa ? { tls: { fingerprints: readFingerprints(dir) } } : tlsOption(dir, config.nats.tls);
   const busOptions = { cluster, node: name, role, clock, random, verbs, ...tlsOptions };
   const { connectNats } = await import('../../bus/nats/transport.ts');
   const linkOptions = { keepAliveMs: keepAliveMinMs, whenRefused: 'fail', knownTime: () => unknownTime } as const;

@@ -19,6 +19,7 @@ export const withBroker = async <T>(world: World, open: (broker: Broker) => Prom
   if (broker !== undefined) return open(broker);
   if (jetStream === undefined) throw new TypeError('this World has no broker');
   const { explainOpenFailure, openBroker } = await import('../../storage/jetstream/broker.ts');
+  await jetStream.start?.wait();
   return open(await openBroker(jetStream, clock)).catch((error: unknown) => Promise.reject(explainOpenFailure(error)));
 };
 

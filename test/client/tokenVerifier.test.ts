@@ -280,7 +280,12 @@ test.each([
 ])('the age includes the time for which the validator was isolated: %o', { tags: 'slow' }, async (row) => {
   const { down, maxAgeMs, stale, validators } = row;
   const cluster = await startSimulatedCluster({ validators, threshold: 1, devices: 0 }, 6_000);
-  const opening = openTokenVerifier(cluster.connect('viewer', 'viewer'), { clock: cluster.clock, random, maxAgeMs });
+  const opening = openTokenVerifier(cluster.connect('viewer', 'viewer'), {
+    clock: cluster.clock,
+    random,
+    maxAgeMs,
+    systemKey: cluster.material.system.publicKey,
+  });
   const verifier = await settled<TokenVerifier>(cluster, opening);
   for (const node of cluster.nodes.slice(0, down)) cluster.crash(node);
   await cluster.clock.advance(12_000);

@@ -131,6 +131,7 @@ const runNode = async (context: Context, args: Arguments<'node'>, restart: () =>
   system.start().then(
     async () => {
       log.info('started', { name });
+      world.jetStream?.start?.onNodeStarted();
       releaseYoungGeneration();
       saveCompileCache();
       // The parent expects heartbeats from now on, so the watchdog must already be sending them.

@@ -25,9 +25,6 @@ import { selectCaFile } from '../../loginOptions.ts';
 import { parseMacOption } from '../../manifest/values.ts';
 import { parameterChanges } from '../cluster/parameterChanges.ts';
 
-const unverifiedServerWarning =
-  "without --ca or --fingerprint, the node does not verify the server's certificate until it has joined; it still accepts only a membership that the system key vouches for";
-
 export const run = async (context: Context, args: Arguments<'join'>): Promise<undefined> => {
   const { cwd, output, random } = context;
   const dir = resolve(cwd, args.dir);
@@ -41,10 +38,13 @@ export const run = async (context: Context, args: Arguments<'join'>): Promise<un
     fingerprints: await checkFingerprints(context, args.fingerprint, config),
     mac: mac === undefined ? undefined : fromHex(mac),
   };
-  const request = writeJoiningNode(joiningNode, (length) => random.bytes(length));
   const { cluster, name, nats, role } = config;
   const usesTls = (nats.servers ?? [nats.url]).some((url) => url.startsWith('tls:'));
-  if (usesTls && ca === undefined && joiningNode.fingerprints.length === 0) output.warn(unverifiedServerWarning);
+  if (usesTls && ca === undefined && joiningNode.fingerprints.length === 0)
+    throw new UsageError(
+      "the node must verify the servers: pass --ca with a copy of the cluster's ca.pem, or --fingerprint with the fingerprint of a server's certificate",
+    );
+  const request = writeJoiningNode(joiningNode, (length) => random.bytes(length));
   output.result({ dir, cluster, name, role, request }, () =>
     [
       `Generated keys for ${name}, a ${role} for cluster ${cluster}, in ${dir}. They never leave this machine.`,

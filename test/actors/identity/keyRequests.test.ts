@@ -34,7 +34,7 @@ const features = { count: 8, bits: 'Wg==' };
 const nonceOf = (byte: number): string => toHex(filled(16, byte));
 
 const load = (node = new TestNode()) => {
-  const { request, snapshot } = node.load(keyRotation, { context: { epoch: 10 } });
+  const { handle, request, snapshot } = node.load(keyRotation, { context: { epoch: 10 } });
   const derive = (fields: object = {}) => request('device-1', 'keys.derive', { ...wanted, ...fields });
   /** Starts `keys.derive` without advancing the clock. */
   const startDerive = (fields: object = {}, routing: { any?: true } = {}) => {
@@ -45,11 +45,11 @@ const load = (node = new TestNode()) => {
       format: 'json',
       ...routing,
     };
-    const handle = keyHandlers(node.world)['keys.derive'] as (snapshot: unknown, request: object) => unknown;
-    return handle(snapshot, call) as Promise<KeyMaterialReply>;
+    const derive = keyHandlers(node.world)['keys.derive'] as (snapshot: unknown, request: object) => unknown;
+    return derive(snapshot, call) as Promise<KeyMaterialReply>;
   };
   const counted = vi.spyOn(node.world.metrics, 'count');
-  return { node, request, derive, startDerive, counted };
+  return { node, handle, request, derive, startDerive, counted };
 };
 
 describe('replication', () => {
@@ -126,7 +126,7 @@ describe('keys of another validator', () => {
   const withLeader = async () => {
     const [follower, leader] = [load(), load(new TestNode('validator-3'))];
     const reply = await leader.request('validator-2', 'keys.derive', wanted);
-    const asked = vi.fn(() => reply);
+    const asked = vi.fn(leader.handle);
     const bus = follower.node.connect('validator-3');
     for (const verb of ['keys.get', 'keys.derive'] as const) bus.answer(verb, asked);
     return { ...follower, asked, pseudonym: reply.pseudonym };

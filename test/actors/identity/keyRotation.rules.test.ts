@@ -88,8 +88,7 @@ test.each<Verb>(['keys.derive', 'keys.agree'])(
   '%s rejects a used nonce after a restart and after erasure',
   async (verb) => {
     const node = new TestNode();
-    const nonce = '01'.repeat(16);
-    await load(node).request('device-1', 'keys.derive', { ...wanted, nonce });
+    const nonce = toHex(openReply(await load(node).request('device-1', 'keys.derive', wanted)).nonce);
     const replay = { deviceMac, epoch: 11, nonce };
     await expect(load(node.restart()).request('device-1', verb, replay)).rejects.toMatchObject({
       code: 'NONCE_REPLAYED',

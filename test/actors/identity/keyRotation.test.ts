@@ -6,10 +6,9 @@ import { enrol } from '../../../actors/identity/enrolled.ts';
 import { type KeyMaterial, keyring } from '../../../actors/identity/keyring.ts';
 import { storedEpochs } from '../../../actors/identity/keyStorage.ts';
 import { testChannel } from '../../../actors/radio/links.ts';
-import { fromHex, toHex, utf8 } from '../../../protocol/bytes.ts';
+import { fromHex, toHex } from '../../../protocol/bytes.ts';
 import { x25519Agree, x25519Public } from '../../../protocol/crypto.ts';
 import { deriveFeatureKeys, pseudonymOf } from '../../../protocol/identity/featureKeys.ts';
-import { openSealed } from '../../../protocol/identity/seal.ts';
 import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
 import type { Verb } from '../../../protocol/verbs.ts';
 import { drawScenario, runScenario, type SimulatedCluster, type SimulationOptions } from '../../../simulation/index.ts';
@@ -17,7 +16,6 @@ import { openSimulatedReply, replyKey, withReplyKey } from '../../support/cluste
 import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const epochMs = 5_000;
-const info = utf8('isochron/keys/v1');
 
 const started = (options: Partial<SimulationOptions> = {}) => startSimulatedCluster(options, 2 * epochMs + 2_500);
 
@@ -46,11 +44,7 @@ test('a device and its validator independently derive the same keys and pseudony
   expect(own?.featureKey).toEqual(theirs?.featureKey);
   expect(own?.sessionKey).toEqual(theirs?.sessionKey);
   expect(toHex(pseudonymOf(own?.featureKey ?? new Uint8Array(), epoch, 0))).toBe(reply.pseudonym);
-  const secret = fromHex(cluster.member('device-1').kex.secret);
-  const publicKey = fromHex(cluster.member('device-1').kex.publicKey);
-  const opener = { publicKey, agree: (key: Uint8Array) => x25519Agree(secret, key) };
-  const opened = openSealed(Buffer.from(reply.sealed, 'base64'), opener, { info });
-  expect(opened.slice(0, 32)).toEqual(own?.featureKey);
+  expect(openSimulatedReply(cluster, 'device-1', reply).featureKey).toEqual(own?.featureKey);
 });
 
 test('every epoch has new keys, and old keys are deleted after one more epoch', async () => {

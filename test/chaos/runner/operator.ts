@@ -105,9 +105,9 @@ export class Operator {
         this.followUps.push(fix);
         await this.#provideSystemKey(await this.run(fix));
       }
-      const reusedName = fixes?.map((line = '') => /^replace (\S+) --revoke$/.exec(line)?.[1]).find(Boolean);
+      const reusedName = fixes?.map((line = '') => /^replace (\S+)$/.exec(line)?.[1]).find(Boolean);
       if (fix === undefined && reusedName !== undefined && lastText.includes('is using the revoked keys')) {
-        this.followUps.push(`replace ${reusedName} --revoke`);
+        this.followUps.push(`replace ${reusedName}`);
         await this.#replaceInPlace({ text: '', action: 'replace', name: reusedName, flags: new Map([['stolen', '']]) });
       }
       return (code === 0 || this.#lacksOnlyAbsentDevices(report)) && !report.settling
@@ -318,7 +318,7 @@ export class Operator {
     const machine = this.site.machine(step.name);
     const isStolen = step.flags.has('stolen');
     const others = this.validators.filter((other) => other !== machine);
-    await this.#change(`replace ${step.name}${isStolen ? ' --revoke' : ''} --wait`, step, async (hasExited) => {
+    await this.#change(`replace ${step.name} --wait`, step, async (hasExited) => {
       if (await pollUntil(this.#clock, hasExited, oldNodePolling)) throw new Error('replace --wait did not wait');
       if (isStolen) await assertCertificateRevoked(this.site, machine, others);
       await this.destroy(machine);

@@ -1,7 +1,7 @@
 /** A joining node verifies its server by the fingerprint of the server's certificate. */
 // @module-tag slow
 import { X509Certificate } from 'node:crypto';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { run } from '../../../cli/commands/membership/join.ts';
@@ -36,9 +36,12 @@ test('join and the waiting node both reject a server with another certificate', 
   expect(await reasonForWaiting()).toContain('do not recognise this node yet');
   writeFileSync(fingerprintsFile(dir), 'ab'.repeat(32));
   expect(await reasonForWaiting()).toContain('does not have the expected fingerprint');
+  // Earlier versions prepared directories with neither a CA nor a fingerprint.
+  rmSync(fingerprintsFile(dir));
+  expect(await reasonForWaiting()).toContain('certificate');
 });
 
-test('join says when it has not verified the server', async () => {
+test('join needs a way to verify a server with TLS', async () => {
   const tls = writeCertificate(temporaryDirectory());
   const server = await startTestServer({ cluster: 'lab', tls });
   onTestFinished(() => server.close());
@@ -51,7 +54,7 @@ test('join says when it has not verified the server', async () => {
   const url = server.url.replace('nats:', 'tls:');
   const fingerprint = [new X509Certificate(readFileSync(tls.certFile)).fingerprint256];
 
-  expect(await warningsOf(url)).toContain("does not verify the server's certificate");
+  await expect(warningsOf(url)).rejects.toThrow(/--ca .*--fingerprint/);
   expect(await warningsOf(url, { fingerprint })).toBe('');
   expect(await warningsOf(url, { ca: tls.certFile })).toBe('');
   expect(await warningsOf(url.replace('tls:', 'nats:'))).toBe('');

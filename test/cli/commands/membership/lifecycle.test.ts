@@ -24,7 +24,7 @@ const createSite = async (values: Parameters<typeof argumentsOf<'init'>>[1], url
   const creation = commandContext({ globals: { ...(urls && { nats: urls }) } });
   await init(creation.context, argumentsOf('init', { dir, ...values })).finally(creation.release);
   // The commands first try to reach the cluster, and must not look for it at its own addresses.
-  const nats = `${urls ? 'tls' : 'nats'}://${await startClosingServer()}`;
+  const nats = `tls://${await startClosingServer()}`;
   const { context, release } = commandContext({ globals: { dir, nats, yes: true } });
   onTestFinished(release);
   const snapshot = () => readClusterMembership(readClusterFiles(dir)).snapshot;
