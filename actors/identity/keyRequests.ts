@@ -31,6 +31,7 @@ import { type KeyMaterial, keyring } from './keyring.ts';
 import { assertAgreementAllowed, assertChannelAllowed, awaitAgreement, needsNewKeys } from './keyUse.ts';
 import { replaceEnrolments } from './lockOut.ts';
 import { fetchCurrentKeys, fetchKeysByPseudonym } from './peerKeys.ts';
+import { assertNoRemovedKeys } from './removedKeys.ts';
 import { assertRemovalsAreShared, handleFleetComparison, type KeyMethod } from './sharedFleet.ts';
 import {
   deriveAndReplaceKeys,
@@ -243,6 +244,7 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
   'keys.enrol': async (_, request) => {
     const { devices } = request.payload;
     audit(world.log, request, { devices: devices.length });
+    assertNoRemovedKeys(world, devices);
     await assertRemovalsAreShared(world, devices);
     const removedMacs = devices.flatMap(({ deviceMac, kexKey }) => (kexKey === removedDeviceKey ? [deviceMac] : []));
     const unknown = removedMacs.filter((mac) => {

@@ -23,6 +23,7 @@ import type { NodeActorWorld } from '../world.ts';
 import { type EnrolledDevice, enrol, findEnrolled, isRemoved } from './enrolled.ts';
 import { toEnrolledDevice } from './fleet.ts';
 import { keyring, loadKeyring } from './keyring.ts';
+import { recordRemovedKeys } from './removedKeys.ts';
 
 export type LockOutWorld = Pick<
   NodeActorWorld,
@@ -92,7 +93,11 @@ export const lockOutMembers = (
   const removals = devices
     .filter(({ mac }) => members.byMac(mac) === undefined && findEnrolled(world, mac) !== undefined)
     .map(({ mac }) => toEnrolledDevice(world, { deviceMac: mac, kexKey: removedDeviceKey }));
-  if (removals.length > 0) tryStore(world, () => enrol(world, removals));
+  if (removals.length === 0) return;
+  tryStore(world, () => {
+    recordRemovedKeys(world, removals);
+    enrol(world, removals);
+  });
 };
 
 /**
@@ -110,6 +115,7 @@ export const replaceEnrolments = (world: LockOutWorld, devices: readonly Enrolle
   });
   lockOut(world, replacedDevices);
   if (replacedDevices.length > 0) saveLockOuts(world);
+  recordRemovedKeys(world, devices);
   enrol(world, devices);
 };
 

@@ -36,6 +36,7 @@ import {
 import { UnknownDeviceError } from './fleet.ts';
 import { askForKeys } from './keyExchange.ts';
 import { replaceEnrolments } from './lockOut.ts';
+import { isRemovedKey } from './removedKeys.ts';
 
 /** The validators that might know this device are unreachable. */
 class FleetUnreachableError extends IsochronError {
@@ -214,6 +215,9 @@ type RemoteDevice = VerbReply<'keys.enrolled'>['devices'][number];
 const mergeDevices = (world: NodeActorWorld, remoteDevices: readonly RemoteDevice[]): number => {
   const newerDevices = remoteDevices.filter((device) => isNewer(findEnrolled(world, device.deviceMac), device));
   const devices = newerDevices.map(({ deviceMac, kexKey, enrolledAtMs }): EnrolledDevice => {
+    // A validator that never knew a removed key accepts it. This one's record then overrides that enrolment.
+    const ownRecord = isRemovedKey(world, { deviceMac, kexKey }) ? findEnrolled(world, deviceMac) : undefined;
+    if (ownRecord !== undefined) return { ...ownRecord, enrolledAtMs: enrolledAtMs + 1 };
     const key = fromHex(kexKey);
     return { mac: fromHex(deviceMac), linkSecret: world.identity.agree(key), kexKey: key, enrolledAtMs };
   });

@@ -297,7 +297,7 @@ export const membershipCommands = [
         required: true,
       },
     ],
-    options: [{ name: 'remove', summary: 'remove the devices, and revoke their keys and tokens' }],
+    options: [{ name: 'remove', summary: 'remove the devices, and permanently revoke their keys and tokens' }],
     examples: {
       'isochron enrol fleet.txt': 'enrol the devices with every validator',
       'grep -v lost fleet.txt | isochron enrol -': 'read the list from a pipe',

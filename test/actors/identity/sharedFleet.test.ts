@@ -71,10 +71,10 @@ test('a removed device is enrolled again only when every validator has ended its
   const before = await keysBy(cluster, third);
   cluster.crash(third);
   await enrol(cluster, [first, second], removedDeviceKey);
-  await expect(enrol(cluster, [first])).rejects.toMatchObject({ code: 'FLEET_AWAY' });
+  await expect(enrol(cluster, [first], keyOf(5))).rejects.toMatchObject({ code: 'FLEET_AWAY' });
   cluster.start(third);
   await cluster.clock.advance(10_000);
-  await enrol(cluster, [first, second, third]);
+  await enrol(cluster, [first, second, third], keyOf(5));
   expect((await keysBy(cluster, third)).digest).not.toBe(before.digest);
 });
 
@@ -84,8 +84,22 @@ test('a validator that stays down does not keep a removed device out for good', 
   cluster.crash('validator-3');
   await enrol(cluster, ['validator-1', 'validator-2'], removedDeviceKey);
   await cluster.clock.advance(40_000);
-  await enrol(cluster, ['validator-1', 'validator-2']);
+  await enrol(cluster, ['validator-1', 'validator-2'], keyOf(5));
   expect(await keysBy(cluster, 'validator-1')).toEqual(own('validator-1'));
+});
+
+test('a removed key does not return through a validator that never knew it', { tags: 'slow' }, async () => {
+  const cluster = await startSimulatedCluster();
+  await enrol(cluster, ['validator-1', 'validator-2']);
+  await enrol(cluster, ['validator-1', 'validator-2'], removedDeviceKey);
+  await restart(cluster, 'validator-2');
+  await cluster.clock.advance(40_000);
+  await enrol(cluster, ['validator-2']);
+  await cluster.clock.advance(100_000);
+  for (const name of ['validator-1', 'validator-2']) {
+    await expect(keysBy(cluster, name)).rejects.toMatchObject({ code: 'DEVICE_UNKNOWN' });
+    await expect(enrol(cluster, [name])).rejects.toMatchObject({ code: 'DEVICE_KEY_REVOKED' });
+  }
 });
 
 test("a validator that was down adopts the key that replaced a device's old one", { tags: 'slow' }, async () => {

@@ -265,7 +265,7 @@ describe('an enrolled device', () => {
     for (const judge of [node, restartWith(node, {})]) expect(await admitted(judge)).toEqual(expected);
   });
 
-  test('is unknown after its removal, until it is enrolled again', async () => {
+  test('is unknown after its removal, until it is enrolled with a new key', async () => {
     const node = enforcing();
     await enrol(node, firstKey);
     expect(await enrol(node, removedDeviceKey)).toMatchObject({ unknown: [] });
@@ -274,8 +274,11 @@ describe('an enrolled device', () => {
     expect(await keyActor(node).request('operator', 'keys.fleet', {})).toMatchObject({ devices: 2 });
     for (const peer of ['validator-1', 'validator-3'])
       node.connect(peer).answer('keys.enrolled', () => ({ devices: [], next: null }));
-    await enrol(node, firstKey);
+    await enrol(node, toHex(otherKexKey));
     expect(await (await admit(node, deviceMac))()).toEqual(everything);
+    await enrol(node, removedDeviceKey);
+    for (const key of [firstKey, toHex(otherKexKey)])
+      await expect(enrol(restartWith(node, {}), key)).rejects.toMatchObject({ code: 'DEVICE_KEY_REVOKED' });
   });
 
   test('is removed with a key for which no private key is known', () => {
