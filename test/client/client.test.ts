@@ -1,5 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { nkeys } from 'nats';
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { Bus } from '../../bus/bus.ts';
 import { MemoryHub } from '../../bus/memory.ts';
@@ -29,6 +30,7 @@ const login: ClientCredentials = {
   nats: '',
   natsSeed: '',
   kexSecret: kex.secret,
+  systemKey: nkeys.createUser().getPublicKey(),
   mac: fromHex('020100000001'),
 };
 const epochReply = {
@@ -102,7 +104,8 @@ describe('a client of a simulated cluster', () => {
   let epoch: number;
   const loginOf = (name: string): ClientCredentials => {
     const { kex: own, mac, role } = cluster.material.nodes.find((node) => node.name === name) as NodeMaterial;
-    return { ...login, cluster: 'sim', name, role, mac, kexSecret: own.secret };
+    const systemKey = cluster.material.system.publicKey;
+    return { ...login, cluster: 'sim', name, role, mac, kexSecret: own.secret, systemKey };
   };
   const clientOf = (name: string): Client => new Client(cluster.connect(name), loginOf(name));
   /** Advances virtual time until the work settles. */
@@ -143,9 +146,8 @@ describe('a client of a simulated cluster', () => {
     const { mac } = three.material.nodes.find(({ name }) => name === 'device-1') as NodeMaterial;
     const { kex: own } = three.material.nodes.find(({ name }) => name === 'validator-1') as NodeMaterial;
     const validatorAsClient = new Client(three.connect('validator-1'), {
-      ...login,
-      name: 'validator-1',
-      role: 'validator',
+      ...loginOf('validator-1'),
+      systemKey: three.material.system.publicKey,
       kexSecret: own.secret,
     });
     const keys = await settled(
@@ -175,11 +177,13 @@ describe('key requests', () => {
     });
   });
 
-  it('fail locally if the credentials lack a key exchange secret or a MAC address', async () => {
+  it('fail locally if the credentials lack a key exchange secret, a MAC address or the system key', async () => {
     const operator = new Client(connect('operator', 'operator'), { ...login, kexSecret: undefined });
     await expect(operator.keys({ epoch: 17 })).rejects.toMatchObject({ code: 'NO_SEAL_KEY' });
     const nobody = new Client(connect('client-1', 'client'), { ...login, mac: undefined });
     await expect(nobody.keys({ epoch: 17 })).rejects.toMatchObject({ code: 'MAC_INVALID' });
+    const trusting = new Client(connect('device-2', 'device'), { ...login, systemKey: undefined });
+    await expect(trusting.keys({ epoch: 17 })).rejects.toMatchObject({ code: 'LOGIN_INVALID' });
   });
 });
 

@@ -1,7 +1,7 @@
 import type { NatsConnection } from 'nats';
 import { expect, test, vi } from 'vitest';
 import { JetStreamStart } from '../../cluster/jetStreamStart.ts';
-import { createVirtualClock } from '../../index.ts';
+import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
 
 /** The server has no JetStream at first, then has no leader, and then works. */
 const setUp = () => {

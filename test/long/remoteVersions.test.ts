@@ -32,7 +32,7 @@ const start = async (version: Version, options: Omit<Isochron.CreateSystemOption
   const tree = library.defineSupervisor({
     name: 'app',
     strategy: 'one_for_one',
-    children: [library.keyed(counter, { runsHere, project: (view: unknown) => view })],
+    children: [library.keyed(counter, { runsHere, project: (view: { context: unknown }) => view })],
   });
   const system = await library.createSystem({ namespace: '', ...options, tree, attributeErrors: false });
   onTestFinished(async () => void (await system.stop()));

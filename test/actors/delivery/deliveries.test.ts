@@ -168,7 +168,10 @@ test('a lost key can be replaced, and the server cannot reseal shares for the ne
   await expect(site.register(key)).rejects.toMatchObject({ code: 'CLIENT_EXISTS' });
   const approval = await site.approval(key);
   await expect(site.register(key, { approval })).rejects.toMatchObject({ code: 'CLIENT_EXISTS' });
-  expect(await site.register(key, { approval, replace: true })).toEqual({ client_id: 'alice' });
+  expect(await site.register(key, { approval, replace: true })).toEqual({
+    client_id: 'alice',
+    undeliverable: [backup],
+  });
   await expect(site.settled(clients[0]!.request(backup))).rejects.toMatchObject({ code: 'KEY_MISMATCH' });
   await expect(site.settled(site.client(key).request(backup))).rejects.toMatchObject({ code: 'WRONG_STATE' });
 });
@@ -189,8 +192,9 @@ test("only an administrator can replace a holder's key, and each signature is va
   const approval = await site.approval(stolen);
   await expect(site.register(next, { replace, approval })).rejects.toMatchObject(refused);
   await expect(site.register({ ...stolen, clientId: 'bob' }, { replace, approval })).rejects.toMatchObject(refused);
-  for (const key of [stolen, first])
-    expect(await site.register(key, { replace, approval: await site.approval(key) })).toEqual({ client_id: 'alice' });
+  const replaceWith = async (key: DeliveryKey) => site.register(key, { replace, approval: await site.approval(key) });
+  expect(await replaceWith(stolen)).toEqual({ client_id: 'alice', undeliverable: [backup] });
+  expect(await replaceWith(first)).toEqual({ client_id: 'alice' });
   await expect(site.register(stolen, { replace, approval })).rejects.toMatchObject(refused);
   await expect(site.settled(site.client(stolen).request(backup))).rejects.toMatchObject({ code: 'KEY_MISMATCH' });
   expect(await site.settled(site.client(first).request(backup))).toHaveProperty('share.index', 1);

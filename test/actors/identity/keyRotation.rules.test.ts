@@ -88,9 +88,11 @@ test.each<Verb>(['keys.derive', 'keys.agree'])(
   '%s rejects a used nonce after a restart and after erasure',
   async (verb) => {
     const node = new TestNode();
-    const nonce = toHex(openReply(await load(node).request('device-1', 'keys.derive', wanted)).nonce);
-    const replay = { deviceMac, epoch: 11, nonce };
-    await expect(load(node.restart()).request('device-1', verb, replay)).rejects.toMatchObject({
+    const replay = { deviceMac, epoch: 11, nonce: '01'.repeat(16) };
+    const reply = await load(node).request('device-1', 'keys.derive', { ...replay, ...wanted });
+    // A member's keys are derived from a secret nonce, which is the one that is stored with them.
+    const storedReplay = { ...replay, nonce: toHex(openReply(reply).nonce) };
+    await expect(load(node.restart()).request('device-1', verb, storedReplay)).rejects.toMatchObject({
       code: 'NONCE_REPLAYED',
     });
     load(node).effects.clearKeys(undefined);

@@ -98,11 +98,10 @@ describe('an offline verifier', () => {
     expect(await refresh()).toBe(701);
   });
 
-  test('receives the whole list from a validator that knows no cursors', async () => {
-    const { source, refresh } = verifierOf(({ since: _, ...request }) => request);
+  test('refuses a reply that ignores its cursors', async () => {
+    const { refresh } = verifierOf(({ since: _, ...request }) => request);
     await refresh();
-    revoke(source.node, 300);
-    expect(await refresh()).toBe(301);
+    await expect(refresh()).rejects.toMatchObject({ code: 'REPLY_INVALID' });
   });
 
   test('is sent an entry again that it could not merge', async () => {

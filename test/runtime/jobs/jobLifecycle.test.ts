@@ -76,7 +76,8 @@ const deploy = async (kind: StorageKind, sender: string) => {
     pool: system.pool(mail),
     call: (step: Call) => settle(perform(system.pool(mail), step)),
     // Sending the event of a handler that fails rejects.
-    send: (event: AnyEventObject) => settle(event.fails ? Promise.allSettled([ref.send(event)]) : ref.send(event)),
+    send: (event: AnyEventObject) =>
+      settle<unknown>(event.fails ? Promise.allSettled([ref.send(event)]) : ref.send(event)),
   };
 };
 

@@ -95,10 +95,9 @@ test('upgrade rewrites the nats.conf of a stopped cluster once', async () => {
   const config = clusterPaths(dir).config;
   writeFileSync(config, readFileSync(config, 'utf8').replace(':4222', ':1'));
   const first = await cli.call('upgrade', '--dir', dir);
-  expect(first).toMatchObject({
-    code: 0,
-    stdout: expect.stringContaining('was updated with the permissions and settings for this version'),
-  });
+  const plan = `Update ${clusterPaths(dir).natsConf}`;
+  expect(first).toMatchObject({ code: 0, stderr: expect.stringContaining(plan) });
   const again = await cli.call('upgrade', '--dir', dir);
+  expect(again.stderr).not.toContain(plan);
   expect(again.stdout).toContain('Its files are up to date');
 });

@@ -1,6 +1,6 @@
 /** `fromJob`. The deployment property in test/runtime/durable/simulation.test.ts covers graceful restarts. */
 import { describe, expect, expectTypeOf, test } from 'vitest';
-import { assign, setup } from 'xstate';
+import { assign, createMachine, setup } from 'xstate';
 import {
   actor,
   defineActor,
@@ -149,10 +149,10 @@ test.each(['readable', 'unreadable'])('a deletion cancels the jobs of a child ma
     defineActor({
       name: 'flow',
       durable: { version: 1 },
-      machine: setup({ actors: { step } }).createMachine({
+      machine: createMachine({
         initial: 'new',
-        states: { new: { on: { begin: state } }, [state]: { invoke: { src: 'step' } } } as never,
-      }),
+        states: { new: { on: { begin: state } }, [state]: { invoke: { src: 'step' } } },
+      }).provide({ actors: { step } }),
     });
   const pool = jobs(wait, { isolation: 'inline', keepMs: 100 * jobMs, workers: 1 });
   const [before, after] = [define('waiting'), define(kind === 'readable' ? 'waiting' : 'renamed')];

@@ -1,6 +1,6 @@
 /** A task that `restore.idempotent` does not list runs at most once, and a listed one is retried as its options say. */
 import { describe, expect, test } from 'vitest';
-import { type AnyActorLogic, assign, createMachine, fromPromise, sendParent, setup, spawnChild } from 'xstate';
+import { type AnyActorLogic, assign, createMachine, fromPromise, sendParent, spawnChild } from 'xstate';
 import { actor, defineActor, keyed, type PersistedState, singleton } from '../../../../index.ts';
 import { StoreError } from '../../../../storage/errors.ts';
 import { createDeployment, storageKinds, takeoverMs } from '../../../support/durable/deployment.ts';
@@ -117,7 +117,7 @@ test('the unlisted task of a plain actor waits until a failed write has been rep
     'durable',
     orderMachine(async () => runs++),
   );
-  const endFault = failDisk(it.run.world.store, 'put', new StoreError('STORE_FULL', 'the disk is full'));
+  const endFault = failDisk(it.run.world.store, 'put', new StoreError('STORE_FULL', ':memory:', 'the disk is full'));
   await it.send('pay');
   await it.run.clock.advance(10_000);
   expect(runs).toBe(0);
@@ -150,10 +150,9 @@ describe.each(kinds)('a %s actor', (kind) => {
       return never();
     });
     const machineWith = (...ids: readonly string[]) =>
-      setup({ actors: { charge } }).createMachine({
-        invoke: ids.map((id) => ({ id, src: 'charge' })),
-        on: { touch: {} },
-      } as never);
+      createMachine({ invoke: ids.map((id) => ({ id, src: 'charge' })), on: { touch: {} } }).provide({
+        actors: { charge },
+      });
     const it = await restartable(kind, wasRunning ? machineWith('old') : machineWith());
     await it.send('touch');
     const migrate = (old: PersistedState) => ({ ...old, invoked: [{ id: 'new', source: 'charge' }] });
