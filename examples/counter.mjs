@@ -27,7 +27,7 @@ const counter = defineActor({
 });
 
 // The system supervises the actor, and waits for this backoff before each restart.
-const backoff = { minMs: 50, maxMs: 1_000, jitter: 0, resetAfterMs: 10_000 };
+const backoff = { minMs: 50, maxMs: 1_000, jitter: 0 };
 const system = await createSystem({ children: [actor(counter, { backoff })] });
 
 const ref = system.actor(counter);

@@ -45,6 +45,6 @@ const tree = defineSupervisor({ name: 'shop', strategy: 'one_for_one', children 
 const system = await createSystem({ tree, store: process.argv[2] ?? 'shop.db' });
 
 await system.actor(order, '17').send({ type: 'order' });
-const { context } = await system.actor(warehouse, 'north').waitFor((view) => view.context.parcels > 0);
+const { context } = await system.actor(warehouse, 'north').waitFor((view) => view.context.parcels.length > 0);
 process.stdout.write(`parcels: ${context.parcels}; payments: ${[...payments.values()]}\n`);
 await system.stop();

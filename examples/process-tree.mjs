@@ -14,7 +14,7 @@ if (servers === undefined) {
   process.stderr.write('usage: node examples/process-tree.mjs <nats url>\n');
   process.exit(2);
 }
-const backoff = { minMs: 0, maxMs: 1_000, jitter: 0, resetAfterMs: 10_000 };
+const backoff = { minMs: 0, maxMs: 1_000, jitter: 0 };
 const tree = defineSupervisor({
   name: 'app',
   strategy: 'one_for_one',

@@ -62,7 +62,7 @@ const door = defineActor({ name: 'door', machine: doorMachine, effects: () => ({
 
 // ── createSystem, defineSupervisor, actor
 const tree = defineSupervisor({ name: 'house', strategy: 'one_for_one', children: [actor(door)] });
-const house = await createSystem({ tree });
+const house = await createSystem({ tree, store: ':memory:' });
 house.actor(door).send({ type: 'open' });
 assert.equal((await house.actor(door).snapshot()).value, 'open');
 assert.equal(rings, 1);

@@ -15,8 +15,6 @@ export const mail = defineJob({
 export const agenda = defineActor({
   name: 'agenda',
   durable: { version: 1 },
-  // With this entry, a request whose guard fails is refused instead of counting as handled.
-  errors: { reserve: () => ({ code: 'TAKEN' }) },
   machine: setup({
     types: { context: {} as { taken: string[] }, events: {} as { type: 'reserve' | 'free'; time: string } },
   }).createMachine({

@@ -1,4 +1,4 @@
-/** The job that the pool's workers run. `retries` allows further attempts if a worker dies. */
+/** The job that the pool's workers run. `retries` allows further attempts if the job throws or its worker dies. */
 import { createHash } from 'node:crypto';
 import { defineJob } from 'isochron/actor';
 
