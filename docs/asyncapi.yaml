@@ -2754,6 +2754,43 @@ channels:
                 version: 2
       error:
         $ref: "#/components/messages/error"
+  ask.keyed.create:
+    address: "{subject}.create"
+    summary: Creates a keyed actor without an event unless it exists, and replies once its state is stored.
+    parameters:
+      subject:
+        $ref: "#/components/parameters/subject"
+    messages:
+      request:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/KeyedCreateRequest"
+        examples:
+          - payload:
+              key: A-17
+              input:
+                amount: 5
+  reply.keyed.create:
+    address: null
+    messages:
+      reply:
+        headers:
+          $ref: "#/components/schemas/Headers"
+        payload:
+          $ref: "#/components/schemas/KeyedOutcome"
+        examples:
+          - payload:
+              outcome: handled
+              view:
+                status: active
+                value: paid
+                context:
+                  amount: 5
+                tags: []
+                version: 2
+      error:
+        $ref: "#/components/messages/error"
   ask.keyed.get:
     address: "{subject}.get"
     summary: Reads the stored state of a keyed actor, without creating or activating it.
@@ -5156,6 +5193,25 @@ operations:
     bindings:
       nats:
         queue: q
+  keyed.create:
+    action: receive
+    summary: Creates a keyed actor without an event unless it exists, and replies once its state is stored.
+    channel:
+      $ref: "#/channels/ask.keyed.create"
+    messages:
+      - $ref: "#/channels/ask.keyed.create/messages/request"
+    reply:
+      address:
+        description: The reply subject of the request, which must start with `_INBOX.`.
+        location: $message.header#/reply-to
+      channel:
+        $ref: "#/channels/reply.keyed.create"
+      messages:
+        - $ref: "#/channels/reply.keyed.create/messages/reply"
+        - $ref: "#/channels/reply.keyed.create/messages/error"
+    bindings:
+      nats:
+        queue: q
   keyed.get:
     action: receive
     summary: Reads the stored state of a keyed actor, without creating or activating it.
@@ -5393,6 +5449,12 @@ components:
               needsNewCa:
                 description: Whether the CA is waiting to be replaced by an administrator.
                 type: boolean
+              parameters:
+                description: The values from the node's file, until `isochron upgrade` has signed the parameters.
+                type: object
+                propertyNames:
+                  type: string
+                additionalProperties: {}
               routeSecret:
                 description: The removed validators that know the route secret, and the ranks of the current ones.
                 type: object
@@ -5693,6 +5755,19 @@ components:
         - key
         - event
       additionalProperties: false
+    KeyedCreateRequest:
+      type: object
+      properties:
+        input:
+          description: The input of the machine, which the `acceptsInput` option validates.
+        key:
+          type: string
+          minLength: 1
+          maxLength: 128
+          description: The actor key, such as an order number.
+      required:
+        - key
+      additionalProperties: false
     KeyedGetRequest:
       type: object
       properties:
@@ -5714,10 +5789,6 @@ components:
             - refused
             - failed
             - unknown
-        ignored:
-          description: Set if the outcome is `handled`, but every guard rejected the event, so that no transition was taken.
-          type: boolean
-          const: true
         view:
           type: object
           properties:
@@ -5728,7 +5799,8 @@ components:
                 - done
             value:
               description: "The XState state value: a state name, or an object for nested and parallel states."
-            context: {}
+            context:
+              description: What the `project` option exposes. Without that option, it is an empty object.
             tags:
               type: array
               items:
@@ -5782,7 +5854,8 @@ components:
                     - done
                 value:
                   description: "The XState state value: a state name, or an object for nested and parallel states."
-                context: {}
+                context:
+                  description: What the `project` option exposes. Without that option, it is an empty object.
                 tags:
                   type: array
                   items:
@@ -7700,8 +7773,8 @@ components:
           type: boolean
           const: true
         replyKey:
-          description: A new X25519 public key, for which the reply is sealed. Without it, the reply has the old form, which lacks
-            forward secrecy (docs/wire.md). Versions up to 0.7 ignore it.
+          description: A new X25519 public key, for which the reply is sealed. Except in an announcement, a request without it
+            fails with `FORWARD_SECRECY_REQUIRED` (docs/wire.md).
           type: string
           pattern: ^[0-9a-f]{64}$
         prefetch:
@@ -7710,8 +7783,8 @@ components:
           type: boolean
           const: true
         nonce:
-          description: "Must be unique for each derivation. Default: the validator generates one. For a member's keys, a request
-            with `replyKey` always gets a secret nonce, and this one only detects replays."
+          description: "Must be unique for each derivation. Default: the validator generates one. A member's keys always get a
+            secret nonce, and this one only detects replays."
           type: string
           pattern: ^[0-9a-f]{32}$
         features:
@@ -7809,7 +7882,7 @@ components:
               type: string
               pattern: ^[0-9a-f]{64}$
             sealerKey:
-              description: The `kex_key` of the validator that sealed the reply. Absent in the old form.
+              description: The `kex_key` of the validator that sealed the reply.
               type: string
               pattern: ^[0-9a-f]{64}$
             sealed:
@@ -7817,8 +7890,7 @@ components:
               format: base64
               contentEncoding: base64
               pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
-              description: K, Ks and the nonce, sealed for the request's `replyKey` (docs/wire.md). In the old form, K and Ks, sealed
-                for the requester's `kex_key`.
+              description: K, Ks and the nonce, sealed for the request's `replyKey` (docs/wire.md).
           required:
             - epoch
             - deviceMac
@@ -7833,92 +7905,6 @@ components:
             - sealerKey
             - sealed
           description: The reply to a request with `replyKey`.
-        - type: object
-          properties:
-            epoch:
-              type: integer
-              minimum: 0
-              maximum: 4294967295
-            deviceMac:
-              type: string
-              pattern: ^[0-9a-f]{12}$
-              description: 6 bytes, lower-case hex
-            validator:
-              type: string
-              pattern: ^[a-z0-9-]{1,32}$
-              description: The validator that derived the keys. Its MAC address is an input to the derivation.
-            nonce:
-              description: Present only in the old form. Otherwise, it is sealed with the keys.
-              type: string
-              pattern: ^[0-9a-f]{32}$
-            counter:
-              type: integer
-              minimum: 0
-              maximum: 4294967295
-              description: "Ci: the number of times keys were already derived for the device in this epoch."
-            planDigest:
-              type: string
-              pattern: ^[0-9a-f]{64}$
-              description: Digest of the feature configuration that was used in the derivation.
-            pseudonym:
-              type: string
-              pattern: ^[0-9a-f]{24}$
-              description: 12 bytes, lower-case hex
-            digest:
-              type: string
-              pattern: ^[0-9a-f]{64}$
-              description: A check value that matches on both ends if they derived the same keys.
-            validFromMs:
-              type: number
-              description: Cluster time, Unix ms.
-            validUntilMs:
-              type: number
-              description: When the keys expire. Old and new keys overlap for `epochTolerance` epochs, and for at least one.
-            channel:
-              type: string
-              enum:
-                - sampler
-                - test
-                - request
-              description: Source of the channel bits.
-            measurement:
-              description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
-                validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
-                measurement.
-              type: string
-              enum:
-                - used
-                - ignored
-                - unknown
-            revocationVersion:
-              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
-                Absent up to version 0.6.
-              type: integer
-            deviceKey:
-              description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
-              type: string
-              pattern: ^[0-9a-f]{64}$
-            sealed:
-              type: string
-              format: base64
-              contentEncoding: base64
-              pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
-              description: K, Ks and the nonce, sealed for the request's `replyKey` (docs/wire.md). In the old form, K and Ks, sealed
-                for the requester's `kex_key`.
-          required:
-            - epoch
-            - deviceMac
-            - validator
-            - nonce
-            - counter
-            - planDigest
-            - pseudonym
-            - digest
-            - validFromMs
-            - validUntilMs
-            - channel
-            - sealed
-          description: The old form.
         - type: object
           properties:
             epoch:
@@ -8013,8 +7999,8 @@ components:
           type: boolean
           const: true
         replyKey:
-          description: A new X25519 public key, for which the reply is sealed. Without it, the reply has the old form, which lacks
-            forward secrecy (docs/wire.md). Versions up to 0.7 ignore it.
+          description: A new X25519 public key, for which the reply is sealed. Except in an announcement, a request without it
+            fails with `FORWARD_SECRECY_REQUIRED` (docs/wire.md).
           type: string
           pattern: ^[0-9a-f]{64}$
         pseudonym:
@@ -8090,7 +8076,7 @@ components:
               type: string
               pattern: ^[0-9a-f]{64}$
             sealerKey:
-              description: The `kex_key` of the validator that sealed the reply. Absent in the old form.
+              description: The `kex_key` of the validator that sealed the reply.
               type: string
               pattern: ^[0-9a-f]{64}$
             sealed:
@@ -8098,8 +8084,7 @@ components:
               format: base64
               contentEncoding: base64
               pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
-              description: K, Ks and the nonce, sealed for the request's `replyKey` (docs/wire.md). In the old form, K and Ks, sealed
-                for the requester's `kex_key`.
+              description: K, Ks and the nonce, sealed for the request's `replyKey` (docs/wire.md).
           required:
             - epoch
             - deviceMac
@@ -8114,92 +8099,6 @@ components:
             - sealerKey
             - sealed
           description: The reply to a request with `replyKey`.
-        - type: object
-          properties:
-            epoch:
-              type: integer
-              minimum: 0
-              maximum: 4294967295
-            deviceMac:
-              type: string
-              pattern: ^[0-9a-f]{12}$
-              description: 6 bytes, lower-case hex
-            validator:
-              type: string
-              pattern: ^[a-z0-9-]{1,32}$
-              description: The validator that derived the keys. Its MAC address is an input to the derivation.
-            nonce:
-              description: Present only in the old form. Otherwise, it is sealed with the keys.
-              type: string
-              pattern: ^[0-9a-f]{32}$
-            counter:
-              type: integer
-              minimum: 0
-              maximum: 4294967295
-              description: "Ci: the number of times keys were already derived for the device in this epoch."
-            planDigest:
-              type: string
-              pattern: ^[0-9a-f]{64}$
-              description: Digest of the feature configuration that was used in the derivation.
-            pseudonym:
-              type: string
-              pattern: ^[0-9a-f]{24}$
-              description: 12 bytes, lower-case hex
-            digest:
-              type: string
-              pattern: ^[0-9a-f]{64}$
-              description: A check value that matches on both ends if they derived the same keys.
-            validFromMs:
-              type: number
-              description: Cluster time, Unix ms.
-            validUntilMs:
-              type: number
-              description: When the keys expire. Old and new keys overlap for `epochTolerance` epochs, and for at least one.
-            channel:
-              type: string
-              enum:
-                - sampler
-                - test
-                - request
-              description: Source of the channel bits.
-            measurement:
-              description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
-                validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
-                measurement.
-              type: string
-              enum:
-                - used
-                - ignored
-                - unknown
-            revocationVersion:
-              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
-                Absent up to version 0.6.
-              type: integer
-            deviceKey:
-              description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
-              type: string
-              pattern: ^[0-9a-f]{64}$
-            sealed:
-              type: string
-              format: base64
-              contentEncoding: base64
-              pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
-              description: K, Ks and the nonce, sealed for the request's `replyKey` (docs/wire.md). In the old form, K and Ks, sealed
-                for the requester's `kex_key`.
-          required:
-            - epoch
-            - deviceMac
-            - validator
-            - nonce
-            - counter
-            - planDigest
-            - pseudonym
-            - digest
-            - validFromMs
-            - validUntilMs
-            - channel
-            - sealed
-          description: The old form.
         - type: object
           properties:
             epoch:
@@ -8299,10 +8198,6 @@ components:
                 type: string
                 pattern: ^[a-z0-9-]{1,32}$
                 description: The validator that derived the keys. Its MAC address is an input to the derivation.
-              nonce:
-                description: Present only in the old form. Otherwise, it is sealed with the keys.
-                type: string
-                pattern: ^[0-9a-f]{32}$
               counter:
                 type: integer
                 minimum: 0
@@ -8345,7 +8240,7 @@ components:
               - digest
               - channel
         replyKey:
-          description: The receiver's key for this epoch. Absent in the old form.
+          description: The receiver's key for this epoch. Required with `sealed`.
           type: string
           pattern: ^[0-9a-f]{64}$
         sealed:
@@ -8673,8 +8568,8 @@ components:
           type: boolean
           const: true
         replyKey:
-          description: A new X25519 public key, for which the reply is sealed. Without it, the reply has the old form, which lacks
-            forward secrecy (docs/wire.md). Versions up to 0.7 ignore it.
+          description: A new X25519 public key, for which the reply is sealed. Except in an announcement, a request without it
+            fails with `FORWARD_SECRECY_REQUIRED` (docs/wire.md).
           type: string
           pattern: ^[0-9a-f]{64}$
       required:
@@ -8752,7 +8647,7 @@ components:
               type: string
               pattern: ^[0-9a-f]{64}$
             sealerKey:
-              description: The `kex_key` of the validator that sealed the reply. Absent in the old form.
+              description: The `kex_key` of the validator that sealed the reply.
               type: string
               pattern: ^[0-9a-f]{64}$
             sealed:
@@ -8760,8 +8655,7 @@ components:
               format: base64
               contentEncoding: base64
               pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
-              description: K, Ks and the nonce, sealed for the request's `replyKey` (docs/wire.md). In the old form, K and Ks, sealed
-                for the requester's `kex_key`.
+              description: K, Ks and the nonce, sealed for the request's `replyKey` (docs/wire.md).
           required:
             - epoch
             - deviceMac
@@ -8776,92 +8670,6 @@ components:
             - sealerKey
             - sealed
           description: The reply to a request with `replyKey`.
-        - type: object
-          properties:
-            epoch:
-              type: integer
-              minimum: 0
-              maximum: 4294967295
-            deviceMac:
-              type: string
-              pattern: ^[0-9a-f]{12}$
-              description: 6 bytes, lower-case hex
-            validator:
-              type: string
-              pattern: ^[a-z0-9-]{1,32}$
-              description: The validator that derived the keys. Its MAC address is an input to the derivation.
-            nonce:
-              description: Present only in the old form. Otherwise, it is sealed with the keys.
-              type: string
-              pattern: ^[0-9a-f]{32}$
-            counter:
-              type: integer
-              minimum: 0
-              maximum: 4294967295
-              description: "Ci: the number of times keys were already derived for the device in this epoch."
-            planDigest:
-              type: string
-              pattern: ^[0-9a-f]{64}$
-              description: Digest of the feature configuration that was used in the derivation.
-            pseudonym:
-              type: string
-              pattern: ^[0-9a-f]{24}$
-              description: 12 bytes, lower-case hex
-            digest:
-              type: string
-              pattern: ^[0-9a-f]{64}$
-              description: A check value that matches on both ends if they derived the same keys.
-            validFromMs:
-              type: number
-              description: Cluster time, Unix ms.
-            validUntilMs:
-              type: number
-              description: When the keys expire. Old and new keys overlap for `epochTolerance` epochs, and for at least one.
-            channel:
-              type: string
-              enum:
-                - sampler
-                - test
-                - request
-              description: Source of the channel bits.
-            measurement:
-              description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
-                validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
-                measurement.
-              type: string
-              enum:
-                - used
-                - ignored
-                - unknown
-            revocationVersion:
-              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
-                Absent up to version 0.6.
-              type: integer
-            deviceKey:
-              description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
-              type: string
-              pattern: ^[0-9a-f]{64}$
-            sealed:
-              type: string
-              format: base64
-              contentEncoding: base64
-              pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
-              description: K, Ks and the nonce, sealed for the request's `replyKey` (docs/wire.md). In the old form, K and Ks, sealed
-                for the requester's `kex_key`.
-          required:
-            - epoch
-            - deviceMac
-            - validator
-            - nonce
-            - counter
-            - planDigest
-            - pseudonym
-            - digest
-            - validFromMs
-            - validUntilMs
-            - channel
-            - sealed
-          description: The old form.
         - type: object
           properties:
             epoch:
@@ -9219,7 +9027,7 @@ components:
         ttlMs:
           type: integer
           exclusiveMinimum: 0
-          description: The lifetime of new tokens.
+          description: The maximum lifetime of new tokens.
         region:
           type: string
         groupKeys:
@@ -9294,7 +9102,7 @@ components:
           description: Grows with every revocation in that membership. Absent up to version 0.6.
           type: integer
         signature:
-          description: The validator's signature (docs/wire.md), if the request has a `nonce`. Absent up to version 0.6.
+          description: The validator's signature (docs/wire.md), if the request has a `nonce`.
           type: string
           pattern: ^[0-9a-f]{128}$
       required:
@@ -10191,6 +9999,13 @@ components:
           description: Client name, such as alice.
         held:
           description: If a key was replaced, the backups in which the client had a share.
+          type: array
+          items:
+            type: string
+            pattern: ^[0-9a-f]{32}$
+            description: 16 bytes, lower-case hex
+        undeliverable:
+          description: If a key was replaced, the backups whose uncollected share only a previous key can open.
           type: array
           items:
             type: string

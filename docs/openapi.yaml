@@ -502,10 +502,6 @@ paths:
                     type: string
                     pattern: ^[a-z0-9-]{1,32}$
                     description: The validator that derived the keys. Its MAC address is an input to the derivation.
-                  nonce:
-                    type: string
-                    pattern: ^[0-9a-f]{32}$
-                    description: "The random input of the derivation. Keep it secret: with the link secret, it yields K and Ks."
                   counter:
                     type: integer
                     minimum: 0
@@ -557,11 +553,14 @@ paths:
                     type: string
                     pattern: ^[0-9a-f]{64}$
                     description: Ks
+                  nonce:
+                    type: string
+                    pattern: ^[0-9a-f]{32}$
+                    description: "The random input of the derivation. Keep it secret: with the link secret, it yields K and Ks."
                 required:
                   - epoch
                   - deviceMac
                   - validator
-                  - nonce
                   - counter
                   - pseudonym
                   - digest
@@ -569,6 +568,7 @@ paths:
                   - validUntilMs
                   - featureKey
                   - sessionKey
+                  - nonce
         default:
           $ref: "#/components/responses/error"
   /v1/generate_or_get_key_material:
@@ -598,8 +598,8 @@ paths:
                   type: boolean
                   const: true
                 nonce:
-                  description: "Must be unique for each derivation. Default: the validator generates one. For a member's keys, a request
-                    with `replyKey` always gets a secret nonce, and this one only detects replays."
+                  description: "Must be unique for each derivation. Default: the validator generates one. A member's keys always get a
+                    secret nonce, and this one only detects replays."
                   type: string
                   pattern: ^[0-9a-f]{32}$
                 features:
@@ -648,10 +648,6 @@ paths:
                     type: string
                     pattern: ^[a-z0-9-]{1,32}$
                     description: The validator that derived the keys. Its MAC address is an input to the derivation.
-                  nonce:
-                    type: string
-                    pattern: ^[0-9a-f]{32}$
-                    description: "The random input of the derivation. Keep it secret: with the link secret, it yields K and Ks."
                   counter:
                     type: integer
                     minimum: 0
@@ -703,11 +699,14 @@ paths:
                     type: string
                     pattern: ^[0-9a-f]{64}$
                     description: Ks
+                  nonce:
+                    type: string
+                    pattern: ^[0-9a-f]{32}$
+                    description: "The random input of the derivation. Keep it secret: with the link secret, it yields K and Ks."
                 required:
                   - epoch
                   - deviceMac
                   - validator
-                  - nonce
                   - counter
                   - pseudonym
                   - digest
@@ -715,6 +714,7 @@ paths:
                   - validUntilMs
                   - featureKey
                   - sessionKey
+                  - nonce
         default:
           $ref: "#/components/responses/error"
   /v1/issue_mat_token:
