@@ -30,7 +30,7 @@ export const controlCommands = [
   {
     name: 'send',
     summary: 'send an event to an actor',
-    description: `An actor accepts only events that it declares as operable (see isochron inspect). Other events are rejected (exit 7). The command prints what the event did, such as placed → charging, a rejection by the guards, or the error of a crash. In a script, read ignored and report from --json, because a delivered event can exit 0 without any effect.\n\nIf the key has no actor yet, the command says that it has created one, and asks first on a terminal. If a keyed actor rejects the event, the command exits 3 and creates no actor. For an existing keyed actor, failed guards count as a rejection only if its definition has an errors entry for the event. ${auditNote}`,
+    description: `An actor accepts only events that it declares as operable (see isochron inspect). Other events are rejected (exit 7). The command prints what the event did, such as placed → charging, a rejection by the guards, or the error of a crash. It exits 3 if the actor does not handle the event, or fails on it.\n\nIf the key has no actor yet, the command says that it has created one, and asks first on a terminal. Only a handled event creates the actor. ${auditNote}`,
     json: '{id, key?, event, done, ignored?, created?, report: {effect, from, to, reason?, error?}}; with --dry-run, {id, event, value, tags, status, changed, taken, actions}',
     args: [requiredIdArgument, { name: 'event', summary: 'the event type', required: true }],
     options: [

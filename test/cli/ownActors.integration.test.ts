@@ -81,10 +81,10 @@ test('ls lists both, and an ID goes to the one that has it', async () => {
 
 test.each(['thread', 'process', 'sole', 'order --key A'])('send %s prints what each event did', async (id) => {
   expect(await textOf(`send ${id} touch`, 0)).toContain("it was handled in the state 'placed'");
-  expect(await textOf(`send ${id} pay`, 0)).toMatch(
-    /did not accept pay: every guard rejected it in the state 'placed'/,
+  expect(await textOf(`send ${id} pay`, 3)).toMatch(
+    /did not accept .*pay.*: every guard rejected it in the state 'placed'/,
   );
-  expect(await textOf(`send ${id} pay --data {"card":"bad"}`)).toContain('card declined');
+  expect(await textOf(`send ${id} pay --data {"card":"bad"}`, 3)).toContain('card declined');
   await until('the restart', async () => (await textOf(`send ${id} touch`)).includes('it was handled'));
   if (id === 'sole')
     expect(await textOf('dead-letters sole --resend all --data {"card":""}', 1)).toContain('was refused');

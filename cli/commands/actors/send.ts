@@ -66,7 +66,7 @@ export const run = async (context: Context, args: Arguments<'send'>): Promise<Ex
     const text = plain(`${reply.created ? 'created a new actor, and ' : ''}${summary}: ${withoutStackTrace(outcome)}`);
     return hasNoEffect ? paint('yellow', text) : text;
   });
-  return exitCodes.ok;
+  return hasNoEffect ? exitCodes.inactive : exitCodes.ok;
 };
 
 /** An operator cannot create a job. Any failure other than a missing state is left to the event itself to report. */

@@ -186,7 +186,7 @@ describe('send', () => {
 
   it('says when the current state does not handle the event', async () => {
     const { code, stdout, stderr } = await cli.call('send', 'validator-1/membership', 'operator.verify');
-    expect([code, stderr]).toEqual([0, '']);
+    expect([code, stderr]).toEqual([3, '']);
     expect(stdout).toMatch(/did not accept operator\.verify: the actor does not handle it in the state '\w+'/);
   });
 
