@@ -99,7 +99,8 @@ export class Thief {
 
   /** Presents a pseudonym to a running validator's application, and returns whether it finds the keys. */
   async isRecognised(validator: string, { pseudonym }: StolenKeys): Promise<boolean> {
-    return (await this.#askApplication(validator, 'keys.get', { pseudonym })) !== undefined;
+    const request = { pseudonym, replyKey: this.node.kex.publicKey };
+    return (await this.#askApplication(validator, 'keys.get', request)) !== undefined;
   }
 
   /** Requests a token through a running validator's application. */
