@@ -67,7 +67,8 @@ it('shows the error and the Retry button of a dead letter with a long key and ev
     nats: { servers: server.url },
     children: [keyed(order)],
   });
-  await system.actor(order, `tenant-${'0123456789'.repeat(10)}`).send({ type, note: 'x'.repeat(500) });
+  const ref = system.actor(order, `tenant-${'0123456789'.repeat(10)}`);
+  await expect(ref.send({ type, note: 'x'.repeat(500) })).rejects.toThrow('crashed');
   const page = await open('actors&actor=shop/order');
   for (const width of [1_400, 390]) {
     await page.setViewportSize({ width, height: 900 });

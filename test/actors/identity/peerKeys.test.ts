@@ -19,6 +19,7 @@ const clientOf = (cluster: SimulatedCluster, name: string): Client => {
     nats: '',
     natsSeed: '',
     kexSecret: kex.secret,
+    systemKey: cluster.material.system.publicKey,
     mac,
   });
 };

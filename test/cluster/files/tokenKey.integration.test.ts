@@ -16,7 +16,7 @@ it.each([
   [4, 4, 5, 4],
   [4, 4, 3, 3],
   [1, 1, 2, 1],
-  [1, 2, 3, 1],
+  [1, 2, 3, 2],
   [2, 5, 6, 2],
 ])(
   'a threshold of %i with %i validators changes, for %i validators, to %i',
@@ -38,12 +38,10 @@ it('a majority still signs after a fourth validator is added', async () => {
   expect(added + (await run('doctor'))).not.toContain('token threshold');
 });
 
-it('adding a third validator needs a manual redeal, which add and doctor both recommend', async () => {
+it('a majority signs after a third validator is added', async () => {
   const { added, run } = await grown(2);
-  expect(added).toContain('isochron mat redeal --threshold 2');
-  expect(await run('doctor')).toMatch(/token threshold +warn .*isochron mat redeal --threshold 2/);
-  expect(await run('mat', 'redeal', '--threshold', '2')).toContain('The cluster is not running.');
-  expect(await run('doctor')).not.toContain('token threshold');
+  expect(added).toContain('signed by 2 of 3 validators');
+  expect(added + (await run('doctor'))).not.toContain('token threshold');
 });
 
 it('a running cluster that grows checks the routes of the new server, and raises the threshold without a restart', async () => {
@@ -62,10 +60,7 @@ it('a running cluster that grows checks the routes of the new server, and raises
     });
   await run('membership', 'add', 'validator-3', '--role', 'validator');
   await shows('ok: full mesh of 3 nats-servers');
-  await shows('ok: signed by 1 of 3 validators');
-  // `membership add` recommends the redeal only once the new validator is running.
   await shows('synchronized  3 of 3 nodes');
-  await run('mat', 'redeal', '--threshold', '2');
   await shows('ok: signed by 2 of 3 validators');
   const grant = () => until('a token', () => run('mat', 'grant', '9f3c51d07a2be84466d1c0aa').then(() => true));
   await grant();

@@ -124,8 +124,8 @@ describe.each(['SQLite', 'NATS'] as const)('on %s', (kind) => {
   test('a failed event is stored in full, and is handled once when it is corrected and resent', async () => {
     const note = 'x'.repeat(5_000);
     const one = await open();
-    expect(await one.ask('LH2').send({ type: 'book', seats: -2, note })).toBe(false);
-    expect(await one.ask('LH3').send({ type: 'book', seats: -3 })).toBe(false);
+    await expect(one.ask('LH2').send({ type: 'book', seats: -2, note })).rejects.toThrow('crashed');
+    await expect(one.ask('LH3').send({ type: 'book', seats: -3 })).rejects.toThrow('crashed');
     await one.system.stop();
 
     const { deadLetters, free } = await open();
@@ -155,7 +155,7 @@ describe.each(['SQLite', 'NATS'] as const)('on %s', (kind) => {
 
   test('all dead letters can be resent at once, and those of a deleted actor are gone', async () => {
     const { deadLetters, system, ask, free } = await open();
-    await Promise.all(['A', 'B', 'C'].map((key) => ask(key).send({ type: 'book', seats: 0 })));
+    await Promise.allSettled(['A', 'B', 'C'].map((key) => ask(key).send({ type: 'book', seats: 0 })));
     await ask('C').send({ type: 'open' });
     expect(await system.forget(flight, 'C')).toBe(false);
     expect((await deadLetters.list({ key: 'C' })).total).toBe(0);
@@ -247,7 +247,8 @@ test('the CLI lists, resends and discards stored dead letters', async () => {
     await system.stop();
   });
   const call = (...args: readonly string[]) => cli.call('dead-letters', 'desk/flight', ...args, '--nats', server.url);
-  for (const key of ['Zoë', 'Bo']) await system.actor(flight, key).send({ type: 'book', seats: 0 });
+  for (const key of ['Zoë', 'Bo'])
+    await expect(system.actor(flight, key).send({ type: 'book', seats: 0 })).rejects.toThrow('crashed');
   await until('both letters', async () => (await system.deadLettersOf(flight).list()).total === 2 || undefined);
   expect((await call('--kept')).stdout).toMatch(/NUMBER[\s\S]*Zoë +crashed +\{"type":"book","seats":0\}/);
   const { letters } = JSON.parse((await call('--kept', '--key', 'Zoë', '--json')).stdout);

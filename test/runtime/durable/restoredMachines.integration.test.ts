@@ -25,7 +25,13 @@ afterAll(() => server.down());
 
 const open = async (name: string, child: ChildDefinition) => {
   const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [child] });
-  const system = await createSystem({ name, tree, nats: { servers: server.url }, log: testWorld().world.log });
+  const system = await createSystem({
+    name,
+    namespace: '',
+    tree,
+    nats: { servers: server.url },
+    log: testWorld().world.log,
+  });
   onTestFinished(async () => void (await system.stop()));
   return system;
 };

@@ -37,7 +37,7 @@ test.each(['thread', 'process'] as const)(
     await expect.poll(texts).toEqual(['first', 'last']);
 
     // An event that is too large for its receiver fails the action that sends it.
-    expect(await ref.send({ type: 'flood' })).toBe(false);
+    await expect(ref.send({ type: 'flood' })).rejects.toThrow('crashed');
     expect((await ref.waitFor(() => true, { withinMs: 60_000 })).context.text).toBe('last');
   },
 );

@@ -51,7 +51,7 @@ const account = (limits: string): string =>
 
 const start = async (nats: Nats, name = 'one') => {
   const logs = testWorld();
-  const system = await createSystem({ tree, name, nats, log: logs.world.log });
+  const system = await createSystem({ tree, name, nats, namespace: '', log: logs.world.log });
   onTestFinished(() => system.stop().then(() => undefined));
   return { system, logged: logs.logged };
 };

@@ -37,7 +37,7 @@ const billing = defineActor({ name: 'billing', machine: createMachine({ on: { bi
 const runOnce = async (nats: NonNullable<CreateSystemOptions['nats']>, child: ChildDefinition, key?: string) => {
   const logs = testWorld();
   const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [child] });
-  const system = await createSystem({ tree, nats, log: logs.world.log });
+  const system = await createSystem({ tree, nats, namespace: '', log: logs.world.log });
   try {
     expect(await system.actor(billing, key).send({ type: 'bill' })).toBe(true);
     await system.actor(billing, key).snapshot();

@@ -7,6 +7,7 @@ import { expect } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { type ActorSystem, defineActor, type JobDefinition, keyed, type View } from '../../../index.ts';
 import { createDeployment, takeoverMs } from '../durable/deployment.ts';
+import { wasHandled } from '../durable/sends.ts';
 import { captureWarnings } from '../runtime/warnings.ts';
 import { type Combination, defineSubject, isJob } from './matrix.ts';
 
@@ -112,7 +113,7 @@ class Scenario {
   }
 
   #send(type: string, label = ''): Promise<boolean> {
-    return this.#settle(this.#ref.send({ type, item: createItem(label) }));
+    return this.#settle(wasHandled(this.#ref.send({ type, item: createItem(label) })));
   }
 
   async #waitFor(condition: (view: View) => boolean): Promise<View> {
@@ -223,7 +224,9 @@ class Scenario {
     await this.#replaceProcess();
     if (!this.#isRetained) await this.#deployment.clock.advance(takeoverMs);
     const isRemembered = kind === 'durable job' && this.#isRetained;
-    deepStrictEqual(await run(createItem('second'), 'a job'), createItem(isRemembered ? 'first' : 'second'));
+    if (isRemembered) await expect(run(createItem('second'), 'a job')).rejects.toMatchObject({ code: 'JOB_ID_REUSED' });
+    const input = createItem(isRemembered ? 'first' : 'second');
+    deepStrictEqual(await run(input, 'a job'), input);
   }
 }
 

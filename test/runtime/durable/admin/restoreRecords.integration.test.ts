@@ -57,7 +57,7 @@ const expectSumAfterAdding = async (
   });
   onTestFinished(async () => void (await system.stop()));
   const ref = system.actor(clerk);
-  if (failsFirst) await ref.send({ type: 'fail' });
+  if (failsFirst) await expect(ref.send({ type: 'fail' })).rejects.toThrow('crashed');
   await ref.send({ type: 'add' });
   await expect.poll(async () => (await ref.snapshot()).context.sum).toBe(sum);
   expect((await system.deadLettersOf(clerk).list()).letters).toMatchObject([{ event: { type: 'fail' } }]);

@@ -133,7 +133,8 @@ describe.each(Object.entries(storages))('in %s', (_, storage) => {
       (_, i) => ({ type: 'add', customer: `Ann 4111 ${i % 2}`, amount: 1 }) as const,
     );
     for (const event of adds) expect(await send('a', event)).toBe(true);
-    expect([await send('a', { type: 'spoil' }), await send('a', { type: 'pay' })]).toEqual([false, true]);
+    await expect(send('a', { type: 'spoil' })).rejects.toThrow('crashed');
+    expect(await send('a', { type: 'pay' })).toBe(true);
     expect(await send('a', { type: 'add', customer: 'Eve', amount: 9 })).toBe(false);
     await system.stop();
 

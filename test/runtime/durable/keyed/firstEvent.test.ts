@@ -101,7 +101,10 @@ describe.each(storageKinds)('on %s', (kind) => {
           await clock.advance(3_000);
 
           const count = creatorIndex < 0 ? 0 : 1;
-          const thrownCount = steps.filter(({ type }) => throwingTypes.includes(type)).length;
+          // Only a request can be refused with a guard's error. For `send`, that error is a crash.
+          const thrownCount = steps.filter(
+            ({ call, type }) => throwingTypes.includes(type) || (call === 'send' && type === 'objectInGuard'),
+          ).length;
           expect(ran).toEqual({ entry: count + thrownCount, task: count, timer: count });
           expect((await settle(system.peek(audit, 'all')))?.context.count ?? 0).toBe(count);
           expect((await settle(system.keys(tenant))).total).toBe(count);

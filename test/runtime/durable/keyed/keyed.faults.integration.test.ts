@@ -90,7 +90,8 @@ test('a batch that is too large for one message is split', async () => {
   const office = await open('office', server.url, false);
   const far = Array.from({ length: 100 }, () => office.actor(counter, 'large').send({ type: 'add', amount: 1, more }));
   expect(new Set(await Promise.all(far))).toEqual(new Set([true]));
-  expect(await office.actor(counter, 'large').send({ type: 'add', amount: 1, more: more.repeat(30) })).toBe(false);
+  const oversized = { type: 'add', amount: 1, more: more.repeat(30) } as const;
+  await expect(office.actor(counter, 'large').send(oversized)).rejects.toThrow('unsendable');
   expect(office.deadLetters().letters).toMatchObject([{ reason: 'unsendable' }]);
   expect(await sumOf('large')).toBe(200);
   await office.stop();

@@ -1,11 +1,13 @@
 // @module-tag slow
 /** A singleton in a thread or process follows the same failure policy as an inline one. */
+
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { createSystem, defineSupervisor, singleton } from '../../../../index.ts';
 import { silentLog } from '../../../../runtime/observability/log/log.ts';
+import { wasHandled } from '../../../support/durable/sends.ts';
 
 const start = async (isolation: 'thread' | 'process') => {
   const { report } = await import(new URL('../../../support/durable/faultyReport.mjs', import.meta.url).href);
@@ -27,7 +29,7 @@ describe.each(['thread', 'process'] as const)('in a %s', (isolation) => {
   test('a failed event does not reach the supervisor', async () => {
     const { ref, reasons } = await start(isolation);
     const events = [{ type: 'add' }, { type: 'add', by: { count: 2 } }];
-    expect(await Promise.all(events.map((event) => ref.send(event)))).toEqual([false, true]);
+    expect(await Promise.all(events.map((event) => wasHandled(ref.send(event))))).toEqual([false, true]);
     expect([(await ref.snapshot()).context.count, await reasons()]).toEqual([2, ['crashed']]);
   });
 

@@ -2,6 +2,8 @@
  * Runs random operations on a traced disk, and appends each fact to the trace as soon as it is known. Its arguments are
  * the store, the number of this process, a seed and the number of operations.
  */
+
+import { rejects } from 'node:assert/strict';
 import { openSync, writeSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
 import { createSeededRandom } from '../../../../dist/runtime/world/random.js';
@@ -35,6 +37,7 @@ let idCount = 0;
 const newId = () => `${life}-${idCount++}`;
 const tillReplies = new Set();
 const add = { type: 'add' };
+const sendFailingEvent = (ref) => rejects(ref.send({ type: 'fail' }), { code: 'SEND_FAILED' });
 
 /** A failing disk may make a call time out, but never makes it fail within the few seconds of a run. */
 const operations = {
@@ -79,7 +82,7 @@ const operations = {
     note('job', 'job', { key, outcome });
   },
   async fail() {
-    await refOf(...pick(actors)).send({ type: 'fail' });
+    await sendFailingEvent(refOf(...pick(actors)));
   },
   async letters() {
     const name = pick(['order', 'till', 'mail']);
@@ -89,7 +92,7 @@ const operations = {
   async forget() {
     const key = newId();
     await system.actor(cart, key).send(add);
-    await system.actor(cart, key).send({ type: 'fail' });
+    await sendFailingEvent(system.actor(cart, key));
     await system.forget(cart, key);
     note('forget', 'forgotten', { key });
   },
