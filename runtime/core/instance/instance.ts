@@ -50,7 +50,7 @@ import type { Observer, RuntimeWorld } from '../runtimeWorld.ts';
 import { hasActiveSchedules } from '../schedules/pending.ts';
 import { ScheduleRunner } from '../schedules.ts';
 import type { CapturedDelay } from '../state/capturedState.ts';
-import { IdempotencyKeys } from '../state/idempotencyKeys.ts';
+import { IdempotencyKeys, RollbackError } from '../state/idempotencyKeys.ts';
 import type { StateToRestore } from '../state/restoration.ts';
 import { UnrestorableError } from '../state/restore.ts';
 import type { StateSaver } from '../state/stateSaver.ts';
@@ -607,7 +607,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /** The action's event has long been handled and must not be resent, so a durable actor's letter only holds the error. */
   onActionRejected(action: string, error: unknown): void {
     const failure = { reason: 'crashed', error: redactedErrorText(error), stack: errorStack(error) } as const;
-    if (this.definition.durable !== undefined)
+    if (this.definition.durable !== undefined && !(error instanceof RollbackError))
       this.reportDeadLetter(internalEnvelope({ type: 'isochron.action', action, error }), failure);
     this.crash(error);
   }

@@ -15,6 +15,9 @@ import type { DurableState } from './durable.ts';
 /** Successive invocations of a task share a path. */
 const keyPathOf = (task: AnyActorRef): string => pathOf(task).join('/');
 
+/** Ends an effect whose event has failed. That event has its own dead letter or retry, so nothing is lost. */
+export class RollbackError extends UnitStateError {}
+
 export class IdempotencyKeys {
   readonly #id: string;
   readonly #durable: DurableState;
@@ -40,7 +43,7 @@ export class IdempotencyKeys {
     const dispatch = this.#dispatch;
     // Yield first, so that the commit does not begin in the middle of the dispatch.
     await Promise.resolve();
-    if (dispatch.hasFailed) throw new UnitStateError(this.#id, 'has rolled back the event that started this effect');
+    if (dispatch.hasFailed) throw new RollbackError(this.#id, 'has rolled back the event that started this effect');
     await this.#whenCommitted();
     return key;
   }

@@ -93,3 +93,18 @@ describe.each(kinds)('a %s actor', (kind) => {
     ]);
   });
 });
+
+test('an action whose timer is rolled back and retried leaves no dead letter', async () => {
+  let runCount = 0;
+  const crashOnce = (): void => {
+    if (++runCount === 1) throw new Error('a bug');
+  };
+  const machine = setup({ actions: { call: action() } }).createMachine({
+    on: { open: { actions: () => {} } },
+    after: { 1000: { actions: ['call', crashOnce] } },
+  });
+  const it = await restartable('keyed', machine, { effects: (world) => ({ call: () => world.idempotencyKey() }) });
+  await it.send('open');
+  await it.run.clock.advance(60_000);
+  expect([runCount, await it.deadLetters()]).toEqual([2, []]);
+});
