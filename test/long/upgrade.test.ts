@@ -1,25 +1,26 @@
 /**
- * Tests a rolling upgrade from versions 0.1 and 0.2, and a rollback, without any failed client call. The membership is
- * then changed. The old versions are built from this repository's history.
+ * Tests a rolling upgrade from the previous release, and a rollback, without any failed client call. The membership is
+ * then changed. The old version is built from this repository's history.
  */
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { once } from 'node:events';
+import { execFileSync, spawn } from 'node:child_process';
 import { copyFileSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import Database from 'libsql';
 import { beforeEach, expect, test } from 'vitest';
-import { isRetryable } from '../../bus/hedgedRequests.ts';
-import { type Client, connectClient } from '../../client/index.ts';
+import { connectClient } from '../../client/index.ts';
 import { findFreeServerPort } from '../../cluster/host/servers/ports.ts';
-import { createClock } from '../../index.ts';
 import { createRandom } from '../../runtime/world/random.ts';
-import { delay } from '../../timing/waiting.ts';
 import { type Cli, createCli, mainFile } from '../support/cli.ts';
+import {
+  createNodeProcesses,
+  startTokenClient,
+  waitForTokens,
+  waitUntilSynchronized,
+} from '../support/cluster/rollingUpgrade.ts';
 import { buildRelease, previousRelease } from '../support/release.ts';
 import { requireNatsServer } from '../support/servers/natsServer.ts';
 import { until } from '../support/until.ts';
 
-const clock = createClock();
 const names = ['device-1', 'validator-1', 'validator-2', 'validator-3'];
 const validators = names.filter((name) => name !== 'device-1');
 
@@ -30,22 +31,7 @@ beforeEach(() => {
   dir = join(cli.root, 'site');
 });
 
-/** Runs each node as a standalone process. `cli.close` kills any that remain. */
-const nodes = () => {
-  const running = new Map<string, ChildProcess>();
-  const stop = async (name: string): Promise<void> => {
-    const child = running.get(name);
-    if (child === undefined || child.exitCode !== null) return;
-    const ended = new Promise((done) => child.once('close', done));
-    child.kill('SIGTERM');
-    await ended;
-  };
-  const start = (main: string, name: string): void => {
-    const args = [main, 'node', join(dir, 'nodes', name)];
-    running.set(name, spawn(process.execPath, args, { cwd: cli.root, stdio: 'ignore' }));
-  };
-  return { start, stop, stopAll: () => Promise.all([...running.keys()].map(stop)) };
-};
+const nodes = () => createNodeProcesses(cli, join(dir, 'nodes'));
 
 const isochron = async (...args: readonly string[]): Promise<string> => {
   const { code, stdout, stderr } = await cli.run(...args, '--dir', dir, '--yes');
@@ -53,69 +39,8 @@ const isochron = async (...args: readonly string[]): Promise<string> => {
   return stdout;
 };
 
-const synchronized = (which: readonly string[]) =>
-  until(`${which.join(', ')} to know the time`, async () => {
-    const client = await connectClient({ login: dir });
-    try {
-      const epochs = await Promise.all(which.map((node) => client.epoch({ node, timeoutMs: 2_000 })));
-      return epochs.every((epoch) => epoch.synchronized) || undefined;
-    } finally {
-      await client.close();
-    }
-  });
-
-const getToken = async (client: Client, node = 'any'): Promise<void> => {
-  const { epoch } = await client.epoch({ node });
-  await client.issueToken(await client.deriveKeys({ epoch }, { node }), { node });
-};
-
-/** Waits until the validators issue tokens. Signing needs two of three, so the next restart must wait for this. */
-const signs = (which: readonly string[]) =>
-  until(`tokens from ${which.join(', ')}`, async () => {
-    const client = await connectClient({ login: join(dir, 'nodes', 'device-1') });
-    try {
-      for (const node of which) await getToken(client, node);
-      return true;
-    } finally {
-      await client.close();
-    }
-  });
-
-const callEveryMs = 200;
-/** Requests that fail because a validator is stopping or starting are retried for this long. */
-const retryWithinMs = 10_000;
-
-/** Starts a client that requests tokens continuously. */
-const startClient = async () => {
-  const client = await connectClient({ login: join(dir, 'nodes', 'device-1') });
-  const failures: string[] = [];
-  const ends = new AbortController();
-  let calls = 0;
-  const callWithRetries = async (lastMs: number): Promise<void> => {
-    await getToken(client).catch(async (error: unknown) => {
-      // Keys are replicated asynchronously, and not at all up to 0.6, so new keys can leave with a stopping validator.
-      const needsNewKeys = (error as { code?: string }).code === 'UNKNOWN_PSEUDONYM';
-      if (!(isRetryable(error) || needsNewKeys) || clock.elapsed() > lastMs) throw error;
-      await delay(clock, callEveryMs);
-      await callWithRetries(lastMs);
-    });
-  };
-  const work = (async () => {
-    while (!ends.signal.aborted) {
-      calls += 1;
-      await callWithRetries(clock.elapsed() + retryWithinMs).catch((error: unknown) => failures.push(String(error)));
-      await delay(clock, callEveryMs);
-    }
-  })();
-  return {
-    end: async () => {
-      ends.abort();
-      await work;
-      await client.close();
-      return { calls, failures };
-    },
-  };
-};
+const synchronized = (which: readonly string[]) => waitUntilSynchronized(dir, which);
+const signs = (which: readonly string[]) => waitForTokens(join(dir, 'nodes', 'device-1'), which);
 
 test.each(['one server for all', 'a server for each validator'])(
   'the previous release with %s survives a rolling upgrade, a rollback and a second upgrade',
@@ -134,7 +59,7 @@ test.each(['one server for all', 'a server for each validator'])(
       for (const name of names) start(old, name);
       await synchronized(names);
       await signs(validators);
-      const program = await startClient();
+      const program = await startTokenClient(join(dir, 'nodes', 'device-1'));
       for (const version of [mainFile, old, mainFile])
         for (const name of names) {
           await stop(name);
@@ -142,9 +67,9 @@ test.each(['one server for all', 'a server for each validator'])(
           await synchronized(names);
           await signs(validators);
         }
-      const { calls, failures } = await program.end();
+      const { tokenCount, failures } = await program.end();
       expect(failures).toEqual([]);
-      expect(calls).toBeGreaterThan(names.length);
+      expect(tokenCount).toBeGreaterThan(names.length);
 
       expect(await isochron('upgrade')).toContain('is up to date');
       await isochron('membership', 'add', 'device-2', '--role', 'device');
@@ -187,7 +112,9 @@ test('upgrade signs the parameters of 0.10 and deletes its shares, and a validat
   runOld('init site --validators 3 --devices 1');
   for (const name of validators) {
     const file = join(dir, 'nodes', name, 'isochron.json');
-    writeFileSync(file, readFileSync(file, 'utf8').replace('"parameters": {', '$& "matRegion": "north",'));
+    // `status` does not query a healthy device, so it can find only a difference between validators.
+    const values = `"matRegion": "north",${name === 'validator-1' ? ' "gossipFanout": 2,' : ''}`;
+    writeFileSync(file, readFileSync(file, 'utf8').replace('"parameters": {', `$& ${values}`));
   }
   const { start, stop, stopAll } = nodes();
   const restart = async (main: string, name: string): Promise<void> => {
@@ -204,13 +131,16 @@ test('upgrade signs the parameters of 0.10 and deletes its shares, and a validat
     const id = runOld('delivery create secret --threshold 2 --to alice,bob --dir site');
     for (const name of names) await restart(mainFile, name);
     await signs(validators);
-    await statusSays(/different values of the parameters matRegion/, 1);
+    await statusSays(/different values of the parameters gossipFanout/, 3);
     const plan = new RegExp(`backup ${id}[^]*"north" instead of "default".*device-1`);
     expect(await run('upgrade --check')).toMatchObject({ code: 1, stdout: expect.stringMatching(plan) });
-    expect(await run('upgrade')).toMatchObject({ code: 1, stdout: expect.stringContaining('restart device-1,') });
+    expect(await run('upgrade')).toMatchObject({
+      code: 1,
+      stdout: expect.stringContaining('restart validator-1, device-1,'),
+    });
     expect(existsSync(join(dir, 'keys/dealings'))).toBe(false);
-    await statusSays(/device-1: still running with older values of the parameters matRegion/, 1);
-    await restart(mainFile, 'device-1');
+    await statusSays(/device-1: still running with older values of the parameters matRegion/, 3);
+    for (const name of ['device-1', 'validator-1']) await restart(mainFile, name);
     await statusSays(/healthy/, 0);
     expect(await isochron('upgrade', '--check')).toContain('is up to date');
 

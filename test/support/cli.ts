@@ -59,7 +59,7 @@ export interface Cli {
   call(...args: readonly string[]): Promise<CommandResult>;
   /** Starts a long-running command. */
   start(args: readonly string[], env?: Readonly<Record<string, string>>): RunningCommand;
-  /** Returns a CLI with a different working directory, environment or terminal width. */
+  /** Returns a CLI with a different working directory, environment, terminal width or release. */
   with(options: Partial<Options>): Cli;
   /** Kills all started processes and their children. It is called when the test ends. */
   close(): Promise<void>;
@@ -89,11 +89,13 @@ interface Options {
   readonly env: Readonly<Record<string, string>>;
   /** Makes `call` write to a terminal of this width. */
   readonly columns?: number;
+  /** Makes `run` and `start` use the CLI of another release. */
+  readonly main?: string;
 }
 
 const buildCli = (root: string, options: Options, started: RunningCommand[]): Cli => {
   const start = (args: readonly string[], env: Readonly<Record<string, string>> = {}): RunningCommand => {
-    const running = launch(args, { cwd: options.cwd, env: { ...environment(root), ...options.env, ...env } });
+    const running = launch(args, { ...options, env: { ...environment(root), ...options.env, ...env } });
     started.push(running);
     return running;
   };
@@ -145,8 +147,8 @@ const call = async (args: readonly string[], { cwd, env, columns }: Options): Pr
   return { code, signal: null, ...text };
 };
 
-const launch = (args: readonly string[], { cwd, env }: Options): RunningCommand => {
-  const child = spawn(process.execPath, [mainFile, ...args], { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] });
+const launch = (args: readonly string[], { cwd, env, main = mainFile }: Options): RunningCommand => {
+  const child = spawn(process.execPath, [main, ...args], { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] });
   const text = { stdout: '', stderr: '' };
   child.stdout.on('data', (chunk: Buffer) => {
     text.stdout += chunk.toString();
