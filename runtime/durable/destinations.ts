@@ -18,6 +18,7 @@ import type { StoredEvent } from '../core/messaging/recipient.ts';
 import { rejectSend } from '../core/messaging/sendResult.ts';
 import type { Observer } from '../core/runtimeWorld.ts';
 import { readFinalView } from '../core/state/finished.ts';
+import { isStorable } from '../core/state/values.ts';
 import {
   ChildDestination,
   type Destination,
@@ -108,6 +109,11 @@ const toSingletonResult = (child: DestinationChild, outcome: EventOutcome): Send
   return outcome.type !== 'failed' || isDeclined ? isHandled(outcome) : rejectSend(child.id, outcome.reason);
 };
 
+const refuse = (child: DestinationChild, event: AnyEventObject, reason: DeadLetterReason): SendResult => {
+  child.undelivered(event, reason);
+  return toSingletonResult(child, failed(reason));
+};
+
 /**
  * The destination of a singleton on a local store. Its mailbox is in memory, so an event is acknowledged only once its
  * effect is stored. `send` returns a promise, unless the event was already committed or declined synchronously.
@@ -117,6 +123,8 @@ class CommitDestination extends ChildDestination {
   readonly #receipts = new Map<AnyEventObject, Receipt[]>();
 
   override send(event: AnyEventObject, onReport?: ReportListener): SendResult {
+    // Neither a deferral nor a dead letter could hold such an event, and a broker refuses it too.
+    if (!isStorable(event)) return refuse(this.child, event, 'unsendable');
     const receipt: Receipt = {};
     const receipts = this.#receipts.get(event) ?? [];
     receipts.push(receipt);
@@ -159,7 +167,7 @@ class InboxDestination extends ChildDestination {
   override send(event: AnyEventObject, onReport?: ReportListener): SendResult {
     const { child } = this;
     if (!this.#mustWait) return this.#sendNow(event, onReport);
-    if (this.#waitingCount >= defaultMailbox.capacity) return this.#refuse(event, 'overflow');
+    if (this.#waitingCount >= defaultMailbox.capacity) return refuse(child, event, 'overflow');
     this.#waitingCount++;
     const result = new Promise<boolean>((resolve) =>
       child.wait(() => {
@@ -171,7 +179,7 @@ class InboxDestination extends ChildDestination {
   }
 
   #sendNow(event: AnyEventObject, onReport: ReportListener | undefined): SendResult {
-    return this.unit === undefined ? this.#refuse(event, 'stopped') : super.send(event, onReport);
+    return this.unit === undefined ? refuse(this.child, event, 'stopped') : super.send(event, onReport);
   }
 
   sendAndRead(event: AnyEventObject, signal: AbortSignal): Promise<MachineView> {
@@ -190,10 +198,5 @@ class InboxDestination extends ChildDestination {
   /** Whether the singleton is restarting, or earlier senders are still waiting and must not be overtaken. */
   get #mustWait(): boolean {
     return !this.child.mailbox.isClosed && (this.unit === undefined || this.#waitingCount > 0);
-  }
-
-  #refuse(event: AnyEventObject, reason: DeadLetterReason): SendResult {
-    this.child.undelivered(event, reason);
-    return toSingletonResult(this.child, failed(reason));
   }
 }

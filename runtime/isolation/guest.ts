@@ -165,8 +165,8 @@ class Guest {
         nameOrKey === undefined && this.#outbox === undefined
           ? prefix + name
           : (callHost(this.#port, { port: 'router', method: 'idOfDurable', args: [name, nameOrKey] }) as string),
-      send: (to, event) =>
-        markHandled(this.#calls.request((callId) => this.#send(callId, to, event)) as Promise<boolean>),
+      send: (to, event, definition) =>
+        markHandled(this.#calls.request((callId) => this.#send(callId, to, event, definition)) as Promise<boolean>),
       post: (to, event) => {
         // Piggyback the acknowledgement of the current event on this message, so that the host wakes up only once.
         const handled = this.#isHandlingEvent && this.#instance?.currentReport === undefined;
@@ -177,12 +177,12 @@ class Guest {
   }
 
   /** Sends an event to another actor, through the singleton's outbox if that takes it. */
-  #send(callId: number, id: string, event: AnyEventObject): void {
+  #send(callId: number, id: string, event: AnyEventObject, definition: string | undefined): void {
     const isInDispatch = this.#instance?.isDispatching === true;
     if (isInDispatch) this.#outbox?.checkSendable(id, event);
     if (this.#outbox?.accepts(id, event))
       this.#outbox.add(callId, id, event, isInDispatch, currentCarrier(this.#tracing));
-    else this.#port.send({ type: 'send', call: callId, id, event });
+    else this.#port.send({ type: 'send', call: callId, id, event, definition });
   }
 
   #createTransaction(outbox: GuestOutbox): SingletonTransaction {

@@ -21,6 +21,7 @@ import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import type { EventReport } from '../../protocol/supervisor/verbs.ts';
 import { isPlainObject } from '../../protocol/valueTypes.ts';
+import { emitWarningOnce } from '../../protocol/warnings.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import {
   guestChild,
@@ -61,7 +62,6 @@ import { applyCompletionPolicy } from '../core/state/finished.ts';
 import { decodeValue } from '../core/state/values.ts';
 import { runInTrace, withTrace } from '../observability/traceCarrier.ts';
 import { DefinitionError } from '../options/definitionError.ts';
-import { warnOnce } from '../options/warnings.ts';
 import { type Activity, hungAfterMsDefault } from '../watchdog/activityBoard.ts';
 import { planLoad, recordLoad } from './codeVersion.ts';
 import { InFlightEvents, SubprocessTracker } from './guestResources.ts';
@@ -273,7 +273,7 @@ export class IsolatedChild implements ChildHandle {
     const linkOptions = {
       id,
       clock: world.clock,
-      heap: Math.floor(Number(heap)) || undefined,
+      heap,
       hungAfterMs,
     };
     const option = linkOptions.heap && findHeapOverride(isolation, linkOptions.heap);
@@ -455,7 +455,7 @@ export class IsolatedChild implements ChildHandle {
         hooks.started();
         break;
       case 'unverified':
-        warnOnce('ISOCHRON_UNVERIFIED_CODE', this.definition.name, message.problem);
+        emitWarningOnce('ISOCHRON_UNVERIFIED_CODE', this.definition.name, message.problem);
         break;
       case 'loaded':
         this.#onLoaded(message.code);
@@ -546,9 +546,9 @@ export class IsolatedChild implements ChildHandle {
   }
 
   /** Routes an event from the guest to another actor, and reports whether it was accepted if the guest has asked. */
-  #forward({ call: callId, id, event, trace }: Extract<MessageToHost, { readonly type: 'send' }>): void {
+  #forward({ call: callId, id, event, definition, trace }: Extract<MessageToHost, { readonly type: 'send' }>): void {
     const { router = nullRouter, world } = this.#options;
-    const sent = captureResult(() => runInTrace(world.tracing, trace, () => router.send(id, event)));
+    const sent = captureResult(() => runInTrace(world.tracing, trace, () => router.send(id, event, definition)));
     if (callId === undefined) return;
     const acknowledge = (outcome: CallResult): void => this.#send({ type: 'sent', call: callId, outcome });
     if ('value' in sent && sent.value instanceof Promise) void captureAsyncResult(sent.value).then(acknowledge);

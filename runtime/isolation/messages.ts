@@ -193,6 +193,7 @@ export type MessageToHost =
       readonly call?: number;
       readonly id: string;
       readonly event: AnyEventObject;
+      readonly definition?: string | undefined;
       readonly handled?: boolean;
       readonly trace?: string | undefined;
     }

@@ -86,10 +86,10 @@ export class Worker implements ChildHooks {
       ...(router.idOfDurable && { idOfDurable: router.idOfDurable.bind(router) }),
       ...calls,
       // A worker reports to its pool by sending events to its own id. All other events are routed as usual.
-      send: (to, event) =>
+      send: (to, event, definition) =>
         to === id
           ? this.#receive(event as JobReport | CallMessage)
-          : this.#inTrace(() => this.#callTarget.send(to, event)),
+          : this.#inTrace(() => this.#callTarget.send(to, event, definition)),
     };
   }
 

@@ -87,18 +87,15 @@ const child = {
   hungAfterMs,
 };
 
-const durable = {
-  ...object,
-  fields: {
-    version: required(count),
-    migrate: callback,
-    renamed: object,
-    except: stringList,
-    index: stringList,
-    unreadable: oneOf('restart', 'refuse'),
-    recover: callback,
-  },
-};
+const durable = group({
+  version: required(count),
+  migrate: callback,
+  renamed: object,
+  except: stringList,
+  index: stringList,
+  unreadable: oneOf('restart', 'refuse'),
+  recover: callback,
+});
 
 const restore = group({
   delays: object,
@@ -227,7 +224,10 @@ export const optionTable = {
     name: anything,
     store: withSynonyms(anything, 'storage', 'database', 'db'),
     nats,
-    namespace: rule('must be at most 32 letters, digits or - _', (value) => /^[\w-]{0,32}$/.test(String(value))),
+    namespace: rule(
+      'must be a string of at most 32 letters, digits or - _',
+      (value) => typeof value === 'string' && /^[\w-]{0,32}$/.test(value),
+    ),
     log: object,
     metrics: object,
     metered: flag,

@@ -181,24 +181,20 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
 
   /**
    * Sends an event to a child or keyed actor. If there is no such actor, the event becomes a dead letter.
-   * @throws if the id lacks its key, or stands for a keyed actor or singleton that this system does not define
+   * @throws if the address is a mistake. A child that has merely stopped or been removed is not one.
    */
-  send(id: string, event: AnyEventObject): SendResult {
+  send(id: string, event: AnyEventObject, definition?: string): SendResult {
     const destination = this.resolve(id);
     if (destination !== undefined) return destination.send(eventFor(destination, event));
     this.undelivered({ id, actor: 'none', incarnation: 0 }, event, 'stopped');
     if (this.#durableKinds.has(this.hostIdOf(id))) return rejectSend(id, 'stopped');
-    if (this.lastingPlace(id) !== undefined) this.checkAddress(parseActorId(id).name, id);
-    return false;
-  }
-
-  /** @throws UnitNotFoundError if an address is a mistake. A child that has merely stopped or been removed is not one. */
-  checkAddress(definition: string, id: string): void {
-    if (this.resolve(id) !== undefined) return;
+    if (this.lastingPlace(id) !== undefined) definition ??= parseActorId(id).name;
+    if (definition === undefined) return false;
     if (!this.#defines(definition))
       throw new UnitNotFoundError(id, `add the definition '${definition}' to \`children\``);
     if (this.children.get(this.idOf(definition))?.hasKeys === false && !this.#renamedDefinitions.has(definition))
       throw new UnitNotFoundError(id, `'${definition}' has no keys, so omit the key or wrap it in keyed()`);
+    return false;
   }
 
   /** Records a dead letter and notifies its listeners. */

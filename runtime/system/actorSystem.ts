@@ -162,7 +162,7 @@ export class ActorSystem {
     this.#lifetime.markStopRequested();
     this.#stoppedBySignal ||= isHandlingSignal();
     this.#restoreSignals ??= ignoreRepeatedSignals();
-    this.#system.stop(withinMs === undefined ? undefined : Number(withinMs));
+    this.#system.stop(withinMs);
     return this.#exited;
   }
 

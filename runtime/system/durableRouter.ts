@@ -30,10 +30,10 @@ export const createDurableRouter = ({
   const unlessInterrupted = <T>(childId: string, failure: T): T | Promise<never> =>
     isStopping() && waits.isUnavailable(childId) ? new Promise(() => {}) : failure;
 
-  const send: DurableRouter['send'] = (id, event) => {
+  const send: DurableRouter['send'] = (id, event, definition) => {
     const childId = directory.hostIdOf(id);
     const sent = waits.mustWait(childId) ? copyQueuedEvent(event) : event;
-    const result = waits.whenAvailable(childId, () => directory.send(id, sent));
+    const result = waits.whenAvailable(childId, () => directory.send(id, sent, definition));
     if (typeof result === 'boolean') return result;
     return markHandled(result.catch(() => unlessInterrupted(childId, result)));
   };

@@ -36,9 +36,7 @@ class TreeActorRef<M extends AnyStateMachine> implements ActorRef<M> {
   send(event: EventFromLogic<M>, options?: unknown, collection?: unknown): SendResult {
     if (typeof options === 'object' && options !== null && collection === undefined)
       throw new TypeError(sendOptionsMessage);
-    const result = this.#tree.send(this.id, event as AnyEventObject);
-    if (result === false && this.#definitionName !== undefined) this.#tree.checkAddress(this.#definitionName, this.id);
-    return result;
+    return this.#tree.send(this.id, event as AnyEventObject, this.#definitionName);
   }
 
   async request(event: AnyEventObject, options: object = {}): Promise<never> {

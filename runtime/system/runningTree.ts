@@ -155,10 +155,6 @@ export class RunningTree {
     return this.child(id).destination.deadLetters ?? this.actorsOf(id);
   }
 
-  checkAddress(definition: string, id: string): void {
-    this.directory.checkAddress(definition, id);
-  }
-
   /** Whether there is a child with that id. */
   has(id: string): boolean {
     return this.directory.children.has(id);
@@ -196,9 +192,9 @@ export class RunningTree {
    * Sends an event to an actor. If there is no such actor, the event becomes a dead letter.
    * @throws TypeError if `event` is not an event, so that the sender's mistake does not crash the receiver
    */
-  send(id: string, event: AnyEventObject): SendResult {
+  send(id: string, event: AnyEventObject, definition?: string): SendResult {
     checkEvent(event);
-    return this.directory.send(id, exposeCaller(event));
+    return this.directory.send(id, exposeCaller(event), definition);
   }
 
   /**

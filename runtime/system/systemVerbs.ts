@@ -89,7 +89,7 @@ export const serveSystemMethods = (
     'actor.send': ({ payload }) => handleSend(tree, payload),
     'actor.interrupt': ({ payload }) => interruptAsOperator(tree, world, payload, () => readWork(tree, world, payload)),
     'actor.delete': ({ payload }) => handleDelete(tree, payload),
-    // Activating a keyed actor creates it and runs its effects, so a viewer gets the stored or initial state instead.
+    // Activating a keyed actor runs its timers and tasks, so a viewer gets the stored or initial state instead.
     'actor.snapshot': ({ from, payload }) =>
       handleSnapshot(tree, world, from === viewer && payload.wakes ? { ...payload, wakes: undefined } : payload),
     'actor.keys': ({ payload }) => listKeys(tree, payload),
@@ -241,7 +241,7 @@ const pendingWorkOfChild = (tree: RunningTree, { store }: World, id: string) => 
   return pending && { pending };
 };
 
-/** Returns undefined for an actor that is not durable. @throws NoStateError, so that a mistyped key starts no actor */
+/** Returns undefined for an actor that is not durable. @throws NoStateError, so that a mistyped key is reported */
 const readWork = async (tree: RunningTree, world: World, { id, key }: VerbRequest<'actor.interrupt'>) => {
   if (key === undefined) return pendingWorkOfChild(tree, world, id)?.pending?.work;
   return (await handleSnapshot(tree, world, { id, key, wakes: false })).pending?.work ?? [];

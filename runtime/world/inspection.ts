@@ -1,7 +1,7 @@
 /** Makes an application without NATS reachable by the CLI and the web UI (docs/web-ui.md). */
 import type { MemoryHub } from '../../bus/memory.ts';
 import { errorText } from '../../protocol/errors.ts';
-import { warnOnce } from '../options/warnings.ts';
+import { emitWarningOnce } from '../../protocol/warnings.ts';
 import type { Random } from './world.ts';
 
 /** Whether `ISOCHRON_INSPECT` is `1`, `true` or the path of a socket directory. */
@@ -9,7 +9,7 @@ export const isInspectionRequested = (env: Readonly<Record<string, string | unde
   /^(1$|true$|\/)/.test(env.ISOCHRON_INSPECT ?? '');
 
 export const warnNotInspectable = (reason: string): void =>
-  warnOnce('ISOCHRON_NOT_INSPECTABLE', 'createSystem', `cannot accept local connections: ${reason}`);
+  emitWarningOnce('ISOCHRON_NOT_INSPECTABLE', 'createSystem', `cannot accept local connections: ${reason}`);
 
 /**
  * Listens on a local socket for the CLI and the web UI, and returns a function that stops listening. A failure only

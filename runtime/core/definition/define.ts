@@ -29,6 +29,7 @@ import { DefinitionError } from '../../options/definitionError.ts';
 import { optionTable } from '../../options/table.ts';
 import type { MemoStore } from '../../world/memory.ts';
 import type { ProgramWorld } from '../../world/programWorld.ts';
+import { cachedByMachine } from '../evolution/machineActions.ts';
 import { checkRenamedStates } from '../evolution/stateNames.ts';
 import { supportedXState } from '../machine/xstate.ts';
 import type { Fact, FactReader } from '../messaging/facts.ts';
@@ -36,6 +37,7 @@ import type { Notice } from '../messaging/notices.ts';
 import type { PoolFinder, Recipient } from '../messaging/recipient.ts';
 import type { ActorRuntimeInfo, HandlerBinding, HandlerBuilder, Schema } from '../messaging/userVerbs.ts';
 import { checkSchedules, type EventSchedules, type ScheduleTime, type TimesIn } from '../schedules/declared.ts';
+import { machinesWithin } from '../state/actorSources.ts';
 import {
   checkMisplacedOptions,
   checkRestoreOptions,
@@ -50,7 +52,6 @@ import {
   type CheckedKeys,
   type CheckedName,
   type ChildMachinesOf,
-  collectMachines,
   type DelayNameOf,
   eventTypesOf,
   hasEventType,
@@ -494,20 +495,14 @@ const checkDefinition = (definition: AnyDefinition): void => {
   registerDefinition(definition, readUptimeMs());
 };
 
-const effectKindCache = new WeakMap<AnyStateMachine, ReadonlyMap<string, 'action' | 'actor'>>();
-
 /** Returns the names that `effects` may contain: the placeholders of the machine and of all its child machines. */
-const effectKindsOf = (machine: AnyStateMachine): ReadonlyMap<string, 'action' | 'actor'> => {
-  const cachedKinds = effectKindCache.get(machine);
-  if (cachedKinds !== undefined) return cachedKinds;
-  const kinds = new Map<string, 'action' | 'actor'>();
-  for (const { actions, actors } of [...collectMachines(machine)].map(placeholdersOf)) {
-    for (const name of actors) kinds.set(name, kinds.get(name) ?? 'actor');
-    for (const name of actions) kinds.set(name, 'action');
-  }
-  effectKindCache.set(machine, kinds);
-  return kinds;
-};
+const effectNamesOf = cachedByMachine((machine) => {
+  const placeholders = machinesWithin(machine).map(placeholdersOf);
+  return {
+    actions: new Set(placeholders.flatMap(({ actions }) => actions)),
+    actors: new Set(placeholders.flatMap(({ actors }) => actors)),
+  };
+});
 
 /** @throws DefinitionError on a placeholder without an effect, the reverse, or a durable actor's `async` action */
 export const checkEffects = (definition: AnyDefinition, effects: object): void => {
@@ -516,10 +511,11 @@ export const checkEffects = (definition: AnyDefinition, effects: object): void =
   const missingEffect = actions.find(isMissing) ?? actors.find(isMissing);
   if (missingEffect !== undefined)
     throw new DefinitionError(definition.name, missingEffect, 'is a placeholder without an effect');
+  const names = effectNamesOf(definition.machine);
   for (const [name, effect] of Object.entries(effects)) {
-    const kind = effectKindsOf(definition.machine).get(name);
-    if (kind === undefined) throw new DefinitionError(definition.name, name, 'is an effect without a placeholder');
-    if (kind === 'action' && definition.durable !== undefined && isAsyncFunction(effect))
+    if (!names.actions.has(name) && !names.actors.has(name))
+      throw new DefinitionError(definition.name, name, 'is an effect without a placeholder');
+    if (names.actions.has(name) && definition.durable !== undefined && isAsyncFunction(effect))
       throw asyncActionError(definition.name, 'effects', name);
   }
 };

@@ -43,19 +43,6 @@ export const hasEventlessTransitions = (machine: AnyStateMachine): boolean => {
 export const isMachine = (logic: unknown): logic is AnyStateMachine =>
   typeof (logic as { readonly provide?: unknown } | undefined)?.provide === 'function';
 
-/** Returns a machine and all the child machines that it registers or invokes, at any depth. */
-export const collectMachines = (machine: AnyStateMachine): ReadonlySet<AnyStateMachine> => {
-  const machines = new Set([machine]);
-  for (const { implementations, root } of machines) {
-    const invokedLogics = stateNodesOf(root).flatMap(({ config }) =>
-      [config.invoke ?? []].flat().map(({ src }) => src),
-    );
-    for (const logic of [...Object.values(implementations.actors), ...invokedLogics])
-      if (isMachine(logic)) machines.add(logic);
-  }
-  return machines;
-};
-
 // ── Types ───────────────────────────────────────────────────────────────────
 
 /** The actions, actors, delays and tags that a machine declares. */

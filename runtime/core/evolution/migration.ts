@@ -7,6 +7,9 @@ import { type DurableOptions, findInvalidStateField } from '../state/restore.ts'
 import { collectChildren, collectTimers, isRunningTask, mapDescendants, mapTimers } from '../state/storedTree.ts';
 import type { ReportFinding } from './findings.ts';
 
+export const describeNewerVersion = (stored: number, current: number): string =>
+  `the stored state is of the later version ${stored}, not ${current}: roll back under a version above ${stored}, with \`migrate\``;
+
 /** @throws an Error that explains why the value is not a state */
 export const validateState = (state: unknown): PersistedState => {
   const fault = findInvalidStateField(state);
@@ -24,8 +27,7 @@ const comparisonKeyOf = (work: DelayedEvent | PersistedChild): string =>
 export const migrateState = (options: DurableOptions, version: number, state: PersistedState): PersistedState => {
   const { version: targetVersion, migrate, renamed } = options;
   const versionText = `of version ${version}, not ${targetVersion}`;
-  if (version > targetVersion)
-    throw new Error(`the stored state is ${versionText}: roll back under a version above ${version}, with \`migrate\``);
+  if (version > targetVersion) throw new Error(describeNewerVersion(version, targetVersion));
   const needsOnlyRenames = migrate === undefined && renamed !== undefined;
   if (version === targetVersion || needsOnlyRenames) return state;
   if (migrate === undefined)

@@ -1,7 +1,8 @@
 /** Finds the current states for the state values, paths and ids that an earlier version of a machine has stored. */
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { DefinitionError } from '../../options/definitionError.ts';
-import { collectMachines, stateNodesOf } from '../definition/machineNames.ts';
+import { stateNodesOf } from '../definition/machineNames.ts';
+import { machinesWithin } from '../state/actorSources.ts';
 
 /** New state paths by old path. For a child machine, the old path begins with the machine's name and a slash. */
 export type RenamedStates = Readonly<Record<string, string>>;
@@ -33,7 +34,7 @@ const parseRenames = (renamed: RenamedStates) =>
 /** @throws DefinitionError unless each entry leads from a state that is gone to one that exists */
 export const checkRenamedStates = (actor: string, root: AnyStateMachine, renamed: RenamedStates = {}): void => {
   for (const { key, child, from, to } of parseRenames(renamed)) {
-    const allMachines = [...collectMachines(root)];
+    const allMachines = machinesWithin(root);
     const isNamed = (machine: AnyStateMachine): boolean =>
       machine.id === child || allMachines.some(({ implementations }) => implementations.actors[child] === machine);
     const machines = child === '' ? [root] : allMachines.slice(1).filter(isNamed);

@@ -12,6 +12,7 @@ import type { JobDefinition, Pool } from '../definition/job.ts';
 import type { Requestable, RequestOptions, RequestOutcome } from '../definition/replies.ts';
 import { exposeCaller } from './caller.ts';
 import { checkEvent, type SendResult } from './mailbox.ts';
+import { rejectSend } from './sendResult.ts';
 
 /** The address of another actor. The actor may run in another thread or process, or may not be running at all. */
 export interface Recipient<M extends AnyStateMachine = AnyStateMachine> {
@@ -47,8 +48,6 @@ export interface DurableRouter extends Required<Pick<ActorRouter, 'send' | 'requ
 
 /** Routes events to the other actors in a tree. */
 export interface ActorRouter {
-  /** @internal Throws if an event that was addressed by its definition has been refused for a wrong address. */
-  checkAddress?(definition: string, id: string): void;
   /** Returns the id of the actor with this name on this node. */
   idOf(name: string): string;
   /** Returns the id of one instance of a definition: a keyed actor, or a child that was given a name of its own. */
@@ -58,7 +57,8 @@ export interface ActorRouter {
    * singleton of another version. Outbox events then wait for it, and a key is not mistaken for another child's name.
    */
   idOfDurable?(definition: string, nameOrKey?: string): string;
-  send(id: string, event: AnyEventObject): SendResult;
+  /** @param definition the name of the definition from which `id` was derived, so that a wrong address can throw */
+  send(id: string, event: AnyEventObject, definition?: string): SendResult;
   /** Available to inline actors only. */
   readonly pool?: PoolFinder;
   /** Sends a request to a keyed actor. Available to inline actors only. */
@@ -158,13 +158,9 @@ class ActorAddress implements Recipient {
   send(event: AnyEventObject): SendResult {
     checkEvent(event);
     const { scope, router, incarnation } = this.#sender;
-    if (!scope.open) {
-      incarnation.onLateResult();
-      return false;
-    }
-    const result = router.send(this.id, exposeCaller(event));
-    if (result === false && this.#definitionName !== undefined) router.checkAddress?.(this.#definitionName, this.id);
-    return result;
+    if (scope.open) return router.send(this.id, exposeCaller(event), this.#definitionName);
+    incarnation.onLateResult();
+    return router.lastingPlace?.(this.id) === undefined ? false : rejectSend(this.id, 'stopped');
   }
 
   /** This method is not async, so that an action fails even if it ignores the result. */

@@ -7,9 +7,10 @@ import { isBytes } from '../../../protocol/valueTypes.ts';
 import { backoffMs } from '../../../timing/backoff.ts';
 import { wasClockSetSince } from '../../../timing/unsetClock.ts';
 import { DefinitionError } from '../../options/definitionError.ts';
-import { collectMachines, eventTypesOf, stateNodesOf } from '../definition/machineNames.ts';
+import { eventTypesOf, stateNodesOf } from '../definition/machineNames.ts';
 import type { RenamedStates } from '../evolution/stateNames.ts';
 import type { DelayedEvent, PersistedState, RetryState } from '../machine/persistedState.ts';
+import { machinesWithin } from './actorSources.ts';
 
 /**
  * When a delayed event fires after a restore.
@@ -109,7 +110,7 @@ export const checkRestoreOptions = (
   if (restore === undefined) return;
   const { delays = {}, idempotent = [] } = restore;
   const optionError = (field: string, message: string) => new DefinitionError(actor, `restore.${field}`, message);
-  const machines = [...collectMachines(machine)];
+  const machines = machinesWithin(machine);
   const delayNames = machines.flatMap((candidateMachine) => [
     ...Object.keys(candidateMachine.implementations.delays),
     ...stateNodesOf(candidateMachine.root).flatMap(({ config }) => Object.keys(config.after ?? {})),

@@ -40,7 +40,6 @@ import {
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import type { ActorRouter } from '../../core/messaging/recipient.ts';
 import type { World } from '../../world/world.ts';
-import { hasBroker } from '../openStorage.ts';
 import { type RecordSnapshot, RecordTooLargeError } from '../record.ts';
 import type { ActorRecord, PendingRecord, RecordOptions } from './actorRecord.ts';
 import { type Awaitable, andThen, forEachSequentially } from './awaitable.ts';
@@ -81,7 +80,7 @@ export interface Runner {
 
 /** The services that all activations of one actor definition share. */
 export interface ActivationHost {
-  readonly world: Pick<World, 'log' | 'metrics' | 'random' | 'tracing' | 'broker' | 'jetStream'>;
+  readonly world: Pick<World, 'log' | 'metrics' | 'random' | 'tracing'>;
   readonly name: string;
   readonly definition: AnyDefinition;
   readonly router: ActorRouter;
@@ -199,7 +198,7 @@ export class Activation<R extends Runner> {
       ownership,
       onChange,
       senderSweep,
-      outbox: { clock, random, tracing, router, maySend, fence, waits, timeSlices, hasBroker: hasBroker(host.world) },
+      outbox: { clock, random, tracing, router, maySend, fence, waits, timeSlices },
       letters: {
         clock,
         waits,

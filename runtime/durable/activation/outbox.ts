@@ -44,8 +44,6 @@ export interface OutboxOptions extends Pick<World, 'clock' | 'random' | 'tracing
   readonly maySend: () => boolean;
   /** Sent with each batch, so that receivers can reject a former owner. Undefined on a local store. */
   readonly fence: FencingToken | undefined;
-  /** Without a broker, a singleton's queue is in memory, and can hold events that are not storable. */
-  readonly hasBroker: boolean;
   /** Called when the outbox has changed and must be committed. */
   readonly onChange: () => void;
   /** Reports deliveries that are held up for a long time. */
@@ -137,11 +135,9 @@ export class Outbox {
     const { router } = this.#options;
     const isInAction = (): boolean => effect() === '';
     const checkSendable = (id: string, event: AnyEventObject): void => {
-      const to = router.lastingPlace?.(id);
-      const isKeyed = to?.includes('/');
-      if (to !== undefined && (isKeyed || this.#options.hasBroker)) valueToBytes(event, 'event', recordBytesMax);
+      if (router.lastingPlace?.(id) !== undefined) valueToBytes(event, 'event', recordBytesMax);
     };
-    const send = (id: string, event: AnyEventObject) => {
+    const send: ActorRouter['send'] = (id, event, definition) => {
       // `lastingPlace` returns an address that stays valid in other processes. Only a durable receiver has one.
       const to = router.lastingPlace?.(id);
       // An event from an invoked task bypasses the outbox, unless it would overtake an event queued for the same
@@ -150,7 +146,7 @@ export class Outbox {
       const data = usesOutbox ? tryEncodeEvent(event) : undefined;
       if (usesOutbox && data !== undefined) return this.#add(to, data, { isOutsideDispatch: effect() === undefined });
       if (usesOutbox && isInAction()) checkSendable(id, event);
-      return this.calls.send(id, event);
+      return this.calls.send(id, event, definition);
     };
     const pool: PoolFinder = (job, name) => this.#createPool(job, name, isInAction);
     const request: ActorRouter['request'] = async (id, event, options) => {
@@ -166,7 +162,6 @@ export class Outbox {
       lastingPlace: (id) => router.lastingPlace?.(id),
       expedite: (id, depth) => router.durableRouter?.expedite(id, depth),
       checkSendable,
-      checkAddress: (definition, id) => router.checkAddress?.(definition, id),
       send,
       ...(router.pool && { pool }),
     };

@@ -76,8 +76,8 @@ export class OutgoingCalls {
     return this.#router.durableRouter ?? this.#router;
   }
 
-  send(id: string, event: AnyEventObject): SendResult {
-    const result = this.#target.send(id, event);
+  send(id: string, event: AnyEventObject, definition?: string): SendResult {
+    const result = this.#target.send(id, event, definition);
     this.noteReceiver(id);
     return typeof result === 'boolean' ? result : this.#notePending(id, result);
   }

@@ -46,14 +46,12 @@ export const keyedWithRunner = (
   rejectBareMachine('keyed', definition);
   checkOptions(definition.name, options, optionTable.keyed);
   const { name, durable, restore } = definition;
-  const { historyMs, sanitize, shutdown, subject } = options;
+  const { shutdown, subject } = options;
   const definitionError = (field: string, message: string) => new DefinitionError(name, field, message);
   if (durable === undefined)
     throw definitionError('durable', 'is missing: a passivated actor resumes from its stored state');
   if (name.length > nameLengthMax)
     throw definitionError('name', `must have at most ${nameLengthMax} characters for keyed actors`);
-  if (historyMs !== undefined && sanitize !== undefined && typeof sanitize !== 'function')
-    throw definitionError('sanitize', optionTable.keyed.sanitize.expected);
   if (subject !== undefined) checkCustomSubject(`${subject}.send`);
   const unsupportedField = unsupportedFields.find((field) => definition[field] !== undefined);
   if (unsupportedField !== undefined)

@@ -15,6 +15,7 @@ import { canHavePages, pageToken } from '../../../storage/tokens.ts';
 import { Timeout } from '../../../timing/timeout.ts';
 import type { DrainableTasks } from '../../core/child/draining.ts';
 import { UnitStateError } from '../../core/errors.ts';
+import { describeNewerVersion } from '../../core/evolution/migration.ts';
 import { type DispatchResult, toReport } from '../../core/instance/dispatch.ts';
 import { type EventOutcome, handled, ignored, isHandled } from '../../core/messaging/envelope.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
@@ -42,7 +43,7 @@ import { decodeBatch } from './decodeBatch.ts';
 import { KeyedMachine, type MachineHost } from './keyedMachine.ts';
 import { encodeError } from './pendingReply.ts';
 import { initialViewOf } from './queries/initialView.ts';
-import { describeNewerVersion, hasDamagedStateKey, storedView } from './queries/storedActor.ts';
+import { hasDamagedStateKey, storedView } from './queries/storedActor.ts';
 import type { RecordLoader } from './recordLoader.ts';
 import { encodeView } from './remoteViews.ts';
 import { Residency, type ResidencyHost, type ResidentActor } from './residency.ts';
@@ -334,7 +335,7 @@ export class KeyedActor implements DrainableActor, ResidentActor {
     }
     const storedVersion = machine.stored.open(aheadMs + this.#clockSetBackSince(storedRecord?.clock));
     if (storedVersion > version && (partition.isShared || !mayDiscard)) {
-      record.unreadableReason = describeNewerVersion(definition, storedVersion);
+      record.unreadableReason = describeNewerVersion(storedVersion, version);
       partition.requireVersion(storedVersion);
     }
     // Check the state before the machine starts, because crash recovery would otherwise write its marks to an

@@ -52,6 +52,11 @@ test('NATS does not replace the store of a plain durable actor', async () => {
   await expect(starting).rejects.toThrow(refusal);
 });
 
+test.each([null, 7])('the namespace %j is refused, instead of being read as text', async (namespace) => {
+  const starting = async () => createSystem({ children: [], namespace: namespace as never });
+  await expect(starting()).rejects.toThrow('must be a string');
+});
+
 test('children that store nothing need no store', async () => {
   const children = [actor(defineActor({ name: 'plain', machine })), jobs(job, { isolation: 'inline' })];
   const system = await createSystem({ children, attributeErrors: false });

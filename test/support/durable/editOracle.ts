@@ -5,8 +5,9 @@
 import { expect } from 'vitest';
 import type { AnyMachineSnapshot } from 'xstate';
 import type { Store } from '../../../index.ts';
-import { collectMachines, stateNodesOf } from '../../../runtime/core/definition/machineNames.ts';
+import { stateNodesOf } from '../../../runtime/core/definition/machineNames.ts';
 import { activeStatesOf } from '../../../runtime/core/machine/xstatePrivate.ts';
+import { machinesWithin } from '../../../runtime/core/state/actorSources.ts';
 import { checkStoredActors } from '../../../runtime/durable/admin/checkStored.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { readLocalItems } from '../../../storage/embedded/storedItems.ts';
@@ -138,7 +139,7 @@ const compareAcrossEdit = async (seed: number): Promise<EditResult | undefined> 
   expect(refusal, label).toEqual(isWithheld ? undefined : stuckReason && expect.stringMatching(/its state: /));
   if (stuckReason === undefined) {
     deployed.set(site.name, edit);
-    const states = [...collectMachines(snapshot.machine)].flatMap(({ root }) => stateNodesOf(root));
+    const states = machinesWithin(snapshot.machine).flatMap(({ root }) => stateNodesOf(root));
     edit.invokes?.(states.find(({ id }) => id === site.name)?.invoke ?? []);
   } else if (!isWithheld) expect(readRecords(store), label).toEqual(before);
   // This is either the rollback, or a restart from the state that the edited machine has carried over.

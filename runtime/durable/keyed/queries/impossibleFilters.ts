@@ -1,6 +1,7 @@
 /** Warns about a `where` filter that finds nothing because of its form, such as a range or a value of the wrong type. */
+
+import { emitWarningOnce } from '../../../../protocol/warnings.ts';
 import { isStorable } from '../../../core/state/values.ts';
-import { warnOnce } from '../../../options/warnings.ts';
 import { type FieldColumn, typeOf } from './fieldColumn.ts';
 
 /** The comparison operators of common database clients. */
@@ -25,7 +26,7 @@ export const warnAboutImpossibleFilters = (
   for (const [field, expected] of Object.entries(where)) {
     const mismatch = findMismatch(expected, fields.get(field)?.types ?? []);
     if (mismatch !== undefined)
-      warnOnce(
+      emitWarningOnce(
         'ISOCHRON_FILTER_NEVER_MATCHES',
         `The filter where.${field} for '${name}'`,
         `cannot match, because ${mismatch}. \`where\` tests only for equality, so filter the returned \`fields\` for anything else.`,

@@ -121,10 +121,10 @@ export class KeyIndex implements RecordVisitor {
 
   /** Returns a page's order, and the position after which it starts. A query without an order takes its cursor's. */
   #locatePage({ order: requested, after }: KeysQuery): { readonly order: Order; readonly start: Position | undefined } {
-    const order: Order = requested === undefined ? 'key' : requested === 'oldest' ? 'oldest' : 'newest';
-    if (after === undefined || after === null) return { order, start: undefined };
-    const cursor = decodeTimeCursor(String(after));
-    if (cursor === undefined) return { order, start: this.#positionOfKey(order, String(after)) };
+    const order: Order = requested ?? 'key';
+    if (after === undefined) return { order, start: undefined };
+    const cursor = decodeTimeCursor(after);
+    if (cursor === undefined) return { order, start: this.#positionOfKey(order, after) };
     if (order === 'key' || order === cursor.order) return { order: cursor.order, start: cursor.position };
     const problem = `is a cursor of the order '${cursor.order}', so it cannot continue a list in the order '${order}'`;
     throw new DefinitionError(this.#definition.name, 'after', problem);

@@ -16,7 +16,6 @@ import {
   matchFinalState,
   matchForRestore,
   type StateEntry,
-  type StateMatch,
   type StoredFinalState,
 } from '../../../core/evolution/matchStored.ts';
 import { outlinePrefixOf } from '../../../core/evolution/outline.ts';
@@ -88,27 +87,15 @@ export const matchRecord = (
     return { ...match, done: state };
   }
   const readEntry = () => readRecordEntry(definition, token, record) as Partial<StateEntry> | undefined;
-  const unreadableMatch = (reason: string): StateMatch => ({
-    state: undefined,
-    findings: [{ severity: 'unreadable', why: reason }],
-  });
   const entry = readEntry();
   if (entry === undefined)
     return `actor.${definition.name}/${token}` in record.entries || hasDamagedStateKey(definition, token, record)
-      ? unreadableMatch('the stored state is damaged')
+      ? { findings: [{ severity: 'unreadable', why: 'the stored state is damaged' }] }
       : { findings: [] };
   const keys = readRecordEntry(definition, token, record, taskKeysSuffix) as TaskKeys | undefined;
-  const versionProblem = describeNewerVersion(definition, entry.version ?? 0);
-  const { state, ...match } =
-    versionProblem === undefined ? matchState(definition, entry, keys) : unreadableMatch(versionProblem);
+  const { state, ...match } = matchState(definition, entry, keys);
   // A failed migration may have changed the entry in place, so it is decoded again.
   return { ...match, running: state ?? decodeState(readEntry()?.state) };
-};
-
-/** Explains that a stored version is too new. A keyed actor is never migrated backwards. */
-export const describeNewerVersion = ({ durable }: MatchedDefinition, stored: number): string | undefined => {
-  const { version = 0 } = durable ?? {};
-  return stored > version ? `the stored state is of the later version ${stored}, not ${version}` : undefined;
 };
 
 /** A reader that stores nothing must not show a value that the actor will not keep. */

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { createMachine, setup } from 'xstate';
 import { z } from 'zod';
-import { actor, defineActor, keyed, singleton, task } from '../../../../index.ts';
+import { type ActorWorld, actor, defineActor, keyed, singleton, task } from '../../../../index.ts';
 import { createDeployment, storageKinds } from '../../../support/durable/deployment.ts';
 
 const machine = createMachine({
@@ -42,9 +42,8 @@ describe.each(storageKinds)('on %s', (kind) => {
 
     test('rejects if the event has failed, or the system has stopped', async () => {
       const { send, stop, ref } = await setUp();
-      if (isQueued)
-        await expect(send('add', { url: new URL('http://app') })).rejects.toMatchObject(failure('unsendable'));
-      else await expect(send('crash')).rejects.toMatchObject(failure('crashed'));
+      await expect(send('add', { url: new URL('http://app') })).rejects.toMatchObject(failure('unsendable'));
+      if (!isQueued) await expect(send('crash')).rejects.toMatchObject(failure('crashed'));
       expect(await send('add')).toBe(true);
       await stop();
       await expect(ref.send({ type: 'add' })).rejects.toMatchObject(failure('stopped'));
@@ -83,6 +82,18 @@ describe.each(storageKinds)('on %s', (kind) => {
     await clock.advance(1_000);
     expect((await settle(system.peek(cashier, 'a')))?.value).toBe('failed');
   });
+});
+
+test('a send to a keyed actor rejects if its sender has already exited', async () => {
+  const worlds: ActorWorld[] = [];
+  const effects = (world: ActorWorld) => {
+    worlds.push(world);
+    return {};
+  };
+  const { start, settle } = createDeployment('a local store');
+  const { system } = await start([keyed(till), actor(defineActor({ name: 'cashier', machine, effects }))]);
+  await settle(system.terminateChild('cashier'));
+  await expect(worlds[0]!.actor(till, 'a').send({ type: 'add' })).rejects.toMatchObject(failure('stopped'));
 });
 
 test('a wrong address throws, but a child that has been removed does not', async () => {

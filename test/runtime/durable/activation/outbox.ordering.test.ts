@@ -29,7 +29,7 @@ const setUp = (overrides: Partial<ActorRouter> = {}) => {
   };
   const waits = new WaitMonitor(world, 'node/order', 'order');
   const hooks = { maySend: () => true, onChange: () => {}, checkSpace: () => {}, timeSlices: getTimeSlices(clock) };
-  const outbox = new Outbox({ ...world, ...hooks, router, waits, fence: undefined, hasBroker: false }, undefined);
+  const outbox = new Outbox({ ...world, ...hooks, router, waits, fence: undefined }, undefined);
   const commit = async (meanwhile = () => {}): Promise<void> => {
     outbox.acceptDispatch();
     outbox.beginCommit();

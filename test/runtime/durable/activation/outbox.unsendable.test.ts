@@ -58,7 +58,7 @@ describe.each(storageKinds)('on %s', (kind) => {
     return { system, settle, clock, forward };
   };
 
-  const receivers: Forward['to'][] = kind === 'a broker' ? ['keyed', 'job', 'singleton'] : ['keyed', 'job'];
+  const receivers: Forward['to'][] = ['keyed', 'job', 'singleton'];
   test.each(receivers)('an action fails if its event to a %s receiver cannot be stored', async (to) => {
     const { system, settle, forward } = await setUp();
     expect(await forward(to, 'plain')).toBe(true);
@@ -68,13 +68,6 @@ describe.each(storageKinds)('on %s', (kind) => {
     const { letters } = await settle(system.deadLettersOf(sender).list());
     expect(letters.map(({ event }) => event.payload)).toEqual(['unstorable', 'oversized']);
   });
-
-  if (kind !== 'a broker')
-    test('a singleton without a broker receives an unstorable event from memory', async () => {
-      const { system, settle, forward } = await setUp();
-      expect(await forward('singleton', 'unstorable')).toBe(true);
-      expect((await settle(system.actor(audit).snapshot())).context).toEqual({ count: 1 });
-    });
 
   test("XState's internal stop event neither finishes a keyed actor nor resets a singleton", async () => {
     const { system, settle, clock } = await setUp();
