@@ -34,7 +34,7 @@ const adviceFor = (name: string, knownOptions: KnownOptions, prefix: string): st
   if (home !== undefined) return `it belongs in ${home}(definition, { ${name} })`;
   const nearest = nearestName(name, knownOptions);
   return nearest === undefined
-    ? `remove it (the options are ${Object.keys(knownOptions).join(', ')})`
+    ? `remove \`${name}\` (the options are ${Object.keys(knownOptions).join(', ')})`
     : `the nearest option is ${prefix}${nearest}`;
 };
 

@@ -120,7 +120,7 @@ const nats: OptionRule = {
     user: anything,
     pass: withSynonyms(anything, 'password'),
     token: anything,
-    tls: anything,
+    tls: group({ caFile: text, ca: text, name: text, certFile: text, keyFile: text, fingerprints: stringList }),
     insecure: anything,
     inboxPrefix: anything,
     whenAway: oneOf('wait', 'fail'),

@@ -21,7 +21,7 @@ export interface Envelope {
   readonly receiver?: ActorPath | undefined;
   /** Whether the event is a resent dead letter, which counts as handled only if it takes a transition or is deferred. */
   readonly isResent?: boolean | undefined;
-  /** Whether the event has a caller, who must not be told that it was handled if every guard rejects it. */
+  /** Set for a keyed actor or a singleton, whose senders must not be told that a rejected event was handled. */
   readonly needsTransition?: boolean | undefined;
   /** Whether the sender wants to know what the event did. A sender on this thread also sets `onReport`. */
   readonly wantsReport?: boolean | undefined;

@@ -101,7 +101,7 @@ export const envelopeOf = (batch: Batch, index: number, deliveryId = eventIdOf(b
   id: batch.resent?.originalId?.replace(deferredSuffix, '') ?? deliveryId,
   receiver: batch.resent?.receiver,
   isResent: isResentDeadLetter(deliveryId),
-  needsTransition: batch.origins === undefined,
+  needsTransition: true,
   wantsReport: batch.onDispatched !== undefined,
 });
 

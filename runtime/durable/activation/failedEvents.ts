@@ -46,7 +46,7 @@ export interface Failure extends FailedEvent {
 export const ignoredEventOf = ({ machine }: AnyDefinition, event: AnyEventObject, id: string): Failure => {
   const letter = { event, id, reason: 'invalid', eviction: 'first' } as const;
   if (hasEventType(machine, event.type))
-    return { ...letter, error: 'the actor ignored this event, because its state does not handle it', isExpected: true };
+    return { ...letter, error: 'the actor ignored this event, because no transition accepted it', isExpected: true };
   return { ...letter, error: 'the machine that received this event does not know its type' };
 };
 

@@ -31,7 +31,6 @@ import { copyRequest } from '../../core/messaging/copyEvent.ts';
 import type { ActorRouter, EventOrigin, PoolFinder, StoredEvent } from '../../core/messaging/recipient.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import type { World } from '../../world/world.ts';
-import { recordBytesMax } from '../record.ts';
 import { valueFromBytes, valueToBytes } from '../valueBytes.ts';
 import { createOutboxPool, neverSettle } from './outboxPool.ts';
 import { OutgoingCalls } from './outgoingCalls.ts';
@@ -57,7 +56,7 @@ export interface OutboxOptions extends Pick<World, 'clock' | 'random' | 'tracing
 const retryBackoff = { minMs: 500, maxMs: 5_000, factor: 1.2 };
 /** The size of a stored entry without its event and its receiver. */
 const entryOverheadBytes = 40;
-/** A larger event would not fit into a message, so it bypasses the outbox. */
+/** A larger event would not fit into a message. */
 const eventBytesMax = 900_000;
 /** Deliveries to this many receivers start together, before the others wait for a time slice. */
 const receiversPerTurn = 64;
@@ -135,7 +134,7 @@ export class Outbox {
     const { router } = this.#options;
     const isInAction = (): boolean => effect() === '';
     const checkSendable = (id: string, event: AnyEventObject): void => {
-      if (router.lastingPlace?.(id) !== undefined) valueToBytes(event, 'event', recordBytesMax);
+      if (router.lastingPlace?.(id) !== undefined) valueToBytes(event, 'event', eventBytesMax);
     };
     const send: ActorRouter['send'] = (id, event, definition) => {
       // `lastingPlace` returns an address that stays valid in other processes. Only a durable receiver has one.
@@ -408,7 +407,7 @@ const tryEncodeEvent = (event: AnyEventObject): Uint8Array | undefined => {
   try {
     return valueToBytes(event, 'event', eventBytesMax);
   } catch {
-    // The event then bypasses the outbox, and `checkSendable` or the ordinary router reports why it cannot be sent.
+    // An action then fails in `checkSendable`. A task's event needs no outbox, and takes the ordinary route.
     return undefined;
   }
 };

@@ -112,8 +112,13 @@ test.each([
 
 test('an option without a similar name is to be removed', async () => {
   await expect(createSystem({ children: [], strict: true } as never)).rejects.toThrow(
-    'strict is not an option; remove it',
+    'strict is not an option; remove `strict`',
   );
+});
+
+test.each([{ cafile: 'ca.pem' }, { rejectUnauthorized: false }])('the TLS setting %o is refused', async (tls) => {
+  const start = async () => createSystem({ children: [], nats: { servers: 'nats://127.0.0.1:1', tls } } as never);
+  await expect(start()).rejects.toThrow(`nats.tls.${Object.keys(tls)[0]} is not an option`);
 });
 
 test('options that are not an object are refused', () => {

@@ -111,7 +111,7 @@ export const durableActorEvents = {
   ),
   schedule_ignored: info("<actor> ignored the scheduled event '<event>', which its state[ '<state>'] does not handle"),
   work_abandoned: error(
-    "<actor> cannot restart its interrupted child '<child>', because the child's logic or input was not stored. The actor stays in its current state, and a dead letter was recorded",
+    "<actor> did not restart its interrupted child '<child>', which is not listed in restore.idempotent, or whose logic or input was not stored. The actor stays in its current state, and a dead letter was recorded",
   ),
   task_interrupted: warn(
     '<unit> had to stop or move before its task or job finished. Raise the shutdown option of its keyed(), singleton() or jobs()',

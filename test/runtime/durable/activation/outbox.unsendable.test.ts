@@ -9,14 +9,19 @@ import { wasHandled } from '../../../support/durable/sends.ts';
 const durable = { version: 1 };
 const counting = createMachine({
   context: { count: 0 },
-  on: { add: { actions: assign({ count: ({ context }) => context.count + 1 }) } },
+  on: {
+    add: {
+      guard: ({ event }) => event.data !== 'rejected',
+      actions: assign({ count: ({ context }) => context.count + 1 }),
+    },
+  },
 });
 const stock = defineActor({ name: 'stock', durable, machine: counting });
 const audit = defineActor({ name: 'audit', durable, machine: counting });
 const mail = defineJob({ name: 'mail', run: (_: unknown) => {} });
 
 class Money {}
-const payloads = { plain: 1, unstorable: new Money(), oversized: 'x'.repeat(1_100_000) };
+const payloads = { plain: 1, rejected: 'rejected', unstorable: new Money(), oversized: 'x'.repeat(950_000) };
 
 interface Forward {
   readonly type: 'forward';
@@ -67,6 +72,17 @@ describe.each(storageKinds)('on %s', (kind) => {
     expect((await settle(system.peek(sender, 'a')))?.context).toEqual({ count: 1 });
     const { letters } = await settle(system.deadLettersOf(sender).list());
     expect(letters.map(({ event }) => event.payload)).toEqual(['unstorable', 'oversized']);
+  });
+
+  test.each([
+    ['keyed', stock],
+    ['singleton', audit],
+  ] as const)('an event that every guard of a %s receiver rejects becomes its dead letter', async (to, receiver) => {
+    const { system, settle, clock, forward } = await setUp();
+    for (const payload of ['plain', 'rejected'] as const) await forward(to, payload);
+    await clock.advance(1_000);
+    const { letters } = await settle(system.deadLettersOf(receiver).list());
+    expect(letters).toMatchObject([{ reason: 'invalid', event: { data: 'rejected' } }]);
   });
 
   test("XState's internal stop event neither finishes a keyed actor nor resets a singleton", async () => {
