@@ -84,7 +84,7 @@ test('dead-letters lists each unresolved letter once, and a resend that fails ag
     const { unresolved } = JSON.parse((await cli.call('dead-letters', '--json')).stdout);
     return unresolved.map(({ to }: { to: string }) => to).sort();
   };
-  await textOf('send inline crash');
+  await textOf('send inline crash', 3);
   await textOf('dead-letters order --discard 1 --key A-1', 4);
   await textOf('dead-letters fax --resend all', 1);
   await textOf('dead-letters order --resend all', 1);

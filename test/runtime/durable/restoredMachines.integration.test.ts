@@ -45,17 +45,18 @@ const workflow = (steps: string[]): AnyStateMachine => {
       return result();
     });
   const isFirstShipment = (): boolean => steps.filter((name) => name === 'ship').length === 1;
+  const ship = step('ship', async () => isFirstShipment() && new Promise(() => {}));
   const checkout = createMachine({
     initial: 'charging',
     states: {
       charging: { invoke: { src: step('charge', async () => {}), onDone: 'shipping' } },
       shipping: {
         entry: sendParent({ type: 'charged' }),
-        invoke: { src: step('ship', async () => isFirstShipment() && new Promise(() => {})), onDone: 'done' },
+        invoke: { src: 'ship', onDone: 'done' },
       },
       done: { type: 'final' },
     },
-  });
+  }).provide({ actors: { ship } });
   const tally = createMachine({
     context: { n: 0 },
     on: { count: { actions: assign({ n: ({ context }) => context.n + 1 }) } },
@@ -91,7 +92,7 @@ test.each(['keyed', 'singleton'] as const)(
       name: `order-${kind}`,
       machine: workflow(steps),
       durable: { version: 1 },
-      restore: { idempotent: [] },
+      restore: { idempotent: ['ship'] },
     });
     // The first shipment never finishes, so the stop waits for all of this time.
     const shutdown = 1_000;

@@ -117,7 +117,7 @@ test('folders sync in an account that requires max_bytes, on a server with a sma
 test('a state that exceeds a small max_payload fails only its own event', async () => {
   const { system } = await start({ servers: await serverWith('max_payload: 64KB') });
   const actor = system.actor(order, 'a');
-  expect(await actor.send({ type: 'add', text: 'x'.repeat(100_000) })).toBe(false);
+  await expect(actor.send({ type: 'add', text: 'x'.repeat(100_000) })).rejects.toThrow('crashed');
   const text = 'x'.repeat(5_000);
   // The history of these events does not fit into one record.
   const results = await Promise.all(Array.from({ length: 40 }, () => actor.send({ type: 'add', text })));

@@ -63,8 +63,9 @@ const setUp = async (kind: StorageKind) => {
 };
 
 const handledTypes = ['touch', 'early'];
-const throwingTypes = ['object', 'crash'];
-const types = [...handledTypes, ...throwingTypes, 'unknown', 'guarded', 'invalid', 'objectInGuard'];
+/** XState wraps the error of a guard, so even a business error is a crash there. */
+const throwingTypes = ['object', 'objectInGuard', 'crash'];
+const types = [...handledTypes, ...throwingTypes, 'unknown', 'guarded', 'invalid'];
 const calls = fc.array(
   fc.oneof(
     fc.record({ call: fc.constantFrom('send', 'request'), type: fc.constantFrom(...types) }),
@@ -84,8 +85,7 @@ describe.each(storageKinds)('on %s', (kind) => {
           // An action that throws restarts an existing actor, and so repeats its task. That is not the subject here.
           const creatorIndex = drawn.findIndex(({ call, type }) => call === 'create' || handledTypes.includes(type));
           const steps = drawn.filter(
-            ({ type }, index) =>
-              creatorIndex < 0 || index <= creatorIndex || !['objectInGuard', ...throwingTypes].includes(type),
+            ({ type }, index) => creatorIndex < 0 || index <= creatorIndex || !throwingTypes.includes(type),
           );
           const ref = system.actor(tenant, 'a');
           ref.subscribe(() => {});
@@ -101,10 +101,7 @@ describe.each(storageKinds)('on %s', (kind) => {
           await clock.advance(3_000);
 
           const count = creatorIndex < 0 ? 0 : 1;
-          // Only a request can be refused with a guard's error. For `send`, that error is a crash.
-          const thrownCount = steps.filter(
-            ({ call, type }) => throwingTypes.includes(type) || (call === 'send' && type === 'objectInGuard'),
-          ).length;
+          const thrownCount = steps.filter(({ type }) => throwingTypes.includes(type)).length;
           expect(ran).toEqual({ entry: count + thrownCount, task: count, timer: count });
           expect((await settle(system.peek(audit, 'all')))?.context.count ?? 0).toBe(count);
           expect((await settle(system.keys(tenant))).total).toBe(count);
