@@ -49,10 +49,6 @@ export const nodeMetrics = {
     code: 'error code',
   }),
   keys_damaged_total: counter('Stored keys and enrolments that were found to be corrupt.'),
-  keys_without_forward_secrecy_total: counter(
-    'Key requests that were refused because they had no `replyKey`, and so no forward secrecy.',
-    { outcome: 'always `refused`' },
-  ),
   leads: gauge('1 while this node is the leader, otherwise 0.'),
   members_away: gauge('Other members that this node cannot reach.'),
   members_connected: gauge('Other members that this node can reach.'),

@@ -134,12 +134,6 @@ export const parametersSchema = z.strictObject({
     .describe(
       'Refuse keys that do not depend on a channel measurement, and tokens for such keys. Set it only after every node has been upgraded from version 0.5 or earlier.',
     ),
-  onlyForwardSecretKeys: z
-    .boolean()
-    .optional()
-    .describe(
-      'Refuse to exchange device keys without forward secrecy. Set it only after every node and client has been upgraded from version 0.7 or earlier.',
-    ),
   pilotPlan: pilotPlanSchema,
   ledger: ledgerParametersSchema,
   onlySealedSecrets: z
@@ -164,8 +158,8 @@ export const labParameters: Parameters = createLabPreset();
 export const presets = { lab: labParameters, field: fieldParameters } as const;
 export type Preset = keyof typeof presets;
 
-/** Unused parameters from version 0.1, which existing files may still contain. */
-const obsoleteParameters: ReadonlySet<string> = new Set(['presenceIntervalMs', 'presenceWindowMs']);
+/** Removed parameters, which existing files and memberships may still contain. */
+const obsoleteParameters = new Set(['presenceIntervalMs', 'presenceWindowMs', 'onlyForwardSecretKeys']);
 
 /** Returns how many epochs keys stay valid after their own epoch: the tolerance, but at least one. */
 export const keyRetentionEpochs = ({ epochTolerance }: Pick<Parameters, 'epochTolerance'>): number =>

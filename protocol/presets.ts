@@ -32,7 +32,6 @@ export const createFieldPreset = () => ({
   subcarrierCount: 64,
   quantizationAlpha: 0.8,
   onlyMeasuredKeys: false,
-  onlyForwardSecretKeys: false,
   pilotPlan: { frameDurationMs: 10, slotsPerFrame: 10, pilotSlots: [0, 5] },
   ledger: ledgerParametersSchema.parse({}),
   onlySealedSecrets: true,

@@ -44,7 +44,6 @@ const directNames = [
   'delivery.remove',
   'delivery.repair',
   'delivery.request',
-  'delivery.reseal',
   'delivery.reshare',
   'delivery.restore',
   'delivery.retry',

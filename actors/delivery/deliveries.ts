@@ -117,7 +117,6 @@ export const deliveries = defineNodeActor({
     'delivery.create': instrumentedHandler(world, 'delivery.create'),
     'delivery.keys': instrumentedHandler(world, 'delivery.keys'),
     'delivery.deposit': instrumentedHandler(world, 'delivery.deposit'),
-    'delivery.reseal': instrumentedHandler(world, 'delivery.reseal'),
     'delivery.request': instrumentedHandler(world, 'delivery.request'),
     'delivery.batch': instrumentedHandler(world, 'delivery.batch'),
     'delivery.confirm': instrumentedHandler(world, 'delivery.confirm'),

@@ -264,34 +264,9 @@ const readKeySignature = (tables: Tables, clientId: string, publicKey: Uint8Arra
   };
 };
 
-/** Stores a share that a workstation of release 0.10 has sealed again because its holder has a new key. */
-export const reseal = async (
-  server: ServerContext,
-  { delivery_id: deliveryId, public_key, sealed_at: sealedAt, share }: VerbRequest<'delivery.reseal'>,
-): Promise<VerbReply<'delivery.reseal'>> => {
-  const { records, tables } = server;
-  const publicKey = fromBase64(public_key);
-  return tables.write(() => {
-    const delivery = records.findDelivery(deliveryId);
-    const metadata = readSealMetadata(tables, deliveryId);
-    if (delivery === undefined || metadata === undefined)
-      throw new DeliveryError('DELIVERY_UNKNOWN', `no client-sealed delivery with ID ${deliveryId} exists`);
-    const client = records.findClient(delivery.clientId);
-    if (client === undefined || !equalBytes(client.publicKey, publicKey))
-      throw new DeliveryError('KEY_MISMATCH', `'${delivery.clientId}' is registered with another key`);
-    if (delivery.status === 'CONFIRMED' || delivery.status === 'DELIVERED')
-      throw new DeliveryError('WRONG_STATE', `delivery ${deliveryId} is ${delivery.status}`, {
-        status: delivery.status,
-      });
-    records.replaceSealedShare(delivery, fromBase64(share), sealedAt);
-    putSealMetadata(server, { ...metadata, deliveryId, publicKey });
-    return { delivery_id: deliveryId };
-  });
-};
-
 /**
- * Copies re-encrypted shares into a database backup that is being restored. If a holder's key was replaced after the
- * backup was taken, the share in the backup is still encrypted for the old key.
+ * Copies the shares that release 0.10 or earlier has re-encrypted into a backup that is being restored. If a holder's
+ * key was replaced after the backup was taken, the share in the backup is still encrypted for the old key.
  */
 export const preserveResealedShares = ({ tables }: ServerContext, restoredTables: Tables): void => {
   const sql = `SELECT public_key, digest, origin, encrypted_share, sealed_at, sealing.delivery_id

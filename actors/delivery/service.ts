@@ -12,7 +12,7 @@ import type { GivenReply, VerbReply, VerbRequest } from '../../protocol/verbs.ts
 import type { HistogramSeries } from '../../runtime/world/world.ts';
 import { listEvents, recordEvent, trimEvents } from './auditLog.ts';
 import { listHolders, registerClient, removeClient } from './clients.ts';
-import { deleteAbandonedUploads, handleDeposit, handleSecretRequest, listClientKeys, reseal } from './deposits.ts';
+import { deleteAbandonedUploads, handleDeposit, handleSecretRequest, listClientKeys } from './deposits.ts';
 import { refreshLiveDeliveries } from './liveProgress.ts';
 import { countOverdueProofs, requestProofs, toListEntry } from './proofs.ts';
 import { advanceReshares, contribute, handleReshare } from './resharing.ts';
@@ -42,7 +42,6 @@ export const handlers: {
   'delivery.create': createBackup,
   'delivery.keys': listClientKeys,
   'delivery.deposit': handleDeposit,
-  'delivery.reseal': reseal,
   'delivery.request': sendShare,
   'delivery.batch': sendShares,
   'delivery.confirm': handleConfirmation,

@@ -1,7 +1,4 @@
-/**
- * Both ends of a key request on a node (`protocol/identity/keyTransport.ts`), and the refusal of requests in the old
- * form, which has no forward secrecy. Each is counted and reported with its peer, so that an operator can find it.
- */
+/** Both ends of a key request on a node (`protocol/identity/keyTransport.ts`). */
 import { toHex } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import {
@@ -13,48 +10,20 @@ import {
 import type { SealRecipient } from '../../protocol/identity/seal.ts';
 import type { GetRequest, KeyDescription, KeyMaterialReply } from '../../protocol/identity/verbs.ts';
 import type { Member } from '../../protocol/membership/types.ts';
-import { memo } from '../../runtime/world/memory.ts';
 import { membersFact } from '../facts.ts';
 import type { NodeActorWorld } from '../world.ts';
 import type { KeyMaterial } from './epochKeys.ts';
 import { linkSecret } from './fleet.ts';
 
-export type KeyExchangeWorld = Pick<
-  NodeActorWorld,
-  'clock' | 'config' | 'identity' | 'log' | 'memory' | 'metrics' | 'random'
-> & { readonly facts: Pick<NodeActorWorld['facts'], 'get'> };
+export type KeyExchangeWorld = Pick<NodeActorWorld, 'identity' | 'memory' | 'random'> & {
+  readonly facts: Pick<NodeActorWorld['facts'], 'get'>;
+};
 
 /** Returns this node's long-term key-exchange key, in the form that decrypts data that was sealed for it. */
 export const ownRecipient = ({ facts, identity }: Pick<KeyExchangeWorld, 'facts' | 'identity'>): SealRecipient => ({
   publicKey: facts.get(membersFact)?.byName(identity.name)?.kexKey ?? new Uint8Array(),
   agree: (key) => identity.agree(key),
 });
-
-// ── The old form ──
-
-/** When each peer last tried the old form, on the monotonic clock. */
-const oldFormUses = memo('keys.oldFormUses', () => new Map<string, number>());
-/** A peer is reported for this long after its last exchange in the old form, and for at least two epochs. */
-const reportedMsMin = 600_000;
-
-type ReportWorld = Pick<KeyExchangeWorld, 'clock' | 'config' | 'memory'>;
-
-const isRecent = ({ clock, config }: ReportWorld, usedAtMs = Number.NEGATIVE_INFINITY): boolean =>
-  clock.elapsed() - usedAtMs < Math.max(reportedMsMin, 2 * config.parameters.epochDurationMs);
-
-/** Returns the peers that have recently tried to exchange keys with this node in the old form. */
-export const oldFormPeers = (world: ReportWorld): readonly string[] =>
-  [...oldFormUses.of(world)].flatMap(([peer, usedAtMs]) => (isRecent(world, usedAtMs) ? [peer] : [])).sort();
-
-/** Counts an attempt to use the old form, logs the peer's first one, and returns the refusal. */
-export const refuseOldForm = (world: KeyExchangeWorld, peer: string): OldFormRefusedError => {
-  world.metrics.count('keys_without_forward_secrecy_total', { outcome: 'refused' });
-  if (!isRecent(world, oldFormUses.of(world).get(peer))) world.log.warn('keys_without_forward_secrecy', { peer });
-  oldFormUses.of(world).set(peer, world.clock.elapsed());
-  return new OldFormRefusedError(peer);
-};
-
-// ── Requests and replies ──
 
 /** The error is retryable, because this node or the sender soon learns of the membership change. */
 const linkSecretWithValidator = (world: KeyExchangeWorld, sealerKey: string): Uint8Array => {
@@ -95,11 +64,10 @@ export interface KeyRecipient {
  * @throws OldFormRefusedError
  */
 export const admitRecipient = (
-  world: KeyExchangeWorld,
   member: Member,
   { announce, replyKey }: Pick<GetRequest, 'announce' | 'replyKey'>,
 ): KeyRecipient => {
-  if (replyKey === undefined && !announce) throw refuseOldForm(world, member.name);
+  if (replyKey === undefined && !announce) throw new OldFormRefusedError(member.name);
   return { member, replyKey: announce ? undefined : replyKey };
 };
 

@@ -8,7 +8,7 @@ import { askVerb } from '../../bus/askVerb.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { createKeyAgreement } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import { openSecrets, sealSecrets } from '../../protocol/identity/keyTransport.ts';
+import { OldFormRefusedError, openSecrets, sealSecrets } from '../../protocol/identity/keyTransport.ts';
 import type { SealRecipient } from '../../protocol/identity/seal.ts';
 import { type KeyDescription, keysPerBatchMax } from '../../protocol/identity/verbs.ts';
 import type { Member } from '../../protocol/membership/types.ts';
@@ -19,7 +19,6 @@ import { perIncarnation } from '../perIncarnation.ts';
 import { checkReceivedKeys } from '../tokens/keys.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { findDeviceKey, linkSecret } from './fleet.ts';
-import { refuseOldForm } from './keyExchange.ts';
 import { type KeyMaterial, keyring } from './keyring.ts';
 import { optionalRequestTimeoutMs } from './peerKeys.ts';
 
@@ -134,7 +133,7 @@ export const receiveKeyBatch = (
 ): VerbReply<'keys.replicate'> => {
   const batchKey = currentBatchKey(world);
   const wantedKey = toHex(batchKey.publicKey);
-  if (sealed !== undefined && replyKey === undefined) throw refuseOldForm(world, sender.name);
+  if (sealed !== undefined && replyKey === undefined) throw new OldFormRefusedError(sender.name);
   if (sealed === undefined || replyKey !== wantedKey) return { accepted: 0, replyKey: wantedKey };
   const secrets = openSecrets(batchKey, sealed, { linkSecret: linkSecret(world, sender), descriptions });
   let accepted = 0;

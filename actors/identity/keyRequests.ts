@@ -269,7 +269,7 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
   'keys.fleet': () => describeFleet(world),
 
   'keys.get': ({ context }, request) => {
-    const recipient = admitRecipient(world, authorize(world, context.epoch, request), request.payload);
+    const recipient = admitRecipient(authorize(world, context.epoch, request), request.payload);
     const { announce: _, pseudonym, ...selector } = request.payload;
     if (pseudonym !== undefined) return serveKeysByPseudonym(world, pseudonym, selector, recipient);
     // Without a pseudonym, the schema requires the device and the epoch.
@@ -277,7 +277,7 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
   },
 
   'keys.derive': ({ context }, request) => {
-    const recipient = admitRecipient(world, authorize(world, context.epoch, request), request.payload);
+    const recipient = admitRecipient(authorize(world, context.epoch, request), request.payload);
     return serveCurrentKeys(world, 'keys.derive', request, recipient);
   },
 
@@ -291,7 +291,7 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
 
   /** The second request of a key agreement, which derives new keys from the agreed bits. */
   'keys.confirm': ({ context }, request) => {
-    const recipient = admitRecipient(world, authorizeDevice(world, context.epoch, request), request.payload);
+    const recipient = admitRecipient(authorizeDevice(world, context.epoch, request), request.payload);
     const { epoch, deviceMac } = request.payload;
     assertAgreementAllowed(world, request.payload);
     const { bits, entropy } = confirmAgreedBits(world, request.payload);

@@ -4,7 +4,6 @@
  */
 
 import { clockFact, clusterNow, membersFact, presenceFact } from '../../actors/facts.ts';
-import { oldFormPeers } from '../../actors/identity/keyExchange.ts';
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
 import { duplicateDetector, duplicateNodeText, duplicateStopReason } from '../../actors/membership/duplicateNodes.ts';
 import { describeExpiryFault } from '../../actors/membership/expiredSnapshots.ts';
@@ -168,7 +167,7 @@ export const runNodeChecks = (
   // A node that is not a member skips the remaining checks, which would all fail for that same reason.
   if (members === null) return commonChecks;
   const epoch = checkEpoch(system.facts.get(clockFact)?.synchronized);
-  if (world.identity.role !== 'validator') return [...commonChecks, epoch, ...checkForwardSecrecy(world, system)];
+  if (world.identity.role !== 'validator') return [...commonChecks, epoch];
   // Only validators need a server, because a device can receive the time over UDP.
   return [
     ...commonChecks,
@@ -184,7 +183,6 @@ export const runNodeChecks = (
     ...checkValidatorLinks(world, system, members),
     // Keys cannot be late any more, but monitoring systems may expect the check.
     checkResult('keys', undefined),
-    ...checkForwardSecrecy(world, system),
   ];
 };
 
@@ -235,14 +233,6 @@ const checkAuthorisation = ({ clock }: HealthCheckWorld, system: NodeSystem): re
   const dueRenewal = snapshot && describeDueRenewal(snapshot, clusterNow({ clock, facts: system.facts }));
   if (dueRenewal === undefined) return [];
   return [{ name: 'authorisation', ready: true, reason: `the ${dueRenewal}`, fix: renewalFix }];
-};
-
-/** Names the peers that have asked for keys without forward secrecy. The check passes, because they got none. */
-const checkForwardSecrecy = (world: HealthCheckWorld, { memory }: NodeSystem): readonly HealthCheck[] => {
-  const peers = oldFormPeers({ ...world, memory });
-  if (peers.length === 0) return [];
-  const warning = `${world.identity.name} refused to exchange device keys without forward secrecy with ${formatNameList(peers)}; upgrade the clients that use those credentials, or add replyKey to their requests`;
-  return [{ name: 'forward secrecy', ready: true, warning }];
 };
 
 /** Builds a check that fails if there is a reason, and otherwise passes. */

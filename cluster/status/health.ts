@@ -59,7 +59,6 @@ const componentByCheckName = new Map<string, ComponentName>([
   [reloadCheckName, 'routes'],
   ['signing', 'tokens'],
   ['revocations', 'tokens'],
-  ['forward secrecy', 'tokens'],
   ['radio', 'radios'],
   ['application', 'application'],
   ['ledger', 'ledger'],

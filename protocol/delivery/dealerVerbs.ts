@@ -66,18 +66,6 @@ export const dealerMethods = {
     reply: z.object({ missing: z.int().min(0).describe('Number of shares still missing.') }),
     ...operatorMethodOptions,
   },
-  'delivery.reseal': {
-    summary: "Replaces a share with one that is sealed for the client's current key.",
-    request: z.object({
-      delivery_id: deliveryId,
-      public_key: fixedBase64Schema(publicKeyBytes),
-      sealed_at: timestampSchema,
-      share: base64,
-      by: callerSchema,
-    }),
-    reply: z.object({ delivery_id: deliveryId }),
-    ...operatorMethodOptions,
-  },
   'delivery.secret': {
     summary: 'Returns the public data of a shared secret, which an administrator needs to sign a new holder set.',
     request: z.object({ backup_id: backupId }),

@@ -78,7 +78,6 @@ const policy: [callers: readonly Role[], methods: Verb[]][] = [
       'mat.grant',
       'delivery.keys',
       'delivery.deposit',
-      'delivery.reseal',
       'delivery.secret',
       'delivery.upgrade',
       'delivery.register',

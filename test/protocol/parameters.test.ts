@@ -32,8 +32,8 @@ test('an out-of-range value is rejected with the allowed range', () => {
   expect(refusal({ epochDurationMs: 500 })).toBe('epochDurationMs: must not be below beaconIntervalMs (1000)');
 });
 
-test('unused parameters from version 0.1 are accepted but not listed', () => {
-  const old = { presenceIntervalMs: 2_000, presenceWindowMs: 300_000 };
+test('removed parameters are accepted but not listed', () => {
+  const old = { presenceIntervalMs: 2_000, presenceWindowMs: 300_000, onlyForwardSecretKeys: true };
   expect(parseParameters('lab', old)).toEqual(parseParameters('lab'));
   expect(Object.keys(parametersSchema.shape)).not.toContain('presenceIntervalMs');
 });

@@ -74,24 +74,6 @@ test('`onlySealedSecrets` rejects unapproved holders, and secrets that the valid
   );
 });
 
-test('a share can be resealed only for the registered key, and only until it is delivered', async () => {
-  const { share, holder, ask } = await startValidator();
-  const received = await holder('alice').request(await share());
-  const reseal = (publicKey: Uint8Array) =>
-    verdictOf(() =>
-      ask('delivery.reseal', {
-        delivery_id: received.deliveryId,
-        public_key: toBase64(publicKey),
-        sealed_at: 1,
-        share: '',
-      }),
-    );
-  expect(await reseal(key)).toBe('KEY_MISMATCH');
-  expect(await reseal(publicKeyOf('alice'))).toBe('WRONG_STATE');
-  await holder('alice').confirm(received);
-  expect(await reseal(publicKeyOf('alice'))).toBe('WRONG_STATE');
-});
-
 test('an approval works only once, but the administrator can sign the same request again', async () => {
   const { approvalOf, ask, register } = await startValidator();
   const request = { client_id: 'alice', public_key: toBase64(publicKeyOf('alice')) };

@@ -1,18 +1,16 @@
-/** Tests that keys are sealed for one-time keys, and that the old form is refused, counted and reported. */
+/** Tests that keys are sealed for one-time keys, and that the old form is refused. */
 
 import { describe, expect, test } from 'vitest';
 import { deriveDeviceKeys } from '../../../actors/identity/deviceKeys.ts';
-import { askForKeys, oldFormPeers } from '../../../actors/identity/keyExchange.ts';
+import { askForKeys } from '../../../actors/identity/keyExchange.ts';
 import { describeKeys } from '../../../actors/identity/keyReplication.ts';
 import { keyRotation } from '../../../actors/identity/keyRotation.ts';
 import { keyring } from '../../../actors/identity/keyring.ts';
-import { runNodeChecks } from '../../../cluster/host/nodeHealth.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import { x25519Public } from '../../../protocol/crypto.ts';
 import { DecryptionError } from '../../../protocol/cryptoTypes.ts';
 import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
 import { getMemberByName } from '../../../protocol/membership/successor.ts';
-import { treeOf } from '../../support/cluster/clusterViews.ts';
 import { openReply } from '../../support/cluster/keyExchange.ts';
 import { replyKey } from '../../support/cluster/replyKey.ts';
 import { filled, firstSnapshot, macOf, TestNode } from '../../support/cluster/testNode.ts';
@@ -21,11 +19,6 @@ import { keysOf, settled } from '../../support/cluster/tokens.ts';
 const { signal } = new AbortController();
 const wanted = { deviceMac: toHex(macOf('device-1')), epoch: 10 };
 const load = (node = new TestNode()) => node.load(keyRotation, { context: { epoch: 10 } });
-const counted = ({ world }: TestNode) =>
-  world.metrics
-    .read()
-    .filter(({ name }) => name === 'keys_without_forward_secrecy_total')
-    .map(({ labels, value }) => `${value} ${labels.outcome}`);
 const kexKeyOf = (name: string) => toHex(getMemberByName(firstSnapshot, name).kexKey);
 
 describe('a reply to a request with a reply key', () => {
@@ -35,7 +28,6 @@ describe('a reply to a request with a reply key', () => {
     expect(reply).not.toHaveProperty('nonce');
     expect(keyring.of(node.world).findDerivedKeys(10, wanted.deviceMac)).toMatchObject(openReply(reply));
     expect(() => openReply(reply, 'device-2')).toThrow(DecryptionError);
-    expect(counted(node)).toEqual([]);
   });
 
   test.each<Partial<KeyMaterialReply>>([
@@ -108,33 +100,18 @@ test('the reply to an announcement has no keys, and is not in the old form', asy
     announce: true,
     replyKey: undefined,
   });
-  expect([reply.sealed, counted(node)]).toEqual(['', []]);
+  expect(reply.sealed).toBe('');
 });
 
 describe('the old form', () => {
-  const warningOf = (node: TestNode) => {
-    const { name } = node.world.identity;
-    const system = { facts: node.facts, memory: node.world.memory, tree: () => treeOf(name) };
-    const checks = runNodeChecks({ ...node.world, bus: node.connect(name) }, system, {});
-    return checks.find((check) => check.name === 'forward secrecy')?.warning;
-  };
+  const refusalOf = (peer: string) => ({ code: 'FORWARD_SECRECY_REQUIRED', details: { peer } });
 
-  const refusal = { code: 'FORWARD_SECRECY_REQUIRED' };
-
-  test.each(['keys.get', 'keys.derive', 'keys.confirm'] as const)(
-    'of %s is refused, and the health check names the peer until it has stopped',
-    async (verb) => {
-      const node = new TestNode();
-      for (const _ of [1, 2])
-        await expect(load(node).request('device-1', verb, { ...wanted, replyKey: undefined })).rejects.toMatchObject(
-          refusal,
-        );
-      expect([counted(node), keyring.of(node.world).epochs()]).toEqual([['2 refused'], []]);
-      expect(warningOf(node)).toContain('without forward secrecy with device-1');
-      await node.clock.advance(600_000);
-      expect(warningOf(node)).toBeUndefined();
-    },
-  );
+  test.each(['keys.get', 'keys.derive', 'keys.confirm'] as const)('of %s is refused', async (verb) => {
+    const node = new TestNode();
+    const reply = load(node).request('device-1', verb, { ...wanted, replyKey: undefined });
+    await expect(reply).rejects.toMatchObject(refusalOf('device-1'));
+    expect(keyring.of(node.world).epochs()).toEqual([]);
+  });
 
   test('of a reply is refused', async () => {
     const device = new TestNode('device-1');
@@ -149,7 +126,8 @@ describe('the old form', () => {
     const node = new TestNode('validator-1');
     const keys = { ...keysOf(10), deviceMac: macOf('device-1'), validatorMac: macOf('validator-2') };
     const batch = { keys: [describeKeys(node.world, keys)], sealed: 'AAAA' };
-    await expect(load(node).request('validator-2', 'keys.replicate', batch)).rejects.toMatchObject(refusal);
-    expect(oldFormPeers(node.world)).toEqual(['validator-2']);
+    await expect(load(node).request('validator-2', 'keys.replicate', batch)).rejects.toMatchObject(
+      refusalOf('validator-2'),
+    );
   });
 });

@@ -107,7 +107,7 @@ const shareNonces = () => {
 const admitOldForm = () =>
   vi
     .spyOn(keyExchange, 'admitRecipient')
-    .mockImplementation((_, member, { replyKey = toHex(member.kexKey) }) => ({ member, replyKey }));
+    .mockImplementation((member, { replyKey = toHex(member.kexKey) }) => ({ member, replyKey }));
 
 test.each<[string, simulation.Invariant, () => unknown, RegExp]>([
   ['past keys: erasure', pastKeysStaySecret, keepSecrets, /its disk reveals/],

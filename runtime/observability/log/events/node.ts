@@ -81,7 +81,6 @@ export const identityEvents = {
   keys_rotated: info('the keys of <devices> devices were derived for the epoch <epoch>', { fields: ['home'] }),
   keys_not_derived: warn('keys could not be derived (<reason>): <error>'),
   keys_damaged: error('the stored keys in <key> are damaged, and are ignored'),
-  keys_without_forward_secrecy: warn('<peer> was refused, because it asked for device keys without forward secrecy'),
   old_keys_not_removed: warn(
     'the store may still hold keys that an earlier version wrote in the clear; the next start retries: <error>',
   ),

@@ -3,6 +3,7 @@ import { copyFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { putSealMetadata } from '../../../../actors/delivery/deposits.ts';
 import { ReadWriteLock } from '../../../../actors/delivery/readWriteLock.ts';
 import { transitionDelivery } from '../../../../actors/delivery/serverContext.ts';
 import { handlers, runMaintenance } from '../../../../actors/delivery/service.ts';
@@ -44,18 +45,17 @@ test('a restore keeps the current holder keys, and can be undone', async () => {
   const backup = await daily();
   const formerSecret = secrets.get('alice')![0]!;
   await register('alice');
-  // A workstation of release 0.10 seals the share again for the new key.
+  // A workstation of release 0.10 has sealed the share again for the new key.
   const sealed = records.findDeliveryForClient('alice', old)!;
   const plainShare = readShare(
     openShare(openCurve(), formerSecret, sealed.encryptedShare!, { ...sealed, timestamp: sealed.sealedAt! }),
   );
   const options = { systemKey: system.publicKey, now: 1, random: (length: number) => random.bytes(length) };
   const resealed = sealForHolder(plainShare, records.findClient('alice')!, sealed.deliveryId, options);
-  await handlers['delivery.reseal'](await desk(), {
-    delivery_id: sealed.deliveryId,
-    public_key: toBase64(resealed.publicKey),
-    sealed_at: resealed.sealedAt,
-    share: toBase64(resealed.encryptedShare),
+  const server = await desk();
+  await tables.write(() => {
+    records.replaceSealedShare(sealed, resealed.encryptedShare, resealed.sealedAt);
+    putSealMetadata(server, resealed);
   });
   const key = records.findClient('alice');
   const since = await share('since');
