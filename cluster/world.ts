@@ -52,7 +52,6 @@ import { type NodeFiles, nodePaths } from './files/nodeFiles.ts';
 import { readBytes } from './files/read.ts';
 import { configuredServerNames, readServerFile } from './files/servers/serverFile.ts';
 import { storageServers } from './files/servers/storageServers.ts';
-import { JetStreamStart } from './jetStreamStart.ts';
 import { readLogLevel } from './logs/logLevel.ts';
 import { StorageHealth } from './storageHealth.ts';
 
@@ -241,8 +240,6 @@ const followStorageServers = (
   if (jetStream === undefined) return () => undefined;
   const configuredNames = configuredServerNames(files);
   let currentMembership: Pick<Snapshot, 'members'> = files.snapshot;
-  // A shared server without JetStream is misconfigured, so nothing waits for it.
-  if (files.config.nats.servers !== undefined) jetStream.start = new JetStreamStart(jetStream);
   jetStream.beforeOpen = async (broker, address, definition) => {
     const { expectsActors, recordTotalLoss } = await import('./totalLoss.ts');
     await recordTotalLoss({ address, broker, clock: jetStream.clock }, definition, () =>

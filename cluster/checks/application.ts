@@ -79,11 +79,6 @@ export class ApplicationMonitor implements Monitor {
     if (unreadable !== undefined) return problem('failed', `${unreadable.id}: ${unreadable.state}`, logFix);
     const pending = children.findLast((child) => child.status !== 'running' && !isStoppedOrFailed(child));
     if (pending === undefined) return children.length === 0 ? unknown('starting') : undefined;
-    if (this.#node.world.jetStream?.start?.isAwaited && this.#startup.isConfirmed)
-      return problem('failed', `${pending.id} is waiting for JetStream`, {
-        advice: 'start every validator, and check their nats-servers',
-        command: ['servers'],
-      });
     const text = `${pending.id} is ${pending.status}${pending.lastExit?.detail ? `: ${pending.lastExit.detail}` : ''}`;
     return this.#startup.isConfirmed ? problem('failed', text, logFix) : unknown(text);
   }

@@ -3,6 +3,7 @@ import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { lossAgeMaxMs } from '../../protocol/supervisor/problems.ts';
 import type { StorageObserver } from '../../storage/actorStorage.ts';
 import type { Broker } from '../../storage/broker.ts';
+import { retry } from '../../storage/retry.ts';
 import type { World } from '../world/world.ts';
 
 /** Whether durable actors use a broker (JetStream or its simulation) instead of the process's local store. */
@@ -12,15 +13,25 @@ export const hasBroker = ({ broker, jetStream }: Pick<World, 'broker' | 'jetStre
 /**
  * Runs `open` with the World's broker. The NATS client and the protocols on top of it are loaded only by applications
  * that use them.
+ * @param isWanted whether the caller still needs the storage. While it does, a validator waits for the other
+ * validators' servers, because its JetStream starts only when enough of them have joined.
  * @throws JETSTREAM_MISSING, or the errors of the connection
  */
-export const withBroker = async <T>(world: World, open: (broker: Broker) => Promise<T>): Promise<T> => {
+export const withBroker = async <T>(
+  world: World,
+  open: (broker: Broker) => Promise<T>,
+  isWanted = () => false,
+): Promise<T> => {
   const { broker, jetStream, clock } = world;
   if (broker !== undefined) return open(broker);
   if (jetStream === undefined) throw new TypeError('this World has no broker');
   const { explainOpenFailure, openBroker } = await import('../../storage/jetstream/broker.ts');
-  await jetStream.start?.wait();
-  return open(await openBroker(jetStream, clock)).catch((error: unknown) => Promise.reject(explainOpenFailure(error)));
+  const { lacksServers } = await import('../../storage/jetstream/refusals.ts');
+  const sharedBroker = await openBroker(jetStream, clock);
+  const isTransient = (error: unknown): boolean => jetStream.isPlacementManaged === true && lacksServers(error);
+  return retry(() => open(sharedBroker), { clock, isWanted, isTransient }).catch((error: unknown) =>
+    Promise.reject(explainOpenFailure(error)),
+  );
 };
 
 type MonitorWorld = Pick<World, 'clock' | 'log' | 'metrics' | 'storageHealth'>;

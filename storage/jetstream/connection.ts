@@ -49,12 +49,6 @@ export interface JetStreamSettings extends Pick<StreamOptions, 'domain' | 'maxBy
 export type OpenedDefinition = { readonly kind: 'keyed' | 'singleton'; readonly shards?: number | undefined };
 type BeforeOpen = (broker: Broker, address: ActorAddress, definition: OpenedDefinition) => Promise<void>;
 
-interface JetStreamStartup {
-  readonly isAwaited: boolean;
-  wait(): Promise<void>;
-  onNodeStarted(): void;
-}
-
 /** The part of the connection that actors may use, through World. */
 export interface JetStreamAccess extends JetStreamSettings {
   /** The server's size limit for one message, in bytes. It is known only after `open` has resolved. */
@@ -65,8 +59,6 @@ export interface JetStreamAccess extends JetStreamSettings {
   readonly clock?: Clock | undefined;
   /** @internal Runs before a definition's streams are created, so that a validator can record that they were lost. */
   readonly beforeOpen?: BeforeOpen | undefined;
-  /** @internal Set on a validator, whose server starts JetStream only when enough of the others are there. */
-  readonly start?: JetStreamStartup | undefined;
   /** Waits until a server is reachable. It always resolves with the same connection. */
   readonly open: () => Promise<NatsConnection>;
 }
@@ -176,7 +168,6 @@ export class SharedJetStream implements JetStreamAccess {
   readonly isReplicasConfigured: boolean;
   isPlacementManaged = false;
   beforeOpen: BeforeOpen | undefined;
-  start: JetStreamStartup | undefined;
   readonly maxBytes: number | undefined;
   readonly domain: string | undefined;
   readonly onUnderReplicated: WarningHandlers['onUnderReplicated'];

@@ -14,11 +14,12 @@ const limitRemedies: Readonly<Record<ExceededLimit['resource'], string>> = {
 
 /** `JSMaximumConsumersLimitErr`. This and the other codes are from `server/errors.json` of nats-server. */
 const consumerLimitCode = 10_026;
+const noPeersCode = 10_005;
 const noQuorumCode = 10_008;
 const replicasRemedy = 'start the missing servers, or lower `nats.replicas`';
 const remedyByCode: ReadonlyMap<number, string> = new Map([
   [10_002, "delete data, or raise the account's storage limit (max_file)"],
-  [10_005, `${replicasRemedy}; if the servers lack storage, reserve less with ${maxBytesOption}`],
+  [noPeersCode, `${replicasRemedy}; if the servers lack storage, reserve less with ${maxBytesOption}`],
   [noQuorumCode, 'a majority of the servers must be running and connected to each other'],
   [10_023, "free some disk space, or raise the server's max_file_store"],
   [consumerLimitCode, "raise the account's max_consumers"],
@@ -36,6 +37,13 @@ export const isConsumerLimit = (error: unknown): boolean =>
 /** Whether JetStream is enabled, but has no quorum or does not respond. */
 export const isUnavailable = (error: unknown): boolean =>
   error instanceof TimeoutError || (error instanceof JetStreamApiError && error.code === noQuorumCode);
+
+/** Whether an operation has failed because too few servers run JetStream, and not because they lack space. */
+export const lacksServers = (error: unknown): boolean => {
+  const cause = error instanceof Error ? error.cause : undefined;
+  if (cause instanceof JetStreamApiError && cause.code === noPeersCode) return !cause.message.includes('insufficient');
+  return isUnavailable(cause) || (cause instanceof Error && cause.name === 'JetStreamNotEnabled');
+};
 
 /** Whether a stream has reached its `max_bytes`. */
 export const isStreamFull = (error: unknown): boolean =>

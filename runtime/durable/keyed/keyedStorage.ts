@@ -26,7 +26,8 @@ interface StorageClient<T> {
 
 export const openKeyedStorage = <T>(settings: KeyedSettings, client: StorageClient<T>): Promise<T> => {
   const { id, world, monitor, join } = client;
-  if (hasBroker(world)) return withBroker(world, (broker) => openSharedStorage(broker, settings, client));
+  if (hasBroker(world))
+    return withBroker(world, (broker) => openSharedStorage(broker, settings, client), client.isWanted);
   const { store, clock, random, log } = world;
   const { definition, historyMs, runsHere } = settings;
   if (!runsHere) log.warn('runs_here_ignored', { unit: id });

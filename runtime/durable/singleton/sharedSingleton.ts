@@ -155,7 +155,8 @@ export class SharedSingleton implements ChildHandle {
 
   start(): void {
     const { hooks, definition } = this.#settings;
-    withBroker(this.#context.world, (broker) => this.#open(broker)).then(
+    const isWanted = (): boolean => this.#exitReason === undefined;
+    withBroker(this.#context.world, (broker) => this.#open(broker), isWanted).then(
       (storage) => {
         this.#storage = storage;
         this.#storageOpened.resolve(storage);
