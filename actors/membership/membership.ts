@@ -20,8 +20,8 @@
  * - Its ledger vote, from the next block (`nextSet` in actors/ledger/content.ts).
  * - The storage key for share deliveries. The others re-encrypt the shares (actors/delivery/keys.ts).
  *
- * While nodes before version 0.4 are running, the token key and route secret remain until `mat redeal`. `revoke` also
- * bans the member's keys permanently, and changes the route secret immediately if JetStream keeps its quorum.
+ * While nodes before version 0.4 are running, the token key and route secret remain until `mat redeal`. The member's
+ * keys are revoked permanently. For a validator, `remove` does that after the handover of its data, and `revoke` at once.
  *
  * The removed node's own service endpoint stays open, but no longer gets time, keys or tokens from the cluster.
  */

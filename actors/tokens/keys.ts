@@ -138,7 +138,7 @@ export type KeyReplyWorld = Pick<NodeActorWorld, 'config' | 'facts' | 'identity'
  * @throws KEYS_OUTDATED
  */
 const assertNotRevoked = (world: KeyReplyWorld, reply: KeyDescription): void => {
-  const { deviceKey, deviceMac, pseudonym, revocationVersion = Number.POSITIVE_INFINITY } = reply;
+  const { deviceKey, deviceMac, pseudonym, revocationVersion = 0 } = reply;
   const knownKey = findDeviceKey(world, deviceMac) ?? deviceKey;
   const isCurrent =
     revocationVersion >= (world.facts.get(membersFact)?.revocationVersion ?? 0) &&

@@ -8,26 +8,23 @@ import type { SnapshotFields } from '../../protocol/membership/types.ts';
 import { clusterPaths, readNkey } from './clusterFiles.ts';
 import { nodePaths } from './nodeFiles.ts';
 
-export interface FormerMember {
-  readonly name: string;
-  readonly role: 'validator' | 'device';
-  /** Its public keys that are not revoked. */
-  readonly keys: readonly string[];
-}
-
-/** Omits a validator that is still handing over its data, because the last step of its removal revokes it. @throws FileError */
-export const findUnrevokedMembers = (dir: string, snapshot: SnapshotFields): readonly FormerMember[] => {
+/**
+ * Returns their names and unrevoked public keys. It omits a validator that is still handing over its data, because the
+ * last step of its removal revokes it.
+ * @throws FileError
+ */
+export const findUnrevokedMembers = (dir: string, snapshot: SnapshotFields) => {
   const { members, revoked = [], tokenShares } = snapshot;
   const { node, nodes } = clusterPaths(dir);
   const knownKeys = new Set([...members.flatMap(loginKeysOf), ...revoked, ...(tokenShares?.formerKeys ?? [])]);
   const names = new Set(members.map(({ name }) => name));
-  return (existsSync(nodes) ? readdirSync(nodes) : []).flatMap((name): readonly FormerMember[] => {
+  return (existsSync(nodes) ? readdirSync(nodes) : []).flatMap((name) => {
     if (names.has(name)) return [];
-    const { matShare, memberKey, natsKey } = nodePaths(node(name));
+    const { memberKey, natsKey } = nodePaths(node(name));
     const keys = [memberKey, natsKey]
       .flatMap((file) => (existsSync(file) ? readNkey(file).publicKey : []))
       .filter((key) => !knownKeys.has(key));
-    return keys.length === 0 ? [] : [{ name, role: existsSync(matShare) ? 'validator' : 'device', keys }];
+    return keys.length === 0 ? [] : [{ name, keys }];
   });
 };
 

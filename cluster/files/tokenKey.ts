@@ -77,12 +77,6 @@ export const thresholdAdvice = (
   return `the token threshold is ${threshold} of ${validators} validators, so both sides of a network partition could issue tokens; raise it to a majority with: ${command}`;
 };
 
-/** Returns the threshold to which `mat redeal` should raise a threshold of 1 that no administrator has asked for. */
-export const findDueThreshold = (snapshot: Snapshot, threshold: number | undefined): number | undefined => {
-  const majority = defaultThreshold(validatorsOf(snapshot.members).length);
-  return threshold === 1 && majority > 1 && !snapshot.signsAlone ? majority : undefined;
-};
-
 /** Reads the threshold from a share in the cluster directory. A damaged share is skipped, so that it can be replaced. */
 export const readLocalThreshold = (dir: string, { members }: Pick<Snapshot, 'members'>): number | undefined => {
   for (const { name } of validatorsOf(members)) {

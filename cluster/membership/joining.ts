@@ -65,7 +65,7 @@ interface JoinContext {
 export const joinCluster = async (context: JoinContext): Promise<void> => {
   const { dir } = context;
   const config = readValidatedJson(nodePaths(dir).config, nodeConfigSchema);
-  const fetchedMembership = await awaitMembership(context, config, { hasCaCertificate: false });
+  const fetchedMembership = await awaitMembership(context, config);
   if (fetchedMembership !== undefined) writeMembership(dir, config, fetchedMembership);
 };
 
@@ -84,25 +84,21 @@ export const recoverDevice = async (context: JoinContext, servers?: string): Pro
   if (!isBrokenJson(membership)) return;
   onWait(`${membership} is empty or damaged; fetching it from a validator`);
   const nats = servers === undefined ? config.nats : { ...config.nats, servers: [...splitServerUrls(servers)] };
-  const fetchedMembership = await awaitMembership(context, { ...config, nats }, { hasCaCertificate: true });
+  const fetchedMembership = await awaitMembership(context, { ...config, nats });
   if (fetchedMembership !== undefined) restoreMembership(membership, fetchedMembership.envelope);
 };
-
-/** Whether the node can check the servers' certificates. A joining node learns their CA from the membership. */
-type TlsTrust = { readonly hasCaCertificate: boolean };
 
 /** Retries until a validator sends a membership that lists this node. Returns undefined if the signal aborts. */
 const awaitMembership = async (
   context: JoinContext,
   config: NodeConfigJson,
-  trust: TlsTrust,
 ): Promise<VerifiedMembership | undefined> => {
   const { clock, onWait, signal } = context;
   let lastReason = '';
   const progress: TransferProgress = {};
   for (let retries = 0; !signal.aborted; retries++) {
     try {
-      return await fetchOwnMembership(context, config, trust, progress);
+      return await fetchOwnMembership(context, config, progress);
     } catch (error) {
       if (!(error instanceof IsochronError)) throw error;
       const reason = describeJoinFailure(error);
@@ -126,14 +122,13 @@ const readFingerprints = (dir: string): readonly string[] => readText(fingerprin
 const fetchOwnMembership = async (
   { clock, dir, random }: JoinContext,
   config: NodeConfigJson,
-  { hasCaCertificate }: TlsTrust,
   progress: TransferProgress,
 ): Promise<VerifiedMembership> => {
   const problems: string[] = [];
   const servers = await resolveServers(config, undefined, (problem) => problems.push(problem));
   const { seed, publicKey } = readNkey(nodePaths(dir).natsKey);
   const { cluster, name, role, systemKey } = config;
-  const lacksCa = !hasCaCertificate && config.nats.tls === undefined && existsSync(fingerprintsFile(dir));
+  const lacksCa = isAwaitingMembership(dir) && config.nats.tls === undefined && existsSync(fingerprintsFile(dir));
   const tlsOptions = lacksCa ? { tls: { fingerprints: readFingerprints(dir) } } : tlsOption(dir, config.nats.tls);
   const busOptions = { cluster, node: name, role, clock, random, verbs, ...tlsOptions };
   const { connectNats } = await import('../../bus/nats/transport.ts');

@@ -14,10 +14,8 @@ import {
   backupId,
   base64Length,
   clientNameSchema,
-  deliveryId,
   fixedBase64Schema,
   operatorMethodOptions,
-  timestampSchema,
   validatorMethodOptions,
 } from './fields.ts';
 import { publicKeyBytes, sharesMax, sharesMin } from './limits.ts';

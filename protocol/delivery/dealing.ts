@@ -47,7 +47,7 @@ interface SealOptions {
 
 /**
  * Encrypts a share for its holder, and computes the values that let validators verify its delivery.
- * @param deliveryId a new ID for a new delivery, or the existing ID when resealing for a holder's new key
+ * @param deliveryId a new ID for a new delivery, or the existing ID when a stored share is upgraded
  */
 export const sealForHolder = (
   share: Pick<Share, 'backupId' | 'bytes' | 'index'>,

@@ -62,7 +62,7 @@ import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { FolderSync } from './nodeFolder.ts';
-import { warnAboutIgnoredParameters } from './unsignedParameters.ts';
+import { warnAboutUnsignedParameters } from './unsignedParameters.ts';
 
 /** Restarts the node in this process whenever its identity changes, because it may have no service manager. */
 export const run = async (context: Context, args: Arguments<'node'>): Promise<ExitCode | undefined> => {
@@ -100,7 +100,7 @@ const runNode = async (context: Context, args: Arguments<'node'>, restart: () =>
   if (signal.aborted) return exitCodes.ok;
   const files = await readFilesToStart(dir);
   installNewerCa(files, (message) => context.output.warn(message));
-  if (!parent.isPresent) warnAboutIgnoredParameters(context, files);
+  if (!parent.isPresent) warnAboutUnsignedParameters(context, files, files.snapshot);
   const nodeRuntime = await openNodeRuntime(files, context, args, parent.isPresent);
   const { askOwnNode, urls, world } = nodeRuntime;
   const { log } = world;
@@ -131,7 +131,6 @@ const runNode = async (context: Context, args: Arguments<'node'>, restart: () =>
   system.start().then(
     async () => {
       log.info('started', { name });
-      world.jetStream?.start?.onNodeStarted();
       releaseYoungGeneration();
       saveCompileCache();
       // The parent expects heartbeats from now on, so the watchdog must already be sending them.

@@ -2,7 +2,6 @@
  * Starts a whole cluster on this machine, for `isochron up` and `isochron tour`. Each running cluster has a record in
  * the user's state directory, through which other commands find it.
  */
-
 import { existsSync } from 'node:fs';
 import { BusOptionError, NatsServerMissingError } from '../../../bus/errors.ts';
 import { type ClusterRecord, ClusterRecords } from '../../../cluster/clusterRecords.ts';

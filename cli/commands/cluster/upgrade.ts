@@ -25,6 +25,7 @@ import {
   migrateToServerPerValidator,
   revertToSingleServer,
 } from '../../../cluster/files/servers/serverLayout.ts';
+import { thresholdAdvice } from '../../../cluster/files/tokenKey.ts';
 import { writeFilesAtomic } from '../../../cluster/files/write.ts';
 import { commandFor, findCluster } from '../../../cluster/findCluster.ts';
 import { pushToNode } from '../../../cluster/membership/heldMembership.ts';
@@ -35,7 +36,6 @@ import { findDeniedMethods, renewPermissions } from '../../../cluster/status/sin
 import { hasOutdatedSyncSetting, inspectClusterStorage } from '../../../cluster/status/storage.ts';
 import { ignoreIsochronError } from '../../../protocol/errors.ts';
 import { validatorNamesOf } from '../../../protocol/membership/types.ts';
-import { defaultThreshold } from '../../../protocol/tokens/groupKey.ts';
 import type { Arguments } from '../../arguments.ts';
 import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
@@ -123,24 +123,19 @@ const planUpgrade = async (membership: Membership) => {
 
 /** Returns the improvements that are the administrator's decision, so that they do not fail the command. */
 const collectNotices = async (context: Context, membership: Membership): Promise<readonly string[]> => {
-  const { connection, currentMembership, files } = membership;
-  const command = (...words: string[]): string => commandFor(context, files.dir, words);
-  const missingServerCount = connection ? countMissingServers(files, currentMembership.snapshot) : 0;
-  const notices: string[] = [];
-  if (missingServerCount > 0)
-    notices.push(
-      `${missingServerCount} validators share one nats-server, which is a single point of failure. Give each its own with: ${command('upgrade', '--own-servers')}`,
-    );
-  for (const { name, role } of findUnrevokedMembers(files.dir, currentMembership.snapshot))
-    notices.push(
-      `The former ${role} ${name} is not revoked. To revoke all former members, which also ends all current tokens, run: ${command('mat', 'redeal', '--revoke')}`,
-    );
-  const majority = defaultThreshold(validatorNamesOf(currentMembership.snapshot).length);
-  if (majority > 1 && !currentMembership.snapshot.signsAlone && (await observeThreshold(membership)) === 1)
-    notices.push(
-      `Any one validator can sign tokens alone. Require a majority with: ${command('mat', 'redeal', '--threshold', String(majority))}`,
-    );
-  return notices;
+  const { connection, files } = membership;
+  const { snapshot } = membership.currentMembership;
+  const command = (words: readonly string[]): string => commandFor(context, files.dir, words);
+  const missingServerCount = connection ? countMissingServers(files, snapshot) : 0;
+  const formerNames = findUnrevokedMembers(files.dir, snapshot).map(({ name }) => name);
+  const threshold = snapshot.signsAlone ? undefined : await observeThreshold(membership);
+  return [
+    missingServerCount > 0 &&
+      `${missingServerCount} validators share one nats-server, which is a single point of failure. Give each its own with: ${command(['upgrade', '--own-servers'])}`,
+    formerNames.length > 0 &&
+      `These former members are not revoked: ${formerNames.join(', ')}. To revoke them, which also ends all current tokens, run: ${command(['mat', 'redeal', '--revoke'])}`,
+    threshold && thresholdAdvice({ threshold, validators: validatorNamesOf(snapshot).length }, command),
+  ].filter((notice) => typeof notice === 'string');
 };
 
 /** Saves and sends the membership with the parameters. Returns undefined, after a warning, if the nodes lack it. */

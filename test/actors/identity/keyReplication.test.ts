@@ -1,5 +1,7 @@
 /** Tests that keys reach the other validators in batches, and that revocations apply to every entry of a batch. */
+
 import { expect, test } from 'vitest';
+import { membersFact } from '../../../actors/facts.ts';
 import { describeKeys, receiveKeyBatch, replicateKeys } from '../../../actors/identity/keyReplication.ts';
 import { keyRotation } from '../../../actors/identity/keyRotation.ts';
 import { type KeyMaterial, keyring } from '../../../actors/identity/keyring.ts';
@@ -7,7 +9,8 @@ import { revocations } from '../../../actors/tokens/revocations.ts';
 import { fromHex } from '../../../protocol/bytes.ts';
 import { sealSecrets } from '../../../protocol/identity/keyTransport.ts';
 import type { KeyDescription } from '../../../protocol/identity/verbs.ts';
-import { getMemberByName } from '../../../protocol/membership/successor.ts';
+import { getMemberByName, withRevokedMember } from '../../../protocol/membership/successor.ts';
+import { Members } from '../../../protocol/membership/types.ts';
 import { banId } from '../../../protocol/tokens/mats.ts';
 import { linkSecretOf } from '../../support/cluster/keyExchange.ts';
 import { filled, firstSnapshot, macOf, TestNode } from '../../support/cluster/testNode.ts';
@@ -93,6 +96,13 @@ test.each<[string, KeyMaterial, Partial<KeyDescription>]>([
   revocations.of(receiver.world).merge([{ matId: fromHex(banId(keysFor(3).pseudonym)), epoch: 10 }], 10);
   expect(await sendBatch(receiver, 'validator-2', [keys, keysFor(2)], change)).toEqual({ accepted: 1 });
   expect(keyring.of(receiver.world).find(keys.epoch, keys.pseudonym)).toBeUndefined();
+});
+
+test('after a revocation, an entry that does not say which revocations its sender knows is dropped', async () => {
+  const receiver = new TestNode('validator-1');
+  receiver.facts.state(membersFact, new Members({ ...firstSnapshot, ...withRevokedMember(firstSnapshot, 'device-2') }));
+  const reply = sendBatch(receiver, 'validator-2', [keysFor(1), keysFor(2)], { revocationVersion: undefined });
+  expect(await reply).toEqual({ accepted: 1 });
 });
 
 test('only a current validator may send a batch', async () => {

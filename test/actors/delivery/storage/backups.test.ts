@@ -11,7 +11,7 @@ import { restoreDeliveries } from '../../../../actors/delivery/storage/backups.t
 import { DeliveryRecords } from '../../../../actors/delivery/storage/records.ts';
 import { deliverySchema } from '../../../../actors/delivery/storage/schema.ts';
 import type { DealerOptions } from '../../../../client/delivery/index.ts';
-import { toBase64, toHex, utf8 } from '../../../../protocol/bytes.ts';
+import { toHex, utf8 } from '../../../../protocol/bytes.ts';
 import { openCurve } from '../../../../protocol/delivery/curve.ts';
 import { sealForHolder } from '../../../../protocol/delivery/dealing.ts';
 import { openShare } from '../../../../protocol/delivery/seal.ts';

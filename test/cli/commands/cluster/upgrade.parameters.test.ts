@@ -16,15 +16,22 @@ import { startClosingServer } from '../../../support/servers/closingServer.ts';
 const nodeDirs = ['nodes/validator-1', 'nodes/validator-2', 'nodes/device-1'];
 
 /** Creates a stopped cluster. With `isOld`, its membership is not binding, like one that 0.10 has signed. */
-const createCluster = async ({ isOld = false } = {}) => {
+const createCluster = async ({
+  isOld = false,
+  ...size
+}: {
+  isOld?: boolean;
+  validators?: number;
+  matThreshold?: number;
+} = {}) => {
   const cli = createCli();
   const dir = join(cli.root, 'lab');
   const [, port] = (await startClosingServer()).split(':');
-  await initCluster(dir, { nats: `nats://127.0.0.1:${port}`, validators: 2, devices: 1 });
+  await initCluster(dir, { nats: `nats://127.0.0.1:${port}`, validators: 2, devices: 1, ...size });
   const membership = () => readClusterMembership(readClusterFiles(dir));
   if (isOld) {
     const { envelope, snapshot } = membership();
-    const currentMembership = { envelope, snapshot: { ...snapshot, settings: undefined } };
+    const currentMembership = { envelope, snapshot: { ...snapshot, settings: undefined, signsAlone: undefined } };
     const admin = readAdministrator(join(dir, 'keys/admin.nk'));
     const next = signNextMembership({ files: readClusterFiles(dir), currentMembership, admin, nowMs: Date.now() }, {});
     writeFilesAtomic(dir, prepareMembershipFiles(dir, next.snapshot, next.envelope));
@@ -128,7 +135,14 @@ test("upgrade --check finds a duplicate key in a node's file", async () => {
 test('upgrade names a former member that is not revoked', async () => {
   const [{ dir, run }, other] = [await createCluster(), await createCluster()];
   cpSync(join(other.dir, 'nodes/device-1'), join(dir, 'nodes/pump-1'), { recursive: true });
-  expect((await run('upgrade --check')).text).toMatch(/former device pump-1 is not revoked.*mat redeal --revoke/);
+  expect((await run('upgrade --check')).text).toMatch(/not revoked: pump-1.*mat redeal --revoke/);
   expect((await run('mat redeal --revoke')).code).toBe(0);
   expect((await run('upgrade --check')).text).not.toContain('pump-1');
+});
+
+test('upgrade offers a majority, unless an administrator has asked this version for a threshold of 1', async () => {
+  const { run } = await createCluster({ isOld: true, validators: 3, matThreshold: 1 });
+  expect((await run('upgrade --check')).text).toMatch(/threshold is 1 of 3.*mat redeal --threshold 2/);
+  expect((await run('mat redeal --threshold 1')).code).toBe(0);
+  expect((await run('upgrade --check')).text).not.toContain('threshold');
 });

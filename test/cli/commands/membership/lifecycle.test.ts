@@ -8,7 +8,6 @@ import { redeal } from '../../../../cli/commands/membership/redeal.ts';
 import { loadAdministrator, signChange } from '../../../../cli/commands/membership/signing.ts';
 import { readClusterFiles, readClusterMembership } from '../../../../cluster/files/clusterFiles.ts';
 import { findUnrevokedMembers } from '../../../../cluster/files/formerMembers.ts';
-import { findDueThreshold } from '../../../../cluster/files/tokenKey.ts';
 import { openMembership, replaceMembership } from '../../../../cluster/membership/members.ts';
 import { currentThreshold } from '../../../../protocol/membership/plan.ts';
 import { getMemberByName, loginKeysOf, withoutMember } from '../../../../protocol/membership/successor.ts';
@@ -73,7 +72,7 @@ test('a member that an earlier release has removed is found, and revoked when it
   const opened = await openMembership(context);
   const admin = loadAdministrator(context, {}, opened);
   await replaceMembership(context, opened, signChange(context, opened, admin, withoutMember(snapshot(), 'device-1')));
-  expect(findUnrevokedMembers(dir, snapshot())).toEqual([{ name: 'device-1', role: 'device', keys }]);
+  expect(findUnrevokedMembers(dir, snapshot())).toEqual([{ name: 'device-1', keys }]);
   await change({ action: 'add', operand: 'device-1', role: 'device' });
   expect([revoked(), findUnrevokedMembers(dir, snapshot())]).toEqual([keys, []]);
 });
@@ -84,11 +83,9 @@ test.each([
   ['a threshold of 1 from add is kept', {}, { threshold: 1 }, [1, 1]],
   ['a later threshold overrides that from init', { matThreshold: 1 }, { threshold: 2 }, [2, 3]],
 ])('when a pair grows, %s', async (_, initValues, addValues, expected) => {
-  const { change, snapshot, threshold } = await createSite(initValues);
+  const { change, threshold } = await createSite(initValues);
   await change({ action: 'add', operand: 'validator-3', role: 'validator', ...addValues });
   const thresholdOfThree = threshold();
   await change({ action: 'add', operand: 'validator-4', role: 'validator' });
   expect([thresholdOfThree, threshold()]).toEqual(expected);
-  expect(findDueThreshold(snapshot(), threshold())).toBeUndefined();
-  expect(findDueThreshold({ ...snapshot(), signsAlone: undefined }, 1)).toBe(3);
 });
