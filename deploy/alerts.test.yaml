@@ -233,7 +233,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, cluster: site, member: d1, machine: copy }
             exp_annotations:
-              summary: "Two machines in site are running as d1, including copy. Shut down the duplicate, or run: isochron replace d1 --revoke"
+              summary: "Two machines in site are running as d1, including copy. Shut down the duplicate, or run: isochron replace d1"
 
   # Two of three validators are down. The third reaches 37 devices, which Prometheus does not scrape.
   - interval: 15s

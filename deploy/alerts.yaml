@@ -134,7 +134,7 @@ groups:
         expr: max by (cluster, member, machine) (isochron_namesakes) >= 0
         labels: { severity: critical }
         annotations:
-          summary: "Two machines in {{ $labels.cluster }} are running as {{ $labels.member }}, including {{ $labels.machine }}. Shut down the duplicate, or run: isochron replace {{ $labels.member }} --revoke"
+          summary: "Two machines in {{ $labels.cluster }} are running as {{ $labels.member }}, including {{ $labels.machine }}. Shut down the duplicate, or run: isochron replace {{ $labels.member }}"
 
       - alert: IsochronServerMissing
         expr: isochron_ready{check="nats-server"} == 0
