@@ -1908,32 +1908,6 @@ channels:
           $ref: "#/components/schemas/DeliveryDepositReply"
       error:
         $ref: "#/components/messages/error"
-  ask.delivery.reseal:
-    address: iso.v1.{cluster}.ask.{to}.{from}.delivery.reseal
-    summary: Replaces a share with one that is sealed for the client's current key.
-    parameters:
-      cluster:
-        $ref: "#/components/parameters/cluster"
-      to:
-        $ref: "#/components/parameters/to"
-      from:
-        $ref: "#/components/parameters/from"
-    messages:
-      request:
-        headers:
-          $ref: "#/components/schemas/Headers"
-        payload:
-          $ref: "#/components/schemas/DeliveryResealRequest"
-  reply.delivery.reseal:
-    address: null
-    messages:
-      reply:
-        headers:
-          $ref: "#/components/schemas/Headers"
-        payload:
-          $ref: "#/components/schemas/DeliveryResealReply"
-      error:
-        $ref: "#/components/messages/error"
   ask.delivery.secret:
     address: iso.v1.{cluster}.ask.{to}.{from}.delivery.secret
     summary: Returns the public data of a shared secret, which an administrator needs to sign a new holder set.
@@ -4418,29 +4392,6 @@ operations:
       messages:
         - $ref: "#/channels/reply.delivery.deposit/messages/reply"
         - $ref: "#/channels/reply.delivery.deposit/messages/error"
-    x-asked-by:
-      - host
-      - operator
-    x-answered-by:
-      - validator
-    x-any: false
-    x-audited: true
-  delivery.reseal:
-    action: receive
-    summary: Replaces a share with one that is sealed for the client's current key.
-    channel:
-      $ref: "#/channels/ask.delivery.reseal"
-    messages:
-      - $ref: "#/channels/ask.delivery.reseal/messages/request"
-    reply:
-      address:
-        description: The reply subject of the request, which must start with `_INBOX.`.
-        location: $message.header#/reply-to
-      channel:
-        $ref: "#/channels/reply.delivery.reseal"
-      messages:
-        - $ref: "#/channels/reply.delivery.reseal/messages/reply"
-        - $ref: "#/channels/reply.delivery.reseal/messages/error"
     x-asked-by:
       - host
       - operator
@@ -9762,48 +9713,6 @@ components:
           description: Number of shares still missing.
       required:
         - missing
-    DeliveryResealRequest:
-      type: object
-      properties:
-        delivery_id:
-          type: string
-          pattern: ^[0-9a-f]{32}$
-          description: 16 bytes, lower-case hex
-        public_key:
-          type: string
-          minLength: 44
-          maxLength: 44
-          format: base64
-          contentEncoding: base64
-          pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
-          description: Bytes, base64
-        sealed_at:
-          type: integer
-          minimum: 0
-        share:
-          type: string
-          format: base64
-          contentEncoding: base64
-          pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
-          description: Bytes, base64
-        by:
-          description: The caller as user@host/pid, for the audit log. It is self-declared and not verified.
-          type: string
-          maxLength: 128
-      required:
-        - delivery_id
-        - public_key
-        - sealed_at
-        - share
-    DeliveryResealReply:
-      type: object
-      properties:
-        delivery_id:
-          type: string
-          pattern: ^[0-9a-f]{32}$
-          description: 16 bytes, lower-case hex
-      required:
-        - delivery_id
     DeliverySecretRequest:
       type: object
       properties:

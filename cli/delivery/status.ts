@@ -204,6 +204,16 @@ export const holdersToConfirm = async (context: Context): Promise<readonly strin
   return (await fetchAllHolders(connection)).filter((holder) => holder.is_former).map((holder) => holder.client_id);
 };
 
+/** Checks whether release 0.3 or earlier has approved a holder's key, without storing the administrator's signature. */
+export const hasUnverifiableHolders = async (context: Context): Promise<boolean> => {
+  const connection = await connectDeliveryService(context);
+  for (const { client_id: name } of await fetchAllHolders(connection)) {
+    const { clients } = await connection.ask('delivery.keys', () => ({ clients: [name] }));
+    if (clients.some(({ approved, signed }) => approved && signed === undefined)) return true;
+  }
+  return false;
+};
+
 const keyStatusLabels: Readonly<Record<Holder['state'], string>> = {
   approved: 'signed by an administrator',
   registered: 'registered by an operator, not signed',

@@ -64,7 +64,7 @@ export const run = async (context: Context, args: Arguments<'upgrade'>): Promise
   if (args.certificates) return renewCertificates(context, args.keepLinks);
   const membership = await openMembership(context);
   const { connection, files } = membership;
-  const plan = await planUpgrade(membership);
+  const plan = await planUpgrade(context, membership);
   const notices = await collectNotices(context, membership);
   for (const notice of notices) context.output.message(notice);
   const { snapshot } = membership.currentMembership;
@@ -82,7 +82,7 @@ export const run = async (context: Context, args: Arguments<'upgrade'>): Promise
     return report(emptyOutdatedReport, [], await findRemainingSteps(context, membership, args.check));
   if (args.check) return report(plan.outdated, plan.lines, [commandFor(context, files.dir, ['upgrade'])]);
   // Signing comes first, so that a missing or expired key changes nothing.
-  const signedMembership = plan.parameters.sign?.(context);
+  const signedMembership = plan.parameters.sign?.();
   context.output.message(plan.lines.join('\n'));
   if (!(await confirm(context, `Upgrade the cluster now?${connection ? ' It will keep running.' : ''}`))) {
     context.output.message('cancelled; nothing was changed');
@@ -103,13 +103,13 @@ export const run = async (context: Context, args: Arguments<'upgrade'>): Promise
  * Finds everything that this command would change. For a stopped cluster, that includes `nats.conf`, which a manually
  * started server uses. The servers' other files are updated at startup.
  */
-const planUpgrade = async (membership: Membership) => {
+const planUpgrade = async (context: Context, membership: Membership) => {
   const { connection, currentMembership, files } = membership;
   const outdated = connection ? await findOutdated(membership, connection) : emptyOutdatedReport;
   const serverFiles = (connection ? [] : prepareSingleServerFiles(files, currentMembership.snapshot, 'restart')).filter(
     ({ file, content }) => readText(file) !== content,
   );
-  const parameters = await planParameters(membership);
+  const parameters = await planParameters(context, membership);
   const lines = [
     ...outdatedLines(outdated),
     ...serverFiles.map(

@@ -29,7 +29,7 @@ export interface ParameterPlan {
   /** What the operator must do afterwards or, without `sign`, beforehand. */
   readonly next: readonly string[];
   /** Prepares the membership, without writing anything. */
-  readonly sign?: (context: Context) => SignedMembership;
+  readonly sign?: () => SignedMembership;
 }
 
 /** Returns the values of the nodes that respond. For a stopped cluster that runs here, it reads their files instead. */
@@ -52,10 +52,16 @@ const collectValues = async ({ connection, currentMembership: { snapshot }, file
  * Merges the edits since the last signature. A value that was given to all validators wins, because the cluster is
  * running with it. Otherwise, the cluster directory decides.
  */
-const reconcile = (files: ClusterFiles, { settings }: Snapshot, [first = {}, ...others]: readonly Values[]) => {
+const reconcile = (
+  files: ClusterFiles,
+  { settings }: Snapshot,
+  [first = {}, ...others]: readonly Values[],
+  isUnsealed: boolean,
+) => {
   const file = clusterPaths(files.dir).config;
   const disputedNames = others.flatMap((values) => differingParameters(first, values));
   let { config, parameters } = files;
+  if (isUnsealed) config = { ...config, parameters: { ...config.parameters, onlySealedSecrets: false } };
   for (const name of differingParameters(first, signedParameters(config, settings), startupParameterNames)) {
     // A computed value, such as `matTtlMs`, may already have followed an earlier one.
     if (disputedNames.includes(name) || differingParameters(first, parameters, [name]).length === 0) continue;
@@ -75,7 +81,15 @@ const describeReplaced = (parameters: Values, valuesByHolder: ReadonlyMap<string
   return [...holdersByChange].map(([change, holders]) => `  ${change} in ${formatNameList(holders)}`);
 };
 
-export const planParameters = async (membership: Membership): Promise<ParameterPlan> => {
+/** A missing `onlySealedSecrets` means on, but that would block the holders and resharings of release 0.3 or earlier. */
+const mustStayUnsealed = async (context: Context, { connection, currentMembership, files }: Membership) => {
+  const sources = [files.config.parameters, currentMembership.snapshot.settings?.parameters];
+  if (connection === undefined || sources.some((values) => values?.onlySealedSecrets !== undefined)) return false;
+  const { hasUnverifiableHolders } = await import('../../delivery/status.ts');
+  return hasUnverifiableHolders(context);
+};
+
+export const planParameters = async (context: Context, membership: Membership): Promise<ParameterPlan> => {
   const { snapshot } = membership.currentMembership;
   if (snapshot.settings?.hasBindingParameters) return { lines: [], next: [] };
   const paths = clusterPaths(membership.files.dir);
@@ -90,13 +104,12 @@ export const planParameters = async (membership: Membership): Promise<ParameterP
         `once ${formatNameList(silentNames)} can report their parameters with this version, run this command again`,
       ],
     };
-  const files = reconcile(
-    membership.files,
-    snapshot,
-    validators.map((name) => valuesByNode.get(name) ?? {}),
-  );
+  const isUnsealed = await mustStayUnsealed(context, membership);
+  const validatorValues = validators.map((name) => valuesByNode.get(name) ?? {});
+  const files = reconcile(membership.files, snapshot, validatorValues, isUnsealed);
   const lines = [
     title,
+    ...(isUnsealed ? ['  onlySealedSecrets stays off, because some holder keys have no stored signature'] : []),
     ...describeReplaced(
       files.parameters,
       new Map([
@@ -108,7 +121,7 @@ export const planParameters = async (membership: Membership): Promise<ParameterP
   ];
   if (!existsSync(paths.key('admin')))
     return { lines, next: ['run this command on the machine that has keys/admin.nk'] };
-  const sign = (context: Context): SignedMembership => {
+  const sign = (): SignedMembership => {
     const admin = loadAdministrator(context, {}, membership);
     const signed = signChange(context, { ...membership, files }, admin, {}, { parameters: 'bind' });
     if (files.config === membership.files.config) return signed;

@@ -117,7 +117,8 @@ describe('replace', () => {
   it.each(['validator-2', 'device-1'])(
     'gives %s new keys every time, and revokes the old ones unless told not to',
     async (node) => {
-      const readCa = () => readFileSync(clusterPaths(dir).authority, 'utf8');
+      // The servers' certificates follow the CA in this file, and a replacement always changes one of them.
+      const readCa = () => new X509Certificate(readFileSync(clusterPaths(dir).authority)).fingerprint256;
       for (const flags of [{}, { noRevoke: true }, { revoke: true }, { noRevoke: true }, {}]) {
         const [before, ca] = [await memberOf(node), readCa()];
         await run(replaceNode, argumentsOf('replace', { node, ...flags }));
