@@ -2,6 +2,7 @@
  * The option matrix: kind of actor × store × isolation × interruption × the boundary values of each option and field.
  */
 
+import { z } from 'zod';
 import {
   type AnyDefinition,
   action,
@@ -66,6 +67,7 @@ const optionRows: Rows = {
   sanitize: { works: [(value: unknown) => value, () => undefined, () => JSON.parse('a sanitize that throws')] },
   subject: { works: ['shop.subject'] },
   project: { works: [() => ({ context: {} })], refused: [['count']] },
+  acceptsInput: { works: [z.unknown()], refused: [true, () => true] },
   runsHere: { works: [true, false], refused: [1] },
   attemptTimeoutMs: { works: [largest, infinity], refused: [0, notANumber, '1000'] },
 };
