@@ -162,3 +162,27 @@ test('upgrade signs the parameters of 0.10 and deletes its shares, and a validat
     await stopAll();
   }
 });
+
+test('upgrade keeps the holders of 0.3 usable, whose signatures were never stored', { timeout: 600_000 }, async () => {
+  const old = buildRelease('d92f3cd');
+  const runOld = (line: string) =>
+    execFileSync(process.execPath, [old, ...line.split(' ')], { cwd: cli.root, stdio: 'pipe' });
+  const pair = validators.slice(0, 2);
+  runOld('init site --validators 2 --devices 0');
+  const { start, stop, stopAll } = nodes();
+  try {
+    for (const name of pair) start(old, name);
+    for (const name of ['alice', 'bob'])
+      await until('a primary', () => runOld(`delivery register ${name} -o ${name}.key --dir site`));
+    for (const name of pair) await stop(name);
+    for (const name of pair) start(mainFile, name);
+    await synchronized(pair);
+    await until('the holders', () => isochron('delivery', 'holders'));
+    await isochron('upgrade');
+    expect(JSON.parse(readFileSync(join(dir, 'isochron.json'), 'utf8')).parameters.onlySealedSecrets).toBe(false);
+    writeFileSync(join(cli.root, 'secret'), 'the secret');
+    await isochron('delivery', 'create', 'secret', '--threshold', '2', '--to', 'alice,bob');
+  } finally {
+    await stopAll();
+  }
+});
