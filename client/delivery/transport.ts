@@ -230,6 +230,7 @@ export type FailureKind = 'unreachable' | 'temporary' | 'permanent';
  * this client is rate-limited.
  */
 const unavailableCodes: ReadonlySet<string> = new Set([
+  'ASK_TIMEOUT',
   'BUS_UNAVAILABLE',
   'DELIVERY_AWAY',
   'NO_RESPONDERS',

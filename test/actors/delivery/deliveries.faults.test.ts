@@ -3,6 +3,8 @@ import { expect, test } from 'vitest';
 import { DeliveryCluster } from '../../support/delivery/deliveries.ts';
 
 const minuteMs = 60_000;
+/** Longer than the client's retries of a temporary error, and shorter than its deadline. */
+const outageMs = 2 * minuteMs;
 
 test('a request made while the server or the validator is stalled succeeds once it resumes', {
   tags: 'slow',
@@ -11,14 +13,14 @@ test('a request made while the server or the validator is stalled succeeds once 
   const { backup, clients, deliveries } = await site.holders(['alice', 'bob']);
   const { clock } = site.cluster;
   const faults = [
-    () => void clock.after(minuteMs, site.cluster.stopServer()),
-    () => site.cluster.clockOf(site.server.name)?.stall(minuteMs),
+    () => void clock.after(outageMs, site.cluster.stopServer()),
+    () => site.cluster.clockOf(site.server.name)?.stall(outageMs),
   ];
   for (const [at, begin] of faults.entries()) {
     begin();
     let received = 0;
     const receiving = clients[at]!.receive(backup, () => void received++);
-    await clock.advance(minuteMs - 1_000);
+    await clock.advance(outageMs - 1_000);
     expect(received).toBe(0);
     await clock.advance(minuteMs);
     expect((await receiving).share.index).toBe(at + 1);
