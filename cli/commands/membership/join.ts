@@ -1,6 +1,7 @@
 /** `isochron join` generates a new node's keys on its own machine, and prints a join request for an administrator. */
 
 import { basename, resolve } from 'node:path';
+import { splitPemCertificates } from '../../../bus/nats/certificateChain.ts';
 import { commandText } from '../../../cluster/commandText.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import {
@@ -13,7 +14,8 @@ import {
 } from '../../../cluster/files/configSchema.ts';
 import { writeJoiningNode } from '../../../cluster/files/newNode.ts';
 import { tlsFiles } from '../../../cluster/files/nodeFiles.ts';
-import { probeServerInfo } from '../../../cluster/host/servers/serverInfo.ts';
+import { readText } from '../../../cluster/files/read.ts';
+import { clusterNameOf, probeServerInfo, type ServerInfoMessage } from '../../../cluster/host/servers/serverInfo.ts';
 import { findServers } from '../../../cluster/membership/discovery.ts';
 import { fromHex } from '../../../protocol/bytes.ts';
 import { isBootstrapAddress } from '../../../protocol/membership/multiaddr.ts';
@@ -29,21 +31,11 @@ export const run = async (context: Context, args: Arguments<'join'>): Promise<un
   const { cwd, output, random } = context;
   const dir = resolve(cwd, args.dir);
   const ca = selectCaFile(context.globals, args);
-  const config = await buildNodeConfig(context, args, dir);
+  const trust = { caFile: ca && resolve(cwd, ca), fingerprints: args.fingerprint.map(parseFingerprint) };
+  const config = await buildNodeConfig(context, args, dir, trust);
   const mac = parseMacOption('--mac', args.mac);
-  const joiningNode = {
-    dir,
-    config,
-    caFile: ca && resolve(cwd, ca),
-    fingerprints: await checkFingerprints(context, args.fingerprint, config),
-    mac: mac === undefined ? undefined : fromHex(mac),
-  };
-  const { cluster, name, nats, role } = config;
-  const usesTls = (nats.servers ?? [nats.url]).some((url) => url.startsWith('tls:'));
-  if (usesTls && ca === undefined && joiningNode.fingerprints.length === 0)
-    throw new UsageError(
-      "the node must verify the servers: pass --ca with a copy of the cluster's ca.pem, or --fingerprint with the fingerprint of a server's certificate",
-    );
+  const joiningNode = { dir, config, ...trust, mac: mac === undefined ? undefined : fromHex(mac) };
+  const { cluster, name, role } = config;
   const request = writeJoiningNode(joiningNode, (length) => random.bytes(length));
   output.result({ dir, cluster, name, role, request }, () =>
     [
@@ -66,7 +58,14 @@ const requiredOption = (
   throw new UsageError(`--${option}: expected ${expected}, ${text === undefined ? 'found nothing' : `got '${text}'`}`);
 };
 
-const buildNodeConfig = async (context: Context, args: Arguments<'join'>, dir: string): Promise<NodeConfigJson> => {
+type ServerTrust = { readonly caFile: string | undefined; readonly fingerprints: readonly string[] };
+
+const buildNodeConfig = async (
+  context: Context,
+  args: Arguments<'join'>,
+  dir: string,
+  trust: ServerTrust,
+): Promise<NodeConfigJson> => {
   const { preset } = args;
   const name = args.name ?? basename(dir);
   if (!isName(name) || reservedNames.has(name))
@@ -87,9 +86,10 @@ const buildNodeConfig = async (context: Context, args: Arguments<'join'>, dir: s
   );
   const servers = await resolveServers(context, bootstrap, dnsServers);
   const [url = ''] = servers;
+  const serverInfos = await probeVerifiedServers(context, servers, trust);
   const cluster =
     args.cluster === undefined
-      ? await fetchClusterName(context, servers)
+      ? findClusterName(serverInfos, servers)
       : requiredOption('cluster', args.cluster, isName, 'the cluster name, [a-z0-9-]{1,32}');
   return {
     cluster,
@@ -101,7 +101,7 @@ const buildNodeConfig = async (context: Context, args: Arguments<'join'>, dir: s
     nats: {
       url,
       ...(servers.length > 1 ? { servers } : {}),
-      ...(selectCaFile(context.globals, args) === undefined ? {} : { tls: { caFile: tlsFiles.caFile } }),
+      ...(trust.caFile === undefined ? {} : { tls: { caFile: tlsFiles.caFile } }),
     },
     ...(bootstrap.length === 0 ? {} : { bootstrap }),
     ...(dnsServers.length === 0 ? {} : { dnsServers }),
@@ -114,10 +114,8 @@ const serverInfoTimeoutMs = 3_000;
  * Reads the cluster name from the servers' INFO greeting. It is verified later against the membership.
  * @throws UsageError
  */
-const fetchClusterName = async ({ clock }: Context, servers: readonly string[]): Promise<string> => {
-  const serverInfos = await Promise.all(servers.map((url) => probeServerInfo(url, clock, serverInfoTimeoutMs)));
-  const names = serverInfos.flatMap((info) => (info === undefined ? [] : [info.cluster || info.server_name]));
-  const name = names.find((text) => text.startsWith('isochron-'))?.slice('isochron-'.length);
+const findClusterName = (serverInfos: readonly ServerInfoMessage[], servers: readonly string[]): string => {
+  const name = serverInfos.map(clusterNameOf).find(Boolean);
   if (name !== undefined && isName(name)) return name;
   throw new UsageError(
     `no cluster server responded at ${servers.join(', ')}; start one, or specify the cluster with --cluster`,
@@ -132,26 +130,40 @@ const parseFingerprint = (text: string): string => {
 };
 
 /**
- * Returns the fingerprints, after comparing them with the servers that are running. The node compares them again when
- * it connects.
- * @throws UsageError
+ * Returns the greetings of the running servers that `--ca` or `--fingerprint` verifies. The node verifies them again
+ * when it connects.
+ * @throws UsageError if servers respond but none is verified, or if a server with TLS cannot be verified
  */
-const checkFingerprints = async ({ clock, output }: Context, texts: readonly string[], { nats }: NodeConfigJson) => {
-  const fingerprints = texts.map(parseFingerprint);
-  if (fingerprints.length === 0) return fingerprints;
-  const { servers = [nats.url], tls } = nats;
-  if (tls !== undefined) throw new UsageError('--fingerprint and --ca are alternatives; pass only one of them');
-  if (!servers.every((url) => url.startsWith('tls:'))) throw new UsageError('--fingerprint needs tls:// servers');
-  const serverInfos = await Promise.all(servers.map((url) => probeServerInfo(url, clock, serverInfoTimeoutMs)));
-  const presented = serverInfos.flatMap((info) => (info === undefined ? [] : [info.fingerprint ?? '']));
-  if (presented.length === 0)
+const probeVerifiedServers = async ({ clock, output }: Context, servers: readonly string[], trust: ServerTrust) => {
+  const { caFile, fingerprints } = trust;
+  const hasFingerprints = fingerprints.length > 0;
+  if (hasFingerprints && caFile !== undefined)
+    throw new UsageError('--fingerprint and --ca are alternatives; pass only one of them');
+  if (hasFingerprints && !servers.every((url) => url.startsWith('tls:')))
+    throw new UsageError('--fingerprint needs tls:// servers');
+  const caCertificates = caFile === undefined ? [] : splitPemCertificates(readText(caFile));
+  const probes = await Promise.all(
+    servers.map((url) => probeServerInfo(url, clock, serverInfoTimeoutMs, caCertificates)),
+  );
+  const infos = probes.filter((info) => info !== undefined);
+  if (caFile === undefined && !hasFingerprints) {
+    if (!servers.some((url) => url.startsWith('tls:')) && !infos.some((info) => info.tls_required)) return infos;
+    throw new UsageError(
+      "the node must verify the servers: pass --ca with a copy of the cluster's ca.pem, or --fingerprint with the fingerprint of a server's certificate",
+    );
+  }
+  if (infos.length === 0 && hasFingerprints)
     output.warn(
       'no server responded, so the fingerprint has not been checked yet; the node checks it when it connects',
     );
-  if (presented.length === 0 || presented.some((fingerprint) => fingerprints.includes(fingerprint)))
-    return fingerprints;
+  const verifiedInfos = infos.filter(
+    ({ fingerprint = '', isFromCa }) => isFromCa || fingerprints.includes(fingerprint),
+  );
+  if (infos.length === 0 || verifiedInfos.length > 0) return verifiedInfos;
   throw new UsageError(
-    `--fingerprint: no server at ${servers.join(', ')} has this certificate; check that the fingerprint is that of a validator's ${tlsFiles.certFile}, and not of the CA`,
+    hasFingerprints
+      ? `--fingerprint: no server at ${servers.join(', ')} has this certificate; check that the fingerprint is that of a validator's ${tlsFiles.certFile}, and not of the CA`
+      : `--ca: no server at ${servers.join(', ')} has a valid certificate from this CA; use a current copy of the cluster's ca.pem`,
   );
 };
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { z } from 'zod';
-import { fingerprintOf } from '../../../bus/nats/certificateChain.ts';
+import { chainsToTrustedCa, fingerprintOf } from '../../../bus/nats/certificateChain.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { hostAndPort } from '../../files/servers/addresses.ts';
 
@@ -44,7 +44,10 @@ export const probeServerInfo = async (
   url: string,
   clock: Clock,
   timeoutMs: number,
-): Promise<(ServerInfoMessage & { readonly fingerprint?: string | undefined }) | undefined> => {
+  caCertificates: readonly string[] = [],
+): Promise<
+  (ServerInfoMessage & { readonly fingerprint?: string | undefined; readonly isFromCa?: boolean }) | undefined
+> => {
   const { host, port } = hostAndPort(url);
   const socket = connect({ host: host.replace(/^\[|\]$/g, ''), port });
   const abortController = new AbortController();
@@ -56,7 +59,7 @@ export const probeServerInfo = async (
     const info = await readServerInfo(socket, abortController.signal);
     // Complete the TLS handshake, because the server would otherwise log an error.
     return info?.tls_required
-      ? { ...info, fingerprint: await completeTlsHandshake(socket, abortController.signal) }
+      ? { ...info, ...(await completeTlsHandshake(socket, caCertificates, abortController.signal)) }
       : info;
   } catch {
     return undefined;
@@ -66,15 +69,22 @@ export const probeServerInfo = async (
   }
 };
 
-/** Returns the certificate's fingerprint. It is not verified, because no data is sent over this connection. */
-const completeTlsHandshake = async (socket: Socket, signal: AbortSignal): Promise<string | undefined> => {
+/** Describes the server's certificate. None is rejected, because no data is sent over this connection. */
+const completeTlsHandshake = async (socket: Socket, ca: readonly string[], signal: AbortSignal) => {
   socket.removeAllListeners('data');
-  const tlsSocket = connectTls({ socket, rejectUnauthorized: false });
+  const tlsSocket = connectTls({
+    socket,
+    ca: [...ca],
+    rejectUnauthorized: false,
+    checkServerIdentity: () => undefined,
+  });
   await once(tlsSocket, 'secureConnect', { signal });
-  const fingerprint = fingerprintOf(tlsSocket.getPeerX509Certificate());
+  const certificate = tlsSocket.getPeerX509Certificate();
+  // OpenSSL judges by this machine's clock, which may be wrong.
+  const isFromCa = tlsSocket.authorized || (certificate !== undefined && chainsToTrustedCa(certificate, ca));
   // The server receives the last handshake message only when the connection is flushed and closed.
   await new Promise<void>((resolve) => tlsSocket.end(resolve));
-  return fingerprint;
+  return { fingerprint: fingerprintOf(certificate), isFromCa };
 };
 
 /** Returns the name of the Isochron cluster that a server was configured for, or undefined for any other server. */

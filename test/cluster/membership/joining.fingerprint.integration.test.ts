@@ -56,8 +56,10 @@ test('join needs a way to verify a server with TLS', async () => {
 
   await expect(warningsOf(url)).rejects.toThrow(/--ca .*--fingerprint/);
   expect(await warningsOf(url, { fingerprint })).toBe('');
-  expect(await warningsOf(url, { ca: tls.certFile })).toBe('');
-  expect(await warningsOf(url.replace('tls:', 'nats:'))).toBe('');
+  expect(await warningsOf(url, { ca: tls.caFile })).toBe('');
+  await expect.soft(warningsOf(url.replace('tls:', 'nats:'))).rejects.toThrow(/--ca .*--fingerprint/);
+  const otherCa = writeCertificate(temporaryDirectory()).caFile;
+  await expect.soft(warningsOf(url, { ca: otherCa })).rejects.toThrow('certificate from this CA');
   await server.close();
   expect(await warningsOf(url, { fingerprint })).toContain('the fingerprint has not been checked yet');
 });
