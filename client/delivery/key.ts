@@ -12,7 +12,7 @@ import { base64, hex } from '../../protocol/declaration.ts';
 import { nodeCurve } from '../../protocol/delivery/curve.ts';
 import { clientNameSchema } from '../../protocol/delivery/fields.ts';
 import { keyBytes, publicKeyBytes } from '../../protocol/delivery/limits.ts';
-import { IsochronError } from '../../protocol/errors.ts';
+import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { decodeNkeyPublic, fromBase32, toBase32 } from '../../protocol/nkeys.ts';
 import { decryptWithPassphrase, encryptWithPassphrase } from '../../protocol/passphrase.ts';
 import { parseJson, unwrapPastedText } from '../../protocol/text.ts';
@@ -72,9 +72,10 @@ export const keyFromText = (text: string, name = 'key', passphrase?: string): De
   let json: unknown;
   try {
     json = parseJson(text);
-  } catch {
-    // The parser's own message is dropped, because it could quote the private key.
-    throw new DeliveryKeyError(errorMessage);
+  } catch (error) {
+    // Only the line number is taken from the parser's message, because the rest could quote the private key.
+    const line = /line \d+/.exec(errorText(error))?.[0];
+    throw new DeliveryKeyError(`${errorMessage} (invalid JSON on ${line})`);
   }
   const parseResult = fileSchema.safeParse(json);
   if (!parseResult.success)

@@ -14,7 +14,7 @@ import type { Parameters } from '../../protocol/parameters.ts';
 import { openTokenShare, parseGroupShare, readShareHeader } from '../../protocol/tokens/groupKey.ts';
 import type { ChildDefinition } from '../../runtime/supervisor/tree.ts';
 import { commandText } from '../commandText.ts';
-import { FileError } from '../errors.ts';
+import { FileError, messageOf } from '../errors.ts';
 import {
   checkEpochDuration,
   effectiveParameters,
@@ -165,7 +165,8 @@ const readOwnMembership = (file: string, config: NodeConfigJson): ReturnType<typ
   } catch (cause) {
     if (!isBrokenJson(file)) throw cause;
     const remedy = config.role === 'device' ? 'start the device to download it again' : 'copy it from another node';
-    throw new FileError(file, '', `expected JSON, but the file is empty or damaged; ${remedy}`, cause);
+    const reason = messageOf(cause instanceof FileError ? cause.cause : cause);
+    throw new FileError(file, '', `${reason}, so the file is empty or damaged; ${remedy}`, cause);
   }
 };
 

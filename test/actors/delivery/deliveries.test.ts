@@ -388,6 +388,7 @@ test('a client key file is read despite a BOM or CRLF, and errors do not reveal 
     expect(() => keyFromText(wrong)).toThrow('expected a client key');
     expect(() => keyFromText(wrong)).not.toThrow(secret.slice(2));
   }
+  expect(() => keyFromText(`{\n"cluster": "lab"\n"secret_key": "${secret}"}`)).toThrow('(invalid JSON on line 3)');
 });
 
 test('a key file from an older version opens, and a protected one needs its passphrase', { tags: 'slow' }, () => {

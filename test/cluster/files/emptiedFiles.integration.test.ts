@@ -97,4 +97,6 @@ test('`up` restores a device membership file, and explains how to fix a validato
   expect(JSON.parse(readFileSync(file, 'utf8'))).toEqual(envelope);
   emptyMembership('validator-1');
   await expect(loadCluster(cluster)).rejects.toThrow('the file is empty or damaged; copy it from another node');
+  writeFileSync(join(dirOf('validator-1'), 'membership.json'), '{\n"a": 1\n"b": 2\n}');
+  await expect(loadCluster(cluster)).rejects.toThrow('expected JSON (line 3: ');
 });
