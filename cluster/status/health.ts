@@ -152,6 +152,10 @@ const groupFindings = (reports: readonly ReportedCheck[]): readonly Finding[] =>
   });
 };
 
+/** Returns the problems that a process reports about itself, as the report for the whole cluster words them. */
+export const ownProblemsOf = ({ checks = [], id }: TreeNode): readonly string[] =>
+  groupFindings(checks.map((check) => ({ ...check, reporter: id }))).map(({ cause }) => cause);
+
 /** Builds one warning per text, with the names of all nodes that report it. */
 const groupWarnings = (reports: readonly ReportedCheck[]): Pick<ComponentHealth, 'warnings'> => {
   const findings = groupFindings(

@@ -15,7 +15,7 @@ import { readValidatedJson } from '../../../cluster/files/read.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import { findUndeliveredMembership } from '../../../cluster/membership/undelivered.ts';
 import { resolveServerLogin } from '../../../cluster/serverLogin.ts';
-import { fixText, healthReportOf } from '../../../cluster/status/health.ts';
+import { fixText, healthReportOf, ownProblemsOf } from '../../../cluster/status/health.ts';
 import { findNodeDir } from '../../../cluster/status/localNode.ts';
 import {
   confirmedStorageProblems,
@@ -88,6 +88,8 @@ export const run = async (context: Context, args: Arguments<'status'>): Promise<
   const tree = view.nodes.map((node) => findInTree(node.tree, row.id)).find(Boolean);
   const lastExit = (row.role === null && tree !== undefined ? lastExitText(tree) : undefined) ?? row.lastExit;
   const health = await checkActors(context, connection, tree === undefined ? [] : [tree]);
+  const nodeTree = view.nodes.find(({ name }) => name === row.id)?.tree;
+  if (nodeTree !== undefined) health.problems.push(...ownProblemsOf(nodeTree));
   const code = showRow(context, row, lastExit, health);
   return args.check && health.problems.length > 0 ? exitCodes.inactive : code;
 };

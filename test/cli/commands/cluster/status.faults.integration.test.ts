@@ -1,6 +1,6 @@
 /** Tests that commands and metrics report the true state of a running cluster. */
 // @module-tag slow
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { jetstreamManager } from '@nats-io/jetstream';
@@ -91,4 +91,17 @@ test('a stopped sampler fails the radios component, which the local API lists se
   for (const directory of [dir, nodeDir])
     await expect.poll(() => check(directory)).toMatchObject({ code: 3, components: expect.arrayContaining([radios]) });
   expect(await askService(nodeDir, 'get_health', {})).toMatchObject({ optionalComponents: [radios] });
+});
+
+test('status --check fails for a node that runs with older parameters, and for no other', async () => {
+  const file = join(dir, 'isochron.json');
+  const config = JSON.parse(readFileSync(file, 'utf8'));
+  writeFileSync(file, JSON.stringify({ ...config, parameters: { ...config.parameters, epochTolerance: 3 } }));
+  expect(await cli.call('membership', 'renew', '--yes', '--dir', dir)).toMatchObject({ code: 0 });
+  expect(await cli.call('restart', 'validator-1', '--yes', '--dir', dir)).toMatchObject({ code: 0 });
+  const checkNode = (name: string) => cli.call('status', '--check', name, '--dir', dir);
+  await expect.poll(() => checkNode('validator-1'), { timeout: 30_000 }).toMatchObject({ code: 0 });
+  await expect
+    .poll(() => checkNode('device-1'))
+    .toMatchObject({ code: 3, stdout: expect.stringContaining('older values') });
 });
