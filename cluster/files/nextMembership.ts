@@ -31,8 +31,10 @@ import { type ClusterFiles, clusterPaths, readNkey } from './clusterFiles.ts';
 import { withFormerMembersRevoked } from './formerMembers.ts';
 import { readLoginPublicKeys } from './membershipFiles.ts';
 import { readText, withFileErrors } from './read.ts';
+import { listMemberServers } from './servers/newServer.ts';
 import { type CertificateOptions, nextCertificates } from './servers/nextCertificates.ts';
 import { configuredServerNames } from './servers/serverFile.ts';
+import { assertOwnAddress } from './servers/serverPlan.ts';
 import type { DealtShares } from './tokenKey.ts';
 import { type PendingFile, secretFile } from './write.ts';
 
@@ -103,6 +105,7 @@ interface SigningRequest extends CertificateOptions {
 export const signNextMembership = (request: SigningRequest, change: Partial<SnapshotFields>): SignedMembership => {
   const { admin, files, nowMs, people: userKeys, currentMembership, tokenKey } = request;
   const paths = clusterPaths(files.dir);
+  assertFreeAddresses(request);
   const plannedChange = {
     ...change,
     ...(tokenKey && plannedFields(tokenKey, { ...currentMembership.snapshot, ...change })),
@@ -149,6 +152,14 @@ export const signNextMembership = (request: SigningRequest, change: Partial<Snap
     routeSecret: tokenKey?.routeSecret,
     hostSeed: userKeys?.host?.seed,
   };
+};
+
+/** A server that stays where it is needs no check, so that a cluster with an existing clash can be repaired. */
+const assertFreeAddresses = ({ currentMembership, files, servers = [] }: SigningRequest): void => {
+  const current = servers.length === 0 ? [] : listMemberServers(files, currentMembership.snapshot);
+  const next = [...servers, ...current.filter(({ name }) => !servers.some((server) => server.name === name))];
+  for (const server of servers)
+    if (!current.some(({ name, url }) => name === server.name && url === server.url)) assertOwnAddress(server, next);
 };
 
 /** Other changes keep binding parameters, because an outdated copy of the cluster directory would revert them. */

@@ -11,7 +11,7 @@ import { invalidNatsUrlMessage, normalizeServerUrl } from '../../../cluster/file
 import { type CreatedCluster, makeCluster, type NewCluster } from '../../../cluster/files/makeCluster.ts';
 import { readText } from '../../../cluster/files/read.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
-import { planServer } from '../../../cluster/files/servers/serverPlan.ts';
+import { assertOwnAddress, planServer } from '../../../cluster/files/servers/serverPlan.ts';
 import { planLocalServers, publicAddress } from '../../../cluster/host/servers/ports.ts';
 import { fromHex, macWithColons, readMac, validateSenderMac } from '../../../protocol/bytes.ts';
 import { fieldParameters, type Parameters, type Preset, parseParameters } from '../../../protocol/parameters.ts';
@@ -103,6 +103,8 @@ const parseServers = (urls: string, validators: number): NewCluster['nats'] => {
   if (servers.length === 1) return { url, websocketPort };
   if (servers.length > validators)
     throw new UsageError(`--nats: expected at most one server per validator (${validators} in total), got '${urls}'`);
+  const namedServers = servers.map((server, index) => ({ ...server, name: `validator-${index + 1}` }));
+  for (const server of namedServers) assertOwnAddress(server, namedServers);
   return { url, websocketPort, servers };
 };
 

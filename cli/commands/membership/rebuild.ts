@@ -101,9 +101,6 @@ const replaceValidators = async (
     const relocation = await relocateServer(context, membership, member, addresses.get(name), servers);
     if (relocation === undefined && addresses.has(name))
       throw new UsageError(`--server: ${explainMissingServer(member, files.config)}`);
-    const rival = relocation && nodes.find((node) => node.relocation?.server.url === relocation.server.url);
-    if (rival !== undefined)
-      throw new UsageError(`--server: ${rival.keys.name} and ${name} would have the same address`);
     const entry = { ...toPublicMember(keys), addresses: relocation?.server.addresses ?? member.addresses };
     next = { ...next, ...withUpdatedMember(next, entry) };
     nodes.push({ keys, relocation });
