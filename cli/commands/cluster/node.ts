@@ -220,7 +220,7 @@ const createActors = async (
   nodeRuntime.followClusterTime(system);
   // Register the certificate listener first, so that the nats-server always starts with the newest certificates.
   followCertificates(files, world, system);
-  server?.follow(system);
+  server?.follow(system, world.openTables);
   followTokenKey(files, world, system);
   saveAdoptedMemberships(files, world.log, system);
   system.facts.hear(membersFact, (members) => members && nodeRuntime.followMembership({ members: members.validators }));

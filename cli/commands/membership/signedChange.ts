@@ -106,6 +106,12 @@ const relayLines = ({ members }: Snapshot, pushResults: readonly PushResult[]): 
   return length === 0 ? [] : [`The validators pass it on to ${formatCount(length, 'device')}.`];
 };
 
+/** A validator that is down, revoked or replaced cannot erase its shares, and no validator can confirm that it has. */
+const wipeLines = (before: Snapshot, { members }: Snapshot): readonly string[] =>
+  before.members
+    .filter(({ peerId, role }) => role === 'validator' && !members.some((member) => member.peerId === peerId))
+    .map(({ name }) => `Once the change is complete, wipe any disk that ${name} has left: it can hold secret shares.`);
+
 const describeChange = ({ currentMembership, files }: Membership, change: MembershipChange): string => {
   const lines = [
     ...formatDifference(diffMemberships(currentMembership.snapshot, change.snapshot)),
@@ -177,6 +183,7 @@ export const confirmAndApplyMembership = async (
         ...(change.notes ?? []),
         ...(waits ? [] : nextLines),
         ...outcome.lines,
+        ...wipeLines(currentMembership.snapshot, change.snapshot),
       ].join('\n'),
   );
   if (outcome.hasFailed) return exitCodes.failure;

@@ -180,7 +180,10 @@ export const manageServers = (
       tls: resolveTlsFiles(loadedCluster.dir, loadedCluster.config.nats.tls),
       hostSeed,
       storeSeed: hostStoreKey(hostSeed).seed,
-      onRemoved: (validator) => void removeServer(validator),
+      onRemoved: (validator) => {
+        const server = findServer(validator);
+        void removeServer(validator).then(() => server?.hosted.eraseShares(membership, log));
+      },
     });
   const startMonitor = () => monitorRoutes({ ...loadedCluster, hostSeed }, servers, () => membership, system, clock);
   manageStorage();

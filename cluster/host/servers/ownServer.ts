@@ -18,7 +18,7 @@ import { type ChildDefinition, program, supervisor } from '../../../runtime/supe
 import type { System } from '../../../runtime/system/system.ts';
 import type { Log, UncheckedLog } from '../../../runtime/world/world.ts';
 import type { Clock } from '../../../timing/clock.ts';
-import { sleepUnlessAborted } from '../../../timing/waiting.ts';
+import { delay, sleepUnlessAborted } from '../../../timing/waiting.ts';
 import { checkResultBuilders } from '../../checks/monitor.ts';
 import { messageOf } from '../../errors.ts';
 import { resolveTlsFiles } from '../../files/clusterFiles.ts';
@@ -38,6 +38,7 @@ import { hostRestartBudget } from '../hostSystem.ts';
 import type { ManagedServer } from './natsServer.ts';
 import { isPortFree } from './ports.ts';
 import { HostedServer, ServerHost } from './serverHost.ts';
+import { hasLeftJetStream } from './serverIdentity.ts';
 import { probeServerInfo } from './serverInfo.ts';
 import { defineNatsProcess, validatorServerConfig } from './supervisedServer.ts';
 
@@ -49,6 +50,8 @@ const pollMs = 1_000;
  */
 const slowPollMs = 30_000;
 const probeTimeoutMs = 2_000;
+/** The operator may switch the machine off soon after the handover. */
+const handoverPollMs = 200;
 
 /** Why the server is not running under this node. */
 interface Unavailability {
@@ -185,7 +188,7 @@ export class OwnServer {
    * Reloads the server's users whenever the membership changes. If this node is removed, its own credentials are
    * revoked too.
    */
-  follow(system: System): void {
+  follow(system: System, openTables: NodeWorld['openTables']): void {
     system.facts.hear(membersFact, () => {
       const membership = currentSnapshot(system);
       if (membership === undefined) return;
@@ -193,7 +196,18 @@ export class OwnServer {
       if (membership.snapshot.seq > this.#files.snapshot.seq) this.#warnOutdatedConfig();
       this.#updateServerFile();
       this.#host.follow(membership.snapshot);
+      void this.#eraseSharesAfterHandover(membership.snapshot, openTables);
     });
+  }
+
+  /** A removed validator is locked out of NATS, so only its server's files show when the handover is complete. */
+  async #eraseSharesAfterHandover(snapshot: Snapshot, openTables: NodeWorld['openTables']): Promise<void> {
+    if (snapshot.members.some(({ name }) => name === this.#files.config.name)) return;
+    while (!this.#isClosed && snapshot === this.#snapshot) {
+      if (hasLeftJetStream(this.#hostedServer.config))
+        return this.#hostedServer.eraseShares(snapshot, this.#log, openTables);
+      await delay(this.#clock, handoverPollMs);
+    }
   }
 
   /**

@@ -5,8 +5,11 @@
 import type { ServerConfig } from '../../../bus/nats/serverConfig.ts';
 import type { HealthCheck } from '../../../protocol/health.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
+import type { Log } from '../../../runtime/world/world.ts';
+import type { OpenTables } from '../../../storage/store.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { checkResultBuilders } from '../../checks/monitor.ts';
+import { messageOf } from '../../errors.ts';
 import { reloadCheckName } from '../../membership/nextStep.ts';
 import { JetStreamServers, type JetStreamServersOptions } from './jetStreamServers.ts';
 import { type ManagedServer, startNatsServer } from './natsServer.ts';
@@ -63,6 +66,16 @@ export class HostedServer {
 
   reload(): void {
     this.#process?.reload(this.config);
+  }
+
+  /** Erases the secret shares of this server's validator, which has been removed and has handed over its data. */
+  async eraseShares({ members }: Snapshot, log: Log | undefined, open?: OpenTables): Promise<void> {
+    const { eraseHandedOverShares } = await import('../../membership/handedOverShares.ts');
+    try {
+      eraseHandedOverShares(this.directory, members, this.#options.clock, open);
+    } catch (error) {
+      log?.error('delivery_upkeep_failed', { error: messageOf(error) });
+    }
   }
 
   /** Reports a configuration that the running server has not applied. */

@@ -1,6 +1,6 @@
 /** Shares that the validators have deleted are also erased from JetStream, and deliveries continue afterwards. */
 // @module-tag slow
-import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
@@ -76,6 +76,42 @@ test('only backups contain a share after its confirmation or a reshare', {
   await delivery('combine', 'alice.new', 'bob.new', '-o', 'recovered');
   expect(readFileSync(join(cli.root, 'recovered'), 'utf8')).toBe('the secret');
 });
+
+test.each(['up', 'node'])(
+  'a validator that runs under %s erases its shares after its removal',
+  {
+    timeout: 200_000,
+  },
+  async (command) => {
+    const cli = createCli();
+    const dir = join(cli.root, 'lab');
+    const nodeDir = (name: string): string => join(dir, 'nodes', name);
+    const isochron = async (line: string) => {
+      const { code, stdout, stderr } = await cli.call(...line.split(' '), '--dir', dir, '--json', '--yes');
+      if (code !== 0) throw new Error(stdout + stderr);
+      return JSON.parse(stdout);
+    };
+    await cli.call('init', dir, '--validators', '3', '--devices', '0');
+    if (command === 'up') await cli.start(['up', dir, '--json']).line('ready');
+    else for (const number of [1, 2, 3]) cli.start(['node', nodeDir(`validator-${number}`)]);
+    for (const name of ['alice', 'bob'])
+      await until('a primary', () => isochron(`delivery register ${name} --replace -o ${name}.key`));
+    writeFileSync(join(cli.root, 'secret'), 'the secret');
+    const { backup_id } = await isochron('delivery create secret --threshold 2 --to alice,bob');
+    const { components } = await until('a healthy cluster', () => isochron('status --check'));
+    const primary = /served by ([\w-]+)/.exec(JSON.stringify(components))![1]!;
+    const shares = waitingShares(nodeDir(primary));
+    expect(shares).toHaveLength(2);
+    const backup = join(nodeDir(primary), 'backups', 'delivery-20200101T000000Z.sqlite');
+    cpSync(join(nodeDir(primary), 'delivery.sqlite'), backup);
+
+    await isochron(`membership remove ${primary}`);
+
+    await until('the erasure', () => filesContaining(nodeDir(primary), shares).length === 0 || undefined);
+    expect(existsSync(backup)).toBe(false);
+    await until('a share', () => isochron(`delivery request ${backup_id} --as alice.key -o alice.share`));
+  },
+);
 
 test('the log is created while one of three servers is down, and gets its third replica later', {
   timeout: 300_000,

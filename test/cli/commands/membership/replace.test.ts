@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { run as init } from '../../../../cli/commands/cluster/init.ts';
+import { run as membership } from '../../../../cli/commands/membership/membership.ts';
 import { moveServer, replaceNode } from '../../../../cli/commands/membership/replace.ts';
 import type { Context } from '../../../../cli/context.ts';
 import { clusterPaths } from '../../../../cluster/files/clusterFiles.ts';
@@ -47,6 +48,24 @@ const memberOf = async (name: string) => {
 
 const certificateOf = (name: string) =>
   new X509Certificate(readFileSync(nodePaths(clusterPaths(dir).node(name)).tls('certFile')));
+
+it("no command gives a validator another validator's address", async () => {
+  const server = 'tls://v2.example.com:4222';
+  const addition = { action: 'add', operand: 'validator-4', role: 'validator', server } as const;
+  const clash = /validator-2 and validator-\d would have the same address/;
+  await expect.soft(run(membership, argumentsOf('membership', addition))).rejects.toThrow(clash);
+  await expect.soft(run(replaceNode, argumentsOf('replace', { node: 'validator-1', server }))).rejects.toThrow(clash);
+  await expect
+    .soft(run(moveServer, argumentsOf('move', { node: 'validator-1', address: server })))
+    .rejects.toThrow(clash);
+  expect.soft((await loadCluster(dir)).snapshot.seq).toBe(1);
+  const { context, release } = commandContext({ globals: { nats: `${server},${server}` } });
+  await expect(init(context, argumentsOf('init', { dir: `${dir}-2` })).finally(release)).rejects.toThrow(clash);
+});
+
+it("replacing a validator says to wipe the old machine's disk", async () => {
+  expect(await run(replaceNode, argumentsOf('replace', { node: 'validator-1' }))).toContain('wipe any disk');
+});
 
 describe('move', () => {
   it('removes the old address from all files and issues a certificate for the new one', async () => {
