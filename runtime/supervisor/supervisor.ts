@@ -9,7 +9,6 @@ import type { ChildHandle, ChildHooks, ChildView } from '../core/child/child.ts'
 import { type ExitReason, exitFields, isAbnormal } from '../core/child/exitReason.ts';
 import { crashFields, toExitReason, UnitNotFoundError } from '../core/errors.ts';
 import { type AttributionTarget, runAttributedTo } from '../core/instance/attribution.ts';
-import type { CompletionPolicy } from '../core/machine/persistedState.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { Observer, RuntimeWorld } from '../core/runtimeWorld.ts';
 import { countRestart } from '../observability/metrics/metricsActor.ts';
@@ -147,7 +146,6 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
     child: ChildDefinition,
     onSettled?: (outcome: ChildOutcome) => void,
     ownOptions?: DynamicChildOptions,
-    completion: CompletionPolicy = 'keep',
   ): void {
     const rules = childRulesOf(child);
     const input = { type: 'command.add', rules } as const;
@@ -156,7 +154,6 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
     const { template } = this.#definition;
     const newChild =
       ownOptions === undefined || template === undefined ? this.#register(child) : this.#register(template, ownOptions);
-    newChild.completionPolicy = completion;
     if (onSettled !== undefined) newChild.wait(onSettled);
     this.input(input);
   }
@@ -169,7 +166,6 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
     name: string,
     input: { readonly input?: unknown },
     onSettled?: (outcome: ChildOutcome) => void,
-    completion?: CompletionPolicy,
   ): void {
     const { template } = this.#definition;
     if (template === undefined)
@@ -182,7 +178,7 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
       ...(templateInput !== undefined && { input: templateInput }),
       ...input,
     };
-    this.#add(fromTemplate(template, ownOptions), onSettled, ownOptions, completion);
+    this.#add(fromTemplate(template, ownOptions), onSettled, ownOptions);
   }
 
   /**

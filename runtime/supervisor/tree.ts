@@ -192,11 +192,13 @@ export const leafChildrenOf = (child: ChildDefinition): readonly ChildDefinition
   return [...children, ...(template === undefined ? [] : [template])].flatMap(leafChildrenOf);
 };
 
+/** Whether a child is a plain durable actor or a singleton, whose state is stored under the child's name. */
+export const isDurableActor = ({ kind, definition }: ChildDefinition): boolean =>
+  (kind === 'program' ? definition.actor : kind === 'actor' ? definition : undefined)?.durable !== undefined;
+
 /** Returns a child's restart policy. By default, a durable actor that has finished does not repeat its work. */
-export const restartOf = ({ kind, definition, options }: ChildDefinition): Restart => {
-  const actor = kind === 'program' ? definition.actor : kind === 'actor' ? definition : undefined;
-  return options.restart ?? (actor?.durable === undefined ? 'permanent' : 'transient');
-};
+export const restartOf = (child: ChildDefinition): Restart =>
+  child.options.restart ?? (isDurableActor(child) ? 'transient' : 'permanent');
 
 /** Converts a child's options to rules for `decide`. As in OTP, a supervisor has no shutdown timeout by default. */
 export const childRulesOf = (child: ChildDefinition): ChildRules => {

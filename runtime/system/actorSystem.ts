@@ -20,6 +20,7 @@ import type { Notice } from '../core/messaging/notices.ts';
 import { sendError } from '../core/messaging/sendResult.ts';
 import { createKeyedActor, DeadLetterQueue } from '../durable/requests.ts';
 import { checkOptions } from '../options/check.ts';
+import { DefinitionError } from '../options/definitionError.ts';
 import { nameLengthMax, optionTable } from '../options/table.ts';
 import type { ChildOutcome } from '../supervisor/child.ts';
 import { checkChild, checkSupervisor } from '../supervisor/defineSupervisor.ts';
@@ -28,6 +29,7 @@ import {
   type ActorChild,
   type ChildDefinition,
   childNameOf,
+  isDurableActor,
   type PoolDefinition,
   type SupervisorDefinition,
   supervisor as supervisorChild,
@@ -56,7 +58,7 @@ import { System } from './system.ts';
 
 /** Options for starting a child from a dynamic supervisor's template. */
 export interface PoolChildOptions<M extends AnyStateMachine> {
-  /** The child's name. Default: the template's name followed by a number. */
+  /** The child's name. A durable child needs one. Default: the template's name followed by a number. */
   readonly name?: string;
   /** The machine's input, which overrides the template's input. */
   readonly input?: InputFrom<M>;
@@ -354,9 +356,7 @@ export class ActorSystem {
     checkOptions('startChild', child, optionTable.startChild);
     const { name = this.#generateChildName(supervisor.definition), ...input } = child;
     const id = this.#toFullId(name);
-    // The next process generates the same names for other work, so such a child must not be remembered as finished.
-    const completion = child.name === undefined ? 'repeat' : 'keep';
-    await startAndWait(id, (onSettled) => supervisor.addFromTemplate(name, input, onSettled, completion));
+    await startAndWait(id, (onSettled) => supervisor.addFromTemplate(name, input, onSettled));
     return createActorRef(this.#system, id);
   }
 
@@ -454,6 +454,13 @@ export class ActorSystem {
     const suffix = `-${++this.#lastChildNumber}`;
     const baseName = pool.template === undefined ? pool.name : childNameOf(pool.template);
     const name = `${baseName.slice(0, nameLengthMax - suffix.length)}${suffix}`;
+    // The next process generates the same names for other work, which would inherit the stored states.
+    if (pool.template !== undefined && isDurableActor(pool.template))
+      throw new DefinitionError(
+        'startChild',
+        'name',
+        `is missing, but '${baseName}' is durable and stores its state under that name. Pass one that identifies its work, as in startChild(pool, { name: '${baseName}-ann' }). Children that were stored without a name have numbered names, such as '${baseName}-1'`,
+      );
     return this.#system.has(this.#toFullId(name)) ? this.#generateChildName(pool) : name;
   }
 }

@@ -5,6 +5,7 @@ import { isPathActive } from '../../protocol/supervisor/withoutSchemas.ts';
 import { DeadlineError } from '../../timing/waiting.ts';
 import { stateNodesOf } from '../core/definition/machineNames.ts';
 import type { RequestOptions, RequestOutcome } from '../core/definition/replies.ts';
+import { toSynchronous } from '../core/definition/synchronous.ts';
 import { type MachineView, publicView, type View } from '../core/machine/view.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { checkRequest, requestKeyedActor, withView } from '../durable/requests.ts';
@@ -74,7 +75,7 @@ const toStatePredicate = (
   machine: AnyStateMachine,
   until: string | ((view: View) => boolean),
 ): ((view: View) => boolean) => {
-  if (typeof until === 'function') return until;
+  if (typeof until === 'function') return toSynchronous('`until`', until);
   if (until !== 'done' && !stateNodesOf(machine.root).some(({ path }) => path.join('.') === until))
     throw new TypeError(`\`until\` must be 'done' or a state of the machine, but is '${until}'`);
   return (view) => isPathActive(until, view.value);

@@ -1,5 +1,6 @@
 /** Actor references: typed handles with which an application reaches an actor, in any isolation and across restarts. */
 import type { AnyEventObject, AnyStateMachine, EmittedFrom, EventFromLogic } from 'xstate';
+import { toSynchronous } from '../core/definition/synchronous.ts';
 import { UnitStateError } from '../core/errors.ts';
 import { type MachineView, publicView, type View } from '../core/machine/view.ts';
 import type { ActorRef, EmittedEvent, WaitOptions } from '../core/messaging/actorRef.ts';
@@ -60,7 +61,8 @@ class TreeActorRef<M extends AnyStateMachine> implements ActorRef<M> {
 
   waitFor(predicate: (view: View<M>) => boolean, options?: WaitOptions): Promise<View<M>> {
     checkOptions('waitFor', options, optionTable.wait);
-    const matchView = (view: MachineView) => (predicate(publicView(view)) ? publicView<M>(view) : undefined);
+    const isMatch = toSynchronous('the predicate of `waitFor`', predicate);
+    const matchView = (view: MachineView) => (isMatch(publicView(view)) ? publicView<M>(view) : undefined);
     return withTimeout(this.#tree.clock, `waiting for '${this.id}'`, options, matchView, (check, signal) =>
       waitFor(this.#tree, this.id, check, signal),
     );

@@ -46,7 +46,8 @@ import {
   type RestorePolicy,
 } from '../state/restore.ts';
 import { checkUnstoredFields } from '../state/unstoredFields.ts';
-import { asyncActionError, isAsyncFunction, requireNoTasks, requireSynchronousActions } from './durableRules.ts';
+import { asyncActionError, requireNoTasks, requireSynchronousActions, requireSynchronousResults } from './durableRules.ts';
+import { isAsyncFunction, mustBeSynchronous } from './synchronous.ts';
 import {
   type ActorNameOf,
   type CheckedKeys,
@@ -451,6 +452,7 @@ export const findMachineProblem = (machine: unknown): string | undefined => {
  * Defines an actor. Validates the definition and returns it unchanged.
  * @throws DefinitionError if the name does not match `[A-Za-z0-9_:-]{1,128}`, if `operable`, `defers`, `replies` or
  * `errors` lists an event that the machine does not have, or if `durable`, `every` or `restore` is invalid for the machine.
+ * A guard, `assign`, `context` or `input` must not be `async`.
  * A durable definition is also refused if it has an `async` action, or a task but no `restore.idempotent`.
  */
 export const defineActor: DefineActor<ActorWorld> = (definition) => {
@@ -463,6 +465,9 @@ const checkDefinition = (definition: AnyDefinition): void => {
   checkOptions(definition.name, definition, optionTable.defineActor);
   const fault = findMachineProblem(definition.machine);
   if (fault !== undefined) throw new DefinitionError(definition.name, 'machine', fault);
+  for (const field of ['input', 'effects'] as const)
+    if (isAsyncFunction(definition[field])) throw new DefinitionError(definition.name, field, mustBeSynchronous);
+  requireSynchronousResults(definition.name, definition.machine);
   const isMachineEvent = (type: string): boolean => hasEventType(definition.machine, type);
   for (const field of ['operable', 'defers'] as const) {
     const unknownType = definition[field]?.find((type) => !isMachineEvent(type));

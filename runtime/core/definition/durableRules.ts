@@ -1,10 +1,12 @@
-/** Refuses the parts of a durable definition that could otherwise lose or repeat a side effect. */
+/** Refuses the parts of a definition that could otherwise lose or repeat a side effect, or compute a wrong state. */
 import type { AnyStateMachine } from 'xstate';
 import { DefinitionError } from '../../options/definitionError.ts';
 import { actionsOf } from '../evolution/machineActions.ts';
 import { findJobLogic } from '../machine/taskLogic.ts';
-import { builtInActionOf } from '../machine/xstatePrivate.ts';
+import { builtInActionOf, operandsOf, transitionsOf } from '../machine/xstatePrivate.ts';
 import { isInlineSource, machinesWithin, taskNamesOf } from '../state/actorSources.ts';
+import { stateNodesOf } from './machineNames.ts';
+import { isAsyncFunction, mustBeSynchronous } from './synchronous.ts';
 
 /** @throws DefinitionError if the machine has a task. Call it for a definition without `restore.idempotent`. */
 export const requireNoTasks = (actor: string, machine: AnyStateMachine): void => {
@@ -20,9 +22,6 @@ export const requireNoTasks = (actor: string, machine: AnyStateMachine): void =>
   );
 };
 
-export const isAsyncFunction = (value: unknown): boolean =>
-  typeof value === 'function' && Reflect.get(value, Symbol.toStringTag) === 'AsyncFunction';
-
 export const asyncActionError = (actor: string, field: string, name: string): DefinitionError =>
   new DefinitionError(
     actor,
@@ -34,9 +33,23 @@ export const asyncActionError = (actor: string, field: string, name: string): De
 export const requireSynchronousActions = (actor: string, machine: AnyStateMachine): void => {
   for (const member of machinesWithin(machine))
     for (const action of actionsOf(member)) {
-      const { assignment, collect } = builtInActionOf(action) ?? {};
-      if (![action, assignment, collect].some(isAsyncFunction)) continue;
+      if (![action, builtInActionOf(action)?.collect].some(isAsyncFunction)) continue;
       const [name] = Object.entries(member.implementations.actions).find(([, named]) => named === action) ?? [];
       throw asyncActionError(actor, 'machine', name ?? ((action as () => unknown).name || 'inline'));
     }
+};
+
+const isAsyncGuard = (guard: unknown): boolean => isAsyncFunction(guard) || operandsOf(guard).some(isAsyncGuard);
+
+/** @throws DefinitionError if the machine or one of its child machines has an `async` guard, `assign` or `context` */
+export const requireSynchronousResults = (actor: string, machine: AnyStateMachine): void => {
+  const refusal = (part: string) => new DefinitionError(actor, 'machine', `has ${part}, which ${mustBeSynchronous}`);
+  for (const member of machinesWithin(machine)) {
+    const transitions = stateNodesOf(member.root).flatMap(transitionsOf);
+    const guards = [...Object.values(member.implementations.guards), ...transitions.map(({ guard }) => guard)];
+    if (guards.some(isAsyncGuard)) throw refusal('an async guard');
+    if (isAsyncFunction(member.config.context)) throw refusal('an async `context`');
+    if (actionsOf(member).some((action) => isAsyncFunction(builtInActionOf(action)?.assignment)))
+      throw refusal('an async `assign`');
+  }
 };

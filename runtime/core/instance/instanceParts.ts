@@ -6,6 +6,7 @@ import type { Log } from '../../world/world.ts';
 import type { ChildHooks } from '../child/child.ts';
 import { type AnyDefinition, checkEffects } from '../definition/define.ts';
 import { type RunOptions, withInternalOptions } from '../definition/job.ts';
+import { requireSynchronous } from '../definition/synchronous.ts';
 import type { Effects } from '../machine/effects.ts';
 import { Engine, type EngineHost, withBoundEffects } from '../machine/engine.ts';
 import { withJobWaits } from '../machine/jobWaits.ts';
@@ -95,7 +96,7 @@ export const createParts = (
       const world = needsWorld(definition) ? createActorWorld(owner, environment, scope) : undefined;
       const effects = (world && (definition.effects?.(world, key) as unknown as Effects)) ?? noEffects;
       checkEffects(definition, effects);
-      const input = world && definition.input?.(world, key);
+      const input = world && requireSynchronous('`input`', definition.input?.(world, key));
       const machine = withBoundEffects(definition);
       const stateToRestore = savedState && withRenewedContext({ ...definition, machine }, savedState, input);
       const engine = new Engine(machine, input, scope, owner, stateToRestore);

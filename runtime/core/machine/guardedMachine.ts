@@ -1,17 +1,19 @@
 /**
  * The runtime runs a copy of each machine and of its child machines. The copy aborts infinite transition loops, and
- * rejects delays that are not numbers. For a durable actor, it also keeps the instances from sharing parts of their
+ * rejects delays that are not numbers and promises that nothing awaits. For a durable actor, it also keeps the instances from sharing parts of their
  * contexts, and watches the promises that actions return.
  */
 import type { AnyStateMachine } from 'xstate';
 import { isPromiseLike } from '../../../timing/promises.ts';
+import { asyncActionError } from '../definition/durableRules.ts';
 import { isMachine, stateNodesOf } from '../definition/machineNames.ts';
+import { isAsyncFunction, requireSynchronous, toSynchronous } from '../definition/synchronous.ts';
 import { originalMachines } from '../state/actorSources.ts';
 import { checkUnstoredFields } from '../state/unstoredFields.ts';
 import { isStorable } from '../state/values.ts';
 import { copyChanges } from './copyChanges.ts';
 import { deepCopy } from './deepCopy.ts';
-import { type BuiltInAction, builtInActionOf, mapLogicOfChildren, replaceInlineParts } from './xstatePrivate.ts';
+import { type BuiltInAction, builtInActionOf, mapGuard, mapLogicOfChildren, replaceInlineParts } from './xstatePrivate.ts';
 
 /**
  * Maximum number of microsteps per event. Exceeding it indicates an infinite `always` or `raise` loop. Real statecharts
@@ -42,17 +44,23 @@ export const copyWithSafetyChecks = (
   unstoredFields: readonly string[] | undefined,
   bindEffects: EffectBinder,
 ): AnyStateMachine => {
-  const { actions, actors, delays } = machine.implementations;
+  const { actions, actors, delays, guards } = machine.implementations;
   // `durable.except` applies only to the root machine, so the children of a durable actor get an empty list.
   const wrapLogic = <T>(logic: T): T =>
     isMachine(logic) ? (copyWithSafetyChecks(logic, unstoredFields && [], bindEffects) as T) : logic;
   const effects = bindEffects(machine);
   const wrapAction = <T>(action: T, name?: unknown): T => {
     const builtIn = builtInActionOf(action);
+    // `enqueueActions` chooses its actions at run time, so `defineActor` has not seen them.
+    if (unstoredFields !== undefined && isAsyncFunction(builtIn?.collect ?? action))
+      throw asyncActionError(machine.id, 'machine', (action as CustomAction).name || 'inline');
     if (builtIn?.collect !== undefined) return withWrappedQueue(builtIn, wrapAction) as T;
     if (builtIn?.delay !== undefined) return withCheckedDelay(machine, builtIn) as T;
-    if (unstoredFields === undefined || typeof action !== 'function') return action;
-    if (builtIn !== undefined) return builtIn.assignment ? (withCopiedValues(builtIn, unstoredFields) as T) : action;
+    if (builtIn?.assignment !== undefined) {
+      const checked = withCheckedAssignment(builtIn);
+      return (unstoredFields === undefined ? checked : withCopiedValues(checked, unstoredFields)) as T;
+    }
+    if (unstoredFields === undefined || typeof action !== 'function' || builtIn !== undefined) return action;
     return withWatchedResult(
       action as CustomAction,
       typeof name === 'string' ? name : action.name,
@@ -62,14 +70,17 @@ export const copyWithSafetyChecks = (
   const copy = machine.provide({
     actions: { ...mapFields(actions, wrapAction), ...effects.actions },
     actors: { ...mapFields(actors, wrapLogic), ...effects.actors },
+    guards: mapFields(guards, checkedGuard),
     delays: mapFields(delays, (delay, name) => checkedDelay(machine, `the delay '${name}'`, delay)),
   } as never);
-  for (const node of stateNodesOf(copy.root)) replaceInlineParts(node, wrapAction, wrapLogic);
+  for (const node of stateNodesOf(copy.root)) replaceInlineParts(node, wrapAction, wrapLogic, checkedGuard);
   copy.options = {
     ...copy.options,
     maxIterations: Math.min(copy.options.maxIterations ?? microstepsMax, microstepsMax),
   };
   if (unstoredFields !== undefined) isolateInitialContexts(machine, copy, unstoredFields, bindEffects);
+  else if (typeof machine.config.context === 'function')
+    copy.config = { ...copy.config, context: toSynchronous('`context`', machine.config.context) };
   originalMachines.set(copy, machine);
   return copy;
 };
@@ -114,7 +125,7 @@ const createContextFactory =
     const context: unknown = machine.config.context;
     const isFactory = typeof context === 'function';
     const copies = new Map<unknown, unknown>();
-    const fields = (isFactory ? context(args) : context) ?? {};
+    const fields = (isFactory ? requireSynchronous('`context`', context(args)) : context) ?? {};
     if (isFactory) checkUnstoredFields(machine, unstoredFields, fields);
     return mapFields(fields, (value, name) => {
       const isShared = typeof value !== 'object' || (isFactory && unstoredFields.includes(name)) || !isStorable(value);
@@ -123,12 +134,20 @@ const createContextFactory =
   };
 
 /** A built-in action is a function whose properties hold its arguments and its behaviour. */
-const withProperties = (action: BuiltInAction, properties: Partial<BuiltInAction>): unknown =>
+const withProperties = (action: BuiltInAction, properties: Partial<BuiltInAction>): BuiltInAction =>
   Object.assign((action as unknown as () => void).bind(undefined), action, properties);
 
-/** Applies the safety checks to the actions that an `enqueueActions` chooses at run time. */
+const checkedGuard = <T>(guard: T): T => mapGuard(guard, (predicate) => toSynchronous('a guard', predicate));
+
+const withCheckedAssignment = (action: BuiltInAction): BuiltInAction =>
+  typeof action.assignment === 'function'
+    ? withProperties(action, { assignment: toSynchronous('`assign`', action.assignment as () => unknown) })
+    : action;
+
+/** Applies the safety checks to the guards and actions that an `enqueueActions` chooses at run time. */
 const withWrappedQueue = (action: BuiltInAction, wrapAction: (action: unknown) => unknown): unknown =>
   withProperties(action, {
+    collect: (args, params) => action.collect?.({ ...args, check: (guard) => args.check(checkedGuard(guard)) }, params),
     resolve: (...args) => {
       const [snapshot, params, actions] = action.resolve(...args);
       return [snapshot, params, actions?.map((enqueued) => wrapAction(enqueued))];

@@ -216,6 +216,17 @@ export const restoreEntryOrder = ({ _nodes }: AnyMachineSnapshot, order: readonl
 export const doneTransitionsOf = ({ id, transitions }: AnyStateMachine['root']): readonly AnyTransitionDefinition[] =>
   transitions.get(`xstate.done.state.${id}`) ?? [];
 
+/** Returns the guards that an `and`, `or` or `not` combines. Other guards have none. */
+export const operandsOf = (guard: unknown): readonly unknown[] =>
+  (guard as { readonly guards?: readonly unknown[] } | undefined)?.guards ?? [];
+
+/** Applies `map` to the application's functions in a guard. A guard that is only a name stays as it is. */
+export const mapGuard = <T>(guard: T, map: (predicate: () => unknown) => unknown): T => {
+  if (typeof guard !== 'function') return guard;
+  if (!('check' in guard)) return map(guard as () => unknown) as T;
+  return Object.assign(guard.bind(undefined), guard, { guards: operandsOf(guard).map((part) => mapGuard(part, map)) });
+};
+
 /** Evaluates a guard that `and`, `or` or `not` has created, without taking a transition. */
 export const evaluateBuiltInGuard = (guard: object, snapshot: AnyMachineSnapshot, event: AnyEventObject): boolean =>
   (guard as { check(...args: readonly object[]): boolean }).check(
@@ -278,24 +289,28 @@ export const sendLater = (
 ): void => source.system.scheduler.schedule(source, target, event, delayMs, id);
 
 /** Returns a state node's transitions of every kind. */
-export const transitionsOf = (node: AnyStateMachine['root']): readonly Pick<AnyTransitionDefinition, 'actions'>[] => [
+export const transitionsOf = (node: AnyStateMachine['root']): readonly Pick<AnyTransitionDefinition, 'actions' | 'guard'>[] => [
   node.initial,
   ...(node.always ?? []),
   ...[...node.transitions.values()].flat(),
 ];
 
 /**
- * Replaces a state node's inline actions and inline `invoke` logic. It mutates the node, so pass only nodes of a
+ * Replaces a state node's inline actions, guards and `invoke` logic. It mutates the node, so pass only nodes of a
  * machine copied with `provide`.
  */
 export const replaceInlineParts = (
   node: AnyStateMachine['root'],
   mapAction: <T>(action: T) => T,
   mapLogic: <T>(logic: T) => T,
+  mapInlineGuard: <T>(guard: T) => T,
 ): void => {
   node.entry = node.entry.map(mapAction);
   node.exit = node.exit.map(mapAction);
-  for (const transition of transitionsOf(node)) transition.actions = transition.actions.map(mapAction);
+  for (const transition of transitionsOf(node)) {
+    transition.actions = transition.actions.map(mapAction);
+    if (transition.guard !== undefined) transition.guard = mapInlineGuard(transition.guard);
+  }
   const { invoke } = node.config;
   // The copy shares its `config` with the original machine, so that object is replaced instead of changed.
   if (invoke !== undefined)
@@ -342,7 +357,7 @@ export interface BuiltInAction {
   readonly src?: unknown;
   readonly id?: unknown;
   /** The callback of `enqueueActions`. */
-  readonly collect?: unknown;
+  readonly collect?: (args: { readonly check: (guard: unknown) => boolean }, params: unknown) => unknown;
   /** Returns the next snapshot, the parameters for the action's effect, and the actions that it has enqueued. */
   readonly resolve: (
     scope: unknown,

@@ -147,14 +147,14 @@ test.each(['a local store', 'a broker'] as const)(
   },
 );
 
-test('a dynamic child stays finished under its own name, but a generated name can be used for new work', async () => {
+test('a dynamic child stays finished under its name', async () => {
   const { start, settle, clock } = createDeployment('a local store');
   const { payout, runs } = definePayout();
   const pool = defineSupervisor({ name: 'payouts', strategy: 'dynamic', template: actor(payout) });
   for (const count of [2, 3]) {
     const { system, stop } = await start([supervisor(pool)]);
     await settle(system.startChild(pool, { name: 'march' }));
-    await settle(system.startChild(pool));
+    await settle(system.startChild(pool, { name: `extra-${count}` }));
     await clock.advance(5_000);
     expect(runs.count).toBe(count);
     await stop();

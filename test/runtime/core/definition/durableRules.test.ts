@@ -2,11 +2,13 @@
 import { describe, expect, test } from 'vitest';
 import {
   type AnyStateMachine,
+  and,
   assign,
   createMachine,
   enqueueActions,
   fromCallback,
   fromPromise,
+  not,
   setup,
   spawnChild,
 } from 'xstate';
@@ -55,12 +57,25 @@ test.each<[string, AnyStateMachine]>([
   ['`always`', createMachine({ always: { guard: () => false, actions: mail } })],
   ['`after`', createMachine({ after: { 5: { actions: mail } } })],
   ['`onError`', createMachine({ invoke: { src: fromCallback(() => {}), onError: { actions: mail } } })],
-  ['`assign`', createMachine({ entry: assign(mail as never) })],
   ['`enqueueActions`', createMachine({ entry: enqueueActions(mail) })],
   ['a spawned machine', createMachine({ entry: spawnChild(createMachine({ entry: mail })) })],
 ])('an async action in %s is refused, but only for a durable actor', (_, machine) => {
   expect(() => define(machine)).toThrow(/has an async action .* Invoke it as a task/);
   expect(() => define(machine, {})).not.toThrow();
+});
+
+test.each<[string, AnyStateMachine, object?]>([
+  ['inline guard', createMachine({ on: { pay: { guard: mail as never } } })],
+  ['named guard', setup({ guards: { isPaid: mail as never } }).createMachine({})],
+  ['combined guard', createMachine({ always: { guard: and([not(mail as never)]) as never, actions: [] } })],
+  ['guard of a child', createMachine({ invoke: { src: createMachine({ after: { 5: { guard: mail as never } } }) } })],
+  ['`assign`', createMachine({ entry: assign(mail as never) })],
+  ['`context`', createMachine({ context: mail as never })],
+  ['`input`', createMachine({}), { input: mail }],
+  ['`effects`', createMachine({}), { effects: mail }],
+])('an async %s is refused for every actor', (_, machine, options) => {
+  for (const kind of [{ durable }, {}])
+    expect(() => define(machine, { ...kind, ...options })).toThrow('must be synchronous');
 });
 
 test('an async effect for an action is refused when the actor starts', async () => {
