@@ -36,11 +36,12 @@ export const isValidKey = (key: string): boolean =>
 
 /**
  * Returns the form of a key that is safe in subjects and store keys.
+ * @param field the name under which the caller has passed the key
  * @throws DefinitionError if the key is invalid
  */
-export const tokenOf = (actor: string, key: string): string => {
+export const tokenOf = (actor: string, key: string, field = 'key'): string => {
   if (isTokenSafe(key)) return key;
-  if (!isValidKey(key)) throw new DefinitionError(actor, 'key', `must be a string of 1 to ${keyLengthMax} characters`);
+  if (!isValidKey(key)) throw new DefinitionError(actor, field, `must be a string of 1 to ${keyLengthMax} characters`);
   const token = escapeKey(key);
   if (token.length <= tokenLengthMax) return token;
   return isLegacyToken(key) ? key : hashPrefix + Buffer.from(sha256(utf8(key))).toString('base64url');

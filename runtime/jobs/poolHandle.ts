@@ -34,7 +34,7 @@ export const createPoolHandle = <Input, Output>(
     const pool = requireRunningPool();
     const { byKey: actors, clock, submissions, localJobs } = pool;
     if (actors === undefined) throw poolNotDurableError(id);
-    const token = tokenOf(actors.definition.name, key);
+    const token = tokenOf(actors.definition.name, key, 'id');
     const getRef = () => getJobActor(key);
     try {
       return await use(

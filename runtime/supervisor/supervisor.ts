@@ -142,11 +142,7 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
     this.#add(child, onSettled);
   }
 
-  #add(
-    child: ChildDefinition,
-    onSettled?: (outcome: ChildOutcome) => void,
-    ownOptions?: DynamicChildOptions,
-  ): void {
+  #add(child: ChildDefinition, onSettled?: (outcome: ChildOutcome) => void, ownOptions?: DynamicChildOptions): void {
     const rules = childRulesOf(child);
     const input = { type: 'command.add', rules } as const;
     this.#checkCommand(input, rules.id);

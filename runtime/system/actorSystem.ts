@@ -43,6 +43,7 @@ import {
 } from '../supervisor/views.ts';
 import type { ProgramWorld } from '../world/programWorld.ts';
 import { publishActorEvents } from './actorEvents.ts';
+import { refuseInAction, refusingActions } from './callsFromActions.ts';
 import type { CreateSystemOptions } from './createSystemOptions.ts';
 import type { SystemInternals } from './internals.ts';
 import { forceExitSoon, ignoreRepeatedSignals, isHandlingSignal, ProcessLifetime } from './processExit.ts';
@@ -222,11 +223,16 @@ export class ActorSystem {
    * @param input the machine's input, which replaces the definition's `input`
    * @throws an error with the code `SEND_FAILED` or `SEND_UNCONFIRMED`
    */
-  async create<M extends AnyStateMachine>(
+  create<M extends AnyStateMachine>(
     definition: ActorDefinition<M>,
     key: string,
     input?: InputFrom<NoInfer<M>>,
   ): Promise<View<M>> {
+    refuseInAction('create');
+    return this.#create(definition, key, input);
+  }
+
+  async #create<M extends AnyStateMachine>(definition: ActorDefinition<M>, key: string, input: unknown) {
     const { outcome, view, reason = 'away' } = await createKeyedActor(this.#resolveKeyed(definition, key), input);
     if (outcome !== 'handled') throw sendError(this.#system.idOfActor(definition, key), reason);
     return view as View<M>;
@@ -278,12 +284,18 @@ export class ActorSystem {
    * Deletes a keyed actor's state, so that its next event starts it from the initial state. Resolves with false if it
    * had none.
    */
-  async forget<M extends AnyStateMachine>(definition: ActorDefinition<M>, key: string): Promise<boolean> {
+  forget<M extends AnyStateMachine>(definition: ActorDefinition<M>, key: string): Promise<boolean> {
+    refuseInAction('forget');
+    return this.#forget(definition, key);
+  }
+
+  async #forget(definition: { readonly name: string }, key: string): Promise<boolean> {
     const target = this.#resolveKeyed(definition, key);
     return target.actors.forget(target.token, target.key);
   }
 
   #resolveKeyed(definition: { readonly name: string }, key: string) {
+    if (key === undefined) throw new DefinitionError(definition.name, 'key', 'is missing');
     const id = this.#system.idOfActor(definition, key);
     const target = this.#system.byKey(id);
     if (target === undefined) throw new UnitNotFoundError(id);
@@ -306,7 +318,7 @@ export class ActorSystem {
 
   /** Returns the pool that runs this job. Pass `name` if the pool runs under another name. */
   pool<Input, Output>(job: JobDefinition<Input, Output>, name = job.name): Pool<Input, Output> {
-    return this.#system.pool(job, name);
+    return refusingActions(this.#system.pool(job, name));
   }
 
   /** @internal What `httpHandler` needs besides the public methods. */

@@ -4,19 +4,18 @@ import { toSynchronous } from '../core/definition/synchronous.ts';
 import { UnitStateError } from '../core/errors.ts';
 import { type MachineView, publicView, type View } from '../core/machine/view.ts';
 import type { ActorRef, EmittedEvent, WaitOptions } from '../core/messaging/actorRef.ts';
-import type { SendResult } from '../core/messaging/mailbox.ts';
+import { checkNoSendOptions, type SendResult } from '../core/messaging/mailbox.ts';
 import type { Notice, NoticeListener } from '../core/messaging/notices.ts';
 import { assertNoMissingParts } from '../isolation/serialization.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
+import { isInTransaction, refuseInAction } from './callsFromActions.ts';
 import { request } from './keyedRequest.ts';
 import type { RunningTree } from './runningTree.ts';
 import { ask, waitFor, withTimeout } from './waits.ts';
 
 const notKeyedMessage =
   "is not a keyed actor: pass a key, as in `system.actor(order, 'A 7')`, or use `ask` for an actor without a key";
-
-const sendOptionsMessage = 'send has no options. To deduplicate retries to a keyed actor, use `request(event, { id })`';
 
 /**
  * Implements `ActorRef`. It is a class so that its methods are shared, because there may be as many references as
@@ -33,14 +32,22 @@ class TreeActorRef<M extends AnyStateMachine> implements ActorRef<M> {
     this.id = id;
   }
 
-  /** As a callback of `forEach` or `map`, this receives a key and the collection, which are not options. */
   send(event: EventFromLogic<M>, options?: unknown, collection?: unknown): SendResult {
-    if (typeof options === 'object' && options !== null && collection === undefined)
-      throw new TypeError(sendOptionsMessage);
+    checkNoSendOptions(options, collection);
+    this.#refuseInAction('send');
     return this.#tree.send(this.id, event as AnyEventObject, this.#definitionName);
   }
 
-  async request(event: AnyEventObject, options: object = {}): Promise<never> {
+  #refuseInAction(call: string): void {
+    if (isInTransaction() && this.#tree.isOutboxReceiver(this.id)) refuseInAction(call);
+  }
+
+  request(event: AnyEventObject, options: object = {}): Promise<never> {
+    refuseInAction('request');
+    return this.#request(event, options);
+  }
+
+  async #request(event: AnyEventObject, options: object): Promise<never> {
     const target = this.#tree.byKey(this.id);
     // An id with a key has three parts. Its keyed child is restarting, or is not in the tree.
     const hasKey = this.id.split('/').length > 2;
@@ -70,6 +77,7 @@ class TreeActorRef<M extends AnyStateMachine> implements ActorRef<M> {
 
   ask<T>(event: EventFromLogic<M>, reply: (view: View<M>) => T | undefined, options?: WaitOptions): Promise<T> {
     checkOptions('ask', options, optionTable.wait);
+    this.#refuseInAction('ask');
     const matchView = (view: MachineView) => reply(publicView(view));
     return withTimeout(this.#tree.clock, `the reply from '${this.id}'`, options, matchView, (check, signal) =>
       ask(this.#tree, this.id, event as AnyEventObject, check, signal),

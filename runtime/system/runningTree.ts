@@ -123,6 +123,11 @@ export class RunningTree {
     return this.directory.hostIdOf(id);
   }
 
+  /** Whether an id stands for a keyed actor or a singleton, which are the receivers that an outbox serves. */
+  isOutboxReceiver(id: string): boolean {
+    return this.directory.lastingPlace(id) !== undefined;
+  }
+
   /** Resolves an id to a keyed actor. */
   byKey(id: string): KeyedActorTarget | undefined {
     return this.resolve(id)?.keyed;

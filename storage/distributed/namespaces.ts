@@ -12,7 +12,9 @@ import { IsochronError } from '../../protocol/errors.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { type Broker, isBrokerFailure } from '../broker.ts';
 import { registeredStates } from '../commitLog/registry.ts';
+import { hasLocalData } from '../embedded/storedItems.ts';
 import { retry } from '../retry.ts';
+import type { Store } from '../store.ts';
 import { Bucket } from './bucket.ts';
 import { type Claim, isSameDefinition, readClaims } from './claims.ts';
 import {
@@ -103,6 +105,16 @@ class NamespaceHidesDataError extends IsochronError {
   }
 }
 
+class NatsHidesDataError extends IsochronError {
+  constructor({ namespace }: Service, { name }: SharedDefinition) {
+    const message =
+      `\`store\` holds the data of '${name}', which would start empty on NATS. Stop the application, and move the data with ` +
+      `"isochron backup FILE --from STORE" and "isochron restore FILE NATS_URL --namespace '${namespace}'" (docs/scaling.md). ` +
+      'To start empty instead, omit `store` or pass a new file';
+    super('NATS_HIDES_DATA', 409, message, { details: { actor: name } });
+  }
+}
+
 /**
  * Decides where each of the service's definitions with former data is stored.
  * @throws NamespaceHidesDataError
@@ -178,12 +190,14 @@ const recordSingletonOwner = async (server: Server, name: string, namespace: str
 /**
  * Returns a definition's name, qualified with the namespace that holds its data.
  * @param service is undefined on a cluster node, whose actors have no namespace
- * @throws NamespaceHidesDataError, BrokerError
+ * @param localStore the store that held the definition's data if the application ran without NATS
+ * @throws NamespaceHidesDataError, NatsHidesDataError, BrokerError
  */
 export const resolveStoredName = async (
   server: Server,
   service: Service | undefined,
   definition: SharedDefinition,
+  localStore: Store,
 ): Promise<string> => {
   const { kind, name } = definition;
   await server.broker.createBucket(actorsBucket(server.cluster));
@@ -192,6 +206,8 @@ export const resolveStoredName = async (
     const isOwner = kind === 'singleton' && (await ownsUnqualifiedName(server, name, service?.namespace ?? ''));
     if (service === undefined || (isOwner && service.namespace !== '')) return name;
     const storedIn = await resolveNamespace(server, service, definition);
+    if (hasLocalData(localStore, definition) && !(await listStoredNamespaces(server))(definition).includes(storedIn))
+      throw new NatsHidesDataError(service, definition);
     if (kind === 'singleton' && storedIn !== service.namespace)
       await recordSingletonOwner(server, name, service.namespace);
     return qualifiedName(storedIn, name);

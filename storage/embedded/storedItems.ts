@@ -14,7 +14,7 @@ import { deadLetterPrefix } from './deadLetterLog.ts';
 import { historyPrefix } from './historyLog.ts';
 import { recordPrefix, toStoreKey } from './partition.ts';
 import { damagedState } from './singletonStore.ts';
-import { getOr } from './storeAccess.ts';
+import { getOr, readKeyBatches } from './storeAccess.ts';
 
 type ReadableStore = Pick<Store, 'get' | 'getOr' | 'keys'>;
 
@@ -46,6 +46,16 @@ export function* readLocalStates(store: ReadableStore): Generator<StoredItem> {
   }
   yield* readSingletonItems(store);
 }
+
+/** Whether the store holds keyed actors or jobs with this name, or the singleton under any process name. */
+export const hasLocalData = (
+  store: Store,
+  { kind, name }: { readonly kind: string; readonly name: string },
+): boolean => {
+  if (kind === 'singleton') return store.keys('actor.').some((key) => /\/([^.]*)/.exec(key)?.[1] === name);
+  const [firstKeys] = readKeyBatches(store, `${recordPrefix}${name}.`, 1);
+  return firstKeys !== undefined;
+};
 
 /** The keys that hold actors, which other kinds of items cover, and the runtime's bookkeeping about them. */
 const runtimeKeyPattern =

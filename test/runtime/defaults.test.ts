@@ -3,8 +3,9 @@
  * option that the rule is about, because a rule that only one kind follows is the fault that this table looks for.
  */
 import { describe, expect, test } from 'vitest';
-import { type AnyStateMachine, assign, createMachine, fromPromise } from 'xstate';
+import { type AnyStateMachine, assign, createMachine, enqueueActions, fromPromise, not } from 'xstate';
 import {
+  type ActorSystem,
   type ActorWorld,
   action,
   actor,
@@ -12,10 +13,12 @@ import {
   createSystem,
   defineActor,
   defineJob,
+  defineSupervisor,
   fromJob,
   jobs,
   keyed,
   singleton,
+  supervisor,
 } from '../../index.ts';
 import { createMemoryStore } from '../../storage/memory/store.ts';
 import { createDeployment, type StorageKind, storageKinds, takeoverMs } from '../support/durable/deployment.ts';
@@ -221,8 +224,61 @@ const stateRules: Record<string, Rule> = {
   },
 };
 
+const promiseOf = (value: unknown) => (() => Promise.resolve(value)) as () => never;
+
+/** Transitions that would misuse a promise, although `defineActor` cannot see an `async` function in them. */
+const promiseTransitions: Record<string, object> = {
+  'an inline guard': { guard: promiseOf(false) },
+  'a named guard': { guard: 'isAllowed' },
+  'a combined guard': { guard: not(not(promiseOf(false))) },
+  '`check`': { actions: enqueueActions(({ check }) => void check(promiseOf(false))) },
+  '`assign`': { actions: assign(promiseOf({ paid: true })) },
+  'an enqueued `assign`': { actions: enqueueActions(({ enqueue }) => enqueue.assign(promiseOf({ paid: true }))) },
+  'an enqueued async action': { actions: enqueueActions(({ enqueue }) => enqueue(async () => {})) },
+};
+
 describe.each(storageKinds)('on %s', (storage) => {
   describe.each(kinds)('a %s actor', (kind) => {
+    test.each(Object.entries(promiseTransitions))('fails an event that gets a promise from %s', async (_, parts) => {
+      const machine = machineWith({}, { on: { pay: { target: '.next', ...parts } } });
+      const { send, read, system } = await createSubject(kind, storage).restart(
+        define(machine.provide({ guards: { isAllowed: promiseOf(false) } })),
+      );
+      for (const type of ['go', 'pay']) await send(type);
+      expect(system.deadLetters().letters).toMatchObject([{ reason: 'crashed' }]);
+      expect((await read()).value).toBe('busy');
+    });
+
+    test.each([
+      ['`context`', define(machineWith({}, { context: promiseOf({}) }))],
+      ['`input`', define(machineWith({}), { input: promiseOf({}) })],
+    ])('does not start with a promise from %s', async (_, order) => {
+      const { restart, settle } = createSubject(kind, storage);
+      const run = async () => {
+        const { ref } = await restart(order);
+        await settle(ref.send({ type: 'go' }));
+        return settle(ref.snapshot());
+      };
+      await expect(run()).rejects.toThrow();
+    });
+
+    test('refuses a `waitFor` whose predicate returns a promise', async () => {
+      const { restart, settle } = createSubject(kind, storage);
+      const { ref, send } = await restart(define(machineWith({})));
+      await send('go');
+      await expect(settle(ref.waitFor(promiseOf(false)))).rejects.toThrow('synchronous');
+    });
+
+    test('refuses options for `send` in an effect', async () => {
+      const effects = ({ self }: ActorWorld) => ({
+        call: () => Reflect.apply(self.send, self, [{ type: 'note' }, { id: 'a' }]),
+      });
+      const machine = machineWith({ entry: 'call' }).provide({ actions: { call: action() } });
+      const { send, logged } = await createSubject(kind, storage).restart(define(machine, { effects }));
+      await send('go');
+      expect(JSON.stringify(logged('actor_crashed'))).toContain('send has no options');
+    });
+
     test.each(Object.entries({ ...taskRules, ...stateRules }))('%s', (_, rule) => rule(createSubject(kind, storage)));
 
     test('a task that only waits for a job needs no listing, and its job runs once', async () => {
@@ -258,6 +314,106 @@ describe.each(storageKinds)('on %s', (storage) => {
       await running.send('go');
       expect((await running.read()).value).toBe('idle');
     });
+
+    describe('that calls through `system`', () => {
+      const mail = defineJob({ name: 'mail', run: () => 1 });
+      const wallet = defineActor({ name: 'wallet', machine: machineWith({}), durable: { version: 1 } });
+      const credit = (system: ActorSystem) => system.actor(wallet, 'W').send({ type: 'go' });
+      const calls: Record<string, (system: ActorSystem) => unknown> = {
+        send: credit,
+        request: (system) => system.actor(wallet, 'W').request({ type: 'go' }),
+        ask: (system) => system.actor(wallet, 'W').ask({ type: 'go' }, () => true),
+        create: (system) => system.create(wallet, 'W'),
+        forget: (system) => system.forget(wallet, 'W'),
+        'pool.run': (system) => system.pool(mail).run(1, { id: 'a' }),
+        'pool.submit': (system) => system.pool(mail).submit(1, { id: 'a' }),
+        'pool.cancel': (system) => system.pool(mail).cancel('a'),
+        'pool.forget': (system) => system.pool(mail).forget('a'),
+      };
+      const open = async (machine: AnyStateMachine, options?: object, ...others: ChildDefinition[]) => {
+        const { restart, settle } = createSubject(kind, storage);
+        const siblings = [keyed(wallet), jobs(mail, { isolation: 'inline', keepMs: hourMs }), ...others];
+        const running = await restart(define(machine, options), ...siblings);
+        return { ...running, readWallet: async () => (await settle(running.system.peek(wallet, 'W')))?.value };
+      };
+
+      test.each(Object.entries(calls))('fails the event of an action with %s', async (name, call) => {
+        const entry = (): void => void call(running.system);
+        const running = await open(machineWith({ entry }));
+        await running.send('go');
+        expect(JSON.stringify(running.logged('actor_crashed'))).toContain(`\`${name}\` through \`system\``);
+        expect([(await running.read()).value, await running.readWallet()]).toEqual(['idle', undefined]);
+      });
+
+      test('fails the event of an action in `effects`', async () => {
+        const call = (): void => void credit(running.system);
+        const machine = machineWith({ entry: 'call' }).provide({ actions: { call: action() } });
+        const running = await open(machine, { effects: () => ({ call }) });
+        await running.send('go');
+        expect([(await running.read()).value, await running.readWallet()]).toEqual(['idle', undefined]);
+      });
+
+      test('is not refused in a task that starts during the dispatch', async () => {
+        const src = fromPromise(async (): Promise<unknown> => credit(running.system));
+        const running = await open(machineWith({ invoke: { src } }), { restore: { idempotent: true } });
+        await running.send('go');
+        expect(await running.readWallet()).toBe('busy');
+      });
+
+      test('is not refused in a plain actor or a listener that the action triggers', async () => {
+        const relayCredit = (): void => void credit(running.system);
+        const relay = defineActor({ name: 'relay', machine: machineWith({ entry: relayCredit }) });
+        const entry = (): void => void running.system.actor(relay).send({ type: 'go' });
+        const running = await open(machineWith({ entry }), {}, actor(relay));
+        const results: unknown[] = [];
+        running.system.actor(relay).subscribe(() => results.push(credit(running.system)));
+        await running.send('go');
+        expect([(await running.read()).value, await running.readWallet()]).toEqual(['busy', 'busy']);
+        expect(results).toHaveLength(1);
+      });
+    });
+  });
+
+  test.each(['plain', 'singleton'] as const)('a dynamic %s actor needs a name', async (kind) => {
+    const { start, settle } = createDeployment(storage);
+    const template = (wrappers[kind] as typeof actor)(define(machineWith({})));
+    const pool = defineSupervisor({ name: 'orders', strategy: 'dynamic', template });
+    const { system } = await start([supervisor(pool)]);
+    await expect(system.startChild(pool)).rejects.toThrow(/name is missing.*'order-1'/);
+    expect((await settle(system.startChild(pool, { name: 'order-1' }))).id).toBe('one/order-1');
+  });
+
+  test('a finished singleton declines each further event, or stores it as a dead letter', async () => {
+    const { start, settle, clock } = createDeployment(storage);
+    const order = define(machineWith({ type: 'final' }));
+    const storedTypes: string[] = [];
+    for (const types of [['go', 'queued', 'also queued'], ['early'], []]) {
+      const { system, stop } = await start([singleton(order)]);
+      const results = await settle(Promise.all(types.map((type) => system.actor(order).send({ type }))));
+      storedTypes.push(...types.filter((type, index) => type !== 'go' && results[index]));
+      await clock.advance(takeoverMs);
+      const { letters } = await settle(system.deadLettersOf(order).list());
+      expect(letters.map(({ event }) => event.type)).toEqual(expect.arrayContaining(storedTypes));
+      expect(new Set(letters.map(({ event }) => event.type)).size).toBe(letters.length);
+      await stop();
+    }
+  });
+
+  describe('a keyed actor', () => {
+    test('refuses an async `until` before it sends the event', async () => {
+      const { restart, settle } = createSubject('keyed', storage);
+      const { ref, read } = await restart(define(machineWith({})));
+      const request = (until: unknown) => settle(ref.request({ type: 'go' }, { until: until as never }));
+      await expect(request(async () => false)).rejects.toThrow('synchronous');
+      expect((await read()).value).toBe('idle');
+      await expect(request(promiseOf(false))).rejects.toThrow('synchronous');
+    });
+
+    test.each(['peek', 'forget', 'create'] as const)('names a missing key in %s', async (method) => {
+      const order = define(machineWith({}));
+      const { system } = await createSubject('keyed', storage).restart(order);
+      await expect(system[method](order, undefined as never)).rejects.toThrow('order: key is missing');
+    });
   });
 
   describe('a job', () => {
@@ -286,6 +442,11 @@ describe.each(storageKinds)('on %s', (storage) => {
       const results = Promise.all([pool.run({ to: [] }), pool.run(input, options)]);
       input.to.push('bob');
       expect(await settle(results)).toEqual([[], ['ann']]);
+    });
+
+    test('names a missing id', async () => {
+      const { pool } = await open(() => 1);
+      await expect(pool.submit({ to: [] }, {} as never)).rejects.toThrow('mail: id must be a string');
     });
 
     test('refuses its id for another input, even after it has finished', async () => {
@@ -317,6 +478,36 @@ describe.each(storageKinds)('on %s', (storage) => {
       expect(signals.map(({ aborted }) => aborted)).toEqual([true]);
     });
   });
+});
+
+describe('a plain actor', () => {
+  test('gets false from `send` for an event that crashes it during the call', async () => {
+    const { ref } = await createSubject('plain', 'a local store').restart(define(machineWith({ entry: fail })));
+    expect(ref.send({ type: 'go' })).toBe(false);
+  });
+
+  test('that is not durable does not start with a promise as its context', async () => {
+    const order = defineActor({ name: 'order', machine: machineWith({}, { context: promiseOf({}) }) });
+    await expect(createDeployment('a local store').start([actor(order)])).rejects.toThrow('synchronous');
+  });
+});
+
+test.each(['keyed', 'singleton', 'job'] as const)('NATS does not hide the local data of a %s child', async (kind) => {
+  const order = define(machineWith({}));
+  const job = defineJob({ name: 'order', run: () => 1 });
+  const jobPool = jobs(job, { isolation: 'inline', keepMs: hourMs });
+  const children = [kind === 'job' ? jobPool : kind === 'keyed' ? keyed(order) : singleton(order)];
+  const local = createDeployment('a local store');
+  const { system, stop, store } = await local.start(children);
+  const ref = system.actor(order, kind === 'keyed' ? 'A-1' : undefined);
+  await local.settle<unknown>(kind === 'job' ? system.pool(job).run(1, { id: 'a' }) : ref.send({ type: 'go' }));
+  const options = { name: 'two', namespace: 'shop', store: createMemoryStore({ image: store.image() }) };
+  await stop();
+  const { start } = createDeployment('a broker');
+  for (const _ of ['first start', 'next start']) await expect(start(children, options)).rejects.toThrow('scaling.md');
+  // Once NATS has the definition, the file is only a leftover.
+  await (await start(children, { namespace: 'shop' })).stop();
+  await (await start(children, options)).stop();
 });
 
 describe('a definition is refused', () => {

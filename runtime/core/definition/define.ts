@@ -46,8 +46,12 @@ import {
   type RestorePolicy,
 } from '../state/restore.ts';
 import { checkUnstoredFields } from '../state/unstoredFields.ts';
-import { asyncActionError, requireNoTasks, requireSynchronousActions, requireSynchronousResults } from './durableRules.ts';
-import { isAsyncFunction, mustBeSynchronous } from './synchronous.ts';
+import {
+  asyncActionError,
+  requireNoTasks,
+  requireSynchronousActions,
+  requireSynchronousResults,
+} from './durableRules.ts';
 import {
   type ActorNameOf,
   type CheckedKeys,
@@ -62,6 +66,7 @@ import {
 } from './machineNames.ts';
 import { type Placeholder, type PlaceholderKind, placeholderKind } from './placeholder.ts';
 import type { AnyErrors, AnyReplies, DeclaredError, ReplyFunctions, Replying, Requestable } from './replies.ts';
+import { isAsyncFunction, mustBeSynchronous } from './synchronous.ts';
 
 /**
  * The sending half of the bus, which effects may use. Subscriptions are declared in the actor's definition instead

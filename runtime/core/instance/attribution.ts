@@ -20,6 +20,8 @@ export interface AttributionTarget {
   /** The incarnation's clock. Default: the real clock. */
   readonly clock?: Pick<Clock, 'now'>;
   readonly tracing?: Tracing | undefined;
+  /** Whether an action of a keyed actor or a singleton is running. */
+  readonly isInTransaction?: boolean;
   /**
    * Terminates the incarnation with an error. Further calls do nothing.
    * @param isRejection true for an unhandled rejection, which another actor may have caused on Node 24 and later

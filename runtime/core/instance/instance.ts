@@ -316,8 +316,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     const { outcome } = result;
     envelope.onReport?.(toReport(outcome, result));
     // The mailbox records the dead letter of a crash itself.
-    if (outcome.reason === 'crashed') return true;
-    if (outcome.type === 'failed') this.reportDeadLetter(envelope, { reason: outcome.reason });
+    if (outcome.type === 'failed' && outcome.reason !== 'crashed')
+      this.reportDeadLetter(envelope, { reason: outcome.reason });
     return isHandled(outcome);
   }
 
@@ -615,6 +615,10 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /** The effect that is running synchronously: a task's path, or `''` for an action. */
   get effect(): string | undefined {
     return this.#parts?.engine.effectRunner.running?.path;
+  }
+
+  get isInTransaction(): boolean {
+    return this.environment.transaction !== undefined && this.effect === '';
   }
 
   get isObserved(): boolean {

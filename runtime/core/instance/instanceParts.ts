@@ -60,8 +60,7 @@ type Incarnation = Subscriber &
   ScopeOwner & {
     getIdempotencyKey(): Promise<string>;
     readonly wantsEmitted: boolean;
-    /** See `Instance.effect`. */
-    readonly effect: string | undefined;
+    readonly isInTransaction: boolean;
     /** See `Tasks.claimJobRetry`. */
     claimJobRetry(job: string): boolean;
   };
@@ -118,7 +117,7 @@ const createActorWorld = (
   { world, log, router = nullRouter, transaction }: InstanceEnvironment,
   scope: Scope,
 ) => {
-  const isInTransaction = () => transaction !== undefined && owner.effect === '';
+  const isInTransaction = () => owner.isInTransaction;
   const recipients = createRecipients({ id: owner.id, router, scope, incarnation: owner, isInTransaction });
   const findPool = withJobRetries(recipients.pool, owner);
   const pool: PoolFinder =

@@ -54,10 +54,16 @@ export class EffectRunner {
   /** If the action returns a promise, a graceful stop waits for it and a rejection crashes the instance. */
   runAction(name: string, params: unknown): void {
     const result = this.#call(runningAction, name, params);
-    if (isPromiseLike(result)) this.#host.scope.awaitOnStop(this.watchAction(name, result));
+    if (isPromiseLike(result)) this.#host.scope.awaitOnStop(this.#watchAction(name, result));
   }
 
-  watchAction(name: string, result: PromiseLike<unknown>): PromiseLike<unknown> {
+  /** Runs an action that a durable actor's machine implements itself. */
+  runOwnAction(name: string, run: () => unknown): void {
+    const result = this.#runAs(runningAction, run);
+    if (isPromiseLike(result)) this.#watchAction(name, result);
+  }
+
+  #watchAction(name: string, result: PromiseLike<unknown>): PromiseLike<unknown> {
     return result.then(undefined, (error: unknown) => this.#host.onActionRejected(name, error));
   }
 
@@ -133,8 +139,7 @@ export const createEffectBinder = (runnerOf: RunnerFinder) => (machine: AnyState
   const bindActor = (name: string, isTask: boolean) =>
     brandPlaceholder(isTask ? 'task' : 'activity', createEffectLogic(runnerOf, name, isTask));
   return {
-    watchAction: (system: object, name: string, result: PromiseLike<unknown>) =>
-      runnerOf(system).watchAction(name, result),
+    runOwnAction: (system: object, name: string, run: () => unknown) => runnerOf(system).runOwnAction(name, run),
     actions: Object.fromEntries(actions.map((name) => [name, bindAction(name)])),
     actors: Object.fromEntries(actors.map((name) => [name, bindActor(name, tasks.includes(name))])),
   };

@@ -4,7 +4,6 @@
  * contexts, and watches the promises that actions return.
  */
 import type { AnyStateMachine } from 'xstate';
-import { isPromiseLike } from '../../../timing/promises.ts';
 import { asyncActionError } from '../definition/durableRules.ts';
 import { isMachine, stateNodesOf } from '../definition/machineNames.ts';
 import { isAsyncFunction, requireSynchronous, toSynchronous } from '../definition/synchronous.ts';
@@ -13,7 +12,13 @@ import { checkUnstoredFields } from '../state/unstoredFields.ts';
 import { isStorable } from '../state/values.ts';
 import { copyChanges } from './copyChanges.ts';
 import { deepCopy } from './deepCopy.ts';
-import { type BuiltInAction, builtInActionOf, mapGuard, mapLogicOfChildren, replaceInlineParts } from './xstatePrivate.ts';
+import {
+  type BuiltInAction,
+  builtInActionOf,
+  mapGuard,
+  mapLogicOfChildren,
+  replaceInlineParts,
+} from './xstatePrivate.ts';
 
 /**
  * Maximum number of microsteps per event. Exceeding it indicates an infinite `always` or `raise` loop. Real statecharts
@@ -23,12 +28,12 @@ const microstepsMax = 1_000;
 
 type Fields = Readonly<Record<string, unknown>>;
 
-type ActionWatcher = (system: object, name: string, result: PromiseLike<unknown>) => unknown;
+type ActionRunner = (system: object, name: string, run: () => unknown) => void;
 
 type EffectBinder = (machine: AnyStateMachine) => {
   readonly actions: object;
   readonly actors: object;
-  readonly watchAction: ActionWatcher;
+  readonly runOwnAction: ActionRunner;
 };
 
 const mapFields = (fields: object, map: (value: unknown, name: string) => unknown): Fields =>
@@ -64,7 +69,7 @@ export const copyWithSafetyChecks = (
     return withWatchedResult(
       action as CustomAction,
       typeof name === 'string' ? name : action.name,
-      effects.watchAction,
+      effects.runOwnAction,
     ) as T;
   };
   const copy = machine.provide({
@@ -172,11 +177,8 @@ const withCopiedValues = (action: BuiltInAction, unstoredFields: readonly string
 type CustomAction = (args: { readonly system: object }, params: unknown) => unknown;
 
 /** XState ignores what an action returns. The wrapper keeps the function's name, which inspectors show. */
-const withWatchedResult = (action: CustomAction, name: string, watchAction: ActionWatcher): CustomAction => {
-  const wrapper: CustomAction = (args, params) => {
-    const result = action(args, params);
-    if (isPromiseLike(result)) watchAction(args.system, name, result);
-  };
+const withWatchedResult = (action: CustomAction, name: string, runAction: ActionRunner): CustomAction => {
+  const wrapper: CustomAction = (args, params) => runAction(args.system, name, () => action(args, params));
   return Object.defineProperty(wrapper, 'name', { value: action.name });
 };
 

@@ -289,7 +289,9 @@ export const sendLater = (
 ): void => source.system.scheduler.schedule(source, target, event, delayMs, id);
 
 /** Returns a state node's transitions of every kind. */
-export const transitionsOf = (node: AnyStateMachine['root']): readonly Pick<AnyTransitionDefinition, 'actions' | 'guard'>[] => [
+export const transitionsOf = (
+  node: AnyStateMachine['root'],
+): readonly Pick<AnyTransitionDefinition, 'actions' | 'guard'>[] => [
   node.initial,
   ...(node.always ?? []),
   ...[...node.transitions.values()].flat(),

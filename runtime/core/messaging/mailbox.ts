@@ -54,6 +54,12 @@ export const checkEvent = (event: AnyEventObject): void => {
   throw new TypeError(`an event must be an object with a type, such as { type: 'count' }; got ${description}`);
 };
 
+/** As a callback of `forEach` or `map`, `send` receives a key and the collection, which are not options. */
+export const checkNoSendOptions = (options: unknown, collection: unknown): void => {
+  if (typeof options === 'object' && options !== null && collection === undefined)
+    throw new TypeError('send has no options. To deduplicate retries to a keyed actor, use `request(event, { id })`');
+};
+
 /** The incarnation that handles the messages. */
 interface EventHandler {
   /** Returns false if no active state handles the event. */

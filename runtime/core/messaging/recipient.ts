@@ -11,7 +11,7 @@ import type { FencingToken } from '../../../storage/actorStorage.ts';
 import type { JobDefinition, Pool } from '../definition/job.ts';
 import type { Requestable, RequestOptions, RequestOutcome } from '../definition/replies.ts';
 import { exposeCaller } from './caller.ts';
-import { checkEvent, type SendResult } from './mailbox.ts';
+import { checkEvent, checkNoSendOptions, type SendResult } from './mailbox.ts';
 import { rejectSend } from './sendResult.ts';
 
 /** The address of another actor. The actor may run in another thread or process, or may not be running at all. */
@@ -155,8 +155,9 @@ class ActorAddress implements Recipient {
     this.#sender = sender;
   }
 
-  send(event: AnyEventObject): SendResult {
+  send(event: AnyEventObject, options?: unknown, collection?: unknown): SendResult {
     checkEvent(event);
+    checkNoSendOptions(options, collection);
     const { scope, router, incarnation } = this.#sender;
     if (scope.open) return router.send(this.id, exposeCaller(event), this.#definitionName);
     incarnation.onLateResult();

@@ -66,5 +66,10 @@ const resolveName = async (broker: Broker, { definition }: KeyedSettings, world:
   if (service === undefined) return name;
   const { resolveStoredName } = await import('../../../storage/distributed/namespaces.ts');
   const words = legacyServiceSignature(machine);
-  return resolveStoredName({ broker, clock, cluster: bus.cluster }, service, { kind: 'keyed', name, words });
+  return resolveStoredName(
+    { broker, clock, cluster: bus.cluster },
+    service,
+    { kind: 'keyed', name, words },
+    world.store,
+  );
 };

@@ -19,6 +19,10 @@ import type { ReportedOutcome, SingletonActor } from './singletonActor.ts';
 /** Receives the result of an event whose sender waits for it, before that event's commit. */
 type ResultListener = (result: ReportedOutcome) => void;
 
+/** Returns undefined if the event is damaged. */
+export const decodeInboxEvent = (data: Uint8Array) =>
+  decodeValue(decodeEntry(eventKey, data, () => {})) as AnyEventObject | undefined;
+
 /** Resolves once the event's effect is committed. */
 export const handleInboxEvent = (
   actor: SingletonActor,
@@ -26,7 +30,7 @@ export const handleInboxEvent = (
   onResult: ResultListener,
 ): Promise<unknown> => {
   const { seq, data, id, traceparent = '', settled = [id], resent, wantsReport } = inboxEvent;
-  const event = decodeValue(decodeEntry(eventKey, data, () => {})) as AnyEventObject | undefined;
+  const event = decodeInboxEvent(data);
   if (event === undefined) actor.hooks.undelivered?.({ type: 'unreadable' }, 'malformed');
   const batch: Batch = {
     sender: inboxSender,

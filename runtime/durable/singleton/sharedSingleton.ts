@@ -70,7 +70,7 @@ import {
   withRestoreGeneration,
 } from './compat.ts';
 import { withRequestMethod } from './deadLetterCompat.ts';
-import { handleInboxEvent } from './inboxEvents.ts';
+import { decodeInboxEvent, handleInboxEvent } from './inboxEvents.ts';
 import { type InboxResult, InboxResults, type ListedEvent, withResults } from './inboxResults.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 import { withClockAhead, withTimersOnOwnClock } from './timerSkew.ts';
@@ -182,7 +182,8 @@ export class SharedSingleton implements ChildHandle {
       import('../../../storage/distributed/actorStorage.ts'),
     ]);
     const { cluster } = bus;
-    const name = await resolveStoredName({ broker, clock, cluster }, service, { kind: 'singleton', name: this.#name });
+    const definition = { kind: 'singleton', name: this.#name } as const;
+    const name = await resolveStoredName({ broker, clock, cluster }, service, definition, world.store);
     const restoreGeneration = await retry(() => checkIsRestored(broker, { cluster, name }), {
       clock,
       withinMs: eventTimeoutMs,
@@ -259,7 +260,8 @@ export class SharedSingleton implements ChildHandle {
   }
 
   /** Runs the actor on the inbox until it exits. Resolves with undefined if this process has lost ownership first. */
-  async #activate({ store, letters }: OpenedStorage, claim: SingletonClaim): Promise<ExitReason | undefined> {
+  async #activate(storage: OpenedStorage, claim: SingletonClaim): Promise<ExitReason | undefined> {
+    const { store, letters } = storage;
     const context = this.#context;
     const name = this.#name;
     const consumerAbort = new AbortController();
@@ -313,7 +315,24 @@ export class SharedSingleton implements ChildHandle {
     this.#actor = undefined;
     if (reason?.type === 'normal')
       this.finalView = readFinalView(actor.record.store, this.id, this.#settings.definition);
+    const advance = (seq: number) => commit({ ...committedRecord, handled: seq }, 'stopped');
+    // After a failure, the events stay in the inbox until the next process gets the lease.
+    if (this.finalView !== undefined)
+      await this.#abandonInbox(storage, committedRecord.handled, advance).catch((error: unknown) =>
+        this.#monitor.failed('receive', error),
+      );
     return reason;
+  }
+
+  /** Stores the events that were queued for a finished singleton as dead letters, because their senders rely on them. */
+  async #abandonInbox({ store, letters }: OpenedStorage, handledSeq: number, advance: (seq: number) => Promise<void>) {
+    await Promise.all(this.#pendingAppends);
+    for await (const { seq, data, storedMs } of store.readQueued(handledSeq)) {
+      const event = decodeInboxEvent(data) ?? { type: 'unreadable' };
+      await letters.addOrThrow(this.#name, this.#name, [{ id: `inbox-${storedMs}.${seq}`, event, reason: 'stopped' }]);
+      await advance(seq);
+      this.#reportFailure(event, failed('stopped'), /* isStored */ true);
+    }
   }
 
   #onLeaseLost(): void {
@@ -510,6 +529,7 @@ export class SharedSingleton implements ChildHandle {
     // Refuse events for an actor that has finished in another process. This child itself exits only once it gets the
     // lease.
     if (this.#committedView?.status === 'done' && this.#settings.context.completion === 'keep') return 'stopped';
+    if (this.finalView !== undefined) return 'stopped';
     // Wait for the storage to open, because an event may be sent while the supervisor is restarting this child.
     const storage = this.#storage ?? (await this.#storageOpened.promise);
     if (storage === undefined) return 'away';

@@ -318,6 +318,15 @@ export class SingletonStore {
     return (await currentState(this.#inbox, this.#options.clock)).lastSeq;
   }
 
+  /** Yields the events after `handled` that are in the inbox now. @throws BrokerError */
+  async *readQueued(handled: number): AsyncIterable<StoredMessage> {
+    const lastSeq = await this.lastQueued();
+    for (let seq = handled + 1; seq <= lastSeq; seq++) {
+      const message = await this.#inbox.get(seq);
+      if (message !== undefined) yield message;
+    }
+  }
+
   /**
    * Fences the earlier holders of the lease, and reads the record.
    * @param purpose `replace` ignores the stored content, so that a restore can overwrite a damaged record

@@ -70,7 +70,7 @@ test.each<[string, AnyStateMachine, object?]>([
   ['combined guard', createMachine({ always: { guard: and([not(mail as never)]) as never, actions: [] } })],
   ['guard of a child', createMachine({ invoke: { src: createMachine({ after: { 5: { guard: mail as never } } }) } })],
   ['`assign`', createMachine({ entry: assign(mail as never) })],
-  ['`context`', createMachine({ context: mail as never })],
+  ['`context`', createMachine({ context: mail as () => object })],
   ['`input`', createMachine({}), { input: mail }],
   ['`effects`', createMachine({}), { effects: mail }],
 ])('an async %s is refused for every actor', (_, machine, options) => {

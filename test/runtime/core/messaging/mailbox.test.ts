@@ -158,7 +158,7 @@ describe('a crash', () => {
   test('dead-letters the current message and delivers the queued ones once to the next incarnation', async () => {
     const log: string[] = [];
     const { send, clock, letters, system, one } = await start(crashOn('bad', log), { backoff: slow });
-    for (const what of ['good', 'bad', 'x', 'y']) expect(send(what)).toBe(true);
+    for (const what of ['good', 'bad', 'x', 'y']) expect(send(what)).toBe(what !== 'bad');
     expect(busy(system, 'one')).toBe(2);
     await clock.advance(100);
     expect(log).toEqual(['good', 'bad', 'x', 'y']);
