@@ -85,39 +85,53 @@ const warnAboutGlobalOptions = ({ cwd, globals, output }: Context, dir: string):
 };
 
 export const serve = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode> => {
-  const { clock, cwd, output, signal } = context;
+  const { clock, cwd, output, random, signal } = context;
   const dir = resolve(cwd, args.paths[0] ?? serverDirectory());
   const service = args.systemd ? new UserService(context, { kind: 'server', directory: dir }) : undefined;
   const syncGroup = args.share ?? service?.installedValueOf('share') ?? defaultHostedGroup(context, dir, args.encrypt);
   checkNameOption('share', syncGroup);
   warnAboutGlobalOptions(context, dir);
-  const change = new ServerChange(args, dir, syncGroup);
-  change.check();
+  const checkDirectory = (): void => {
+    if (!isHostDirectory(dir)) checkServerDirectory(dir);
+    else if (args.encrypt) checkCanEncrypt(readHostFile(dir), syncGroup);
+  };
+  checkDirectory();
+  let invitation: FirstInvitation;
+  let undo = (): void => undefined;
+  const save = async (): Promise<void> => {
+    const oldFile = isHostDirectory(dir) ? readHostFile(dir) : undefined;
+    if (oldFile !== undefined && (await isAlreadyServing(dir, oldFile)))
+      throw new UsageError(
+        `${dir} is already being served. To invite another folder, run: isochron replicate invite ${shellQuote(dir)}. To change its options, stop it first`,
+      );
+    const port = oldFile?.port ?? (await findFreePort());
+    // A replica may have joined before the service stopped.
+    checkDirectory();
+    undo = oldFile === undefined ? rememberEmptyDirectory(dir) : rememberFile(hostFilePath(dir), secretFile);
+    const file = applyHostOptions(oldFile ?? createHostDirectory(dir, { port }, random), args);
+    invitation = ensureFirstInvitation(new UnstartedSyncServer(dir, file, clock), syncGroup, args.encrypt, context);
+  };
   if (service !== undefined) {
     // The other options are saved in the directory, while the server is stopped and cannot overwrite them.
     const words = ['replicate', 'serve', service.directory, '--share', syncGroup, ...outputArguments(context)];
-    await service.install(words, {
-      optionNames: [],
-      save: () => change.save(context),
-      undo: async () => change.undo(),
-    });
+    await service.install(words, { optionNames: [], save, undo: async () => undo() });
     output.message(`systemd is now running the server; check it with: systemctl --user status ${service.name}`);
-    printServerInfo(context, dir, syncGroup, change.invitation);
+    printServerInfo(context, dir, syncGroup, invitation);
     return exitCodes.ok;
   }
   const report = (text: string, isWarning: boolean): void => (isWarning ? output.warn(text) : output.message(text));
   let host: FolderHost;
   try {
-    await change.save(context);
+    await save();
     const file = readHostFile(dir);
     host = await FolderHost.start({ dir, file, clock, addresses: () => addressesOf(file), report });
   } catch (error) {
-    change.undo();
+    undo();
     throw error;
   }
   try {
     output.message(`serving synced folders from ${dir}, with ${bytesText(host.freeSpace.freeBytes)} available`);
-    printServerInfo(context, dir, syncGroup, change.invitation);
+    printServerInfo(context, dir, syncGroup, invitation);
     await waitForAbort(signal);
     return exitCodes.ok;
   } finally {
@@ -134,43 +148,6 @@ const rememberEmptyDirectory = (dir: string): (() => void) => {
     for (const path of paths.filter(existsSync)) rmSync(path, { recursive: true, force: true });
   };
 };
-
-/** Saves the command's options and the first invitation in the server's directory, and can undo that. */
-class ServerChange {
-  invitation: FirstInvitation;
-  undo: () => void = () => undefined;
-  readonly #args: Arguments<'replicate'>;
-  readonly #dir: string;
-  readonly #syncGroup: string;
-
-  constructor(args: Arguments<'replicate'>, dir: string, syncGroup: string) {
-    this.#args = args;
-    this.#dir = dir;
-    this.#syncGroup = syncGroup;
-  }
-
-  /** @throws UsageError */
-  check(): void {
-    if (!isHostDirectory(this.#dir)) checkServerDirectory(this.#dir);
-    else if (this.#args.encrypt) checkCanEncrypt(readHostFile(this.#dir), this.#syncGroup);
-  }
-
-  async save(context: Context): Promise<void> {
-    const dir = this.#dir;
-    const oldFile = isHostDirectory(dir) ? readHostFile(dir) : undefined;
-    if (oldFile !== undefined && (await isAlreadyServing(dir, oldFile)))
-      throw new UsageError(
-        `${dir} is already being served. To invite another folder, run: isochron replicate invite ${shellQuote(dir)}. To change its options, stop it first`,
-      );
-    const port = oldFile?.port ?? (await findFreePort());
-    // A replica may have joined before the service stopped.
-    this.check();
-    this.undo = oldFile === undefined ? rememberEmptyDirectory(dir) : rememberFile(hostFilePath(dir), secretFile);
-    const file = oldFile ?? createHostDirectory(dir, { port }, context.random);
-    const server = new UnstartedSyncServer(dir, applyHostOptions(file, this.#args), context.clock);
-    this.invitation = ensureFirstInvitation(server, this.#syncGroup, this.#args.encrypt, context);
-  }
-}
 
 /**
  * Returns whether another process is already serving this directory. That process would overwrite any change made here.
