@@ -1,7 +1,7 @@
 /** `isochron replicate invite` and `join` add a folder on another machine to a sync group. */
 
-import { existsSync, mkdirSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { existsSync, mkdirSync, readdirSync, rmdirSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { checkServers, isLoopback } from '../../bus/nats/servers.ts';
 import { UsageError } from '../../cluster/errors.ts';
@@ -10,6 +10,7 @@ import { toHex } from '../../protocol/bytes.ts';
 import { ownValue } from '../../protocol/ownValue.ts';
 import { hostRequestSubject } from '../../replication/host/hostConfig.ts';
 import { isHostDirectory, readCaPublicKey, readHostFile } from '../../replication/host/hostFile.ts';
+import { privateDirName } from '../../replication/messages/paths.ts';
 import {
   createShareCoordinator,
   formatServerAddresses,
@@ -134,6 +135,11 @@ export const readInvitation = async (
   if (text.trim() === '') throw new UsageError('no invitation was given; create one with: isochron replicate invite');
   const invitation = parseInvitation(text);
   checkOptions(args, invitation);
+  // A failed join leaves these directories empty, and must not leave them behind.
+  const newDirs = [join(folder, privateDirName), folder].filter((dir) => !existsSync(dir));
+  context.onExit(() => {
+    for (const dir of newDirs) if (existsSync(dir) && readdirSync(dir).length === 0) rmdirSync(dir);
+  });
   // A user who has only the invitation should not need to create the folder first.
   if (!existsSync(folder) && !args.dryRun) mkdirSync(folder);
   if (existsSync(folder)) checkFolder(folder);

@@ -306,3 +306,14 @@ test('a service prints no invitation, and leaves the one from its installation v
   const { stdout, stderr } = await service.ended;
   expect(stdout + stderr).not.toMatch(/isochron\d/);
 });
+
+test('a join with a used invitation leaves no directory behind', async () => {
+  const { line } = await serve('single-use');
+  await cli.call('replicate', 'join', pathOf('inviter'), '--region', 'inviter', line, '--once');
+  const [invitation] = linesOf(await cli.call('replicate', 'invite', pathOf('inviter'), '--json'));
+  const joinOnce = (name: string) =>
+    cli.call('replicate', 'join', pathOf(name), '--region', name, String(invitation?.line), '--once');
+  expect(await joinOnce('guest')).toMatchObject({ code: 0 });
+  expect((await joinOnce('latecomer')).code).not.toBe(0);
+  expect(existsSync(pathOf('latecomer'))).toBe(false);
+});
