@@ -158,9 +158,8 @@ export const createForkChanges = (
   const [winner] = versions;
   const { path } = winner.file;
   const liveVersions = versions.filter(({ file }) => file.kind !== 'deleted');
-  if (losingVersions(versions).length === 0 || liveVersions.length === 0) return [];
   // In a conflict between a file and a deletion, the file keeps its path only if it is the later version.
-  if (liveVersions.length === 1 && liveVersions[0] === winner) return [];
+  if (losingVersions(versions).every(({ file }) => file.kind === 'deleted')) return [];
   const isCopy = originalPathOf(path) !== path;
   const versionsToCopy = isCopy ? losingVersions(versions).filter(({ file }) => file.kind !== 'deleted') : liveVersions;
   const copies = versionsToCopy.map((version) => {

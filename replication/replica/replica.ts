@@ -200,10 +200,12 @@ export class Replica {
 
   /** Returns who may read the entry of this kind at a path, or who could read it last if it has been removed. */
   lastReadersOf(path: string, kind: FileMetadata['kind']): Readers | undefined {
-    const versions = this.records.file(path)?.versions ?? [];
     const hasKind = ({ file }: ChangeEvent): boolean => file.kind === kind;
-    const last = versions.find(hasKind) ?? this.history.timeline.listNewestFirst(path).find(hasKind);
-    return last && withCommonReaders(last.file, versions).readers;
+    const current = this.records.file(path)?.versions.filter(hasKind) ?? [];
+    const known = current.length > 0 ? current : this.history.timeline.startedSince(path, 0).filter(hasKind);
+    // The last versions before a removal can be concurrent, and the newest need not be the narrowest.
+    const lastVersions = known.reduce<Versions | undefined>(addVersion, undefined);
+    return lastVersions && desiredFileOf(lastVersions).readers;
   }
 
   /** Stops git's automatic rewrite of an internal file from closing a conflict that the user has not reviewed. */

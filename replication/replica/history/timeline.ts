@@ -183,10 +183,6 @@ export class Timeline {
     return this.#query('path = ? AND hash = ? ORDER BY since DESC', path, hash).map(({ version }) => version);
   }
 
-  listNewestFirst(path: string): readonly ChangeEvent[] {
-    return this.#query('path = ? ORDER BY since DESC', path).map(({ version }) => version);
-  }
-
   has(path: string, sinceMs: number): boolean {
     return this.ensureTable().row('SELECT 1 FROM timeline WHERE path = ? AND since = ?', path, sinceMs) !== undefined;
   }
