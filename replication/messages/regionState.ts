@@ -83,6 +83,8 @@ const replicaStateSchema = z.object({
   takes: z.boolean().optional(),
   /** Whether the replica supports key rotation in an encrypted sync group (server/keyring.ts). */
   learnsKeys: z.boolean().optional(),
+  /** Whether the replica tells a group's file from a private one (readers.ts). */
+  knowsGroups: z.boolean().optional(),
   /** Documents that are open on the replica's machine. */
   locks: z.array(openDocumentSchema).optional().catch(undefined),
   /**

@@ -1,9 +1,10 @@
 /** Repairs the state that earlier versions left in a replica's database. */
 
+import { isDeepStrictEqual } from 'node:util';
 import { isSafeToDiscard } from '../messages/gitFiles.ts';
 import { isNarrower } from '../messages/readers.ts';
 import { desiredFileOf, losingVersions } from '../messages/versions.ts';
-import type { LocalContext } from './context.ts';
+import type { FolderContext, LocalContext } from './context.ts';
 import type { DiskEntry } from './disk.ts';
 import { noLimit, paginate } from './pagination.ts';
 import { type FileRecord, recordedReaders } from './records.ts';
@@ -71,5 +72,28 @@ export const sendRestrictedReaders = async (replica: Replica): Promise<void> => 
     }
     const waitingPaths = listedRecords.filter((record) => !isWritten(record)).map(({ path }) => path);
     records.setMetadata(unsentReadersKey, waitingPaths);
+  });
+};
+
+/** Metadata key for the replicas that still run release 0.10. */
+const outdatedPeersKey = 'outdatedPeers';
+
+/**
+ * Sends this replica's group-readable entries again once a peer has left release 0.10, which recorded them as private.
+ * The next edit on that peer would otherwise make them private everywhere.
+ */
+export const resendGroupReaders = async ({ peers, replica }: FolderContext): Promise<void> => {
+  const { records, region, tables } = replica;
+  const outdatedPeers = [...peers].flatMap(([name, { knowsGroups }]) => (knowsGroups ? [] : [name])).sort();
+  const earlierPeers = (records.metadata(outdatedPeersKey) ?? []) as readonly string[];
+  if (isDeepStrictEqual(outdatedPeers, earlierPeers)) return;
+  await tables.write(() => {
+    records.setMetadata(outdatedPeersKey, outdatedPeers);
+    if (earlierPeers.every((name) => outdatedPeers.includes(name))) return;
+    for (const { path, readers } of records.diskRecordsBelow('', '', noLimit)) {
+      const record = readers === 'group' ? records.file(path) : undefined;
+      if (record?.writeState !== 'done' || record.conflict !== 'none' || record.versions[0].region !== region) continue;
+      if (desiredFileOf(record.versions).readers === 'group') replica.restrictReaders(record, 'group');
+    }
   });
 };

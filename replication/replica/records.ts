@@ -10,7 +10,8 @@
  *   `serverLostAt`, `clockRightAt` (when the server last confirmed the clock, in Unix ms) and `lockCopies` (hashes of
  *   mirrored lock files, by path). Version 0.5 added `unstored` and `unstoredBackfilled` (transfer/pendingUploads.ts).
  *   Version 0.8 added the `timeline` table, `scannedAt`, `caughtUpAt`, `lockout` and `removalRevision`.
- *   Releases after 0.10 add `readers` to the `disk` column, and the keys `unsentReaders` and `syncedDeletions`.
+ *   Releases after 0.10 add `readers` to the `disk` column, and the keys `unsentReaders`, `outdatedPeers` and
+ *   `syncedDeletions`.
  *   Each version ignores the keys that it does not know.
  * - Changes are CBOR, as defined in change.ts. Optional markers that start with `#` in the list of spared versions
  *   carry the permissions, the content clock and the lifetime.

@@ -180,6 +180,7 @@ const buildProgressState = (context: ReplicaContext): Partial<ReplicaState> => {
     keepsHistory: true,
     keepMs: customRetentionMsOf(replica),
     learnsKeys: true,
+    knowsGroups: true,
     ...(disk !== undefined && coordinator.fetchFromPeer !== undefined && { takes: true }),
     sequence: replica.position?.sequence ?? 0,
     ...(plan === undefined ? {} : { mark: plan.id }),

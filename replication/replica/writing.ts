@@ -13,7 +13,7 @@ import { ReplicationError, withoutPathPrefix } from '../messages/errors.ts';
 import { gitWriteOrder, isGitObject, joinPath, parentOf, repositoryOf } from '../messages/paths.ts';
 import { desiredFileOf } from '../messages/versions.ts';
 import { CaseRenames } from './caseRenames.ts';
-import { sendRestrictedReaders } from './compat.ts';
+import { resendGroupReaders, sendRestrictedReaders } from './compat.ts';
 import type { FolderContext } from './context.ts';
 import { type DiskEntry, isDiskFull, type TargetFile } from './disk.ts';
 import { restoreListedTables } from './git/reftables.ts';
@@ -46,8 +46,10 @@ export const applyPendingWrites = async (
   if (!isReadOnlyReplica(context)) await restoreListedTables(context);
   const writer = new FolderWriter(world, context, timeSliceMs, signal);
   const hasMoreWork = await writer.run();
-  if (!hasMoreWork && !isReadOnlyReplica(context)) await sendRestrictedReaders(context.replica);
-  return hasMoreWork;
+  if (hasMoreWork || isReadOnlyReplica(context)) return hasMoreWork;
+  await sendRestrictedReaders(context.replica);
+  await resendGroupReaders(context);
+  return false;
 };
 
 class FolderWriter {
