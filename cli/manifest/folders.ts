@@ -204,6 +204,7 @@ const replicateSubcommands = [
         summary: 'restore to this path instead; a path outside the synced folder does not affect other replicas',
         value: text('path', 'file'),
       },
+      { name: 'deleted', summary: 'restore only the files that have been deleted since, and revert no edit' },
       { name: 'remove-later', summary: 'remove files that were added after that time, keeping them as old versions' },
       {
         name: 'dry-run',

@@ -103,11 +103,12 @@ export const restorePaths = async (context: Context, args: Arguments<'replicate'
     throw new UsageError(`restore needs --at and a time, such as ${timeFormats}; see: isochron replicate versions`);
   const atMs = parsePastTime(timeOption, clock.now());
   if (atMs === undefined) throw new UsageError(`--at: expected a time such as ${timeFormats}, got '${timeOption}'`);
-  const { removeLater } = args;
+  const { deleted, removeLater } = args;
   const targets = paths.map((pathArgument) => {
     const { folder, path } = locateFile(cwd, pathArgument);
     const destination = resolveDestination(context, args, folder);
-    return { folder, pathArgument, request: { path, atMs, ...(destination === undefined ? {} : { to: destination }) } };
+    const request = { path, atMs, ...(destination === undefined ? {} : { to: destination }) };
+    return { folder, pathArgument, request: { ...request, ...(deleted && { deleted }) } };
   });
   let hasGaps = false;
   let isComplete = true;

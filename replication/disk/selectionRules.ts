@@ -1,6 +1,6 @@
 /** A replica's selection (`--only`) as a block of ignore rules, which releases up to 0.9 read from its ignore file. */
 import { splitLines } from '../../protocol/text.ts';
-import { ignoreFile, isWithin, parentOf } from '../messages/paths.ts';
+import { ancestorsOf, ignoreFile, isWithin } from '../messages/paths.ts';
 
 const header = '# --only ';
 const footer = '# end of --only';
@@ -9,11 +9,6 @@ const ignoreFileRule = `!/${ignoreFile}`;
 
 /** Escapes a path for use as a pattern. Line breaks become `?`, because a pattern must fit on one line. */
 const escapePattern = (path: string): string => path.replace(/[\\*?[]| $/g, '\\$&').replace(/[\r\n]/g, '?');
-
-const ancestorsOf = (path: string): readonly string[] => {
-  const parent = parentOf(path);
-  return parent === '' ? [] : [...ancestorsOf(parent), parent];
-};
 
 export const formatSelectionRules = (paths: readonly string[]): string => {
   const topLevelPaths = [...new Set(paths)].filter(

@@ -85,3 +85,9 @@ export const joinPath = (folder: string, name: string): string => (folder === ''
 export const isWithin = (path: string, folder: string): boolean => path === folder || path.startsWith(`${folder}/`);
 
 export const parentOf = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
+
+/** Returns the directories above a path, outermost first, without the synced folder itself. */
+export const ancestorsOf = (path: string): readonly string[] => {
+  const parent = parentOf(path);
+  return parent === '' ? [] : [...ancestorsOf(parent), parent];
+};

@@ -64,7 +64,7 @@ export const controlRequestSchema = z.discriminatedUnion('ask', [
   z.object({ ask: z.literal('text'), path: z.string(), hash: z.string().optional() }),
   /**
    * Restores a path to its state at `atMs`. `to` is another destination, `only` selects files in a directory, and
-   * `removeLater` archives the files that were created after that time.
+   * `removeLater` archives the files that were created after that time. `deleted` skips the paths that exist.
    */
   z.object({
     ask: z.literal('restore'),
@@ -73,9 +73,16 @@ export const controlRequestSchema = z.discriminatedUnion('ask', [
     to: z.string().optional(),
     only: z.array(z.string()).optional(),
     removeLater: z.boolean().optional(),
+    deleted: z.boolean().optional(),
   }),
   /** A dry run of `restore`. */
-  z.object({ ask: z.literal('preview'), path: z.string(), atMs: z.number(), to: z.string().optional() }),
+  z.object({
+    ask: z.literal('preview'),
+    path: z.string(),
+    atMs: z.number(),
+    to: z.string().optional(),
+    deleted: z.boolean().optional(),
+  }),
   /** Confirms a mass deletion that has been held back. */
   z.object({ ask: z.literal('allowDeletions') }),
   /** The members of the sync group. This request and the following ones contact the server. */

@@ -120,7 +120,14 @@ export const describeSyncedDeletions = (
   }
   if (paths.size === 0) return '';
   const folder = join(root, [...paths, ...heldPaths].reduce(commonAncestorOf));
-  const command = commandText(['replicate', 'restore', folder, '--at', new Date(sinceMs - 1).toISOString()]);
+  const command = commandText([
+    'replicate',
+    'restore',
+    folder,
+    '--deleted',
+    '--at',
+    new Date(sinceMs - 1).toISOString(),
+  ]);
   const subject = paths.size === 1 ? '1 more file was' : `${paths.size} more files were`;
-  return `. ${subject} deleted just before, and that has already been synced. To restore everything, run: ${command}`;
+  return `. ${subject} deleted just before, and that has already been synced. To restore all deleted files, run: ${command}`;
 };

@@ -6,8 +6,8 @@
  */
 
 import { contentlessMetadata, type FileMetadata, isSameFile } from '../../messages/change.ts';
-import { ignoreFile, isWithin, joinPath, parentOf, repositoryOf } from '../../messages/paths.ts';
-import { limitReaders } from '../../messages/readers.ts';
+import { ancestorsOf, ignoreFile, isWithin, joinPath, parentOf, repositoryOf } from '../../messages/paths.ts';
+import { limitReaders, type Readers } from '../../messages/readers.ts';
 import { type Disk, type DiskEntry, readAndHash } from '../disk.ts';
 import { paginate } from '../pagination.ts';
 import type { FileRecord } from '../records.ts';
@@ -30,6 +30,8 @@ export interface RestoreRequest {
   readonly to?: string | undefined;
   /** Whether to archive the files that were created after `atMs`. */
   readonly removeLater?: boolean | undefined;
+  /** Whether to restore only the paths that no longer exist, so that no edit is reverted. */
+  readonly deleted?: boolean | undefined;
 }
 
 /** What a restore would do. */
@@ -119,9 +121,14 @@ class ViewBuilder {
     for (const path of this.#pastFiles.keys()) this.#addParent(path);
     const gaps = this.#gaps.list();
     const files: FileMetadata[] = [];
+    const { deleted = false, path: root } = this.#request;
+    // At another destination, the directories above the restored path no longer protect it.
+    const outerLimits = this.#isInPlace ? [] : ancestorsOf(root).flatMap((path) => this.#limitsOf(path, 'folder'));
     for (const file of this.#pastFiles.values()) {
       await yielder.yieldIfDue();
-      if (!this.#unchangedPaths.has(file.path)) files.push(this.#withLaterRestrictions(file));
+      if (this.#unchangedPaths.has(file.path) || (deleted && this.#context.disk.stat(file.path) !== undefined))
+        continue;
+      files.push(limitReaders(file, ...outerLimits, ...this.#limitsOf(file.path, file.kind)));
     }
     return {
       files: files.sort(byPath),
@@ -136,11 +143,10 @@ class ViewBuilder {
   }
 
   /** A restore brings back content, but not the access of users who have been excluded since. */
-  #withLaterRestrictions(file: FileMetadata): FileMetadata {
+  #limitsOf(path: string, kind: FileMetadata['kind']): readonly (Readers | undefined)[] {
     const { disk, replica } = this.#context;
-    const entry = disk.stat(file.path);
-    const localReaders = entry?.kind === file.kind && entry.isRestricted ? entry.readers : undefined;
-    return limitReaders(file, replica.lastReadersOf(file.path, file.kind), localReaders);
+    const entry = disk.stat(path);
+    return [replica.lastReadersOf(path, kind), entry?.kind === kind && entry.isRestricted ? entry.readers : undefined];
   }
 
   /** Whether the server may have changes from before the requested time that this replica has not read. */

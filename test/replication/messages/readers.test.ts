@@ -171,6 +171,16 @@ test('a restore keeps later restrictions, inside and outside the folder', async 
   }
 });
 
+test('a restore to another path keeps the restrictions of the directories above it', async () => {
+  const { here, us, exchangeAll } = resolvingPair();
+  write(here, 'private/sub/diary', 'first');
+  chmod(here, 'private', '700');
+  await exchangeAll();
+  const to = join(temporaryDirectory(), 'trial');
+  await restoreToExternalPath(us.site as FolderContext, { path: 'private/sub', atMs: clock.now(), to }, operation);
+  expect([modeOf(to), modeOf(to, 'diary')]).toEqual(['700', '600']);
+});
+
 test("release 0.10 takes a group's file for a private one, and its changes never admit others", async () => {
   const { here, there, eu, us } = resolvingPair();
   await exchange(eu, us);
@@ -187,6 +197,27 @@ test("release 0.10 takes a group's file for a private one, and its changes never
   await deliverAsRelease010(us, eu);
   await exchange(eu);
   expect(modeOf(here, 'plan')).toBe('640');
+});
+
+test("a group's file that arrived under release 0.10 gets its group back after the upgrade", async () => {
+  const { here, there, eu, us, exchangeAll } = resolvingPair();
+  await exchange(eu, us);
+  const { coordinator } = us.site;
+  const state = JSON.parse((await coordinator.getEntry('state.us'))?.text ?? '');
+  await coordinator.setEntry('state.us', JSON.stringify({ ...state, knowsGroups: undefined }));
+  await exchange(eu);
+  write(here, 'team/plan', 'first', '640');
+  write(here, 'diary', 'private', '600');
+  chmod(here, 'team', '750');
+  await scan(eu);
+  await deliverAsRelease010(eu, us);
+  await exchange(us);
+  const modesIn = (folder: string) => ['team', 'team/plan', 'diary'].map((path) => modeOf(folder, path)).join();
+  expect(modesIn(there)).toBe('700,600,600');
+  await exchangeAll();
+  write(there, 'team/plan', 'second');
+  await exchangeAll();
+  expect([modesIn(here), modesIn(there)]).toEqual(['750,640,600', '750,640,600']);
 });
 
 /** Gives an entry a mode that release 0.10 has seen, but has neither recorded nor sent. */

@@ -1,6 +1,6 @@
 /** The mass-deletion guard judges one `rm -r` as a whole, however its deletions are spread over scans. */
 // @module-tag slow
-import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { createSystem } from '../../../index.ts';
@@ -94,8 +94,9 @@ test.each([
   await deletePhotos(photoCount, stepSize, pauseMs);
   const lostCount = photoCount - (await countPhotosElsewhere());
   const [, count, folder, time = ''] =
-    /(\d+) more files were deleted .* replicate restore '?(.*?)'? --at '?([\w:.-]+)/.exec(status().failures.join()) ??
-    [];
+    /(\d+) more files were deleted .* replicate restore '?(.*?)'? --deleted --at '?([\w:.-]+)/.exec(
+      status().failures.join(),
+    ) ?? [];
   expect([Number(count), folder]).toEqual([lostCount, join(here, 'photos')]);
   expect(lostCount).toBeLessThanOrEqual(332 / 2);
   const operation = { clock, signal: new AbortController().signal };
@@ -103,4 +104,24 @@ test.each([
   await Promise.all([restoring, clock.advance(1_000)]);
   report('photos');
   expect([await countPhotosElsewhere(), status().failures]).toEqual([photoCount, []]);
+});
+
+test('the suggested restore reverts no edit that was made during the deletions', async () => {
+  const { eu, here, deletePhotos, countPhotosElsewhere, report, status } = await startReplica();
+  rmSync(join(here, 'letters/0'));
+  report('letters/0');
+  await clock.advance(5_000);
+  writeFileSync(join(here, 'letters/1'), 'edited');
+  report('letters/1');
+  await clock.advance(5_000);
+  await deletePhotos(photoCount, 20, 3_000);
+  await countPhotosElsewhere();
+  const [, folder, time = ''] =
+    /replicate restore '?(.*?)'? --deleted --at '?([\w:.-]+)/.exec(status().failures.join()) ?? [];
+  expect(folder).toBe(here);
+  const request = { path: '', atMs: Date.parse(time), deleted: true };
+  const operation = { clock, signal: new AbortController().signal };
+  await Promise.all([restoreVersions(eu.site as FolderContext, request, operation), clock.advance(1_000)]);
+  report('photos');
+  expect([await countPhotosElsewhere(), readFileSync(join(here, 'letters/1'), 'utf8')]).toEqual([photoCount, 'edited']);
 });
