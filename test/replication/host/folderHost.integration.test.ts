@@ -312,8 +312,9 @@ test('a join with a used invitation leaves no directory behind', async () => {
   await cli.call('replicate', 'join', pathOf('inviter'), '--region', 'inviter', line, '--once');
   const [invitation] = linesOf(await cli.call('replicate', 'invite', pathOf('inviter'), '--json'));
   const joinOnce = (name: string) =>
-    cli.call('replicate', 'join', pathOf(name), '--region', name, String(invitation?.line), '--once');
-  expect(await joinOnce('guest')).toMatchObject({ code: 0 });
+    cli.run('replicate', 'join', pathOf(name), '--region', name, String(invitation?.line), '--once');
+  const guest = await joinOnce('guest');
+  expect(guest.code, guest.stderr).toBe(0);
   expect((await joinOnce('latecomer')).code).not.toBe(0);
   expect(existsSync(pathOf('latecomer'))).toBe(false);
 });
