@@ -65,7 +65,7 @@ describe.each(kinds)('%s', (_, childOf, storage) => {
     const add = deploy();
     const migrate = (old: PersistedState) => ({ ...old, context: { n: 100 } });
     await add('open', { version: 3 });
-    expect(await add('open', { version: 2, migrate })).toContain('of version 3, not 2');
+    expect(await add('open', { version: 2, migrate })).toContain('of the later version 3, not 2');
     expect(await add('open', { version: 3 })).toBe(2);
   });
 

@@ -40,7 +40,7 @@ describe('an unusable state', () => {
       durable({ version: 2 }),
       'of version 1, not 2, and the definition has no `migrate`',
     ],
-    ['of a later version', stored({}, 3), courierDurable, 'of version 3, not 1: roll back'],
+    ['of a later version', stored({}, 3), courierDurable, 'of the later version 3, not 1: roll back'],
     ['whose migration throws', stored({}), durable({ version: 2, migrate: broken }), 'its migration failed: no'],
     ['without a version', stored({}, null), courierDurable, 'has no version'],
     [
