@@ -7,6 +7,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { createClock, delay } from '../../index.ts';
 import { startService } from '../support/durable/journalServices.ts';
 import { buildRelease, previousRelease } from '../support/release.ts';
+import { root as current } from '../support/repository.ts';
 import { partitionedCluster } from '../support/servers/partitionedCluster.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { until } from '../support/until.ts';
@@ -21,7 +22,6 @@ const keyCount = 8;
 const roundsPerRoute = 2;
 /** Processes of 0.9 may wait until the route is back. */
 const mixedOutageMs = 20_000;
-const current = join(import.meta.dirname, '../..');
 
 test.each([
   ['this version', 0],
