@@ -39,7 +39,8 @@ test('`create` starts a self-starting actor whose owner runs 0.10', async () => 
   const options: Options = { nats: { servers: server.url }, namespace: 'shop', context: ({ input }) => ({ input }) };
   const owner = await start('old', { ...options, name: 'owner' });
   const { system, tenant } = await start('new', { ...options, name: 'other', runsHere: false });
-  for (const plan of ['pro', 'free']) expect((await system.create(tenant, 'a', plan)).context).toEqual({ input: 'pro' });
+  for (const plan of ['pro', 'free'])
+    expect((await system.create(tenant, 'a', plan)).context).toEqual({ input: 'pro' });
   expect((await owner.system.peek(owner.tenant, 'a'))?.context).toEqual({ input: 'pro' });
   expect((await system.deadLettersOf(tenant).list()).letters).toEqual([]);
 });

@@ -221,7 +221,7 @@ test('a site of 0.10 issues tokens throughout its upgrade, and keeps its secret,
       await waitForFolders(modesBesideOldReplicas);
     }
     saveFile('validator-2', 'third-640', '640');
-    await waitForFolders(narrowedModes);
+    await waitForFolders((mode) => [mode]);
     for (const name of validators) expect(readFolder(name)['third-640']?.mode, name).toBe('640');
     expect(readFolder('validator-1')['first-640']?.mode).toBe('640');
 

@@ -23,7 +23,11 @@ const createSite = async (commitMs = 0) => {
     return work;
   };
   const peerWorld = { ...createVirtualWorld().world, clock };
-  const common = { chain: 'own', format, config: { blockBatchSize: 5, strategySwitchThreshold: 0, progressReportIntervalMs: 1_000 } };
+  const common = {
+    chain: 'own',
+    format,
+    config: { blockBatchSize: 5, strategySwitchThreshold: 0, progressReportIntervalMs: 1_000 },
+  };
   const noPeers = { discover: () => [], ask: never };
   const peer = await settled(createSyncManager({ ...common, link: noPeers, world: peerWorld }));
   await settled(peer.fill(blocksOf(20)));
