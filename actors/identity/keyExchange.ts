@@ -20,7 +20,7 @@ export type KeyExchangeWorld = Pick<NodeActorWorld, 'identity' | 'memory' | 'ran
 };
 
 /** Returns this node's long-term key-exchange key, in the form that decrypts data that was sealed for it. */
-export const ownRecipient = ({ facts, identity }: Pick<KeyExchangeWorld, 'facts' | 'identity'>): SealRecipient => ({
+const ownRecipient = ({ facts, identity }: Pick<KeyExchangeWorld, 'facts' | 'identity'>): SealRecipient => ({
   publicKey: facts.get(membersFact)?.byName(identity.name)?.kexKey ?? new Uint8Array(),
   agree: (key) => identity.agree(key),
 });

@@ -19,7 +19,7 @@ interface ParameterSource {
 const machineParameterNames: readonly string[] = ['storeMemoryMb', 'storeFileMb', 'ledger'] satisfies ParameterName[];
 
 /** The parameters on which nodes must agree. */
-export const sharedParameterNames = (Object.keys(parametersSchema.shape) as ParameterName[]).filter(
+const sharedParameterNames = (Object.keys(parametersSchema.shape) as ParameterName[]).filter(
   (name) => !machineParameterNames.includes(name),
 );
 
