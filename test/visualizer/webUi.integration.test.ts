@@ -255,6 +255,7 @@ it('adds a node with an admin bundle, changes its MAC address, and revokes it', 
   await row.waitFor({ state: 'detached' });
   expect(await page.locator('[data-member="validator-1"]').count()).toBe(1);
   await page.getByText('− validator-1 (validator)').waitFor();
+  await page.getByText('which ends all current tokens').waitFor();
   await page.close();
 });
 

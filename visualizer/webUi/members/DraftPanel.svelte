@@ -126,6 +126,9 @@ const publish = async (): Promise<void> => {
       {#if difference.revoked.length > 0}
         <li class="bad">! {countText(difference.revoked.length, 'key')} will be permanently revoked</li>
       {/if}
+      {#if difference.removed.some(({ role }) => role === 'validator')}
+        <li class="bad">! A validator that leaves is permanently revoked, which ends all current tokens</li>
+      {/if}
     </ul>
   {/if}
   {#if edits.length > 0}
