@@ -104,7 +104,8 @@ const isJsonPrefix = (text: string): boolean => {
 /** Finds the line of the first syntax error by bisection. For a truncated text, it returns the last line. */
 const findInvalidLine = (text: string): number => {
   const lines = splitLines(text.trimEnd());
-  let [first, last] = [1, lines.length];
+  let first = 1;
+  let last = lines.length;
   while (first < last) {
     const middle = Math.floor((first + last) / 2);
     if (isJsonPrefix(`${lines.slice(0, middle).join('\n')}\n`)) first = middle + 1;

@@ -270,7 +270,7 @@ export interface ReplicaContext extends ReplicaContextOptions {
   scannedRulesRevision: number;
   /** Holds back deletions for the user's confirmation when most files vanish at once. */
   readonly deletionGuard: DeletionGuard;
-  /** The deletions that wait to be judged together. Without a batch, each scan judges its own. */
+  /** The deletions that wait to be evaluated together. Without a batch, each scan evaluates its own. */
   deletionBatch?: DeletionBatch;
   readonly link: ServerLink;
   readonly sending: OutgoingTransfers;

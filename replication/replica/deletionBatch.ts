@@ -1,5 +1,5 @@
 /**
- * Debounces local deletions, so that the mass-deletion guard judges one `rm -r` as a whole. Its first part would look
+ * Debounces local deletions, so that the mass-deletion guard evaluates one `rm -r` as a whole. Its first part would look
  * harmless on its own. Trade-off: every deletion reaches the other replicas two seconds later.
  */
 import type { Clock } from '../../timing/clock.ts';

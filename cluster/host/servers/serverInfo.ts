@@ -80,7 +80,7 @@ const completeTlsHandshake = async (socket: Socket, ca: readonly string[], signa
   });
   await once(tlsSocket, 'secureConnect', { signal });
   const certificate = tlsSocket.getPeerX509Certificate();
-  // OpenSSL judges by this machine's clock, which may be wrong.
+  // OpenSSL checks the dates against this machine's clock, which may be wrong.
   const isFromCa = tlsSocket.authorized || (certificate !== undefined && chainsToTrustedCa(certificate, ca));
   // The server receives the last handshake message only when the connection is flushed and closed.
   await new Promise<void>((resolve) => tlsSocket.end(resolve));

@@ -1,7 +1,7 @@
 /**
  * The runtime runs a copy of each machine and of its child machines. The copy aborts infinite transition loops, and
- * rejects delays that are not numbers and promises that nothing awaits. For a durable actor, it also keeps the instances from sharing parts of their
- * contexts, and watches the promises that actions return.
+ * rejects delays that are not numbers and promises that nothing awaits. For a durable actor, it also keeps the
+ * instances from sharing parts of their contexts, and watches the promises that actions return.
  */
 import type { AnyStateMachine } from 'xstate';
 import { asyncActionError } from '../definition/durableRules.ts';

@@ -5,7 +5,7 @@
  * stop cannot interrupt it.
  *
  * A task that `restore.idempotent` does not list never runs twice. Its code starts only after a commit has recorded it
- * as running, so whoever restores the actor knows that it may have had its effect.
+ * as running, so the process that restores the actor knows that it may have had its effect.
  */
 import type { AnyActor, AnyActorLogic, AnyActorRef } from 'xstate';
 import { bindToTrace } from '../../observability/traceCarrier.ts';

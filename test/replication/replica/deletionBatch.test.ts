@@ -1,4 +1,4 @@
-/** The mass-deletion guard judges one `rm -r` as a whole, however its deletions are spread over scans. */
+/** The mass-deletion guard evaluates one `rm -r` as a whole, however its deletions are spread over scans. */
 // @module-tag slow
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
