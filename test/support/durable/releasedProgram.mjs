@@ -41,6 +41,7 @@ const lane = async () => {
 await Promise.all(Array.from({ length: 16 }, lane));
 if (hasHistory) {
   for (let step = 0; step < 40; step++) await system.actor(counter, 'busy').send({ type: 'add' });
+  await system.actor(counter, 'failing').send({ type: 'add' });
   // Releases up to 0.10 resolve with false, and later ones reject.
   await Promise.allSettled([system.actor(counter, 'failing').send({ type: 'fail' })]);
 }
