@@ -109,7 +109,7 @@ const toSingletonResult = (child: DestinationChild, outcome: EventOutcome): Send
   return outcome.type !== 'failed' || isDeclined ? isHandled(outcome) : rejectSend(child.id, outcome.reason);
 };
 
-const refuse = (child: DestinationChild, event: AnyEventObject, reason: DeadLetterReason): SendResult => {
+const refuseEvent = (child: DestinationChild, event: AnyEventObject, reason: DeadLetterReason): SendResult => {
   child.undelivered(event, reason);
   return toSingletonResult(child, failed(reason));
 };
@@ -124,7 +124,7 @@ class CommitDestination extends ChildDestination {
 
   override send(event: AnyEventObject, onReport?: ReportListener): SendResult {
     // Neither a deferral nor a dead letter could hold such an event, and a broker refuses it too.
-    if (!isStorable(event)) return refuse(this.child, event, 'unsendable');
+    if (!isStorable(event)) return refuseEvent(this.child, event, 'unsendable');
     const receipt: Receipt = {};
     const receipts = this.#receipts.get(event) ?? [];
     receipts.push(receipt);
@@ -167,7 +167,7 @@ class InboxDestination extends ChildDestination {
   override send(event: AnyEventObject, onReport?: ReportListener): SendResult {
     const { child } = this;
     if (!this.#mustWait) return this.#sendNow(event, onReport);
-    if (this.#waitingCount >= defaultMailbox.capacity) return refuse(child, event, 'overflow');
+    if (this.#waitingCount >= defaultMailbox.capacity) return refuseEvent(child, event, 'overflow');
     this.#waitingCount++;
     const result = new Promise<boolean>((resolve) =>
       child.wait(() => {
@@ -179,7 +179,7 @@ class InboxDestination extends ChildDestination {
   }
 
   #sendNow(event: AnyEventObject, onReport: ReportListener | undefined): SendResult {
-    return this.unit === undefined ? refuse(this.child, event, 'stopped') : super.send(event, onReport);
+    return this.unit === undefined ? refuseEvent(this.child, event, 'stopped') : super.send(event, onReport);
   }
 
   sendAndRead(event: AnyEventObject, signal: AbortSignal): Promise<MachineView> {

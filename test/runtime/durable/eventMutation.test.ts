@@ -237,12 +237,15 @@ test('the copy of an event keeps the properties that a store would drop', async 
 });
 
 test('a dead letter that holds only a summary of its event is logged', async () => {
-  const machine = createMachine({ on: { link: { actions: () => expect.unreachable('a bug') } } });
-  const order = defineActor({ name: 'order', machine, durable: { version: 1 } });
-  const { start, settle, clock } = createDeployment('a local store');
-  const { system, stop, logged } = await start([singleton(order)]);
-  await settle(wasHandled(system.actor(order).send({ type: 'link', url: new URL('https://example.com') })));
-  await clock.advance(1_000);
+  // Only a task can produce an event that cannot be stored, because `send` refuses one.
+  const src = fromPromise(async () => new URL('https://example.com'));
+  const machine = createMachine({
+    invoke: { id: 'link', src, onDone: { actions: () => expect.unreachable('a bug') } },
+  });
+  const order = defineActor({ name: 'order', machine, durable: { version: 1 }, restore: { idempotent: [] } });
+  const { start, clock } = createDeployment('a local store');
+  const { stop, logged } = await start([singleton(order)]);
+  await clock.advance(60_000);
   await stop();
-  expect(logged('event_not_stored')).toMatchObject([{ fields: { event: 'link' } }]);
+  expect(logged('event_not_stored')).toMatchObject([{ fields: { event: 'xstate.done.actor.link' } }]);
 });

@@ -327,7 +327,7 @@ const rows: readonly (readonly [key: string, remedy: string, steal: () => Promis
   ],
   [
     "A validator's `member.nk`, `nats.nk` and `kex.key`",
-    'isochron replace --revoke',
+    'isochron replace',
     async () => ({
       powers: [
         logsIn('validator-2', 'validator', 'nodes/validator-2/nats.nk'),
@@ -335,7 +335,7 @@ const rows: readonly (readonly [key: string, remedy: string, steal: () => Promis
         opensRoute(),
         ...(await usesDeviceKeys(macOf('device-1'))),
       ],
-      remedy: () => isochron('replace', 'validator-2', '--revoke'),
+      remedy: () => isochron('replace', 'validator-2'),
     }),
   ],
   [
@@ -358,8 +358,8 @@ const rows: readonly (readonly [key: string, remedy: string, steal: () => Promis
   ],
   [
     "A validator's `cert.key`",
-    'isochron replace --revoke',
-    () => stealCertificate('replace validator-1 --revoke', (read) => read('site/nodes/validator-1/cert.pem')),
+    'isochron replace',
+    () => stealCertificate('replace validator-1', (read) => read('site/nodes/validator-1/cert.pem')),
   ],
   [
     '`keys/ca.key`',
