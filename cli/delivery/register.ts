@@ -114,15 +114,15 @@ const confirmKey = async (context: Context, args: Arguments<'delivery'>, clientI
     throw new UsageError(
       `${clientId} has no key yet: pass --key <line> (the output of 'isochron delivery key'), or generate a key with -o <file>`,
     );
+  const admin = loadAdministratorKey(context, args, connection);
+  if (admin === undefined)
+    throw new FileError(clusterPaths(dir).key('admin'), '', 'an administrator key is required to sign a holder key');
   const key = fromBase64(client.public_key);
   output.message(
     `${clientId} has the key ${publicKeyToLine(key)}\nCompare it with the key that the holder gets from isochron delivery key.`,
   );
   if (!(await confirmRisk(context, 'delivery register confirms this key', `Is this ${clientId}'s key?`)))
     return exitCodes.failure;
-  const admin = loadAdministratorKey(context, args, connection);
-  if (admin === undefined)
-    throw new FileError(clusterPaths(dir).key('admin'), '', 'an administrator key is required to sign a holder key');
   const { public_key } = client;
   const approval = signClientKey(admin, cluster, clientId, key, client);
   await ask('delivery.register', () => ({ client_id: clientId, public_key, approval, by: callerName() }));

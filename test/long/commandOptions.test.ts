@@ -104,7 +104,7 @@ const texts: Record<string, string> = {
   as: 'anna.key',
   at: '1h',
   bootstrap: '/ip4/127.0.0.1/tcp/1',
-  ca: 'lab/ca.pem',
+  ca: 'secure/ca.pem',
   'capture only': 'core=0',
   'delivery server': 'http://127.0.0.1:1',
   'delivery to': 'anna,ben',
@@ -164,6 +164,7 @@ const prepare = async (...words: readonly string[]): Promise<string> => {
 beforeAll(async () => {
   await initCluster(lab);
   await prepare('up', lab, '-d', '--wait');
+  await prepare('init', 'secure', '--nats', 'tls://127.0.0.1:1,tls://127.0.0.2:1');
   await prepare('backup', 'lab.backup', '--dir', lab);
   const [order, invoice] = [defineCounter('order'), defineCounter('invoice')];
   const system = await createSystem({ children: [keyed(order), keyed(invoice)], store: join(root, 'shop.db') });
