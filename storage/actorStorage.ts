@@ -248,8 +248,6 @@ export interface Placement extends Liveness, PartitionOwner {
   committed(name: string): Promise<void>;
   /** Whether another process that is not stopping would take over this one's partitions. */
   readonly hasSuccessor?: boolean;
-  /** Whether such a process runs release 0.8 or earlier. */
-  readonly hasLegacyPeer?: boolean;
   /**
    * Hands each partition to another process as soon as its tasks have finished. Reading and forwarding still work. With
    * `adoptsOrphans`, this process still claims the partitions that have no owner while all processes are stopping.

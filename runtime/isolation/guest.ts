@@ -344,7 +344,7 @@ class Guest {
   #drain(admissionMs: number): void {
     this.#admissionMs = admissionMs;
     this.#instance?.tasks.review();
-    this.#port.send({ type: 'tasks', running: this.#instance?.tasks.listRunning(true).map(toGuestTask) ?? [] });
+    this.#port.send({ type: 'tasks', running: this.#instance?.tasks.listRunning().map(toGuestTask) ?? [] });
   }
 
   #crash(error: unknown): void {

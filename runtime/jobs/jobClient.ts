@@ -124,7 +124,7 @@ export class JobClient {
     options: RunOptions,
     wait: (stored: Promise<MachineView | undefined>, signal: AbortSignal | undefined) => Promise<T>,
   ): Promise<T> {
-    const { restartsJob, onStored } = internalOptionsOf(options);
+    const { restartsJob } = internalOptionsOf(options);
     options.signal?.throwIfAborted();
     if (restartsJob) await this.#restartIfEnded(request);
     const submission = this.#job.submissions.submit(this.#job, request);
@@ -132,7 +132,6 @@ export class JobClient {
     const stored = submission.stored.then((view) => {
       this.#isUnconfirmed = false;
       this.#checkInput(request, (view?.context as JobContext | undefined) ?? submission.request);
-      onStored?.();
       return view;
     });
     try {

@@ -6,7 +6,7 @@ import { errorText } from '../../protocol/errors.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import type { DrainableTasks, RunningWork } from '../core/child/draining.ts';
 import type { ExitReason } from '../core/child/exitReason.ts';
-import { type JobRequest, legacyKeepLetter, submitEvent } from '../core/definition/job.ts';
+import { type JobRequest, submitEvent } from '../core/definition/job.ts';
 import { errorStack } from '../core/errorStack.ts';
 import type { StateEntry } from '../core/evolution/matchStored.ts';
 import type { DispatchResult } from '../core/instance/dispatch.ts';
@@ -169,7 +169,7 @@ export class JobRun implements MachineRun, DrainableTasks {
     const trace = currentCarrier(this.#host.tracing);
     const position = this.#host.backlog.nextPosition(atMs);
     const storedBy = this.#owner.partition.processId;
-    this.#submission = { position, atMs, storedBy, ...legacyKeepLetter, ...(trace && { trace }) };
+    this.#submission = { position, atMs, storedBy, ...(trace && { trace }) };
     try {
       this.#save({ input, ...(inputHash && { inputHash }) }, delayMs);
     } catch (error) {

@@ -8,7 +8,7 @@ import { deferred } from '../../timing/promises.ts';
 import { settlesWithin } from '../../timing/waiting.ts';
 import { whenStalled } from '../clock/virtualClock.ts';
 import { stalledClockTimeoutMs } from '../core/child/draining.ts';
-import { type JobRequest, legacyKeepLetter, submitEvent } from '../core/definition/job.ts';
+import { type JobRequest, submitEvent } from '../core/definition/job.ts';
 import { UnitStateError } from '../core/errors.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import { isHandled } from '../core/messaging/envelope.ts';
@@ -112,7 +112,7 @@ export class Submissions {
       const retryAtMs = clock.elapsed() + retryMs;
       const view = await tryReadJob(job);
       if (view !== undefined && view.value !== 'unknown') return view;
-      const event = { ...submitEvent(request, clock.now()), ...legacyKeepLetter };
+      const event = submitEvent(request, clock.now());
       const outcome = view && (await actors.post(token, key, event));
       if (isHandled(outcome)) return undefined;
       if (outcome?.reason === 'crashed' || outcome?.reason === 'unsendable')

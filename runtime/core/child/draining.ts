@@ -23,10 +23,7 @@ export interface RunningWork {
 
 /** The tasks of one actor, or one job, as a drain sees them. */
 export interface DrainableTasks {
-  /** With `savesJobWaits`, this omits a task that has returned the promise of a pool. */
-  listRunning(savesJobWaits: boolean): readonly RunningWork[];
-  /** Whether a task awaits a job, and a timer of its state fires within this time. */
-  hasJobWaitWithin?(limitMs: number): boolean;
+  listRunning(): readonly RunningWork[];
   /** Applies the current admission to the work that has not started. */
   review(): void;
   /** Adds to the saved state what the next process needs in order to continue the work. */

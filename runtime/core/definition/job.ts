@@ -72,7 +72,6 @@ export interface InternalRunOptions {
   readonly restartsJob?: boolean;
   /** The id belongs to one invocation of a task, whose input a migration may have changed since. */
   readonly acceptsAnyInput?: boolean;
-  readonly onStored?: () => void;
 }
 
 const internalOptionsKey = Symbol('internalOptions');
@@ -158,9 +157,6 @@ export interface Pool<Input, Output> {
 export const toSubmitResult = (state: SubmitResult['state']) =>
   ({ state }) as Awaited<ReturnType<Pool<unknown, unknown>['submit']>>;
 
-/** Without this field in its submission, release 0.8 may evict a job's dead letter. */
-export const legacyKeepLetter = { isFromOutbox: true } as const;
-
 /** @internal What a caller submits. */
 export interface JobRequest {
   readonly input?: unknown;
@@ -173,5 +169,5 @@ export interface JobRequest {
 export const submitEvent = ({ input, inputHash, delayMs = 0 }: JobRequest, atMs: number) =>
   ({ type: 'submit', input, atMs, ...(inputHash && { inputHash }), ...(delayMs > 0 && { delayMs }) }) as const;
 
-/** Cancels a durable job even if its submission has not arrived yet. Releases up to 0.9 ignore it in that case. */
+/** Cancels a durable job even if its submission has not arrived yet. */
 export const cancelEvent = { type: 'cancel', preventsSubmission: true } as const;

@@ -9,7 +9,6 @@ import { type RunOptions, withInternalOptions } from '../definition/job.ts';
 import { requireSynchronous } from '../definition/synchronous.ts';
 import type { Effects } from '../machine/effects.ts';
 import { Engine, type EngineHost, withBoundEffects } from '../machine/engine.ts';
-import { withJobWaits } from '../machine/jobWaits.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
 import type { Envelope } from '../messaging/envelope.ts';
 import { type ActorRouter, createRecipients, nullRouter, type PoolFinder } from '../messaging/recipient.ts';
@@ -114,20 +113,17 @@ export const createParts = (
  */
 const createActorWorld = (
   owner: Incarnation,
-  { world, log, router = nullRouter, transaction }: InstanceEnvironment,
+  { world, log, router = nullRouter }: InstanceEnvironment,
   scope: Scope,
 ) => {
   const isInTransaction = () => owner.isInTransaction;
   const recipients = createRecipients({ id: owner.id, router, scope, incarnation: owner, isInTransaction });
-  const findPool = withJobRetries(recipients.pool, owner);
-  const pool: PoolFinder =
-    transaction === undefined ? findPool : (job, name) => withJobWaits(findPool(job, name), scope);
   const actorWorld = {
     ...world,
     clock: scope,
     log,
     ...recipients,
-    pool,
+    pool: withJobRetries(recipients.pool, owner),
     idempotencyKey: () => owner.getIdempotencyKey(),
   };
   return actorWorld as unknown as SubscriberParts['world'];

@@ -12,7 +12,6 @@ import { brandPlaceholder } from '../definition/placeholder.ts';
 import type { Scope } from '../instance/scope.ts';
 import type { Envelope } from '../messaging/envelope.ts';
 import { pathOf } from '../state/actorRefs.ts';
-import { noteTaskResult } from './jobWaits.ts';
 import { effectFailedType } from './taskLogic.ts';
 import { findRecord, recordOf } from './taskRecord.ts';
 import { sendToParent } from './xstatePrivate.ts';
@@ -91,8 +90,9 @@ export class EffectRunner {
       if (!signal.aborted) host.guard(() => actor.send({ type: effectFailedType, error }));
     };
     try {
-      const result = host.resumeJobWait(actor, signal) ?? this.#call({ path, actor }, name, input, signal, send);
-      if (isPromiseLike(result) && !noteTaskResult(actor, result, signal)) host.scope.awaitOnStop(result);
+      const jobWait = host.resumeJobWait(actor, signal);
+      const result = jobWait ?? this.#call({ path, actor }, name, input, signal, send);
+      if (jobWait === undefined && isPromiseLike(result)) host.scope.awaitOnStop(result);
       if (isTask) Promise.resolve(result).then(onDone, onFailed);
       else if (isPromiseLike(result)) result.then(undefined, onFailed);
     } catch (error) {

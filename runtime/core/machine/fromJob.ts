@@ -4,13 +4,7 @@ import { every } from '../../../timing/waiting.ts';
 import { checkOptions } from '../../options/check.ts';
 import { optionTable } from '../../options/table.ts';
 import { timeoutExpediteDepth } from '../child/draining.ts';
-import {
-  cancelEvent,
-  type JobDefinition,
-  legacyKeepLetter,
-  submitEvent,
-  withInternalOptions,
-} from '../definition/job.ts';
+import { cancelEvent, type JobDefinition, submitEvent, withInternalOptions } from '../definition/job.ts';
 import { throwPoolUnavailable } from '../messaging/recipient.ts';
 import { engineOf } from './engine.ts';
 import { type JobEvent, withJobLogic } from './taskLogic.ts';
@@ -62,6 +56,9 @@ export const fromJob = <Input, Output>(
   const run = async (task: AnyActorRef, input: Input, signal: AbortSignal): Promise<Output> => {
     const engine = engineOf(task.system);
     const { idempotencyKeys } = engine.host;
+    // Before the machine used `fromJob`, this task submitted its job under an id of its own (storedJobWait.ts).
+    const storedWait = engine.host.resumeJobWait(task, signal);
+    if (storedWait !== undefined) return storedWait as Promise<Output>;
     const pool = findPool(task);
     if (idempotencyKeys === undefined) return pool.run(input, cancels ? { signal } : {});
     const record = recordOf(task);
@@ -76,7 +73,7 @@ export const fromJob = <Input, Output>(
   };
 
   const createAbandonment = (id: string, input: unknown, nowMs: number): JobEvent => {
-    const event = cancels ? cancelEvent : { ...submitEvent({ input }, nowMs), ...legacyKeepLetter };
+    const event = cancels ? cancelEvent : submitEvent({ input }, nowMs);
     return { pool: poolName, id, event };
   };
 

@@ -34,7 +34,7 @@ export interface DelayedEvent {
   readonly retry?: RetryState;
 }
 
-/** The durable job whose result is also the result of a task. */
+/** The durable job whose result is also the result of a task. Only releases 0.9 and 0.10 create it (storedJobWait.ts). */
 export interface AwaitedJob {
   /** The pool's name in the supervision tree. */
   readonly pool: string;

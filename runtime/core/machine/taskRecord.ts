@@ -15,15 +15,6 @@ import type { AwaitedJob, PersistedChild, RetryState, TaskFailure, TaskResumptio
  */
 type TaskPhase = 'waiting' | 'held' | 'committing' | 'running' | 'backoff' | 'awaitingJob';
 
-/** The wait of a task that has returned the promise of a pool (jobWaits.ts). */
-export interface JobWait {
-  readonly job: AwaitedJob;
-  readonly signal: AbortSignal | undefined;
-  readonly startedAtMs: number;
-  isStored: boolean;
-  submission?: AwaitedJob['submission'];
-}
-
 export class TaskRecord {
   phase: TaskPhase = 'running';
   /** The failed attempts so far. */
@@ -34,8 +25,7 @@ export class TaskRecord {
   failure: TaskFailure | undefined;
   /** What to store if the live snapshot is unusable, as for a placeholder or a failed task. */
   storedForm: PersistedChild | undefined;
-  jobWait: JobWait | undefined;
-  /** The job for which the next process must wait, or for which the previous one was waiting. */
+  /** The job for which an earlier process was waiting (storedJobWait.ts). */
   savedJob: AwaitedJob | undefined;
   /** The jobs that the task has started again, if its dead letter was resent. */
   retriedJobs: Set<string> | undefined;

@@ -22,7 +22,6 @@ import { shortErrorText } from '../state/pendingWork.ts';
 import { nextTaskRetry } from '../state/restore.ts';
 import { isIdempotentTask, sourceOfTask, type TaskSlots } from '../state/taskSlots.ts';
 import { isStorable } from '../state/values.ts';
-import { findAwaitedJob, isWaitTransferable } from './jobWaits.ts';
 import { preserveInput } from './taskInput.ts';
 import { createFailureEvent, findJobLogic, isTaskLogic } from './taskLogic.ts';
 import { findRecord, recordOf } from './taskRecord.ts';
@@ -64,6 +63,11 @@ interface Launch {
 }
 
 const isActive = ({ task }: Launch): boolean => task.getSnapshot().status === 'active';
+
+const awaitsJob = (task: AnyActorRef): boolean => {
+  const record = findRecord(task);
+  return record?.phase === 'awaitingJob' || record?.savedJob !== undefined;
+};
 
 export class Tasks implements DrainableTasks {
   readonly #root: AnyActor;
@@ -265,16 +269,9 @@ export class Tasks implements DrainableTasks {
     return record as RunningWork;
   }
 
-  #awaitsJob(task: AnyActorRef, savesJobWaits: boolean): boolean {
-    return findRecord(task)?.phase === 'awaitingJob' || (savesJobWaits && isWaitTransferable(task, this.#host.scope));
-  }
-
-  listRunning(savesJobWaits: boolean): readonly RunningWork[] {
-    return this.started.filter((task) => !this.#awaitsJob(task, savesJobWaits)).map((task) => this.#workOf(task));
-  }
-
-  hasJobWaitWithin(limitMs: number): boolean {
-    return this.started.some((task) => this.#awaitsJob(task, true) && this.#workOf(task).limitMs < limitMs);
+  /** Omits the tasks that only await a job, because the next process continues their wait. */
+  listRunning(): readonly RunningWork[] {
+    return this.started.filter((task) => !awaitsJob(task)).map((task) => this.#workOf(task));
   }
 
   review(): void {
@@ -283,14 +280,5 @@ export class Tasks implements DrainableTasks {
       this.#heldLaunches.delete(launch);
       this.#runAfter(0, launch);
     }
-  }
-
-  /** Saves the job of each task that has returned the promise of a pool, so that the next process continues the wait. */
-  prepareHandover(): void {
-    const tasks = this.started.filter((task) => findAwaitedJob(task) !== undefined);
-    if (tasks.length === 0) return;
-    this.#host.guard(() => {
-      for (const task of tasks) recordOf(task).savedJob = findAwaitedJob(task);
-    });
   }
 }

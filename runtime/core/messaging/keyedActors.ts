@@ -190,7 +190,7 @@ export interface KeysQuery {
   readonly search?: string | undefined;
   /** Sorts by the time of the last event. By default, actors are sorted by key. */
   readonly order?: 'oldest' | 'newest' | undefined;
-  /** The `next` of the previous page, or the key of the actor after which the page starts. */
+  /** The `next` of the previous page. Without `order`, it can also be the key after which the page starts. */
   readonly after?: string | undefined;
   /** The maximum number of actors. The default is 1,000. */
   readonly limit?: number | undefined;

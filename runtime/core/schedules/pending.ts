@@ -105,12 +105,6 @@ export const scheduledEventOf = (dueSchedule: PendingSchedule, nowMs: number): S
   return { type: dueSchedule.type, atMs, lateMs: Math.floor(nowMs - (lastDueMs(dueSchedule, nowMs) ?? atMs)) };
 };
 
-/**
- * Releases up to 0.9 add the milliseconds of a date twice, and round the sum up. After a rollback, they would send its event
- * again unless it is recorded as sent at that later time.
- */
-const legacyDueMs = (dueMs: number): number => (dueMs % 1_000 === 0 ? dueMs : dueMs + (dueMs % 1_000) + 1);
-
 /** Returns a due schedule as it is once its event has been sent. */
 export const afterSending = ({ missedMs: _, ...schedule }: PendingSchedule, nowMs: number): PendingSchedule => {
   // The event was due only under the previous pattern.
@@ -120,7 +114,7 @@ export const afterSending = ({ missedMs: _, ...schedule }: PendingSchedule, nowM
     type,
     at,
     ...(timeZone !== undefined && { timeZone }),
-    sinceMs: Math.max(nowMs, legacyDueMs(nextDueMs(schedule, nowMs))),
+    sinceMs: Math.max(nowMs, nextDueMs(schedule, nowMs)),
     ...(rewoundFromMs !== undefined && { rewoundFromMs }),
   };
 };

@@ -55,8 +55,6 @@ export interface DrainOptions {
   readonly listActors: () => readonly DrainableActor[];
   /** Jobs are expected to wait for their turn, so only expedited ones start. */
   readonly isForJobs?: boolean;
-  /** Whether the next owner could be a process that cannot continue held tasks or waits for jobs. */
-  readonly isLegacyHandover?: boolean;
 }
 
 /** All times are on the monotonic clock. */
@@ -127,14 +125,7 @@ export class Drain {
   admissionMsOf(token: string): number {
     const isExpedited = !this.#isSealed && this.#options.clock.elapsed() < (this.#expeditedUntilMs.get(token) ?? 0);
     const { admissionMs } = this;
-    return isExpedited || this.#options.isLegacyHandover ? Number.POSITIVE_INFINITY : admissionMs;
-  }
-
-  /** Whether this is a legacy handover that has been closed for less than `withinMs`, or is sealed. */
-  isLegacyAndClosed(withinMs: number): boolean {
-    const { clock, isLegacyHandover } = this.#options;
-    if (!isLegacyHandover || this.admissionMs === Number.POSITIVE_INFINITY) return false;
-    return this.#isSealed || clock.elapsed() < this.#lastOpenMs + withinMs;
+    return isExpedited ? Number.POSITIVE_INFINITY : admissionMs;
   }
 
   get #rank(): number {
@@ -181,11 +172,6 @@ export class Drain {
     if (this.#idle !== undefined) this.#poll();
   }
 
-  /** Returns the work of an actor that a stop would interrupt. */
-  listRunning({ tasks }: DrainableActor): readonly RunningWork[] {
-    return tasks?.listRunning(this.#options.isLegacyHandover !== true) ?? [];
-  }
-
   #poll(): void {
     const { clock, tasksMs, listActors } = this.#options;
     const nowMs = clock.elapsed();
@@ -205,10 +191,7 @@ export class Drain {
       // A very short timeout needs a shorter interval, or the drain would overrun it.
       this.#nextPoll.start(Math.min(drainPollMs, Math.max(1, graceMsOf(tasksMs))), () => this.#poll());
     }
-    const urgentMs = this.admissionMs && this.#urgentWithinMs(nowMs);
-    const waitingActors = actors.filter(
-      ({ tasks }, index) => awaitedWork[index]?.length || (urgentMs > 0 && tasks?.hasJobWaitWithin?.(urgentMs)),
-    );
+    const waitingActors = actors.filter((_, index) => awaitedWork[index]?.length);
     this.#expediteReceivers(waitingActors, nowMs);
   }
 
@@ -223,7 +206,7 @@ export class Drain {
   /** Returns an actor's running work, unless it has timed out, or is itself waiting for this stop to end. */
   #listAwaited(actor: DrainableActor, nowMs: number): readonly RunningWork[] {
     const { deadlineMs, blocks } = this.#limits;
-    const work = this.listRunning(actor).filter(
+    const work = (actor.tasks?.listRunning() ?? []).filter(
       (running) => nowMs < Math.min(this.#sight(running, nowMs).deadlineMs, deadlineMs),
     );
     return work.length > 0 && work.length > (actor.calls?.countWaitingFor?.(blocks) ?? 0) ? work : [];

@@ -5,13 +5,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
 import { markHandled } from '../../../timing/promises.ts';
-import {
-  legacyKeepLetter,
-  type Pool,
-  type SubmitOptions,
-  submitEvent,
-  toSubmitResult,
-} from '../../core/definition/job.ts';
+import { type Pool, type SubmitOptions, submitEvent, toSubmitResult } from '../../core/definition/job.ts';
 import { poolNotDurableError } from '../../core/errors.ts';
 import { copyInput } from '../../core/messaging/copyEvent.ts';
 import type { ActorRouter } from '../../core/messaging/recipient.ts';
@@ -73,7 +67,7 @@ export const createOutboxPool = <Input, Output>(
     if (to === undefined) throw poolNotDurableError(pool.id);
     const encoded = encodeValue(input, 'job.input');
     const request = { input: decodeValue(encoded), inputHash: hashJobInput(encoded), delayMs };
-    const outcome = outbox.send(to, { ...submitEvent(request, clock.now()), ...legacyKeepLetter });
+    const outcome = outbox.send(to, submitEvent(request, clock.now()));
     // An action may ignore the result, because a refused submission and a failed job both leave a dead letter.
     return markHandled(outcome.then((isAccepted) => start(request.input, isAccepted)));
   };

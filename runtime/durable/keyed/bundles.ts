@@ -1,7 +1,7 @@
 /**
  * A bundle is one message with several requests for keyed actors that run in another process, their owner. It is the
  * CBOR map `{bundle}` with a list of encoded requests. Its reply is `{owner, replies}`, with the id of the process that
- * served it. Releases up to 0.4 reject a bundle with an empty reply.
+ * served it.
  */
 import { decodeCbor } from '../../../bus/codec.ts';
 import { encodePlain } from '../../../storage/cborWriter.ts';

@@ -22,10 +22,7 @@ import { type BundledReply, bundleWaitMs, decodeBundleReply, encodeBundle } from
  */
 const bundleRequestsMax = 128;
 const bundleBytesMax = 256_000;
-/**
- * After an owner rejects a bundle, as releases up to 0.4 do, requests are sent singly for this long before bundling is
- * retried.
- */
+/** After a bundle was too large for the server, requests are sent singly for this long. */
 const bundlingPauseMs = 10_000;
 
 /** The congestion window, in requests. */
@@ -243,7 +240,7 @@ class Destination {
       }
       return undefined;
     } catch (error) {
-      if (error instanceof LeaseLostError || error instanceof PayloadTooLargeError) {
+      if (error instanceof PayloadTooLargeError) {
         this.#bundlingDisabledUntilMs = clock.elapsed() + bundlingPauseMs;
         this.#queue.putBack(requests);
       } else for (const request of requests) this.#fail(request, error, lastReplyMs);

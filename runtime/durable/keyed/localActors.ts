@@ -108,8 +108,6 @@ export class LocalActors implements PlacementListener {
   serve(partition: Partition, request: Request, waiter?: WaiterFactory): Promise<unknown> {
     if (request.do === 'running') return Promise.resolve(this.#host.settings.runner?.listRunning() ?? []);
     if (request.do === 'expedite') return this.#expedite(partition, request);
-    if (request.do === 'handle' && this.drains.rejects(partition, request.events))
-      throw new UnitStateError(this.#host.id, 'is handing this actor over to another process');
     // Confirm ownership before a read, or a deposed owner could return a stale state. Writes are fenced by their
     // commit.
     const ownershipCheck = request.do === 'look' ? partition.confirmed?.() : undefined;

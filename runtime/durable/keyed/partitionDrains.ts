@@ -1,12 +1,10 @@
 /** Drains the partitions that are about to leave this process, one by one, or all together when it stops. */
-import type { AnyEventObject } from 'xstate';
 import type { Partition, Placement } from '../../../storage/actorStorage.ts';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
 import { settlesWithin } from '../../../timing/waiting.ts';
 import { drainPollMs } from '../../core/child/draining.ts';
 import { Drain, type DrainLimits } from '../activation/drain.ts';
 import type { KeyedActor, KeyedHost } from './keyedActor.ts';
-import { createTaskStartPredicate, rejectionMaxMs } from './taskStartEvents.ts';
 
 type OwnedPartitions = ReadonlyMap<Partition, { readonly active: ReadonlyMap<string, KeyedActor> }>;
 
@@ -15,7 +13,6 @@ export class PartitionDrains {
   placement: Placement | undefined;
   readonly #host: KeyedHost;
   readonly #partitions: OwnedPartitions;
-  readonly #mayStartTask: (type: string) => boolean;
   /** A drain outlives the removal of its partition. */
   readonly #drains = new WeakMap<Partition, Drain>();
   /** Set when this process is stopping. */
@@ -26,27 +23,18 @@ export class PartitionDrains {
   constructor(host: KeyedHost, partitions: OwnedPartitions) {
     this.#host = host;
     this.#partitions = partitions;
-    this.#mayStartTask = createTaskStartPredicate(host.definition.machine);
   }
 
   find(partition: Partition): Drain | undefined {
     return this.#drains.get(partition);
   }
 
-  /** Whether these events are turned away, because they could start a task (taskStartEvents.ts). */
-  rejects(partition: Partition, events: readonly AnyEventObject[]): boolean {
-    const isRejecting = this.find(partition)?.isLegacyAndClosed(rejectionMaxMs) === true;
-    return isRejecting && events.some(({ type }) => this.#mayStartTask(type));
-  }
-
   #open(partition: Partition, active: ReadonlyMap<string, KeyedActor>): Drain {
     const { world, settings } = this.#host;
     const isForJobs = settings.runner !== undefined;
-    const isLegacyHandover = !isForJobs && this.placement?.hasLegacyPeer === true;
     const listActors = () => [...active.values()];
     const drain =
-      this.find(partition) ??
-      new Drain({ clock: world.clock, tasksMs: settings.tasksMs, listActors, isForJobs, isLegacyHandover });
+      this.find(partition) ?? new Drain({ clock: world.clock, tasksMs: settings.tasksMs, listActors, isForJobs });
     this.#drains.set(partition, drain);
     if (this.#stopLimits !== undefined) drain.limit(this.#stopLimits);
     return drain;
@@ -89,8 +77,7 @@ export class PartitionDrains {
   async release(partition: Partition, actors: readonly KeyedActor[]): Promise<void> {
     const { id, settings, reportInterrupted } = this.#host;
     const drain = this.find(partition);
-    const isBusy = (actor: KeyedActor): boolean =>
-      (drain?.listRunning(actor) ?? actor.tasks?.listRunning(true) ?? []).length > 0;
+    const isBusy = (actor: KeyedActor): boolean => (actor.tasks?.listRunning() ?? []).length > 0;
     const release = async (actor: KeyedActor): Promise<void> => {
       // A task that cannot be held may have started since `finishTasks`.
       if (isBusy(actor)) await drain?.whenIdle();

@@ -335,13 +335,12 @@ export class SingletonActor implements MachineOwner {
       stopWatching();
     }
     this.#drain?.seal();
-    if (this.#runner.tasks?.listRunning(true).some(({ limitMs }) => limitMs > 0) && tasksMs > 0) {
+    if (this.#runner.tasks?.listRunning().some(({ limitMs }) => limitMs > 0) && tasksMs > 0) {
       log.warn('task_interrupted', { unit: context.id, reason: interruptedReason });
       // The task has had its time, so it must not get the supervisor's timeout as well by ignoring its signal.
       const killTimer = clock.after(graceMsOf(tasksMs), () => this.machine?.kill());
       void this.ended.then(() => clock.cancel(killTimer));
     }
-    this.#runner.tasks?.prepareHandover?.();
     this.#stopMachine();
   }
 

@@ -50,7 +50,7 @@ const joinResponseWaitMs = 150;
  */
 const handoverGraceMs = 3 * heartbeatMs;
 
-/** A process of revision 1 can start the tasks that the previous owner of a shard has stored without starting them. */
+/** Release 0.10 leaves unstarted tasks only to a peer that announces a revision. */
 const protocolRevision = 1;
 
 const noShards: ReadonlySet<number> = new Set();
@@ -75,7 +75,6 @@ interface Peer {
   /** The peer's version of the definition. Undefined for release 0.3, which announces none. */
   readonly version: number | undefined;
   readonly isRetiring: boolean;
-  readonly isLegacy: boolean;
   /** The shards that the peer is still draining and that must not be claimed yet, as comma-separated numbers. */
   readonly heldShardList: string;
   /** The shards that the peer assigns to itself. Undefined for releases up to 0.9. */
@@ -176,11 +175,6 @@ export class Heartbeats {
 
   get isRetiring(): boolean {
     return this.#isRetiring;
-  }
-
-  /** Whether a peer that accepts shards announces no protocol revision. */
-  get hasLegacyPeer(): boolean {
-    return [...this.#peers.values()].some(({ isLegacy, isRetiring }) => isLegacy && !isRetiring);
   }
 
   /** Whether the server has echoed a recent heartbeat. If it has not, peers may take over this process's shards. */
@@ -378,7 +372,7 @@ export class Heartbeats {
   }
 
   #receive(heartbeat: string): void {
-    const [kind, id = '', sentMs, version, requiredVersionList = '', heldShardList = '', revision, wanted] =
+    const [kind, id = '', sentMs, version, requiredVersionList = '', heldShardList = '', , wanted] =
       heartbeat.split(' ');
     if (id === this.#options.processId) {
       if (kind === 'joins' || sentMs !== '0') this.#onEcho(Number(sentMs));
@@ -400,7 +394,6 @@ export class Heartbeats {
         seenMs: nowMs,
         version: version === undefined ? undefined : Number(version),
         isRetiring: kind === 'retires',
-        isLegacy: revision === undefined,
         heldShardList,
         wantedMask: wanted === undefined ? undefined : Number.parseInt(wanted, 16),
         responsiveMs:

@@ -233,10 +233,6 @@ export class Shards implements Placement {
     return this.#heartbeats.processCount > 1;
   }
 
-  get hasLegacyPeer(): boolean {
-    return this.#heartbeats.hasLegacyPeer;
-  }
-
   /** Hands each shard to a peer once its running tasks have finished. This process can still forward requests. */
   async handOver({ adoptsOrphans = false } = {}): Promise<void> {
     this.#heartbeats.retire(adoptsOrphans);

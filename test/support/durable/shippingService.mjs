@@ -4,7 +4,7 @@
  */
 import { appendFileSync } from 'node:fs';
 import { setup } from 'xstate';
-import { createSystem, defineActor, defineJob, delay, jobs, keyed, task } from '../../../dist/index.js';
+import { createSystem, defineActor, defineJob, delay, fromJob, jobs, keyed, task } from '../../../dist/index.js';
 
 const [role, servers, journal] = process.argv.slice(2);
 const record = (line) => appendFileSync(journal, `${line}\n`);
@@ -22,13 +22,14 @@ const order = defineActor({
   name: 'order',
   durable: { version: 1 },
   restore: { idempotent: [] },
-  machine: setup({ actors: { pay: task(), ship: task() } }).createMachine({
+  machine: setup({ actors: { pay: task(), ship: fromJob(ship) } }).createMachine({
+    context: ({ input }) => ({ id: input }),
     initial: 'new',
     states: {
       new: { on: { place: 'paying' } },
       paying: { invoke: { src: 'pay', onDone: 'shipping', onError: 'failed' } },
       shipping: {
-        invoke: { src: 'ship', id: 'ship', onDone: 'failed', onError: 'failed' },
+        invoke: { src: 'ship', id: 'ship', input: ({ context }) => context.id, onDone: 'failed', onError: 'failed' },
         initial: 'packing',
         states: { packing: { on: { packed: 'packed' } }, packed: { on: { 'xstate.done.actor.ship': '#shipped' } } },
       },
@@ -36,12 +37,12 @@ const order = defineActor({
       failed: { type: 'final' },
     },
   }),
+  input: (_world, id) => id,
   effects: (world, id) => ({
     pay: (_input, signal) => {
       record(`pay ${id}`);
       return delay(world.clock, 200, signal);
     },
-    ship: (_input, signal) => world.pool(ship).run(id, { id, signal }),
   }),
 });
 

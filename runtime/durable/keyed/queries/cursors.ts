@@ -1,15 +1,13 @@
 /**
  * Keyset pagination: a page continues after the position at which the previous one ended, wherever the actor at that
- * position has moved since. The cursor of the order by key is the key itself, which every release accepts. In an order
- * by time it also holds the time, and a checksum that tells it from a key and identifies its order.
+ * position has moved since. The cursor of the order by key is the key itself. In an order by time, it also holds
+ * the time, and a checksum that tells it from a key and identifies its order.
  */
 import { crc32 } from 'node:zlib';
 import type { Order, Position } from './actorTable.ts';
 
 const checksumBytes = 4;
 const timeBytes = 8;
-/** The number of pages whose end is remembered for callers that pass a key. */
-const rememberedPagesMax = 1_000;
 
 const timeOrders = ['oldest', 'newest'] as const;
 
@@ -37,27 +35,3 @@ export const decodeTimeCursor = (text: string): TimeCursor | undefined => {
   if (order === undefined) return undefined;
   return { order, position: { key: bytes.toString('utf8', keyStart), atMs: bytes.readDoubleBE(checksumBytes) } };
 };
-
-/**
- * Remembers at which times the recent pages ended, for callers that pass the last key instead of the cursor, as all did
- * up to release 0.9. It holds only checksums of the keys, which must not outlive their actors.
- */
-export class PageEnds {
-  readonly #timesByChecksum = new Map<number, number>();
-
-  find(order: Order, key: string): Position | undefined {
-    const atMs = this.#timesByChecksum.get(checksumOf(order, key));
-    return atMs === undefined ? undefined : { key, atMs };
-  }
-
-  onListed(order: Order, actors: readonly { readonly key: string }[], end: Position): void {
-    const times = this.#timesByChecksum;
-    // A caller who passes one of these keys means the position at which this page has listed it.
-    for (const { key } of actors.slice(-rememberedPagesMax)) times.delete(checksumOf(order, key));
-    times.set(checksumOf(order, end.key), end.atMs);
-    const [oldest = 0] = times.keys();
-    if (times.size > rememberedPagesMax) times.delete(oldest);
-  }
-}
-
-const checksumOf = (order: Order, key: string): number => crc32(`${order} ${key}`);

@@ -16,7 +16,7 @@ import type { KeyedActorSummary, KeyStatus, KeysPage, KeysQuery } from '../../..
 import { DefinitionError } from '../../../options/definitionError.ts';
 import { isValidKey, keyOf, tokenOf } from '../../record.ts';
 import { ActorTable, type IndexedActor, type Order, type Position } from './actorTable.ts';
-import { decodeTimeCursor, encodeCursor, PageEnds } from './cursors.ts';
+import { decodeTimeCursor, encodeCursor } from './cursors.ts';
 import type { FieldColumn } from './fieldColumn.ts';
 import { warnAboutImpossibleFilters } from './impossibleFilters.ts';
 import { isDetailedJobState, type JobIndex } from './jobIndex.ts';
@@ -40,7 +40,6 @@ export class KeyIndex implements RecordVisitor {
   readonly #turns: Turns;
   readonly #readSummary: ReturnType<typeof createListReader>;
   readonly #table: ActorTable;
-  readonly #pageEnds = new PageEnds();
   /** The tokens of the deletions that have arrived during `withStableRows`. It is undefined at other times. */
   #deferredRemovals: string[] | undefined;
 
@@ -98,7 +97,7 @@ export class KeyIndex implements RecordVisitor {
    * @param keysWithLetter the actors that have a dead letter from their own timer, schedule or task. Only the filter
    * `abandoned` uses them, so the caller must mark them in the page.
    * @throws DefinitionError if a field is not indexed, if neither the machine nor any stored actor has the state, or if
-   * the cursor belongs to the opposite order
+   * the cursor belongs to another order
    */
   async find(query: KeysQuery, keysWithLetter: Iterable<string> = []): Promise<KeysPage> {
     const { limit = defaultLimit } = query;
@@ -115,7 +114,6 @@ export class KeyIndex implements RecordVisitor {
     const lastRow = rows[actors.length - 1];
     if (lastRow === undefined) return { total: matches.total, actors };
     const end = table.positionAt(lastRow);
-    if (order !== 'key') this.#pageEnds.onListed(order, actors, end);
     return { total: matches.total, actors, ...(rows.length > pageSize && { next: encodeCursor(order, end) }) };
   }
 
@@ -124,18 +122,14 @@ export class KeyIndex implements RecordVisitor {
     const order: Order = requested ?? 'key';
     if (after === undefined) return { order, start: undefined };
     const cursor = decodeTimeCursor(after);
-    if (cursor === undefined) return { order, start: this.#positionOfKey(order, after) };
-    if (order === 'key' || order === cursor.order) return { order: cursor.order, start: cursor.position };
-    const problem = `is a cursor of the order '${cursor.order}', so it cannot continue a list in the order '${order}'`;
+    if (cursor === undefined && order === 'key') return { order, start: { key: after, atMs: 0 } };
+    if (cursor !== undefined && (order === 'key' || order === cursor.order))
+      return { order: cursor.order, start: cursor.position };
+    const problem =
+      cursor === undefined
+        ? `must be the \`next\` of the previous page, because a key has no fixed position in the order '${order}'`
+        : `is a cursor of the order '${cursor.order}', so it cannot continue a list in the order '${order}'`;
     throw new DefinitionError(this.#definition.name, 'after', problem);
-  }
-
-  /** In an order by time, an unknown key has no position. */
-  #positionOfKey(order: Order, key: string): Position | undefined {
-    if (order === 'key') return { key, atMs: 0 };
-    const position = this.#pageEnds.find(order, key);
-    const row = position === undefined ? this.#rowOfKey(key) : undefined;
-    return row === undefined ? position : this.#table.positionAt(row);
   }
 
   #rowOfKey(key: string): number | undefined {

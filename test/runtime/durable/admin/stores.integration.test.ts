@@ -89,7 +89,7 @@ describe.each(Object.entries(storages))('in %s', (_, storage) => {
     expect((await system.keys(order, { search: 'a 1' })).total).toBe(10);
     const newest = await system.keys(order, { order: 'newest', limit: 1 });
     expect(newest.actors).toMatchObject([{ key: 'A 24' }]);
-    const next = await system.keys(order, { order: 'newest', after: 'A 24' });
+    const next = await system.keys(order, { order: 'newest', after: newest.next });
     expect([next.actors.length, next.actors.some(({ key }) => key === 'A 24')]).toEqual([24, false]);
     await expect(system.keys(order, { where: { total: 3 } })).rejects.toThrow("has customer: add 'total'");
     await expect(system.keys(order, { state: 'payed' as string })).rejects.toThrow(
@@ -102,9 +102,9 @@ describe.each(Object.entries(storages))('in %s', (_, storage) => {
     await send('B', { type: 'add', customer: 'Ann', amount: 1 });
     const now = await system.keys(order, { where: { customer: 'Ann' } });
     expect([now.total, now.actors.at(0)?.key, now.actors.at(-1)?.key]).toEqual([13, 'A 02', 'B']);
-    const { actors: latest } = await system.keys(order, { order: 'newest', limit: 2 });
-    expect(latest.map(({ key }) => key)).toEqual(['B', 'A 06']);
-    expect((await system.keys(order, { order: 'newest', after: latest.at(-1)?.key })).actors).toHaveLength(23);
+    const latest = await system.keys(order, { order: 'newest', limit: 2 });
+    expect(latest.actors.map(({ key }) => key)).toEqual(['B', 'A 06']);
+    expect((await system.keys(order, { order: 'newest', after: latest.next })).actors).toHaveLength(23);
     await system.stop();
 
     const later = await start();

@@ -1,5 +1,5 @@
 /** Running tasks during a scale-up or a shutdown, in virtual time. */
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { fromCallback, fromPromise, setup } from 'xstate';
 import { action, checkTree, defineActor, defineJob, delay, jobs, keyed, singleton, task } from '../../../../index.ts';
 import { createDeployment, storageKinds, takeoverMs } from '../../../support/durable/deployment.ts';
@@ -133,36 +133,22 @@ test('a system is not ready while it drains', async () => {
   await settle(stopped);
 });
 
-test.each([
-  ['this release', true],
-  ['release 0.8', false],
-])(
-  'a drain stores unstarted tasks only for a successor that can start them: %s',
-  { tags: 'slow' },
-  async (_, isHeld) => {
-    const { start, settle, clock } = createDeployment();
-    const first = await start([keyed(order)]);
-    const { system, broker } = await start([keyed(order)], { name: 'two' });
-    const publish = broker.publish.bind(broker);
-    // The heartbeats of release 0.8 end before the protocol revision.
-    if (!isHeld)
-      vi.spyOn(broker, 'publish').mockImplementation((subject, data, ...rest) => {
-        const text = Buffer.from(data).toString();
-        publish(subject, /\blives /.test(text) ? Buffer.from(text.replace(/ +1 \w+$/gm, ' ')) : data, ...rest);
-      });
-    await clock.advance(takeoverMs);
-    const payAll = (prefix: string) =>
-      Promise.all(keys.slice(0, 16).map((key) => system.actor(order, prefix + key).send({ type: 'pay', ms: 3_500 })));
-    await settle(payAll('early-'));
-    void first.system.stop();
-    await clock.advance(1_000);
-    const sentAtMs = clock.elapsed();
-    await settle(payAll('late-'));
-    expect(clock.elapsed() - sentAtMs < 1_000).toBe(isHeld);
-    await clock.advance(10_000);
-    expect((await settle(system.keys(order, { state: 'paid' }))).total).toBe(32);
-  },
-);
+test('a drain accepts events that start tasks, and leaves those tasks to the successor', { tags: 'slow' }, async () => {
+  const { start, settle, clock } = createDeployment();
+  const first = await start([keyed(order)]);
+  const { system } = await start([keyed(order)], { name: 'two' });
+  await clock.advance(takeoverMs);
+  const payAll = (prefix: string) =>
+    Promise.all(keys.slice(0, 16).map((key) => system.actor(order, prefix + key).send({ type: 'pay', ms: 3_500 })));
+  await settle(payAll('early-'));
+  void first.system.stop();
+  await clock.advance(1_000);
+  const sentAtMs = clock.elapsed();
+  await settle(payAll('late-'));
+  expect(clock.elapsed() - sentAtMs).toBeLessThan(1_000);
+  await clock.advance(10_000);
+  expect((await settle(system.keys(order, { state: 'paid' }))).total).toBe(32);
+});
 
 const pack = defineJob({
   name: 'pack',
@@ -176,18 +162,15 @@ const parcel = defineActor({
   name: 'parcel',
   durable: { version: 1 },
   restore: { idempotent: [] },
-  machine: setup({ actions: { submit: action() }, actors: { wait: task<void, void>() } }).createMachine({
+  machine: setup({ actions: { submit: action() } }).createMachine({
     initial: 'open',
     states: {
-      open: { on: { submit: { actions: 'submit' }, packed: 'packed', wait: 'waiting' } },
-      waiting: { invoke: { src: 'wait', onDone: 'packed', onError: 'late' } },
+      open: { on: { submit: { actions: 'submit' }, packed: 'packed' } },
       packed: {},
-      late: {},
     },
   }),
   effects: (world, id) => ({
     submit: () => void world.pool(pack).submit(id, { id, delayMs: 100 }),
-    wait: (_input, signal) => world.pool(pack).run(id, { id, signal, withinMs: 1_000 }),
   }),
 });
 
@@ -197,16 +180,4 @@ test('a drain starts a job whose reply event a request is waiting for', async ()
   const request = system.actor(parcel, 'a').request({ type: 'submit' }, { until: 'packed' });
   await stop();
   expect((await settle(request)).outcome).toBe('handled');
-});
-
-test('the wait for a job keeps its timeout across a restart', async () => {
-  const { start, settle, clock } = createDeployment('a local store');
-  const children = [keyed(parcel), jobs(pack, { isolation: 'inline', keepMs: 60_000, shutdown: 100 })];
-  const first = await start(children);
-  await settle(first.system.actor(parcel, 'a').send({ type: 'wait' }));
-  await first.stop();
-  const ref = (await start(children)).system.actor(parcel, 'a');
-  expect((await settle(ref.snapshot())).value).toBe('waiting');
-  await clock.advance(1_000);
-  expect((await settle(ref.snapshot())).value).toBe('late');
 });

@@ -16,7 +16,7 @@ const echo: Serve = (request, respond) => respond(request);
 const open = (
   serve: Serve,
   {
-    knowsBundles = true,
+    isSilent = false,
     refusalOf = (): Uint8Array | undefined => undefined,
     ownerOf = (_token: string): string => 'one',
   } = {},
@@ -30,9 +30,9 @@ const open = (
       const bundled = decodeBundle(data);
       messages.push(bundled?.length ?? 1);
       clock.after(2_000, () => reject(new AskTimeoutError('order', 'keyed', 2_000)));
+      if (isSilent) return;
       if (bundled === undefined) serve(data, respond);
-      else if (knowsBundles && refusalOf() === undefined)
-        void serveBundle(bundled, ownerOf(token), clock, serve).then(respond);
+      else if (refusalOf() === undefined) void serveBundle(bundled, ownerOf(token), clock, serve).then(respond);
       else respond(refusalOf());
     });
   const placement = { forward, partitionOf: (token: string) => token.charAt(0) };
@@ -91,13 +91,9 @@ test("a partition's refusal of a shared bundle makes the other partitions' reque
   expect(await sendAll(tokens)).toEqual([refusal, refusal, 'LEASE_LOST', 'LEASE_LOST']);
 });
 
-test('an owner of release 0.4 rejects one bundle, and then gets single requests', async () => {
-  const { messages, sendAll } = open(echo, { knowsBundles: false });
-  expect([await sendAll(['a1', 'a2']), await sendAll(['a3', 'a4'])]).toEqual([
-    ['a1', 'a2'],
-    ['a3', 'a4'],
-  ]);
-  expect(messages).toEqual([2, 1, 1, 1, 1]);
+test('the requests of a bundle that reaches a former owner are retried', async () => {
+  const { messages, sendAll } = open(echo, { refusalOf: () => new Uint8Array() });
+  expect([await sendAll(['a1', 'a2']), messages]).toEqual([['LEASE_LOST', 'LEASE_LOST'], [2]]);
 });
 
 test('a refusal of a whole bundle reaches each of its requests', async () => {
@@ -126,11 +122,11 @@ test('replies that do not fit into one message are requested separately', async 
 });
 
 test('if the owner is silent, the waiting requests fail with the first timeout and are not sent', async () => {
-  const { messages, sendAll } = open(() => {}, { knowsBundles: false });
+  const { messages, sendAll } = open(echo, { isSilent: true });
   const results = await sendAll(
     Array.from({ length: 1_000 }, (_, i) => `a${i}`),
     2_001,
   );
   expect(results.filter((code) => code === 'UNIT_STATE')).toHaveLength(1_000 - 32);
-  expect(messages).toHaveLength(1 + 32);
+  expect(messages).toEqual([32]);
 });

@@ -1,18 +1,8 @@
 /** Which process runs a task that becomes due during a graceful stop, because the task before it has finished. */
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { setup } from 'xstate';
 import { defineActor, delay, keyed, task } from '../../../../index.ts';
-import type { MemoryBroker } from '../../../support/broker/broker.ts';
 import { createDeployment } from '../../../support/durable/deployment.ts';
-
-/** The heartbeats of release 0.8 end before the protocol revision. */
-const hideRevision = (broker: MemoryBroker): void => {
-  const publish = broker.publish.bind(broker);
-  vi.spyOn(broker, 'publish').mockImplementation((subject, data) => {
-    const text = Buffer.from(data).toString();
-    publish(subject, /\blives /.test(text) ? Buffer.from(text.replace(/ +1 \w+$/gm, ' ')) : data);
-  });
-};
 
 const defineOrder = (shippingInput: unknown, onRun: (processName: string) => void) =>
   defineActor({
@@ -38,17 +28,15 @@ const defineOrder = (shippingInput: unknown, onRun: (processName: string) => voi
   });
 
 test.each([
-  ['the successor', { input: { parcels: 1 }, isPeerLegacy: false }, true],
-  ['the stopping process if the successor runs release 0.8', { input: { parcels: 1 }, isPeerLegacy: true }, false],
-  ['the stopping process if its input cannot be stored', { input: { weigh: () => 1 }, isPeerLegacy: false }, false],
-])('the second task runs in %s', async (_, { input, isPeerLegacy }, isHeld) => {
+  ['the successor', { parcels: 1 }, true],
+  ['the stopping process if its input cannot be stored', { weigh: () => 1 }, false],
+])('the second task runs in %s', async (_, input, isHeld) => {
   const { start, settle, clock, server } = createDeployment();
   server.shardCount = 1;
   const runs: string[] = [];
   const order = defineOrder(input, (name) => runs.push(name));
   const processes = new Map<string, Awaited<ReturnType<typeof start>>>();
   for (const name of ['one', 'two']) processes.set(name, await start([keyed(order)], { name }));
-  if (isPeerLegacy) for (const { broker } of processes.values()) hideRevision(broker);
   await clock.advance(2_000);
   await settle(processes.get('one')!.system.actor(order, 'a').send({ type: 'pay' }));
   const [owner, successor] = runs[0] === 'one' ? ['one', 'two'] : ['two', 'one'];

@@ -109,13 +109,14 @@ test('all pages of any query equal a filtered and sorted list', async () => {
   await fc.assert(property, { numRuns: 300 });
 });
 
-test('a cursor is refused in the opposite order', async () => {
+test('an order by time refuses a key, and a cursor of the opposite order', async () => {
   const index = new KeyIndex(order, withoutPauses);
   for (const atMs of [1, 2]) store(index, { key: `k${atMs}`, value: 'open', tag: undefined, atMs });
   const { next } = await index.find({ order: 'oldest', limit: 1 });
   await expect(index.find({ order: 'newest', after: next })).rejects.toThrow(
     "order: after is a cursor of the order 'oldest', so it cannot continue a list in the order 'newest'",
   );
+  await expect(index.find({ order: 'oldest', after: 'k1' })).rejects.toThrow('must be the `next` of the previous page');
 });
 
 const actorCount = 30_000;
@@ -137,7 +138,8 @@ test('a page costs no more than its actors, and a filter that counts takes turns
   };
   for (const query of [{ search: '7' }, { where: { tag: 'customer 7' } }, { order: 'newest' }] as const)
     expect(await turnsFor(query)).toBeGreaterThan(actorCount / 1_000);
-  for (const query of [{}, { state: 'paid', after: 'order 4' }, { order: 'newest', after: 'order 4' }] as const)
+  const { next } = await index.find({ order: 'newest', limit: actorCount / 2 });
+  for (const query of [{}, { state: 'paid', after: 'order 4' }, { order: 'newest', after: next }] as const)
     expect(await turnsFor(query)).toBeLessThan(20);
 });
 

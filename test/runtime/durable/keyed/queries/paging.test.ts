@@ -32,12 +32,11 @@ const story = fc.record({
   filter: fc.constantFrom<KeysQuery>({}, { state: 'open' }, { where: { isRush: false } }, { abandoned: false }),
   limit: fc.integer({ min: 1, max: 4 }),
   betweenPages: fc.array(fc.array(change, { maxLength: 3 }), { maxLength: 8, size: 'max' }),
-  // A key is enough while the same process answers. A cursor also works in another process.
-  paging: fc.constantFrom('keys', 'cursors', 'cursors with restarts'),
+  restarts: fc.boolean(),
 });
 type Story = typeof story extends fc.Arbitrary<infer Value> ? Value : never;
 
-const play = async (kind: StorageKind, { groups, filter, limit, betweenPages, paging, ...sort }: Story) => {
+const play = async (kind: StorageKind, { groups, filter, limit, betweenPages, restarts, ...sort }: Story) => {
   const { start, settle, clock } = createDeployment(kind);
   let process = await start([keyed(order)]);
   const changedKeys = new Set<string>();
@@ -64,8 +63,8 @@ const play = async (kind: StorageKind, { groups, filter, limit, betweenPages, pa
     const pageKeys = page.actors.map(({ key }) => key);
     listed.push(...pageKeys);
     await apply(betweenPages[pages] ?? [], pageKeys.at(-1));
-    after = paging === 'keys' ? pageKeys.at(-1) : page.next;
-    if (paging !== 'cursors with restarts' || pages > 1) continue;
+    after = page.next;
+    if (!restarts || pages > 1) continue;
     await process.stop();
     process = await start([keyed(order)]);
   }

@@ -30,10 +30,9 @@ const durable = { version: 1 };
 const retries = 2;
 const backoff = { minMs: 2_000, maxMs: 8_000 };
 
-/** `awaitJob` does nothing after its job, which may therefore take longer than the shutdown timeout. */
+/** `invokeJob` runs no code, so its job may take longer than the shutdown timeout. */
 const stepKinds = [
   'work',
-  'awaitJob',
   'runJob',
   'submitJob',
   'askHelper',
@@ -66,7 +65,7 @@ interface Step {
 }
 
 /** These steps fit into the shutdown timeout even while no process has workers. */
-const workerlessKinds = ['work', 'awaitJob', 'invokeJob', 'failOnce', 'askHelper'] as const;
+const workerlessKinds = ['work', 'invokeJob', 'failOnce', 'askHelper'] as const;
 
 export const generateSteps = (choose: Choose, key: string, mayLackWorkers: boolean): readonly Step[] =>
   Array.from({ length: 1 + choose(4) }, (_, index) => {
@@ -222,9 +221,7 @@ export class Application {
   #startStep(world: ActorWorld, step: Step, signal: AbortSignal): Promise<unknown> {
     const attempt = this.#record(`start of the task ${step.id}`);
     if (step.kind === 'failOnce' && attempt === 1) throw new Error('the task has failed');
-    return step.kind === 'awaitJob'
-      ? world.pool(this.ship).run(step.job, { id: step.id, signal })
-      : this.#runStep(world, step, signal);
+    return this.#runStep(world, step, signal);
   }
 
   async #runStep(world: ActorWorld, { kind, id, workMs, delayMs, job }: Step, signal: AbortSignal): Promise<unknown> {
@@ -276,7 +273,7 @@ export class Application {
         while ((await world.pool(this[pool]).statusOf(id)).state !== 'done') await delay(world.clock, 300, signal);
         return kind;
       case 'delegateJob': {
-        const steps = [{ kind: 'awaitJob', id: `${id}-delegated`, workMs: 0, delayMs: 0, job }] as const;
+        const steps = [{ kind: 'invokeJob', id: `${id}-delegated`, workMs: 0, delayMs: 0, job }] as const;
         return (
           await world.actor(this.helper, `${id}-delegate`).request({ type: 'begin', steps }, { until: 'finished' })
         ).outcome;
