@@ -109,5 +109,5 @@ export class SettingsChange {
 
 export const selectionNote = (folder: string): string => {
   const subfolders = selectedSubfolders(folder);
-  return subfolders === undefined ? '' : `, limited to ${subfolders.join(', ')}`;
+  return subfolders === undefined ? '' : `, limited to ${subfolders.join(', ') || 'nothing'}`;
 };

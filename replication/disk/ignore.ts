@@ -12,8 +12,7 @@ import { splitLines, stripInvisibleCharacters } from '../../protocol/text.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { ignoreFile, parentOf, privateDirName, serverFolder } from '../messages/paths.ts';
 import { matchesPattern, type Pattern, parsePattern, toByteString } from './glob.ts';
-import { readSelectionRules, selectionFile } from './selectionFile.ts';
-import { parseSelectionRules } from './selectionRules.ts';
+import { isSelected, readSelection, type Selection, selectionFile } from './selectionFile.ts';
 
 export const localIgnoreFile = `${privateDirName}/ignore`;
 
@@ -139,41 +138,35 @@ export const parseIgnore = (files: IgnoreFileTexts): IgnoreRules => {
   return { isIgnored: isIgnored ?? createIgnoreMatcher(patterns), problems };
 };
 
-/** Returns the saved selection, and then its copy in the ignore file. A folder of an earlier release has only the copy. */
-const selectionsOf = (files: IgnoreFileTexts) =>
-  [selectionFile, localIgnoreFile]
-    .map((file) => parseSelectionRules(String(files[file])))
-    .filter(({ selection }) => selection !== undefined);
-
-const differingCopyProblem = {
-  path: localIgnoreFile,
-  reason:
-    'its --only block differs from the saved selection, so only the paths in both are synced; choose again with --only',
-};
-
-/**
- * Parses a replica's rules. The selection applies on its own, so that no `!` rule can reach beyond it. So does a copy
- * that differs, because an earlier release may have narrowed it after a rollback.
- */
-const parseReplicaRules = (files: IgnoreFileTexts): IgnoreRules => {
-  const rules = parseIgnore(files[selectionFile] instanceof FileError ? files : { ...files, [selectionFile]: '' });
-  const selections = selectionsOf(files);
-  if (selections.length === 0) return rules;
-  const blocks = new Set(selections.map(({ selectionRules }) => selectionRules));
-  const ruleSets = [...[...blocks].map((block) => parseIgnore({ [selectionFile]: block })), rules];
-  const doesCopyDiffer = new Set(selections.map(({ selection }) => String(selection))).size > 1;
-  return {
-    isIgnored: (path, isFolder) => ruleSets.some(({ isIgnored }) => isIgnored(path, isFolder)),
-    problems: doesCopyDiffer ? [...rules.problems, differingCopyProblem] : rules.problems,
-  };
-};
-
 type IgnoreFileTexts = Readonly<Record<string, string | FileError>>;
 
-const readIgnoreFiles = (root: string): IgnoreFileTexts => ({
-  ...Object.fromEntries([ignoreFile, localIgnoreFile].map((file) => [file, readIgnoreFile(join(root, file))])),
-  [selectionFile]: readSelectionRules(root),
-});
+interface RuleFiles {
+  /** An unreadable selection file is listed too, because it stops the sync as an unreadable ignore file does. */
+  readonly texts: IgnoreFileTexts;
+  readonly selection: Selection;
+}
+
+const readRuleFiles = (root: string): RuleFiles => {
+  const texts = Object.fromEntries(
+    [ignoreFile, localIgnoreFile].map((file) => [file, readIgnoreFile(join(root, file))]),
+  );
+  const selection = readSelection(root);
+  return selection instanceof FileError
+    ? { texts: { ...texts, [selectionFile]: selection }, selection: undefined }
+    : { texts, selection };
+};
+
+const contentOf = ({ selection, texts }: RuleFiles): string =>
+  JSON.stringify([selection, Object.values(texts).map(String)]);
+
+/** Parses a replica's rules. The selection applies on its own, so that no `!` rule can reach beyond it. */
+const parseReplicaRules = ({ selection, texts }: RuleFiles): IgnoreRules => {
+  const { isIgnored, problems } = parseIgnore(texts);
+  return {
+    isIgnored: (path, isFolder) => !isSelected(selection, path, isFolder) || isIgnored(path, isFolder),
+    problems,
+  };
+};
 
 /** Returns the file's text, an empty string if it does not exist, or the read error. */
 export const readIgnoreFile = (file: string): string | FileError => {
@@ -200,7 +193,7 @@ const supersededRuleSetsMax = 20;
 export class EffectiveRules {
   readonly #root: string;
   readonly #clock: Pick<Clock, 'elapsed'> | undefined;
-  #texts: IgnoreFileTexts;
+  #files: RuleFiles;
   #rules: IgnoreRules;
   #changedAtMs = 0;
   /** Superseded rules that still apply during the grace period. */
@@ -210,8 +203,8 @@ export class EffectiveRules {
   constructor(root: string, clock: Pick<Clock, 'elapsed'> | undefined) {
     this.#root = root;
     this.#clock = clock;
-    this.#texts = readIgnoreFiles(root);
-    this.#rules = parseReplicaRules(this.#texts);
+    this.#files = readRuleFiles(root);
+    this.#rules = parseReplicaRules(this.#files);
   }
 
   /** Milliseconds until removed ignore rules stop applying, or 0 if no removal is pending. */
@@ -221,7 +214,7 @@ export class EffectiveRules {
   }
 
   get isUnreadable(): boolean {
-    return Object.values(this.#texts).some((text) => text instanceof FileError);
+    return Object.values(this.#files.texts).some((text) => text instanceof FileError);
   }
 
   get problems(): IgnoreRules['problems'] {
@@ -234,26 +227,24 @@ export class EffectiveRules {
     );
   }
 
-  /** The selected subfolders, or undefined if everything is synced. */
-  get selection(): readonly string[] | undefined {
-    return selectionsOf(this.#texts)[0]?.selection;
+  get selection(): Selection {
+    return this.#files.selection;
   }
 
   /** Returns a matcher for all rules except those of the selection. */
   withoutSelection(): IgnoreMatcher {
-    const { userRules } = parseSelectionRules(String(this.#texts[localIgnoreFile]));
-    return parseIgnore({ ...this.#texts, [localIgnoreFile]: userRules, [selectionFile]: '' }).isIgnored;
+    return parseIgnore(this.#files.texts).isIgnored;
   }
 
   /** Reloads the ignore files. Returns whether the effective rules have changed. */
   reload(): boolean {
-    const texts = readIgnoreFiles(this.#root);
+    const files = readRuleFiles(this.#root);
     const nowMs = this.#clock?.elapsed() ?? 0;
-    if (Object.entries(texts).some(([file, text]) => String(text) !== String(this.#texts[file]))) {
+    if (contentOf(files) !== contentOf(this.#files)) {
       if (this.#clock !== undefined)
         this.#supersededRules = [...this.#supersededRules, this.#rules].slice(-supersededRuleSetsMax);
-      this.#texts = texts;
-      this.#rules = parseReplicaRules(texts);
+      this.#files = files;
+      this.#rules = parseReplicaRules(files);
       this.#changedAtMs = nowMs;
       return true;
     }

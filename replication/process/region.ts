@@ -24,8 +24,9 @@ import { createMemoryStore } from '../../storage/memory/store.ts';
 import { NodeTables } from '../../storage/sqlite/tables.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { deadline } from '../../timing/waiting.ts';
+import { importSelectionBlock } from '../disk/legacySelection.ts';
 import { NodeDisk } from '../disk/nodeDisk.ts';
-import { repairSelection } from '../disk/selectiveSync.ts';
+import { readSelection } from '../disk/selectionFile.ts';
 import { withLoopbackIfLocal } from '../host/addresses.ts';
 import { isHostDirectory } from '../host/hostFile.ts';
 import type { HostState } from '../messages/hosting.ts';
@@ -100,7 +101,7 @@ export const startReplica = async (options: ReplicaOptions): Promise<RunningRepl
   const { key, region, share } = replicaConfig;
   const tables = new NodeTables(databasePathIn(folder), clock, options.log);
   const replica = openExclusive(folder, () => openReplica(region, tables.open, clock));
-  tryRepairSelection(folder, options.log);
+  tryImportSelection(folder, options.log);
   const onGroupRefused = (path: string): void => options.log?.warn('group_not_kept', { path });
   const disk = new NodeDisk(folder, { clock, history: replica.history, onGroupRefused });
   const coordinator = await options.coordinator(replicaConfig);
@@ -154,7 +155,6 @@ export const startReplica = async (options: ReplicaOptions): Promise<RunningRepl
     if (isOnline) await announceStop(world, context);
     await mirrorLocks({ disk, replica }, []);
     await coordinator.close();
-    tryRepairSelection(folder, options.log);
     tables.close();
   };
   return {
@@ -169,13 +169,14 @@ export const startReplica = async (options: ReplicaOptions): Promise<RunningRepl
 };
 
 /**
- * Runs only when a replica starts or stops, because a repair in between could overwrite an editor's unfinished save. A
- * full disk must not prevent either.
+ * A full disk prevents the start only if there is no selection file. The block then still applies as ignore rules, but a
+ * `!` rule could reach beyond it.
  */
-const tryRepairSelection = (folder: string, log: Log | undefined): void => {
+const tryImportSelection = (folder: string, log: Log | undefined): void => {
   try {
-    repairSelection(folder);
+    importSelectionBlock(folder);
   } catch (error) {
+    if (readSelection(folder) === undefined) throw error;
     log?.warn('selection_not_saved', { error: errorText(error) });
   }
 };

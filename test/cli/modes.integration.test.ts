@@ -231,7 +231,7 @@ describe('a dry run', () => {
   });
 });
 
-test('the selection of an earlier release outlives the ignore file, which regains its copy', async () => {
+test('the selection of release 0.9 is imported, and outlives the ignore file', async () => {
   const folder = folderOf('partial');
   const ignoreFile = join(folderOf('partial/.isochron'), 'ignore');
   const block = '# --only docs\n/*\n!/.isochronignore\n!/docs\n# end of --only\n';
@@ -251,9 +251,7 @@ test('the selection of an earlier release outlives the ignore file, which regain
       ...words,
     );
   await syncOnce('partial');
-  writeFileSync(ignoreFile, 'big\n');
-  await syncOnce('partial');
-  expect(readFileSync(ignoreFile, 'utf8')).toBe(`${block}big\n`);
+  expect(readFileSync(ignoreFile, 'utf8')).toBe('');
   rmSync(ignoreFile);
   await syncOnce('partial');
   const { stderr } = await syncOnce('other', '--only', 'docs', '--only', 'secret');

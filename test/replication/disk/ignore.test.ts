@@ -4,8 +4,8 @@ import { appendFileSync, mkdirSync, readFileSync, renameSync, symlinkSync, write
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { EffectiveRules, parseIgnore } from '../../../replication/disk/ignore.ts';
-import { formatSelectionRules } from '../../../replication/disk/selectionRules.ts';
-import { restrictToSubfolders, selectedSubfolders } from '../../../replication/disk/selectiveSync.ts';
+import { importSelectionBlock } from '../../../replication/disk/legacySelection.ts';
+import { changesSelection, restrictToSubfolders, selectedSubfolders } from '../../../replication/disk/selectiveSync.ts';
 import { scanChanged } from '../../../replication/replica/scanning.ts';
 import { createSeededRandom, integerBelow } from '../../../runtime/world/random.ts';
 import { clock, createMember, createMemoryServer, createPair } from '../../support/replication/members.ts';
@@ -202,22 +202,47 @@ describe('selective sync with --only', () => {
     expect(selectedSubfolders(root)).toBeUndefined();
   });
 
-  it.each(['\r\n', '\r'])('replaces the selection in a file that was edited and saved with %j', (lineEnd) => {
+  const blockOf = (...rules: readonly string[]): string =>
+    ['# --only x', '/*', '!/.isochronignore', ...rules, '# end of --only', ''].join('\n');
+
+  it.each(['\n', '\r\n', '\r'])(
+    'imports the block of 0.9 and keeps all other rules, with the line end %j',
+    (lineEnd) => {
+      const root = folder();
+      const file = join(root, '.isochron/ignore');
+      const block = blockOf('!/letters/', '/letters/*', '!/letters/2026', '!/a\\*b', '/a\\*b/drafts/*');
+      writeFileSync(file, `secret\n${block}!/e\n`.replaceAll('\n', lineEnd));
+      expect(selectedSubfolders(root)).toEqual(['letters/2026', 'a*b']);
+      importSelectionBlock(root);
+      expect(readFileSync(file, 'utf8')).toBe('secret\n/a\\*b/drafts/*\n!/e\n');
+      expect(taken(root, [...paths, 'a*b/c', 'axb/c'])).toEqual([
+        'letters/',
+        'letters/2026/b',
+        '.isochronignore',
+        'a*b/c',
+      ]);
+    },
+  );
+
+  it.each([
+    [['two\nlines'], ['!/two?lines'], ['two\nlines']],
+    [['photos', 'letters'], ['!/letters/2026', '!/e'], ['letters/2026']],
+    [['letters/2026'], ['!/letters'], ['letters/2026']],
+    [['photos'], ['!/e'], []],
+  ])('imports only the paths that are both in %j and in the block %j', (saved, rules, expected) => {
     const root = folder();
-    const file = join(root, '.isochron/ignore');
-    restrictToSubfolders(root, ['photos']);
-    writeFileSync(file, `secret\n${readFileSync(file, 'utf8')}`.replaceAll('\n', lineEnd));
-    expect(selectedSubfolders(root)).toEqual(['photos']);
-    restrictToSubfolders(root, ['letters']);
-    expect(taken(root, ['photos/a', 'letters/b', 'letters/secret'])).toEqual(['letters/b']);
+    restrictToSubfolders(root, saved);
+    writeFileSync(join(root, '.isochron/ignore'), blockOf(...rules));
+    importSelectionBlock(root);
+    expect(new EffectiveRules(root, undefined).selection).toEqual(expected);
   });
 
-  it('syncs only the common paths if an earlier release has changed its copy of the selection', () => {
+  it('replaces a block that has not been imported yet', () => {
     const root = folder();
-    restrictToSubfolders(root, ['photos', 'letters']);
-    writeFileSync(join(root, '.isochron/ignore'), formatSelectionRules(['letters', 'e']));
-    expect(taken(root, ['photos/a', 'letters/d', 'e'])).toEqual(['letters/d']);
-    expect(new EffectiveRules(root, undefined).problems).toMatchObject([{ path: '.isochron/ignore' }]);
+    writeFileSync(join(root, '.isochron/ignore'), blockOf('!/photos'));
+    expect([changesSelection(root, ['photos']), changesSelection(root, ['.'])]).toEqual([false, true]);
+    restrictToSubfolders(root, ['.']);
+    expect(taken(root, paths)).toEqual(paths);
   });
 
   it('syncs nothing while the saved selection is damaged', () => {

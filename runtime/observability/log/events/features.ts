@@ -95,7 +95,9 @@ export const folderSyncEvents = {
   upload_failed: warn('<path> could not be uploaded: <error>', { repeats: true }),
   transfer_failing: warn('the transfer of <path> has failed <failures> times in a row: <error>', { repeats: true }),
   group_not_kept: warn('<path> lost its group, because this user may not assign that group', { repeats: true }),
-  selection_not_saved: warn('the --only selection still applies, but its second copy could not be written: <error>'),
+  selection_not_saved: warn(
+    'the --only selection still applies, but its copy in .isochron/ignore could not be removed: <error>',
+  ),
   history_evicted: warn('the server is short of space, so <versions> of its old versions had to be deleted early', {
     repeats: true,
   }),
