@@ -191,7 +191,7 @@ const replicateSubcommands = [
     summary: 'restore files to an earlier time',
     description:
       'Restores files or folders to their state at a given time. The current content is kept as an old version. If the history is incomplete, the command first says so, and asks for confirmation on a terminal. It exits 1 if a version is missing or a file could not be restored.',
-    json: '{gap, text, paths} for each gap in the history, then {restored}, {coming} or {removed}',
+    json: '{gap, text, paths} for each gap in the history, then {restored} or {removed}',
     args: [pathsArgument],
     options: [
       {

@@ -76,9 +76,9 @@ export const removeReplica = async (context: Context, args: Arguments<'replicate
 };
 
 export const rotateKey = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
-  const { clock, output } = context;
+  const { output } = context;
   const { coordinator, replicaConfig } = openCoordinator(context, args);
-  const rotation = await rotateGroupKey(coordinator, replicaConfig, clock);
+  const rotation = await rotateGroupKey(coordinator, replicaConfig);
   output.result(
     rotation,
     () => `'${replicaConfig.share}' has a new key, which was given to: ${rotation.recipients.join(', ')}`,

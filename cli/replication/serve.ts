@@ -164,7 +164,7 @@ const isAlreadyServing = async (dir: string, { port }: HostFile): Promise<boolea
 class UnstartedSyncServer implements Host {
   readonly dir: string;
   readonly clock: Clock;
-  readonly freeSpace = { freeBytes: 0, isNearlyFull: false };
+  readonly freeSpace = { freeBytes: 0, isNearlyFull: false, isDiskFull: false };
   file: HostFile;
 
   constructor(dir: string, file: HostFile, clock: Clock) {

@@ -40,7 +40,6 @@ const changeText = ({ region: replicaName, type }: VersionView): string => {
 };
 
 const locationLabels = { here: '', server: 'on the server', notFound: 'not found', unchecked: 'not checked' };
-const locationOf = ({ content, isHere }: VersionView) => content ?? (isHere ? 'here' : 'unchecked');
 
 const unavailableLocations = ['notFound', 'unchecked'] as const;
 const locationNotes = {
@@ -58,8 +57,8 @@ const versionColumns = (allVersions: readonly VersionView[], path: string): read
     : [{ title: 'file', text: (version: VersionView) => plain(version.path) }]),
   {
     title: '',
-    text: (version) => locationLabels[locationOf(version)],
-    colour: (version) => (locationOf(version) === 'server' ? undefined : 'yellow'),
+    text: (version) => locationLabels[version.content],
+    colour: (version) => (version.content === 'server' ? undefined : 'yellow'),
   },
 ];
 
@@ -72,7 +71,7 @@ export const listVersions = async (context: Context, args: Arguments<'replicate'
     else if (oldVersions.length > 0)
       output.result(oldVersions, () => tableLines(versionColumns(oldVersions, path), oldVersions, output).join('\n'));
     for (const location of unavailableLocations)
-      if (oldVersions.some((version) => locationOf(version) === location))
+      if (oldVersions.some((version) => version.content === location))
         output.message(`${locationLabels[location]}: ${locationNotes[location]}`);
     const restoreCommand = `isochron replicate restore ${shellQuote(pathArgument.startsWith('-') ? `./${pathArgument}` : pathArgument)} --at <time>`;
     const noVersionsText = existsSync(resolve(cwd, pathArgument))
@@ -116,15 +115,14 @@ export const restorePaths = async (context: Context, args: Arguments<'replicate'
   for (const { folder, pathArgument, request } of targets) {
     const preview = await callReplica(folder, { ask: 'preview', ...request }, context);
     showGaps(context, preview);
-    hasGaps ||= preview.gaps?.length !== 0;
+    hasGaps ||= preview.gaps.length !== 0;
     if (removeLater && preview.isPartial) {
       output.warn('--remove-later will remove nothing, because some files from that time are unknown');
       isComplete = false;
     }
-    const hasAllContent = unavailableLocations.every((location) => !preview[location]?.length);
+    const hasAllContent = unavailableLocations.every((location) => preview[location].length === 0);
     isContentFound &&= hasAllContent;
-    if (args.dryRun)
-      showPreview(context, pathArgument, preview, removeLater && hasAllContent && preview.isPartial !== true);
+    if (args.dryRun) showPreview(context, pathArgument, preview, removeLater && hasAllContent && !preview.isPartial);
   }
   if (args.dryRun) return isContentFound ? exitCodes.ok : exitCodes.failure;
   // A restore outside the synced folder overwrites nothing, so it needs no confirmation.
@@ -142,18 +140,14 @@ export const restorePaths = async (context: Context, args: Arguments<'replicate'
     showResult(context, result);
     const hasKeptLaterFiles = removeLater && result.newer.length > 0;
     if (hasKeptLaterFiles) output.warn('files added later were kept, because the restore is incomplete');
-    if (hasKeptLaterFiles || result.failed.length > 0 || result.gaps?.some(({ cause }) => cause === 'missing'))
+    if (hasKeptLaterFiles || result.failed.length > 0 || result.gaps.some(({ cause }) => cause === 'missing'))
       isComplete = false;
   }
   return isComplete ? exitCodes.ok : exitCodes.failure;
 };
 
 const showGaps = ({ output }: Context, { gaps }: ControlReplies['preview']): void => {
-  if (gaps === undefined)
-    output.warn(
-      'the history may be incomplete, because isochron 0.7 or earlier is syncing this folder; restart it first',
-    );
-  for (const { cause, paths, text } of gaps ?? []) {
+  for (const { cause, paths, text } of gaps) {
     const names = abbreviatedList(paths.map((path) => path || 'the whole folder'));
     const countNote = paths.length > listedPathsMax ? ` (${formatCount(paths.length, 'path')})` : '';
     output.warn(`the history of ${names}${countNote} is incomplete: ${text}`);
@@ -163,8 +157,6 @@ const showGaps = ({ output }: Context, { gaps }: ControlReplies['preview']): voi
 
 const showResult = ({ output }: Context, result: ControlReplies['restore']): void => {
   for (const path of result.restored) output.result({ restored: path }, () => plain(path));
-  for (const path of result.coming)
-    output.result({ coming: path }, () => `${plain(path)}  (downloading from the server)`);
   for (const { path, reason } of result.failed) output.warn(plain(`${path}: not restored: ${reason}`));
   for (const path of result.removed)
     output.result({ removed: path }, () => `${plain(path)}  (added later; removed and kept as an old version)`);
@@ -192,8 +184,8 @@ const showPreview = (
   const lines = [
     ...missingPaths.map((path) => ['would come back', path] as const),
     ...changedPaths.map((path) => ['would be as it was', path] as const),
-    ...(preview.notFound ?? []).map((path) => ['content not found', path] as const),
-    ...(preview.unchecked ?? []).map((path) => ['content not checked', path] as const),
+    ...preview.notFound.map((path) => ['content not found', path] as const),
+    ...preview.unchecked.map((path) => ['content not checked', path] as const),
     ...newerPaths.map((path) => [removesNewerFiles ? 'would go: came later' : 'would stay: came later', path] as const),
     ...repositories.map((path) => ['would stay: git has its own history', path] as const),
   ];
@@ -204,7 +196,8 @@ const showPreview = (
     if (count > 0) output.warn(`${formatCount(count, 'file')} ${locationLabels[location]}: ${locationNotes[location]}`);
   }
   if (unchangedCount > 0) output.message(`${formatCount(unchangedCount, 'file')} unchanged since then`);
-  if (lines.length === 0 && !preview.gaps?.length) output.message(`${plain(pathArgument)} has not changed since then`);
+  if (lines.length === 0 && preview.gaps.length === 0)
+    output.message(`${plain(pathArgument)} has not changed since then`);
 };
 
 /** The text label for each planned action. The keys are the values of the `would` field in the JSON output. */

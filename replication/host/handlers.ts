@@ -151,10 +151,7 @@ export const handleJoin = (host: Host, invitationKey: string, payload: unknown):
     if (usedBy !== undefined && usedBy !== key) break;
     const shareKey = invitation.shareKey ?? (isEncrypted ? firstKey : undefined);
     if (isEncrypted && shareKey === undefined)
-      throw new ReplicationError(
-        'REGIONS_OUTDATED',
-        `the first member of '${share}' generates its key, which this version of isochron cannot do: update it, or join from an updated computer first`,
-      );
+      throw new ReplicationError('NOT_ALLOWED', `the first member of '${share}' must generate its key`);
     const region = assignMemberName(share, members, key, requestedName, isNameExplicit);
     // Never downgrade an existing member's access, because any invitee could send that member's public key as `key`.
     const member = ownValue(members, region);

@@ -89,8 +89,8 @@ const hostStateSchema = z.object({
   /** Remaining storage capacity in bytes. */
   freeBytes: z.number(),
   isNearlyFull: z.boolean(),
-  /** Whether the server's disk is completely full. Versions before 0.5 omit this field. */
-  isDiskFull: z.boolean().optional(),
+  /** Whether the server's disk is completely full. */
+  isDiskFull: z.boolean(),
 });
 export type HostState = z.infer<typeof hostStateSchema>;
 

@@ -63,15 +63,7 @@ const replicaStateSchema = z.object({
    * when it has nothing to send or write.
    */
   seen: z.record(z.string(), z.number()).optional(),
-  /**
-   * Whether the replica's garbage collector preserves chunks that several blobs share. Version 0.2 would delete such
-   * chunks while they are in use, so other replicas never acknowledge its garbage collection plans.
-   */
-  keepsShared: z.boolean().optional(),
-  /**
-   * Whether the replica's garbage collector retains old versions. Versions up to 0.8 would delete them, so other
-   * replicas never acknowledge their plans.
-   */
+  /** Always set, because a replica of 0.10 acknowledges no garbage collection plan without it. */
   keepsHistory: z.boolean().optional(),
   /** The replica's retention period in ms, if its user has set one. */
   keepMs: z.number().optional(),
@@ -81,7 +73,7 @@ const replicaStateSchema = z.object({
   lacks: z.record(z.string(), z.number()).optional(),
   /** Whether the replica supports peer-to-peer transfers (peerTransfer.ts). */
   takes: z.boolean().optional(),
-  /** Whether the replica supports key rotation in an encrypted sync group (server/keyring.ts). */
+  /** Always set, because a replica of 0.10 refuses to rotate the group key without it. */
   learnsKeys: z.boolean().optional(),
   /** Whether the replica tells a group's file from a private one (readers.ts). */
   knowsGroups: z.boolean().optional(),

@@ -37,7 +37,7 @@ export interface Invitation {
   readonly secret?: Uint8Array | undefined;
   /** The pinned CA key (`extractCompressedPublicKey`) of a server run by `isochron replicate serve`. */
   readonly authority?: Uint8Array | undefined;
-  /** Stops such a server from passing off an encrypted group as unencrypted. Releases up to 0.7 ignore this field. */
+  /** Stops such a server from passing off an encrypted group as unencrypted. */
   readonly isEncrypted?: boolean;
 }
 

@@ -85,7 +85,7 @@ export const fetchMembers = async (
 /**
  * Removes a member: revokes its credentials if `isochron replicate serve` runs the server, and rotates the key of an
  * encrypted sync group.
- * @throws ReplicationError `REGION_UNKNOWN`, `REGIONS_OUTDATED`, `NOT_ALLOWED`, `KEY_DIFFERS`
+ * @throws ReplicationError `REGION_UNKNOWN`, `NOT_ALLOWED`, `KEY_DIFFERS`
  */
 export const removeRegion = async (
   coordinator: Coordinator,
@@ -122,11 +122,11 @@ export const removeRegion = async (
   // changes are not republished.
   const publicKey = (await coordinator.members?.())?.get(region);
   const { last: sequenceBefore } = await coordinator.state();
-  const rotation = isEncrypted ? await distributeNewKey(coordinator, localReplica, clock, region) : undefined;
+  const rotation = isEncrypted ? await distributeNewKey(coordinator, localReplica, region) : undefined;
   // The other replicas fetch the new key when they cannot decrypt this empty message with the old one.
   const announcementSequence = isEncrypted ? await publishChanges(coordinator, localReplica, []) : sequenceBefore;
   await coordinator.askHost?.({ ask: 'remove', region });
-  await rotateAgainIfNeeded(coordinator, localReplica, region, clock);
+  await rotateAgainIfNeeded(coordinator, localReplica, region);
   // Delete the member's entries, so that other replicas stop waiting for it.
   for (const key of [`${stateKeyPrefix}${region}`, `clock.${region}`]) {
     const entry = await coordinator.getEntry(key);
@@ -147,14 +147,13 @@ const extraRotationsMax = 5;
 
 /**
  * Ensures that only current members have the key. `isochron replicate serve` lists a member until its credentials are
- * revoked, so a concurrent removal by an earlier release may have given it a later key.
+ * revoked, so a concurrent removal may have given it a later key.
  * @throws ReplicationError `KEY_DIFFERS` if the rotations do not take effect
  */
 const rotateAgainIfNeeded = async (
   coordinator: Coordinator,
   localReplica: LocalIdentity,
   region: string,
-  clock: Pick<Clock, 'now'>,
 ): Promise<void> => {
   for (let attempt = 0; await hasFormerMemberKey(coordinator); attempt++) {
     if (attempt === extraRotationsMax)
@@ -162,7 +161,7 @@ const rotateAgainIfNeeded = async (
         'KEY_DIFFERS',
         `'${region}' can no longer log in, but a removed member still has the current key of '${localReplica.share}'`,
       );
-    await distributeNewKey(coordinator, localReplica, clock, region);
+    await distributeNewKey(coordinator, localReplica, region);
     await publishChanges(coordinator, localReplica, []);
   }
 };

@@ -65,7 +65,7 @@ export const restoreToExternalPath = async (
   } finally {
     contents.close();
   }
-  return { ...result, coming: [], newer: [], removed: [], isNewer: view.isNewer, gaps: view.gaps };
+  return { ...result, newer: [], removed: [], isNewer: view.isNewer, gaps: view.gaps };
 };
 
 /** A restored link can point anywhere, so nothing is written through a link inside the destination. */
@@ -89,7 +89,14 @@ export const previewExternalRestore = async (
     if (comparison === 'same') same++;
     if (comparison === 'absent') writes.push({ file, path, isNew: true });
   }
-  return { ...(await previewWrites(restoreContext, writes)), same, later: [], repositories: [], gaps };
+  return {
+    ...(await previewWrites(restoreContext, writes)),
+    same,
+    later: [],
+    repositories: [],
+    gaps,
+    isPartial: false,
+  };
 };
 
 const compareExisting = async (

@@ -1,4 +1,7 @@
-/** Repairs the state that earlier versions left in a replica's database. */
+/**
+ * Reads the replica database (`.isochron/replication.sqlite`) of releases up to 0.10, whose records lack the readers of
+ * a file, and which up to 0.4 has open conflicts in disposable git files.
+ */
 
 import { isDeepStrictEqual } from 'node:util';
 import { isSafeToDiscard } from '../messages/gitFiles.ts';

@@ -59,7 +59,7 @@ export const listLocalLocks = ({ disk, replica }: LockContext, nowMs: number): r
     }));
 };
 
-/** Prompts the other replicas to reload this replica's state. Versions before 0.4 ignore the announcement. */
+/** Prompts the other replicas to reload this replica's state. */
 export const announceStateChange = async (
   { identity }: Pick<World, 'identity'>,
   { coordinator, replica: { region }, share }: ReplicaContext,

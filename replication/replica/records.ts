@@ -5,7 +5,7 @@
  *
  * Storage format (since version 0.2):
  * - `.isochron/region.json` holds the replica name, sync group and key. `shareKey` and `nats` are optional.
- * - `.isochron/replication.sqlite` has the tables of `user_version` 1, plus a `version` table that 0.2 ignores.
+ * - `.isochron/replication.sqlite` has the tables of `user_version` 1, plus a `version` table.
  * - Version 0.4 added `isIgnored` to the `disk` column, and these `meta` keys: `knownDisks` (disk IDs by mount point),
  *   `serverLostAt`, `clockRightAt` (when the server last confirmed the clock, in Unix ms) and `lockCopies` (hashes of
  *   mirrored lock files, by path). Version 0.5 added `unstored` and `unstoredBackfilled` (transfer/pendingUploads.ts).

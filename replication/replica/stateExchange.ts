@@ -165,7 +165,7 @@ const buildUrgentState = (context: ReplicaContext, nowMs: number): Partial<Repli
 };
 
 /**
- * Returns this replica's capabilities (such as `keepsHistory`), its read position, and its part in
+ * Returns this replica's capabilities (such as `knowsGroups`), its read position, and its part in
  * garbage collection: `mark` is the ID of its own plan, and `seen` acknowledges the plans of the others.
  */
 const buildProgressState = (context: ReplicaContext): Partial<ReplicaState> => {
@@ -173,10 +173,9 @@ const buildProgressState = (context: ReplicaContext): Partial<ReplicaState> => {
   const { plan } = garbageCollection;
   const pendingCount = (isReadOnlyReplica(context) ? 0 : replica.records.queue.size) + replica.records.counts().due;
   const planIds = [...peers.values()].flatMap((peer) =>
-    peer.mark === undefined || peer.keepsHistory !== true ? [] : [[peer.region, peer.mark] as const],
+    peer.mark === undefined ? [] : [[peer.region, peer.mark] as const],
   );
   return {
-    keepsShared: true,
     keepsHistory: true,
     keepMs: customRetentionMsOf(replica),
     learnsKeys: true,

@@ -101,8 +101,8 @@ export interface VersionView {
   readonly modifiedMs: number;
   /** Whether the version's content is available on this machine. */
   readonly isHere: boolean;
-  /** Where the content was found. Absent if a replica up to version 0.8 has replied. */
-  readonly content?: ContentLocation;
+  /** Where the content was found. */
+  readonly content: ContentLocation;
 }
 
 export interface RegionView extends ReplicaState {

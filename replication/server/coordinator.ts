@@ -70,7 +70,7 @@ export interface Coordinator {
   deleteMessages(sequences: readonly number[]): Promise<void>;
   /** Calls the listeners until the returned function is called. */
   watch(listener: (event: CoordinatorEvent) => void, onAnnouncement?: (announcement: Announcement) => void): () => void;
-  /** Broadcasts a message that the server does not store. Replicas before version 0.4 do not receive these messages. */
+  /** Broadcasts a message that the server does not store. */
   announce?(region: string, data: Uint8Array, kind?: AnnouncementKind): Promise<void>;
   /** Serves content to peers until the returned function is called. */
   serveToPeers?(region: string, peerSource: PeerSource): () => void;

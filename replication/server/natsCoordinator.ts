@@ -355,7 +355,7 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
     const isHosted = this.askHost !== undefined;
     const connection = await this.#connect();
     try {
-      if (isHosted && (await askHost(connection, { ask: 'state' })).isDiskFull === true) throw hostDiskFullError();
+      if (isHosted && (await askHost(connection, { ask: 'state' })).isDiskFull) throw hostDiskFullError();
       if (error instanceof TimeoutError && (await isStalled(connection, this.#access, this.contentStream)))
         throw stalledError(isHosted);
     } finally {

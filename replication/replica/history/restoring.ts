@@ -29,8 +29,6 @@ import {
 export interface RestoreResult {
   /** Files and links that were written. */
   readonly restored: readonly string[];
-  /** Paths that are still being downloaded. Only replicas up to version 0.7 reply before a download has finished. */
-  readonly coming: readonly string[];
   /** Number of files that were already in the requested state. */
   readonly same: number;
   /** Paths in the directory that were created after the requested time. */
@@ -40,8 +38,8 @@ export interface RestoreResult {
   /** Whether the restored file is newer than the requested time, because it is the oldest known version. */
   readonly isNewer: boolean;
   readonly failed: readonly { readonly path: string; readonly reason: string }[];
-  /** Absent if a replica up to version 0.7 has replied. */
-  readonly gaps?: readonly HistoryGap[];
+  /** Where the history is incomplete. */
+  readonly gaps: readonly HistoryGap[];
 }
 
 /** @throws ReplicationError `VERSION_UNKNOWN` */
@@ -128,7 +126,6 @@ class FolderRestore {
     const laterPaths = later.filter(({ kind }) => kind !== 'folder').map(({ path }) => path);
     return {
       restored: this.#restored.filter(({ file }) => file.kind !== 'folder').map(({ path }) => path),
-      coming: [],
       same: this.#sameCount,
       newer: laterPaths.filter((path) => !this.#removed.has(path)),
       removed: laterPaths.filter((path) => this.#removed.has(path)),

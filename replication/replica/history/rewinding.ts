@@ -48,17 +48,17 @@ export interface RestorePreview {
   readonly elsewhere: number;
   /**
    * Files whose content is neither here nor on the server. This list and the next are not part of `missing` and
-   * `changed`, and are absent if a replica up to version 0.8 has replied.
+   * `changed`.
    */
-  readonly notFound?: readonly string[];
+  readonly notFound: readonly string[];
   /** Files whose content is not here, if the server could not be asked. */
-  readonly unchecked?: readonly string[];
+  readonly unchecked: readonly string[];
   /** Git repositories that are left untouched. */
   readonly repositories: readonly string[];
-  /** Where the history is incomplete. Absent if a replica up to version 0.7 has replied. */
-  readonly gaps?: readonly HistoryGap[];
+  /** Where the history is incomplete. */
+  readonly gaps: readonly HistoryGap[];
   /** Whether later files are kept even with `removeLater`, because some files from that time are unknown. */
-  readonly isPartial?: boolean;
+  readonly isPartial: boolean;
 }
 
 export interface PointInTimeView {

@@ -45,10 +45,7 @@ const isUploading = ({ backgroundUploads, replica, sending }: ReplicaContext): b
 
 /** An idle replica leaves the eviction to an uploading one, which alone can tell whether its file will ever fit. */
 const isPeerUploading = ({ clock }: ActorWorld, { peers }: ReplicaContext): boolean =>
-  [...peers.values()].some(
-    (peer) =>
-      peer.keepsHistory === true && isOnline(peer, clock.now()) && peer.queued + (peer.uploading?.length ?? 0) > 0,
-  );
+  [...peers.values()].some((peer) => isOnline(peer, clock.now()) && peer.queued + (peer.uploading?.length ?? 0) > 0);
 
 /** Runs a write, and evicts old versions for as long as the server refuses it for lack of space. */
 export const withServerSpace = async <T>(

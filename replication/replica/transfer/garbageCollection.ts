@@ -7,7 +7,7 @@
  * therefore depend on deleted data, and with the `fork` strategy every replica has already made its conflict copies.
  *
  * In a replica's published state, `region` is its name, `mark` is the ID of its own plan, and `seen` lists the plans
- * that it acknowledges. `keepsHistory` is missing if its release would delete retained versions, so it must not collect.
+ * that it acknowledges.
  */
 
 import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
@@ -48,11 +48,7 @@ export const collectGarbage = async (
   const { plan } = garbageCollection;
   const readers = (context.host?.people ?? []).filter(({ may }) => may === 'read').map(({ region }) => region);
   const isCollector = [...peers.values()].every(
-    (peer) =>
-      peer.region > replica.region ||
-      peer.atMs < nowMs - collectorTakeoverMs ||
-      peer.keepsHistory !== true ||
-      readers.includes(peer.region),
+    (peer) => peer.region > replica.region || peer.atMs < nowMs - collectorTakeoverMs || readers.includes(peer.region),
   );
   if (replica.records.queue.size > 0) return;
   if (isCollector) await evictIfNearlyFull(world, context, signal);

@@ -23,7 +23,7 @@ const startHost = () => {
   const host: Host = {
     clock,
     addresses: () => [],
-    freeSpace: { freeBytes: 1, isNearlyFull: false },
+    freeSpace: { freeBytes: 1, isNearlyFull: false, isDiskFull: false },
     get file() {
       return file;
     },
@@ -134,7 +134,7 @@ test("an encrypted group gets its first member's key, even after a restart, and 
   handleInvite(host, 'files', { key: keyOf('invitation'), may: 'write', isForAll: true }, { isEncrypted: true });
   const propose = (region: string) =>
     handleJoin(host, keyOf('invitation'), { region, isChosen: true, key: keyOf(region), firstKey: `from ${region}` });
-  expect(await join('old')).toBe('REGIONS_OUTDATED');
+  expect(await join('old')).toBe('NOT_ALLOWED');
   expect(propose('eu').shareKey).toBe('from eu');
   restart();
   expect(propose('us').shareKey).toBe('from eu');

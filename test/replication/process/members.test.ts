@@ -170,17 +170,11 @@ it('a new server address keeps the old port by default, and a server directory c
   expect(new NodeDisk(dir).isIgnored('home/isochron-server', true)).toBe(true);
 });
 
-it('removal is rejected if a replica is too old for key rotation, or if it would revoke nothing', async () => {
+it('removal is rejected if it names no other member, or if it would revoke nothing', async () => {
   const meeting = createMemoryServer();
   const [anna, ben, old] = ['anna', 'ben', 'old'].map((name) => personOf(meeting, name)) as [Person, Person, Person];
   await exchange(anna, ben, old);
-  const state = JSON.parse((await old.site.coordinator.getEntry('state.old'))?.text ?? '');
-  await old.site.coordinator.setEntry('state.old', JSON.stringify({ ...state, learnsKeys: undefined }));
   const remove = (region: string) => removeRegion(anna.site.coordinator, anna.about, region, clock);
-  await expect(remove('ben')).rejects.toMatchObject({
-    code: 'REGIONS_OUTDATED',
-    message: expect.stringContaining('on old first'),
-  });
   await expect(remove('bne')).rejects.toThrow('other members: ben, old');
   await expect(remove('anna')).rejects.toThrow('is this folder');
   await exchange(ben);

@@ -11,11 +11,11 @@ import { distributeNewKey } from '../../../replication/process/rotation.ts';
 import type { Coordinator } from '../../../replication/server/coordinator.ts';
 import { parseRotation, signRotation } from '../../../replication/server/keyRotation.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
-import { clock, createMemoryServer } from '../../support/replication/members.ts';
+import { createMemoryServer } from '../../support/replication/members.ts';
 
 const random = createSeededRandom(1);
 const keyOf = (name: string): string => nkeyOf(sha256(utf8(name))).publicKey;
-const counts = { atMs: 0, files: 0, queued: 0, due: 0, conflicts: 0, refused: 0, lagSeconds: 0, learnsKeys: true };
+const counts = { atMs: 0, files: 0, queued: 0, due: 0, conflicts: 0, refused: 0, lagSeconds: 0 };
 
 /** Anna and Ben have registered. Each rotation starts from Anna's saved file, as after a restart. */
 const setUp = async () => {
@@ -40,7 +40,7 @@ const setUp = async () => {
       random,
       ([shareKey, ...oldKeys], rotation) => Object.assign(anna, { shareKey, oldKeys, rotation }),
     );
-    return distributeNewKey(coordinator, anna, clock, removed);
+    return distributeNewKey(coordinator, anna, removed);
   };
   return { link, anna, withFirstKey, addReader, rotate };
 };
@@ -93,15 +93,4 @@ it('a recipient that the server added to a rotation of release 0.7 is not carrie
   await link.setEntry('keys', rotation);
   Object.assign(anna, { shareKey, oldKeys: [anna.shareKey], rotation });
   expect((await rotate(['anna', 'ben', 'backup'])).recipients).toEqual(['anna', 'ben']);
-});
-
-it('readers on release 0.7 are not locked out unnoticed, and can be removed', async () => {
-  const { addReader, rotate } = await setUp();
-  for (const name of ['rita', 'rob']) await addReader(name);
-  const names = ['anna', 'ben', 'rita', 'rob'];
-  await expect(rotate(names, 'ben')).rejects.toMatchObject({ code: 'REGIONS_OUTDATED' });
-  expect(await rotate(names, 'rita')).toEqual({
-    recipients: ['anna', 'ben'],
-    notes: [expect.stringContaining("'rob'")],
-  });
 });

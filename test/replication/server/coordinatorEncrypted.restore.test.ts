@@ -52,7 +52,7 @@ const createComputer = (name: string, server: MemoryServer) => {
     sync,
     save: (path: string) => write(member, path).then(sync),
     remove: (other: string) => removeRegion(connect(), config, other, clock),
-    rotate: () => rotateGroupKey(connect(), config, clock),
+    rotate: () => rotateGroupKey(connect(), config),
     paths: () => records.filesBelow('', '', 99).map(({ versions }) => versions[0].file.path),
     problems: () => records.rejections.list(9),
   };

@@ -93,11 +93,11 @@ const restore = (): void => {
   {/if}
   {#if preview !== undefined}
     {@const { changed: changedPaths, later: newerPaths, missing: missingPaths, repositories } = preview}
-    {@const { notFound = [], unchecked = [] } = preview}
+    {@const { notFound, unchecked } = preview}
     {@const writeCount = changedPaths.length + missingPaths.length + notFound.length + unchecked.length}
     <div class="preview" role="status">
       <h2>{escapeControlChars(title)} on {dayText(preview.atMs)}</h2>
-      {#each preview.gaps ?? [] as gap (gap.cause)}
+      {#each preview.gaps as gap (gap.cause)}
         <div class="bad">
           {@render files(
             `The history is incomplete: ${gap.text}`,
@@ -117,7 +117,7 @@ const restore = (): void => {
           )}
         </div>
       {/if}
-      {#if writeCount + newerPaths.length === 0 && !preview.gaps?.length}
+      {#if writeCount + newerPaths.length === 0 && preview.gaps.length === 0}
         <p>The folder has not changed since then.</p>
       {/if}
       {@render files(`${countText(missingPaths.length, 'file')} would be recovered`, missingPaths)}

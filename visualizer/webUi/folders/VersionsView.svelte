@@ -102,7 +102,6 @@ const restore = async (request: Omit<Extract<RegionQuestion, { ask: 'restore' }>
   progressText = 'Restoring…';
   try {
     const {
-      coming: downloading,
       failed,
       newer,
       removed,
@@ -111,7 +110,6 @@ const restore = async (request: Omit<Extract<RegionQuestion, { ask: 'restore' }>
     } = await folder.request({ ask: 'restore', ...request });
     const parts = [
       { count: restored.length, outcome: 'restored' },
-      { count: downloading.length, outcome: 'downloading from another computer' },
       { count: removed.length, outcome: 'deleted' },
       { count: unchangedCount, outcome: 'unchanged' },
       { count: newer.length, outcome: 'created later and kept' },
@@ -195,7 +193,7 @@ const commonFolder = (batch: readonly VersionView[]): string =>
           {changeText(version)}
           <time datetime={new Date(version.untilMs).toISOString()}>{dateTimeText(version.untilMs)}</time>
           ·
-          {fileSizeText(version.size)}{locationTexts[version.content ?? (version.isHere ? 'here' : 'unchecked')]}
+          {fileSizeText(version.size)}{locationTexts[version.content]}
         </p>
       </div>
       <button

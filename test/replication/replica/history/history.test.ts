@@ -140,7 +140,7 @@ it('locally available content is restored while the server is unreachable', asyn
   await exchangeAll();
   vi.spyOn(eu.site.coordinator, 'loadBlob').mockRejectedValue(new Error('the server is unreachable'));
   const failed = [{ path: 'large', reason: 'its content is not on this disk, and the server is unreachable' }];
-  expect(await restore(eu, { path: '', atMs })).toMatchObject({ restored: ['small'], coming: [], failed });
+  expect(await restore(eu, { path: '', atMs })).toMatchObject({ restored: ['small'], failed });
 });
 
 it('content that only another replica has is requested from it', async () => {
@@ -211,7 +211,7 @@ it('a restore waits while another replica is making progress, then withdraws its
   expect(ended).not.toHaveBeenCalled();
   expect(eu.site.downloads.missingBlobs.has(hash)).toBe(true);
   await clock.advance(60_000);
-  expect(await done).toMatchObject({ coming: [], failed: [{ path: 'film' }] });
+  expect(await done).toMatchObject({ failed: [{ path: 'film' }] });
   expect(eu.site.downloads.missingBlobs.size).toBe(0);
 });
 

@@ -1,7 +1,6 @@
 /** Garbage collection deletes nothing until every replica has acknowledged its plan. */
 
 import { expect, it } from 'vitest';
-import { parseReplicaState } from '../../../../replication/messages/regionState.ts';
 import { retentionKey } from '../../../../replication/replica/history/retention.ts';
 import { exchangeState } from '../../../../replication/replica/stateExchange.ts';
 import { collectGarbage } from '../../../../replication/replica/transfer/garbageCollection.ts';
@@ -75,15 +74,4 @@ it('a stored plan is dropped if the server was restored to an earlier time', asy
   restoreServer();
   await exchange(collector);
   expect(site.garbageCollection.plan).toBeUndefined();
-});
-
-it('a replica of version 0.8 gets no consent to its plan, and is not chosen as the collector', async () => {
-  const { collect, collector, site } = await withExpiredVersion();
-  const counts = { files: 0, queued: 0, due: 0, conflicts: 0, refused: 0, lagSeconds: 0 };
-  const released = { ...counts, region: 'asia', atMs: clock.now(), keepsShared: true, mark: 7 };
-  await site.coordinator.setEntry('state.asia', JSON.stringify(released));
-  await exchange(collector);
-  expect(parseReplicaState((await site.coordinator.getEntry('state.eu'))?.text)?.seen).toEqual({});
-  await collect();
-  expect(site.garbageCollection.plan?.messages).toEqual([1]);
 });

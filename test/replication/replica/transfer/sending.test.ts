@@ -9,7 +9,6 @@ import { createClock } from '../../../../index.ts';
 import { NodeDisk } from '../../../../replication/disk/nodeDisk.ts';
 import { hashOf, pieceBytes } from '../../../../replication/messages/content.ts';
 import { scanAll } from '../../../../replication/replica/scanning.ts';
-import { exchangeState } from '../../../../replication/replica/stateExchange.ts';
 import { createPeerSource } from '../../../../replication/replica/transfer/peerTransfer.ts';
 import { listPendingUploads } from '../../../../replication/replica/transfer/pendingUploads.ts';
 import { fetchMessages, joinShare, mergeFetchedChanges } from '../../../../replication/replica/transfer/receiving.ts';
@@ -21,7 +20,7 @@ import { mapConcurrently } from '../../../../replication/server/natsBlobStore.ts
 import { peerRequestHandler, requestFromPeer } from '../../../../replication/server/peerProtocol.ts';
 import { TransferWindow } from '../../../../replication/server/transferWindow.ts';
 import { reportFreeBlocks } from '../../../support/replication/freeSpace.ts';
-import { clock, createMember, createMemoryServer, createPair, exchange } from '../../../support/replication/members.ts';
+import { clock, createPair, exchange } from '../../../support/replication/members.ts';
 import { treeOf } from '../../../support/trees.ts';
 
 /** A clock with real elapsed time, but with the virtual date that the replicas and the server share. */
@@ -207,22 +206,6 @@ it('a named pipe at the path of an incoming file does not block the replica', as
   execFileSync('mkfifo', [pathOf(there, 'disk')]);
   await exchange(eu, us);
   expect(statSync(pathOf(there, 'disk')).isFIFO()).toBe(true);
-});
-
-it('collection plans from replicas that do not know about shared parts are not acknowledged', async () => {
-  const meeting = createMemoryServer();
-  const eu = createMember('eu', meeting);
-  await exchange(eu);
-  const about = { atMs: 0, files: 0, queued: 0, due: 0, conflicts: 0, refused: 0, lagSeconds: 0, mark: 7 };
-  const publishState = (region: string, more: object) =>
-    eu.site.coordinator.setEntry(`state.${region}`, JSON.stringify({ ...about, ...more, region }));
-  await publishState('released', {});
-  await publishState('new', { keepsShared: true, keepsHistory: true });
-  await clock.advance(10_000);
-  await exchangeState(eu.world, eu.site);
-  const state = JSON.parse((await eu.site.coordinator.getEntry('state.eu'))?.text ?? '');
-  expect(state).toMatchObject({ keepsShared: true, seen: { new: 7 } });
-  expect(state.seen).not.toHaveProperty('released');
 });
 
 it('after one part fails, no further parts are started', async () => {
