@@ -1,10 +1,9 @@
 /**
- * Breaks each route between three real servers in turn, while one process on each server sends requests. Without older
- * processes, all requests must succeed before the route returns.
+ * Breaks each route between three real servers in turn, while one process on each server sends requests. All
+ * requests must succeed before the route returns.
  */
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { createClock, delay } from '../../index.ts';
 import { startService } from '../support/durable/journalServices.ts';
 import { buildRelease, previousRelease } from '../support/release.ts';
 import { root as current } from '../support/repository.ts';
@@ -20,8 +19,6 @@ const routes = [
 const keyCount = 8;
 /** A round has one request for each key from each process. Its outbox events need a timer of 1.5 seconds. */
 const roundsPerRoute = 2;
-/** Processes of 0.9 may wait until the route is back. */
-const mixedOutageMs = 20_000;
 
 test.each([
   ['this version', 0],
@@ -59,9 +56,7 @@ test.each([
     }
     await runRound();
     const mend = cluster.breakRoutes(route, 'cut');
-    const outage = releasedCount > 0 ? delay(createClock(), mixedOutageMs).then(mend) : undefined;
     for (let round = 0; round < roundsPerRoute; round++) await runRound();
-    await outage;
     mend();
     for (const server of cluster.servers)
       await until('the replicas', async () => (await server.isSettled()) || undefined);

@@ -1,15 +1,19 @@
-/** The clients, handlers and owners of release 0.5 and of this version, in every combination. */
+/** The clients, handlers and owners of the previous release and of this version, in every combination. */
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import type * as Remote from '../../client/remote/index.ts';
 import type * as Isochron from '../../index.ts';
-import { buildRelease } from '../support/release.ts';
+import { buildRelease, previousRelease } from '../support/release.ts';
 import { root } from '../support/repository.ts';
 import { startJetStream } from '../support/servers/jetStreamServer.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 
-const folders = { old: join(buildRelease('8415c66b'), '../..'), new: join(root, 'dist') };
+const folders = {
+  '0.5': join(buildRelease('8415c66b'), '../..'),
+  old: join(buildRelease(previousRelease.commit), '../..'),
+  new: join(root, 'dist'),
+};
 type Version = keyof typeof folders;
 const mixed = [
   ['old', 'new'],
@@ -68,9 +72,12 @@ test.each(mixed)('the %s client works against the %s handler', async (client, ha
   expect(errors).toMatchObject([{ code: 'FORBIDDEN' }]);
 });
 
-test('a retry is applied once across an upgrade, a rollback and a second upgrade', async () => {
+test.each<Version[]>([
+  ['old', 'new', 'old', 'new'],
+  ['0.5', 'new'],
+])('a retry is applied once if its store is opened by the version %s and then by others', async (...versions) => {
   const store = join(temporaryDirectory(), 'app.db');
-  for (const [step, version] of (['old', 'new', 'old', 'new'] as const).entries()) {
+  for (const [step, version] of versions.entries()) {
     const { remote, local, system } = await start(version, { store });
     for (let round = 0; round <= step; round++)
       expect([await remote(`remote-${round}`), await local(`local-${round}`)]).toEqual([2 * round + 1, 2 * round + 2]);
@@ -82,7 +89,7 @@ test.each(mixed)('a retry is applied once if the owner is %s and another process
   const server = await startJetStream(temporaryDirectory());
   onTestFinished(() => server.down());
   const nats = { servers: server.url };
-  // As in a real upgrade, the old version creates the definition. It cannot open one that this version created.
+  // As in a real upgrade, the old version creates the definition.
   await (await start('old', { nats, name: 'owner' })).system.stop();
   const owner = await start(first, { nats, name: 'owner' });
   const other = await start(second, { nats, name: 'other' }, false);

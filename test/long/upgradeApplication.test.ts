@@ -1,4 +1,7 @@
-/** The stored actors of a cluster's application survive a rolling upgrade from version 0.6, and a rollback. */
+/**
+ * The stored actors of a cluster's application survive a rolling upgrade from the previous release and a rollback, and
+ * an upgrade from version 0.6 for which all nodes are stopped.
+ */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -6,7 +9,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, test } from 'vitest';
 import { createCli, mainFile } from '../support/cli.ts';
-import { buildRelease } from '../support/release.ts';
+import { buildRelease, previousRelease } from '../support/release.ts';
 import { until } from '../support/until.ts';
 
 const names = ['device-1', 'validator-1', 'validator-2', 'validator-3'];
@@ -38,70 +41,80 @@ const counter = (name) =>
 export const children = () => [keyed(counter('meter')), singleton(counter('billing')), actor(counter('uptime'))];
 `;
 
-test('every kind of actor keeps its state through an upgrade, a crash of all nodes and a rollback', async () => {
-  const cli = createCli();
-  const dir = join(cli.root, 'site');
-  const old = buildRelease('5da0d597e');
-  execFileSync(process.execPath, [old, 'init', dir, '--validators', '3', '--devices', '1'], { stdio: 'pipe' });
+test.each([previousRelease, { version: '0.6.0', commit: '5da0d597e' }])(
+  'every kind of actor of $version keeps its state through an upgrade and a crash of all nodes',
+  async ({ commit }) => {
+    const isRolling = commit === previousRelease.commit;
+    const cli = createCli();
+    const dir = join(cli.root, 'site');
+    const old = buildRelease(commit);
+    execFileSync(process.execPath, [old, 'init', dir, '--validators', '3', '--devices', '1'], { stdio: 'pipe' });
 
-  const running = new Map<string, ChildProcess>();
-  const stop = async (name: string, signal: NodeJS.Signals): Promise<void> => {
-    const child = running.get(name);
-    if (child?.kill(signal)) await once(child, 'close');
-  };
-  const start = (main: string, name: string): void => {
-    const nodeDir = join(dir, 'nodes', name);
-    const configFile = join(nodeDir, 'isochron.json');
-    writeFileSync(join(nodeDir, 'actors.mjs'), applicationFor(main));
-    writeFileSync(
-      configFile,
-      JSON.stringify({ ...JSON.parse(readFileSync(configFile, 'utf8')), actors: 'actors.mjs' }),
-    );
-    running.set(name, spawn(process.execPath, [main, 'node', nodeDir], { cwd: cli.root, stdio: 'ignore' }));
-  };
+    const running = new Map<string, ChildProcess>();
+    const stop = async (name: string, signal: NodeJS.Signals): Promise<void> => {
+      const child = running.get(name);
+      if (child?.kill(signal)) await once(child, 'close');
+    };
+    const start = (main: string, name: string): void => {
+      const nodeDir = join(dir, 'nodes', name);
+      const configFile = join(nodeDir, 'isochron.json');
+      writeFileSync(join(nodeDir, 'actors.mjs'), applicationFor(main));
+      writeFileSync(
+        configFile,
+        JSON.stringify({ ...JSON.parse(readFileSync(configFile, 'utf8')), actors: 'actors.mjs' }),
+      );
+      running.set(name, spawn(process.execPath, [main, 'node', nodeDir], { cwd: cli.root, stdio: 'ignore' }));
+    };
 
-  let count = 0;
-  const expectCounts = async (): Promise<void> => {
-    for (const target of targets)
-      await until(`${target.join(' ')} to have the count ${count}`, async () => {
-        const { stdout, stderr } = await cli.run('inspect', ...target, '--dir', dir, '--json');
-        expect(stdout === '' ? stderr : JSON.parse(stdout).snapshot).toMatchObject({
-          value: 'open',
-          context: { count },
+    let count = 0;
+    const expectCounts = async (): Promise<void> => {
+      for (const target of targets)
+        await until(`${target.join(' ')} to have the count ${count}`, async () => {
+          const { stdout, stderr } = await cli.run('inspect', ...target, '--dir', dir, '--json');
+          expect(stdout === '' ? stderr : JSON.parse(stdout).snapshot).toMatchObject({
+            value: 'open',
+            context: { count },
+          });
+          return true;
         });
-        return true;
-      });
-  };
-  const addToEach = async (): Promise<void> => {
-    for (const [id = '', ...key] of targets)
-      expect(await cli.run('send', id, 'add', ...key, '--dir', dir), id).toMatchObject({ code: 0 });
-    count += 1;
-    await expectCounts();
-  };
-  const restartEach = async (main: string): Promise<void> => {
-    for (const name of names) {
-      await stop(name, 'SIGTERM');
-      start(main, name);
+    };
+    const addToEach = async (): Promise<void> => {
+      for (const [id = '', ...key] of targets)
+        expect(await cli.run('send', id, 'add', ...key, '--dir', dir), id).toMatchObject({ code: 0 });
+      count += 1;
       await expectCounts();
+    };
+    const restartEach = async (main: string): Promise<void> => {
+      for (const name of names) {
+        await stop(name, 'SIGTERM');
+        start(main, name);
+        await expectCounts();
+        await addToEach();
+      }
+    };
+
+    try {
+      for (const name of names) start(old, name);
+      await until('the application to run', async () => {
+        const { stdout } = await cli.run('status', '--dir', dir, '--json');
+        return JSON.parse(stdout).synchronized === names.length || undefined;
+      });
       await addToEach();
+      if (isRolling) await restartEach(mainFile);
+      else {
+        await Promise.all(names.map((name) => stop(name, 'SIGTERM')));
+        for (const name of names) start(mainFile, name);
+        await expectCounts();
+        await addToEach();
+      }
+
+      await Promise.all(names.map((name) => stop(name, 'SIGKILL')));
+      for (const name of names) start(mainFile, name);
+      await expectCounts();
+
+      if (isRolling) await restartEach(old);
+    } finally {
+      await Promise.all(names.map((name) => stop(name, 'SIGTERM')));
     }
-  };
-
-  try {
-    for (const name of names) start(old, name);
-    await until('the application to run', async () => {
-      const { stdout } = await cli.run('status', '--dir', dir, '--json');
-      return JSON.parse(stdout).synchronized === names.length || undefined;
-    });
-    await addToEach();
-    await restartEach(mainFile);
-
-    await Promise.all(names.map((name) => stop(name, 'SIGKILL')));
-    for (const name of names) start(mainFile, name);
-    await expectCounts();
-
-    await restartEach(old);
-  } finally {
-    await Promise.all(names.map((name) => stop(name, 'SIGTERM')));
-  }
-});
+  },
+);
