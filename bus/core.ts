@@ -339,8 +339,7 @@ const serviceIdentity = ({ cluster, node, role, clock, random, service }: BusOpt
   id: randomSubjectToken(random, serviceIdLength),
   version: service?.version ?? '0.0.0',
   description: service?.description ?? 'A node of an Isochron cluster.',
-  // An application has no role, but must advertise `validator`, because discovery in versions 0.1 to 0.4 filters on it
-  // (findProcesses.ts).
+  // An application has no role, but must advertise `validator`, because discovery in version 0.10 filters on it.
   metadata: { cluster, node, role: role ?? 'validator' },
   started: new Date(clock.now()).toISOString(),
 });

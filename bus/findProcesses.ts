@@ -6,8 +6,11 @@ import { z } from 'zod';
 
 const pingSchema = z.object({
   name: z.literal('isochron'),
-  metadata: z.object({ cluster: z.string(), node: z.string(), role: z.string() }),
+  metadata: z.object({ cluster: z.string(), node: z.string(), role: z.string().optional() }),
 });
+
+/** The roles of clients such as the CLI, which also answer service discovery. */
+const clientRoles = new Set<string | undefined>(['client', 'host', 'operator', 'viewer']);
 
 /** The cluster name of applications that belong to no cluster. */
 export const standaloneClusterName = 'local';
@@ -34,8 +37,7 @@ export const pingProcesses = async (connection: RequestConnection): Promise<read
   const names: string[] = [];
   for await (const message of await connection.requestMany('$SRV.PING', '', discoveryOptions)) {
     const { data } = pingSchema.safeParse(message.json());
-    // Applications advertise the role `validator`, which distinguishes them from clients such as the CLI.
-    if (data?.metadata.cluster === standaloneClusterName && data.metadata.role === 'validator')
+    if (data?.metadata.cluster === standaloneClusterName && !clientRoles.has(data.metadata.role))
       names.push(data.metadata.node);
   }
   return names.sort();

@@ -128,7 +128,7 @@ export const downloadMembership = async (
     const { received } = progress;
     const { envelope, piece } = await requestPiece(link, source, progress, window);
     progress.received = undefined;
-    // Versions up to 0.8 send the whole envelope.
+    // A node that has no verified membership sends the whole envelope from its file.
     if (piece === undefined) return envelope;
     if (received !== undefined && (received.hash !== piece.hash || received.totalLength !== piece.totalLength)) {
       restarts++;

@@ -68,9 +68,8 @@ export const fetchNodeReport = async (dir: string, { cluster, name, role }: Node
     return { ...report, components: [...report.components, ...optionalComponents] };
   } catch (error) {
     if (!(error instanceof IsochronError)) throw error;
-    const reason = error.status === 404 ? 'it is running an earlier release' : messageOf(error);
     throw new ClusterUnavailableError(
-      `${name} is running but does not report its health: ${reason}; if this persists, restart it: ${serviceCommand('restart', name)}`,
+      `${name} is running but does not report its health: ${messageOf(error)}; if this persists, restart it: ${serviceCommand('restart', name)}`,
     );
   }
 };

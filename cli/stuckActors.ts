@@ -21,7 +21,7 @@ export interface StuckActors {
   readonly hasLostData?: true;
 }
 
-/** The timeout is long because a scan can block a process of release 0.9 or earlier for seconds. */
+/** The timeout is long because a process may have to read its dead letters first. */
 const letterRequestOptions = { timeoutMs: 15_000 };
 
 const queryCounts = async (

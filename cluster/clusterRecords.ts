@@ -188,7 +188,6 @@ export class ClusterRecords {
   }
 }
 
-/** Releases before 0.7 create and delete `<record>.lock`, so this file has another name. */
 const lockPathOf = (recordFile: string): string => recordFile.replace(/\.json$/, '.running');
 
 const acquireIfSupported = (lockPath: string): FileLock | 'held' | 'unsupported' => {

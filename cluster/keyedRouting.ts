@@ -52,7 +52,7 @@ const resolve = async (connection: Connection, text: string): Promise<Resolution
 const chooseProcess = async ({ isApplication, ...connection }: Connection, name: string): Promise<Resolution> => {
   const { actors, silentNames } = await findActors(connection, name);
   const [first] = actors;
-  // The storage is unknown before the first start, and in releases up to 0.6. A cluster's nodes are one application.
+  // The storage is unknown before the first start. A cluster's nodes are one application.
   const sharesActorsWithFirst = ({ id, storageId }: TreeNode): boolean =>
     storageId === undefined || first.storageId === undefined
       ? !isApplication || id === first.id

@@ -2,7 +2,7 @@
  * The JSON events that nodes publish for clients in any language. NATS permissions, docs/subjects.md and
  * docs/asyncapi.yaml are derived from this table. Nodes never act on these events, because they are not signed.
  *
- * Events are ordinary broadcasts (`say`), so servers that still have the permissions of an earlier version pass them on.
+ * Events are ordinary broadcasts (`say`), so they need no permissions of their own.
  *
  * An epoch is a numbered interval of cluster time. A validator is a node that can become the leader, and it is in
  * holdover while it advances epochs on its own clock. `matId` is the ID of an admission token.

@@ -34,10 +34,7 @@ const placementSchema = z.object({
 });
 export type Placement = z.infer<typeof placementSchema>;
 
-/**
- * The result of one health check. `ok` and `unknown` results use `detail` instead of `reason`, because versions up to
- * 0.4 treat every `reason` as a problem.
- */
+/** The result of one health check. `ok` and `unknown` results use `detail`, because a `reason` means a problem. */
 export const healthCheckSchema = z.object({
   name: z.string(),
   ready: z.boolean(),
@@ -121,7 +118,7 @@ export const isCoreComponent = (component: ComponentHealth): component is z.infe
   coreComponentNames.some((name) => name === component.name);
 
 /**
- * The health report of a node's local API. Optional components have their own field, because clients of version 0.5
+ * The health report of a node's local API. Optional components have their own field, because clients of version 0.10
  * reject unknown names in `components`.
  */
 export const localHealthReportSchema = healthReportSchema.extend({

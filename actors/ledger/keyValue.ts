@@ -1,7 +1,7 @@
 /**
  * The state machine for chains whose payloads are deltas of a key-value state, such as the cluster's own ledger. A
  * small state is held in memory. For a large state, memory holds only the disk locations of the entries, so memory use
- * stays flat and write amplification is low. Trade-off: version 0.2 cannot read a large state.
+ * stays flat and write amplification is low.
  *
  * Keys are grouped into buckets, whose hashes are the leaves of the state's Merkle tree. A large bucket is split into
  * pieces, each of which is one store entry, and a directory lists them. A frozen state is a read-only copy from which
@@ -20,7 +20,7 @@ import type { FrozenState, StateMachine } from './chain.ts';
 import { LocalFaultError } from './errors.ts';
 import { ByteCache } from './sync/byteCache.ts';
 
-/** A state up to this size is stored as one entry per bucket, which version 0.2 can read. */
+/** A state up to this size is stored as one entry per bucket. */
 const smallStateBytesMax = 4_194_304;
 /** A bucket up to this size is stored as one entry, whatever the size of the state. */
 const smallBucketBytesMax = 16_384;

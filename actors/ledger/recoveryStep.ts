@@ -10,7 +10,6 @@ import { ValidatorSet } from '../../protocol/ledger/certificate.ts';
 import {
   ledgerValidatorsOf,
   needsRecovery,
-  RecoveryError,
   type RecoveryFields,
   validatorsWithKeys,
 } from '../../protocol/ledger/recovery.ts';
@@ -32,10 +31,7 @@ export type RecoveryStep =
   | { readonly type: 'authorise'; readonly plan: RecoveryPlan; readonly survivors: Survivors }
   | { readonly type: 'done'; readonly height: number };
 
-/**
- * Returns the status of a validator that is voting, or the reason why it is not ready.
- * @throws RecoveryError if it runs version 0.5 or earlier, which could not verify the recovered chain
- */
+/** Returns the status of a validator that is voting, or the reason why it is not ready. */
 const fetchReadyStatus = async (bus: Bus, name: string): Promise<LedgerStatus | string> => {
   let status: LedgerStatus;
   try {
@@ -44,7 +40,6 @@ const fetchReadyStatus = async (bus: Bus, name: string): Promise<LedgerStatus | 
     if (!(error instanceof IsochronError)) throw error;
     return `${name} is not responding (${error.code}); start it, or remove it from the membership`;
   }
-  if (status.nextSet === undefined) throw new RecoveryError(`${name} runs an earlier release; upgrade it first`);
   return status.votes ? status : `${name} is not voting (${status.reason ?? status.state})`;
 };
 

@@ -3,8 +3,7 @@
  * A newer snapshot is persisted before anything acts on it, so that a crash cannot bring back an older one.
  *
  * Stored format: the entry `membership.snapshot` holds the signed envelope, which version 0.1 did not store. If it is
- * missing or older than `membership.json`, that file is used. Version 0.1 ignores the fields `revoked`, `rank_max`,
- * `generation`, `logins`, `token_shares` (later with `routes`) and `settings`.
+ * missing or older than `membership.json`, that file is used.
  */
 import { type Envelope, envelopeSchema } from '../../protocol/membership/envelope.ts';
 import { assertExtendsSnapshot, compareSnapshots, isSuccessor } from '../../protocol/membership/successor.ts';

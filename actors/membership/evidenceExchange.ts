@@ -74,19 +74,3 @@ export const acceptEvidenceOffer = (world: NodeActorWorld, source: string, summa
     .finally(() => activeSources.delete(source));
   return true;
 };
-
-/**
- * Devices up to 0.8 discard their membership for a newer one, so it is fetched before they receive the rebuilt one.
- * Returns undefined if there is nothing to wait for.
- */
-export const collectEvidence = (world: NodeActorWorld, name: string): Promise<void> | undefined => {
-  const current = rebuiltSnapshot(world);
-  if (current === undefined || indexedMembers(current).byName(name)?.role !== 'device') return undefined;
-  const collect = async (): Promise<void> => {
-    const { snapshot: summary } = await askVerb(world.bus, name, 'membership.status', { brief: true });
-    if (summary === null || !isWantedEvidence(world, summary)) return;
-    receiveEvidence(world, (await askVerb(world.bus, name, 'membership.get', {})).envelope);
-  };
-  // The caller may be an application with the device's login, whose node is not running.
-  return collect().catch(ignoreIsochronError);
-};

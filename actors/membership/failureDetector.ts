@@ -213,7 +213,7 @@ export class FailureDetector {
         peers.requestPing(name);
         break;
       default:
-        // A node of version 0.1 does not support the ping, but its error reply shows that it is alive.
+        // Any other error is a reply, which shows that the node is alive.
         peers.recordResponse(name, 0, clocks);
         peers.recordPingReply(name, undefined, clocks);
     }

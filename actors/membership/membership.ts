@@ -20,8 +20,8 @@
  * - Its ledger vote, from the next block (`nextSet` in actors/ledger/content.ts).
  * - The storage key for share deliveries. The others re-encrypt the shares (actors/delivery/keys.ts).
  *
- * While nodes before version 0.4 are running, the token key and route secret remain until `mat redeal`. The member's
- * keys are revoked permanently. For a validator, `remove` does that after the handover of its data, and `revoke` at once.
+ * The member's keys are revoked permanently. For a validator, `remove` does that after the handover of its data, and
+ * `revoke` at once.
  *
  * The removed node's own service endpoint stays open, but no longer gets time, keys or tokens from the cluster.
  */
@@ -50,7 +50,7 @@ import {
   type SignedSnapshot,
 } from './currentSnapshot.ts';
 import { lastConnectedAtMs, takeStopReasonChange, tryResume } from './duplicateNodes.ts';
-import { acceptEvidenceOffer, collectEvidence, findEvidence, offerEvidence } from './evidenceExchange.ts';
+import { acceptEvidenceOffer, findEvidence, offerEvidence } from './evidenceExchange.ts';
 import { recordRejection } from './expiredSnapshots.ts';
 import {
   fetchOfferedSnapshot,
@@ -102,11 +102,7 @@ export const membership = defineNodeActor({
   ],
 
   answers: (world): AnswersOf<typeof membershipMachine> => ({
-    'membership.get': (_, { from, payload }) => {
-      const serve = () => serveEnvelope(world, payload);
-      const isEarlierRelease = payload.range === undefined;
-      return (isEarlierRelease ? collectEvidence(world, from)?.then(serve) : undefined) ?? serve();
-    },
+    'membership.get': (_, { payload }) => serveEnvelope(world, payload),
     'membership.status': ({ context }, { payload }) => {
       const build = (): Status => buildStatus(world, context.snapshot, context.reason, payload.brief === true);
       const needsCount = world.identity.role === 'device' && context.snapshot !== null && payload.brief !== true;
@@ -316,10 +312,7 @@ const gossipTargets = ({ identity, random }: NodeActorWorld, names: readonly str
     .filter((name) => name !== identity.name);
 };
 
-/**
- * Offers a snapshot to a node. A missing reply is harmless: the node is down, or runs version 0.1, which lacks the
- * request.
- */
+/** Offers a snapshot to a node. A missing reply is harmless, because it means that the node is down. */
 const offerSnapshotTo = (world: NodeActorWorld, name: string, { snapshot }: SignedSnapshot): void =>
   void askVerb(world.bus, name, 'membership.offer', snapshotSummaryOf(snapshot)).catch(ignoreIsochronError);
 

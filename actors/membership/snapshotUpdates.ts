@@ -7,7 +7,7 @@ import type { BusRequest } from '../../bus/bus.ts';
 import { downloadMembership, type TransferLink, type TransferProgress } from '../../bus/membershipTransfer.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { mayBeNewer, type SnapshotSummary } from '../../protocol/membership/successor.ts';
-import { extensionFields, type Snapshot } from '../../protocol/membership/types.ts';
+import { baseFields, extensionFields, type Snapshot } from '../../protocol/membership/types.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { audit } from '../../runtime/observability/audit.ts';
 import type { Log } from '../../runtime/world/world.ts';
@@ -48,7 +48,7 @@ export const handlePush = (
     const isAdopted = adoptSnapshot(payload.envelope, 'admin');
     const seq = getCurrentSnapshot()?.seq ?? 0;
     log.info('apply_snapshot_push', { from, seq, taken: isAdopted });
-    return { taken: isAdopted, seq, knows: extensionFields };
+    return { taken: isAdopted, seq, knows: [...baseFields, ...extensionFields] };
   } catch (error) {
     const code = error instanceof IsochronError ? error.code : 'INTERNAL';
     log.warn('refuse_snapshot_push', { from, code, reason: error instanceof Error ? error.message : '' });

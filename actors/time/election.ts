@@ -218,13 +218,13 @@ const reviewLeadership = async (world: NodeActorWorld, leadership: Leadership, f
   });
 };
 
-/** Returns a validator that can do more of the leader's job. Releases up to 0.6 do not say, and count as fit. */
+/** Returns a validator that can do more of the leader's job. */
 const findFitterValidator = async (world: NodeActorWorld, ownFitness: Fitness): Promise<string | undefined> => {
   if (ownFitness === 'full') return undefined;
   const names = otherValidators(world).map(({ name }) => name);
   const replies = await pollElections(world, names);
   const isFitter = (reply: ElectionReply | undefined): boolean =>
-    reply !== undefined && fitnessLevels.indexOf(reply.fitness ?? 'full') > fitnessLevels.indexOf(ownFitness);
+    reply !== undefined && fitnessLevels.indexOf(reply.fitness) > fitnessLevels.indexOf(ownFitness);
   return names[replies.findIndex(isFitter)];
 };
 

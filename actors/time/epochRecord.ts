@@ -2,8 +2,8 @@
  * The stored epoch record, and the time that it lets a node rely on before it is synchronised.
  *
  * Stored format: the entry `epoch.record` is `{ epoch, term, seq, timeMs, wallMs }`, where the last two fields are the
- * cluster time and the system clock at the moment of the write. Releases up to 0.6 neither write nor read them. A device
- * that has followed a rebuild adds `rebuild`, which releases up to 0.9 neither write nor read.
+ * cluster time and the system clock at the moment of the write. Records up to release 0.6 lack them. A device
+ * that has followed a rebuild adds `rebuild`.
  */
 import type { EpochRecord } from '../../machines/epoch.ts';
 import type { KnownTime } from '../../protocol/validity.ts';

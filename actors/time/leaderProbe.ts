@@ -52,7 +52,7 @@ export class LeaderProbe {
     return nowMs >= this.#unstableUntilMs;
   }
 
-  /** Finds out whether the absence was a false alarm. Versions up to 0.6 report no uptime, so theirs counts as one. */
+  /** Finds out whether the absence was a false alarm. */
   async #watchReturn(name: string, absentAtMs: number): Promise<void> {
     const { clock, config } = this.#world;
     const { electionTimeoutMs, heartbeatIntervalMs, holdDownMs } = config.parameters;
@@ -63,7 +63,7 @@ export class LeaderProbe {
     if (reply === undefined) return;
     // A supervisor may have started the new process between the last heartbeat and the probe.
     const restartedUptimeMsMax = clock.elapsed() - absentAtMs + 2 * heartbeatIntervalMs;
-    if ((reply.uptimeMs ?? Number.POSITIVE_INFINITY) > restartedUptimeMsMax)
+    if (reply.uptimeMs > restartedUptimeMsMax)
       this.#unstableUntilMs = clock.elapsed() + stablePeriodFactor * holdDownMs;
   }
 }

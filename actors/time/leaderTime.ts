@@ -38,15 +38,15 @@ export const polledClocks = memo('election.clocks', (): readonly PolledClock[] =
 /** The devices that have already moved the cluster time. */
 const followedDevices = memo('epoch.followedDevices', () => new Set<string>());
 
-/** The clocks of a node at this moment. Releases up to 0.6 report only their epoch. */
+/** The clocks of a node at this moment. */
 interface NodeClocks extends Pick<Member, 'name' | 'role'> {
   readonly epoch: number;
   /** Whether the node has known the cluster time since it started. */
   readonly isRunning: boolean;
   /** The node's system clock. */
-  readonly wallMs: number | undefined;
+  readonly wallMs: number;
   /** The earliest cluster time with which the node could safely lead. */
-  readonly earliestMs: number | undefined;
+  readonly earliestMs: number;
 }
 
 export interface LeaderTime {
@@ -62,8 +62,8 @@ const readClocks = (world: NodeActorWorld): readonly NodeClocks[] => {
   const peers = polledClocks.of(world).flatMap(({ member: { name, role }, reply, atMs }): NodeClocks[] => {
     const ageMs = clock.elapsed() - atMs;
     if (ageMs > electionTimeoutMs + 2 * answerTimeoutMs) return [];
-    const wallMs = reply.clocks && reply.clocks.systemMs + ageMs;
-    const earliestMs = reply.clocks && reply.clocks.earliestMs + ageMs;
+    const wallMs = reply.clocks.systemMs + ageMs;
+    const earliestMs = reply.clocks.earliestMs + ageMs;
     return [{ name, role, epoch: reply.epoch, isRunning: reply.toleratedEpochs.length > 0, wallMs, earliestMs }];
   });
   const own = { epoch: epochRecord.of(world).epoch, isRunning: isClockRunning(world), wallMs: clock.now() };
@@ -73,22 +73,22 @@ const readClocks = (world: NodeActorWorld): readonly NodeClocks[] => {
 const isValidator = ({ role }: NodeClocks): boolean => role === 'validator';
 
 const agreeingWith = (nodes: readonly NodeClocks[], timeMs: number, toleranceMs: number): readonly NodeClocks[] =>
-  nodes.filter(({ wallMs }) => wallMs !== undefined && Math.abs(wallMs - timeMs) <= toleranceMs);
+  nodes.filter(({ wallMs }) => Math.abs(wallMs - timeMs) <= toleranceMs);
 
 /** Applies the first rule: continues a running cluster clock, or resumes at a safe time after a cold start. */
 const continuedTime = (world: NodeActorWorld, validators: readonly NodeClocks[]): number => {
   const ownMs = earliestTime(world);
   if (isClockRunning(world)) return ownMs;
-  const runningTimesMs = validators.flatMap(({ isRunning, earliestMs }) => (isRunning ? (earliestMs ?? []) : []));
+  const runningTimesMs = validators.flatMap(({ isRunning, earliestMs }) => (isRunning ? earliestMs : []));
   if (runningTimesMs.length > 0) {
     const runningMs = Math.max(...runningTimesMs);
     return isTimeUsed(world, runningMs) ? ownMs : runningMs;
   }
-  const floorMs = Math.max(...validators.flatMap(({ earliestMs }) => earliestMs ?? []));
+  const floorMs = Math.max(...validators.map(({ earliestMs }) => earliestMs));
   const isSoleValidator = world.facts.get(membersFact)?.validators.length === 1;
   const limitMs = isSoleValidator ? Number.POSITIVE_INFINITY : floorMs + allowedClockStepMs(world, floorMs);
   const plausibleMs = validators
-    .flatMap(({ wallMs }) => wallMs ?? [])
+    .map(({ wallMs }) => wallMs)
     .find((wallMs) => wallMs >= floorMs - clockAgreementMs && wallMs <= limitMs);
   return Math.max(floorMs, plausibleMs ?? floorMs);
 };
@@ -97,7 +97,7 @@ const continuedTime = (world: NodeActorWorld, validators: readonly NodeClocks[])
 const findAgreedTime = (world: NodeActorWorld, nodes: readonly NodeClocks[], nowMs: number): LeaderTime | undefined => {
   const opponentCount = agreeingWith(nodes, nowMs, allowedClockStepMs(world, nowMs)).length;
   for (const { wallMs } of nodes.filter(isValidator)) {
-    if (wallMs === undefined || wallMs <= nowMs + allowedClockStepMs(world, nowMs)) continue;
+    if (wallMs <= nowMs + allowedClockStepMs(world, nowMs)) continue;
     const witnesses = agreeingWith(nodes, wallMs, clockAgreementMs).map(({ name }) => name);
     if (witnesses.length > Math.max(1, opponentCount)) return { timeMs: wallMs, witnesses };
   }
@@ -107,9 +107,7 @@ const findAgreedTime = (world: NodeActorWorld, nodes: readonly NodeClocks[], now
 /** Checks whether a validator's system clock is so far ahead that the second rule depends on the devices' clocks. */
 export const needsWitnesses = (world: NodeActorWorld, clocks: readonly PolledClock[]): boolean => {
   const nowMs = earliestTime(world);
-  const peerTimesMs = clocks.flatMap(({ member, reply }) =>
-    member.role === 'validator' ? (reply.clocks?.systemMs ?? []) : [],
-  );
+  const peerTimesMs = clocks.flatMap(({ member, reply }) => (member.role === 'validator' ? reply.clocks.systemMs : []));
   return Math.max(world.clock.now(), ...peerTimesMs) > nowMs + allowedClockStepMs(world, nowMs);
 };
 

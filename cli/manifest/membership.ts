@@ -185,7 +185,7 @@ const matSubcommands = [
     summary: 'rotate the key that signs tokens',
     description:
       'Generates a new group key, distributes its shares to the validators, rotates the nats-server route secret, and lists any nodes that must be restarted. It requires keys/admin.nk. If keys/system.nk is also present, it renews the administrator authorisation for a year. On a terminal it asks for confirmation.',
-    json: '{cluster, dir, seq, groupKey, threshold, thresholdBefore, validators, overlapMs, restart, running, nodes}',
+    json: '{cluster, dir, seq, groupKey, threshold, thresholdBefore, validators, overlapMs, running, nodes}',
     args: [{ name: 'dir', summary: 'the cluster directory' }],
     options: [
       {

@@ -73,12 +73,6 @@ export const storageCheck = (step: PlacementStep, observation: Observation, isCo
       return leaderlessCheck(observation);
     case 'waitForMembership':
       return pendingStorageCheck;
-    case 'waitForUpgrade':
-      // The check passes, so that it does not hold up a rolling upgrade.
-      return {
-        ...ok(),
-        warning: `stored data gains no replicas and does not move until you upgrade ${formatNameList(step.validators)}; run: isochron upgrade`,
-      };
     case 'waitForJoin':
       return isConfirmed || members.some(({ state }) => state === 'waiting')
         ? joiningCheck(step.validator)

@@ -3,8 +3,7 @@
  * single server, and each validator's `server.json`, which holds the operator's public key and the route secret.
  *
  * The route secret authenticates the nats-servers to each other. A removed validator knows the old one, so the
- * membership carries a new one in its `tokenShares` field, encrypted for each remaining validator. It is also written
- * to the files, because releases 0.1 to 0.3 do not read it from the membership.
+ * membership carries a new one in its `tokenShares` field, encrypted for each remaining validator.
  */
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';

@@ -72,8 +72,8 @@ export interface SignedMembership extends VerifiedMembership {
   readonly warnings?: readonly string[];
 }
 
-/** New NATS keys for the operator and the viewer, and optionally for `isochron up`. */
-export type LoginKeys = { readonly [Role in keyof Logins]: Nkey };
+/** New NATS keys for the operator, the viewer and `isochron up`. */
+export type LoginKeys = Readonly<Record<keyof Logins, Nkey>>;
 
 interface SigningRequest extends CertificateOptions {
   readonly files: ClusterFiles;
@@ -150,7 +150,7 @@ export const signNextMembership = (request: SigningRequest, change: Partial<Snap
     hasNewCa: certificates.hasNewCa === true,
     warnings: certificates.warnings,
     routeSecret: tokenKey?.routeSecret,
-    hostSeed: userKeys?.host?.seed,
+    hostSeed: userKeys?.host.seed,
   };
 };
 
@@ -194,17 +194,15 @@ const credentialFields = (
 ): Partial<SnapshotFields> => {
   if (userKeys === undefined) return {};
   const { logins, revoked = [] } = currentMembership.snapshot;
-  const { host: currentHostKey, ...currentUserKeys } = logins ?? {};
   const hostFile = clusterPaths(files.dir).key('host');
-  const hostKeys = [currentHostKey ?? [], existsSync(hostFile) ? readNkey(hostFile).publicKey : []].flat();
   const replacedKeys = [
-    ...Object.values<string>(currentUserKeys),
+    ...Object.values<string>({ ...logins }),
     ...Object.values(readLoginPublicKeys(files.dir)),
-    ...(userKeys.host === undefined ? [] : hostKeys),
+    ...(existsSync(hostFile) ? [readNkey(hostFile).publicKey] : []),
   ];
-  const host = userKeys.host?.publicKey ?? currentHostKey;
+  const { host, operator, viewer } = userKeys;
   return {
-    logins: { operator: userKeys.operator.publicKey, viewer: userKeys.viewer.publicKey, ...(host && { host }) },
+    logins: { operator: operator.publicKey, viewer: viewer.publicKey, host: host.publicKey },
     revoked: [...new Set([...(change.revoked ?? revoked), ...replacedKeys])],
   };
 };
@@ -222,7 +220,7 @@ const prepareCredentialFiles = (dir: string, userKeys: LoginKeys | undefined): r
       : [secretFile(formerOperator, readText(key('operator')))]),
     secretFile(key('operator'), `${operator.seed}\n`),
     secretFile(key('viewer'), `${viewer.seed}\n`),
-    ...(host === undefined ? [] : [secretFile(key('host'), `${host.seed}\n`)]),
+    secretFile(key('host'), `${host.seed}\n`),
   ];
 };
 

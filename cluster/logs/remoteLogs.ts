@@ -25,7 +25,7 @@ export class RemoteLogs {
 
   /**
    * Fetches the lines written since the last call.
-   * @returns the nodes that did not reply or run release 0.1, which does not support this
+   * @returns the nodes that did not reply
    */
   async fetch(): Promise<readonly string[]> {
     const didReply = await Promise.all([...this.#nextLineByNode.keys()].map((name) => this.#fetchFromNode(name)));

@@ -9,13 +9,7 @@ import { downloadMembership, fetchMembershipHash, type TransferLink } from '../.
 import { toHex } from '../../protocol/bytes.ts';
 import { IsochronError, ignoreIsochronError } from '../../protocol/errors.ts';
 import { compareSnapshots, diffMemberships } from '../../protocol/membership/successor.ts';
-import {
-  type ExtensionField,
-  extensionFields,
-  type Member,
-  type Snapshot,
-  validatorNamesOf,
-} from '../../protocol/membership/types.ts';
+import { extensionFields, type Member, type Snapshot, validatorNamesOf } from '../../protocol/membership/types.ts';
 import { issuerClockSkewMs, type SnapshotExpectations, verifySnapshot } from '../../protocol/membership/verify.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { pollUntil } from '../../timing/waiting.ts';
@@ -125,8 +119,8 @@ export interface PushResult {
   readonly taken: boolean;
   /** Why the snapshot was not accepted. Null if it was accepted or was already current. */
   readonly error: { readonly code: string; readonly message: string } | null;
-  /** The membership fields that the node's version ignores. */
-  readonly ignores?: readonly ExtensionField[];
+  /** Whether the node replied that its release lacks one of the `extensionFields`. */
+  readonly isOutdated?: boolean;
 }
 
 export interface MembershipPush {
@@ -144,7 +138,7 @@ export const pushToNode = async (
   timeoutMs = replyTimeoutMs,
 ): Promise<PushResult> => {
   try {
-    const { taken: isAccepted, knows: supportedFields = [] } = await askVerb(
+    const { taken: isAccepted, knows: supportedFields } = await askVerb(
       bus,
       node,
       'membership.push',
@@ -158,29 +152,13 @@ export const pushToNode = async (
       node,
       taken: isAccepted,
       error: null,
-      ignores: extensionFields.filter((field) => !supportedFields.includes(field)),
+      isOutdated: extensionFields.some((field) => !supportedFields.includes(field)),
     };
   } catch (error) {
     if (!(error instanceof IsochronError)) throw error;
     const { code, message } = error;
-    if (code !== 'UNKNOWN_VERB') return { node, taken: false, error: { code, message } };
-    const remedy = 'runs version 0.1.0: restart it with this version, then apply the change with isochron upgrade';
-    return { node, taken: false, error: { code, message: remedy }, ignores: extensionFields };
+    return { node, taken: false, error: { code, message } };
   }
-};
-
-/** Lists the processes (validators and `host`) whose release is too old to support this membership field. */
-export const listOutdatedNodes = async (
-  bus: Requester,
-  { envelope, snapshot }: VerifiedMembership,
-  sender: string,
-  changedField: ExtensionField,
-): Promise<readonly string[]> => {
-  const validators = validatorNamesOf(snapshot);
-  const results = await Promise.all(
-    ['host', ...validators].map((name) => pushToNode(bus, name, { envelope, by: sender })),
-  );
-  return results.flatMap(({ ignores: ignoredFields, node }) => (ignoredFields?.includes(changedField) ? [node] : []));
 };
 
 /** The context of a validator's `mat` actor, which issues admission tokens. */

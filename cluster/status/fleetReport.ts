@@ -17,7 +17,7 @@ export class FleetReport {
     this.#omitted = omitted;
   }
 
-  /** The report says nothing about the members of another version. Validators up to 0.8 do not name theirs. */
+  /** The report says nothing about the members of another version. */
   get membershipHash(): string | undefined {
     return this.#omitted?.membership;
   }

@@ -97,7 +97,7 @@ export const showLogFix = (node: string, advice = 'look for the cause in the log
 
 export const startChildFix = (id: string): Fix => ({ advice: 'start it', command: ['start', id] });
 
-/** The fallback for checks that include no fix, such as all checks from releases up to 0.4. */
+/** The fallback for checks that include no fix. */
 const defaultFix = (check: string, node: string): Fix => {
   if (check.startsWith(duplicateNameCheckPrefix))
     return {
@@ -190,7 +190,7 @@ const statusWithoutFindings = (
     return { status: 'unknown', detail: `${pendingReport.reporter}: ${pendingReport.detail ?? 'no result'}` };
   const missingNodes = requiredNodes.filter(({ name }) => !reports.some(({ reporter }) => reporter === name));
   if (missingNodes.length > 0) {
-    const hint = missingNodes.some(isResponding) ? ', which may be starting, stopping or on an earlier release' : '';
+    const hint = missingNodes.some(isResponding) ? ', which may be starting or stopping' : '';
     return {
       status: 'unknown',
       detail: `no report from ${formatNameList(missingNodes.map(({ name }) => name))}${hint}`,

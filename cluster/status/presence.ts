@@ -56,7 +56,7 @@ export const gatherPresence = async ({
   const validators = nodes.filter(({ role }) => role === 'validator');
   const replies = await Promise.all(
     validators.slice(0, observersMax).map(async ({ name }) => {
-      // An unreachable node, or one running version 0.1, provides no view.
+      // An unreachable node provides no view.
       const { value: status } = await settleRequest(askVerb(bus, name, 'presence.status', {}, { timeoutMs }));
       return { name, status };
     }),

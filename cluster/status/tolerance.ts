@@ -76,8 +76,7 @@ export const failuresText = ({ failures }: Tolerance): string =>
   `machine failures: ${serviceNames.map((name) => `${name} ${failures[name] ?? 'unknown'}`).join(', ')}`;
 
 export const copiesText = ({ copies }: Tolerance): string => {
-  if (copies === null)
-    return 'unknown: no validator has reported where the data is. Up to release 0.7, only the validators that init created store it, possibly on one disk; check with: isochron upgrade --check';
+  if (copies === null) return 'unknown: no validator has reported where the data is';
   if (copies === 0) return 'some stored data is on no validator that responds';
   return copies === 1
     ? 'some stored data is on only one running machine'

@@ -146,10 +146,7 @@ export const ledgerStatusSchema = z.object({
   peers: z.int(),
   reason: z.string().nullable().describe('Error code of the failure that caused the current backoff.'),
   votes: z.boolean().describe('Whether this validator is currently voting.'),
-  hasVoted: z
-    .boolean()
-    .optional()
-    .describe('Whether the store holds a commit vote. False after the store was lost. Absent up to version 0.6.'),
+  hasVoted: z.boolean().describe('Whether the store holds a commit vote. False after the store was lost.'),
   hash: hex(32).nullable().describe('Hash of the last block.'),
   progress: syncProgressSchema,
   nextSet: z
@@ -158,8 +155,8 @@ export const ledgerStatusSchema = z.object({
       keys: z.array(hex(32)),
       needsRecovery: z.boolean().describe('Whether the membership has too few of these keys for a quorum.'),
     })
-    .nullish()
-    .describe('The validator set that votes on the next block. Null until it is known, and absent up to version 0.5.'),
+    .nullable()
+    .describe('The validator set that votes on the next block. Null until it is known.'),
 });
 export type LedgerStatus = z.infer<typeof ledgerStatusSchema>;
 

@@ -102,31 +102,13 @@ const memberSchema = z.object({
 export type MemberJson = z.infer<typeof memberSchema>;
 
 /**
- * Membership fields that older nodes may ignore. A node lists those it supports in its reply to `membership.push`.
- * `revocation` means that the node also ends the keys and tokens of revoked members, which nodes up to 0.6 do not.
- * `host_login` is the field `host` of `logins`. `storage` means that replicas follow the membership, which they do
- * not up to 0.7. `ca` means that the node stops trusting a replaced CA, which nodes up to 0.8 do not. `binding`
- * means that the node can take its parameters from the membership, which nodes up to 0.10 cannot.
+ * The membership fields that the previous release ignores. A node lists those it supports in its reply to
+ * `membership.push`. `binding` means that the node takes its parameters from the membership, which 0.10 cannot.
  */
-export type ExtensionField =
-  | 'logins'
-  | 'token_shares'
-  | 'routes'
-  | 'revocation'
-  | 'host_login'
-  | 'storage'
-  | 'ca'
-  | 'binding';
-export const extensionFields: ExtensionField[] = [
-  'logins',
-  'token_shares',
-  'routes',
-  'revocation',
-  'host_login',
-  'storage',
-  'ca',
-  'binding',
-];
+export const extensionFields = ['binding'];
+
+/** Every supported release has these fields. They are listed too, because 0.10 refuses changes to a node without them. */
+export const baseFields = ['logins', 'token_shares', 'routes', 'revocation', 'host_login', 'storage', 'ca'];
 
 /** The snapshot payload. Unknown fields are ignored for forward compatibility. */
 export const snapshotSchema = z.object({

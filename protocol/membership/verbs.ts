@@ -35,7 +35,7 @@ export const membershipMethods = {
       range: z
         .object({ offset: z.int().min(0), length: z.int().min(1) })
         .optional()
-        .describe("Requests only these characters of the envelope's JSON text. Versions up to 0.8 ignore it."),
+        .describe("Requests only these characters of the envelope's JSON text."),
       hash: summaryFields.hash
         .optional()
         .describe('Requests this membership instead, if the node has retained it after a rebuild.'),
@@ -91,10 +91,7 @@ export const membershipMethods = {
     reply: z.object({
       taken: z.boolean().describe('False if the node already had this snapshot.'),
       seq: z.int(),
-      knows: z
-        .array(z.string().max(32))
-        .optional()
-        .describe('The optional membership fields that this node supports. Absent in version 0.1.'),
+      knows: z.array(z.string().max(32)).describe('The optional membership fields that this node supports.'),
     }),
     askedBy: allRoles,
     answeredBy: supervisingRoles,
@@ -195,8 +192,8 @@ export const presenceMethods = {
         .boolean()
         .optional()
         .describe('Whether the caller replied to the `back` ping. Absent if that could not be determined.'),
-      machine: machineSchema.optional().describe('Absent in version 0.1.'),
-      condition: conditionSchema.optional().describe('Sent by devices after version 0.8.'),
+      machine: machineSchema.optional().describe('Describes the machine, to detect a duplicate node name.'),
+      condition: conditionSchema.optional().describe('Sent only by devices.'),
     }),
     askedBy: nodeRoles,
     answeredBy: nodeRoles,

@@ -44,9 +44,9 @@ const issueTokenRequestSchema = z
 
 const keysReplySchema = keyMaterialReplySchema.omit({ sealed: true, sealerKey: true, planDigest: true }).extend({
   ...mapKeySecrets(({ bytes, description }) => hex(bytes).describe(description)),
-  channel: keyMaterialReplySchema.shape.channel
-    .optional()
-    .describe('Source of the channel bits. The `test` source is not secret. Absent in replies from older versions.'),
+  channel: keyMaterialReplySchema.shape.channel.describe(
+    'Source of the channel bits. The `test` source is not secret.',
+  ),
 });
 export type ServiceKeys = z.infer<typeof keysReplySchema>;
 

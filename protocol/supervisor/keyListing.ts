@@ -1,4 +1,4 @@
-/** How the CLI and the web UI call `actor.keys`, on a process of any release. */
+/** How the CLI and the web UI call `actor.keys`. */
 import type { VerbReply, VerbRequest } from '../verbs.ts';
 
 type Request = VerbRequest<'actor.keys'>;
@@ -6,7 +6,7 @@ type Reply = VerbReply<'actor.keys'>;
 
 /** How often a process reports the progress of a scan. */
 const progressIntervalMs = 1_000;
-/** The timeout is long because releases up to 0.9 report no progress, and reply only when their scan has finished. */
+/** The timeout is long because a reply with details reads the records of a whole page. */
 const requestOptions = { timeoutMs: 15_000 };
 
 /**
@@ -25,6 +25,3 @@ export const listKeysAfterScan = async (
     onProgress(reply.scanning.read);
   }
 };
-
-/** Returns the `after` of the next page. Releases up to 0.9 send no cursor, and expect the last key. */
-export const nextPageAfter = ({ next, keys }: Reply): string | undefined => next ?? keys.at(-1);

@@ -34,7 +34,7 @@ interface ResendReply {
   readonly ignoredFields?: readonly string[] | undefined;
 }
 
-/** Describes what became of a resent dead letter. Releases up to 0.7 reply with only an outcome and a reason. */
+/** Describes what became of a resent dead letter. */
 export const resendText = (reply: ResendReply): string => {
   const names = reply.ignoredFields?.map((name) => `'${name}'`).join(', ');
   // The note comes first, because the outcome can end with a stack trace, which is cut off.

@@ -168,7 +168,7 @@ const workItemSchema = z.object({
 export type WorkItem = Readonly<z.infer<typeof workItemSchema>>;
 
 const pendingWorkSchema = z.object({
-  work: z.array(workItemSchema).optional().describe('All pending work. `timers` and `children` repeat a part of it.'),
+  work: z.array(workItemSchema).describe('All pending work. `timers` and `children` repeat a part of it.'),
   timers: z.array(
     z.object({
       event: z.string().describe('The type of the delayed event.'),

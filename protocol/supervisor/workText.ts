@@ -1,24 +1,9 @@
 /** The wording of pending work, which the CLI and the web UI share. */
-import type { Interruption, PendingWork, WorkItem } from './verbs.ts';
+import type { Interruption, WorkItem } from './verbs.ts';
 import { stateText } from './withoutSchemas.ts';
 
 /** The states of a job that has not ended. Its stored state is `working` in all of them. */
 export const unfinishedJobStates: readonly string[] = ['running', 'retrying', 'waiting', 'delayed', 'working'];
-
-/** Releases up to 0.8 reply with only timers and children. */
-export const workItemsOf = ({ work, timers, children }: PendingWork): readonly WorkItem[] =>
-  work ?? [
-    ...timers.map(({ event, child, dueMs }) => ({ kind: 'timer', name: event, id: child, state: 'waiting', dueMs })),
-    ...children.map(({ id, source, status, value, retry }) => ({
-      kind: value === undefined ? 'task' : 'machine',
-      name: source,
-      id,
-      state: status,
-      value,
-      dueMs: retry?.atMs,
-      failedAttempts: retry?.failures,
-    })),
-  ];
 
 const viewerTimeZone = (): string => new Intl.DateTimeFormat().resolvedOptions().timeZone;
 

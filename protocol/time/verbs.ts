@@ -22,9 +22,8 @@ export const epochReplySchema = z.object({
   lastBeaconMs: z
     .number()
     .nullable()
-    .optional()
     .describe(
-      'Time of the last accepted beacon in cluster time, as Unix ms. Null if the node has not accepted one since it started. Absent in replies from older versions.',
+      'Time of the last accepted beacon in cluster time, as Unix ms. Null if the node has not accepted one since it started.',
     ),
   clocks: z
     .object({
@@ -33,8 +32,7 @@ export const epochReplySchema = z.object({
         .number()
         .describe('The cluster time as Unix ms, or before the first synchronisation, the earliest that it can be.'),
     })
-    .optional()
-    .describe('The evidence from which a new leader chooses the cluster time. Absent in replies from older versions.'),
+    .describe('The evidence from which a new leader chooses the cluster time.'),
 });
 export type EpochReply = z.infer<typeof epochReplySchema>;
 
@@ -72,11 +70,8 @@ export const electionReplySchema = z.object({
     .describe('Time since the last message from the leader, or null if there is no leader.'),
   fitness: z
     .enum(fitnessLevels)
-    .optional()
-    .describe(
-      "How much of a leader's job the validator can do: `time` if it can send beacons but cannot serve keys. Absent in replies from older versions.",
-    ),
-  uptimeMs: z.number().optional().describe("The time since the validator's process started. Absent up to version 0.6."),
+    .describe("How much of a leader's job the validator can do: `time` if it can send beacons but cannot serve keys."),
+  uptimeMs: z.number().describe("The time since the validator's process started."),
 });
 export type ElectionReply = z.infer<typeof electionReplySchema>;
 

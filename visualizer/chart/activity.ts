@@ -42,7 +42,7 @@ export interface ReportedTransition {
   readonly from: string;
   readonly to: readonly string[];
   readonly event?: string;
-  /** The index among the state's transitions for this event. Nodes before 0.4 omit it. */
+  /** The index among the state's transitions for this event. */
   readonly branch?: number | undefined;
 }
 

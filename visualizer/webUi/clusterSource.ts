@@ -1,7 +1,7 @@
 /** The data source for the actors of a cluster, which it inspects over NATS. */
 import { askVerb } from '../../bus/askVerb.ts';
 import type { LogLine } from '../../cluster/status/view.ts';
-import { IsochronError, ignoreIsochronError } from '../../protocol/errors.ts';
+import { ignoreIsochronError } from '../../protocol/errors.ts';
 import type { EventReport, Interruption, PendingWork } from '../../protocol/supervisor/verbs.ts';
 import type { BrowserBus } from './bus.ts';
 import type { ClusterWatch } from './overview/clusterWatch.svelte.ts';
@@ -86,7 +86,7 @@ export class ClusterSource implements ActorDataSource {
     await this.#clusterWatch.firstPoll;
     const [{ actor, definition }, history, snapshotReply] = await Promise.all([
       askVerb(this.#bus, node, 'actor.definition', { id: child }),
-      // Nodes before version 0.5 have no flight recorder and reject the request. A slow link has no capacity for it.
+      // The history is optional, and a slow link has no capacity for it.
       this.#bus.slowDevices.names.has(node) ? undefined : this.#fetchHistory(id).catch(ignoreIsochronError),
       askVerb(this.#bus, node, 'actor.snapshot', { id: child, key }).catch((error: unknown) => ({ error })),
     ]);
@@ -195,13 +195,7 @@ export class ClusterSource implements ActorDataSource {
   async preview(id: string, event: ActorEvent): Promise<EventPreview | undefined> {
     const { node, child, key } = parseActorId(id);
     if (key !== undefined) return undefined;
-    try {
-      return (await this.#bus.ask(node, 'actor.preview', { id: child, event })) as EventPreview;
-    } catch (error) {
-      // Nodes before 0.2 do not support previews.
-      if (error instanceof IsochronError && error.code === 'UNKNOWN_VERB') return undefined;
-      throw error;
-    }
+    return (await this.#bus.ask(node, 'actor.preview', { id: child, event })) as EventPreview;
   }
 
   #fetchHistory(id: string): Promise<HistoryReply> {

@@ -161,8 +161,8 @@ export const verifyReply = <T extends object>(context: SyncContext, reply: PeerR
 };
 
 /**
- * Returns the maximum reply size for a request. A single block may slightly exceed the normal size, and a chunk from
- * version 0.2 may fill a whole message.
+ * Returns the maximum reply size for a request. A single block may slightly exceed the normal size, and a chunk may
+ * fill a whole message.
  */
 const replySizeLimit = ({ want }: SyncPeerRequest): number =>
   want === 'chunk' ? messageBytesMax : replyBytesMax + largeBlockAllowanceBytes;

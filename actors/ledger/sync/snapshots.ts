@@ -174,7 +174,7 @@ export class SnapshotDownload {
   }
 }
 
-/** Fetches the hashes of all buckets. Returns undefined if no peer provides them, as in version 0.2. */
+/** Fetches the hashes of all buckets. Returns undefined if no peer provides them. */
 const fetchBucketHashes = async (context: SyncContext, offer: SnapshotOffer, signal: AbortSignal) => {
   const { height, stateRoot } = offer.proven.header;
   const verify = (bytes: Uint8Array): readonly Uint8Array[] => {

@@ -3,7 +3,6 @@ import { requestForActor } from '../../../cluster/actorRouting.ts';
 import { callerName, connectTarget } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { resolveUnambiguousKeyedAddress } from '../../../cluster/keyedRouting.ts';
-import { IsochronError } from '../../../protocol/errors.ts';
 import { NoStateError } from '../../../runtime/core/errors.ts';
 import type { Arguments } from '../../arguments.ts';
 import { confirmRisk } from '../../confirm.ts';
@@ -33,13 +32,7 @@ export const deleteKeyedActor = async (context: Context, args: Arguments<'stop'>
     'actor.delete',
     request,
     deleteRequestOptions,
-  ).catch((error: unknown) => {
-    // This error has the exit code 4, which a script would take to mean that the actor is already gone.
-    if (!(error instanceof IsochronError) || error.code !== 'UNKNOWN_VERB') throw error;
-    throw new UsageError(
-      `${id} runs an earlier version of Isochron, which does not support --delete, so nothing was deleted; upgrade it, or call system.forget in the application`,
-    );
-  });
+  );
   if (!hadState && deadLetters === 0) throw new NoStateError(id, key);
   const letters = formatCount(deadLetters, 'dead letter');
   context.output.confirmation({ id, key, action: 'delete', done: true, hadState, deadLetters }, () => {

@@ -2,7 +2,7 @@
 
 import { inspect } from 'node:util';
 import { askVerb } from '../../../bus/askVerb.ts';
-import { AskTimeoutError, NoRespondersError } from '../../../bus/errors.ts';
+import { AskTimeoutError } from '../../../bus/errors.ts';
 import {
   type ActorAddress,
   type Connection,
@@ -16,7 +16,7 @@ import { commandOn, connectTarget, type OperatorConnection } from '../../../clus
 import { UnknownIdError } from '../../../cluster/errors.ts';
 import { resolveKeyedAddress } from '../../../cluster/keyedRouting.ts';
 import { applicationRootName, asApplicationRoot } from '../../../cluster/status/view.ts';
-import { errorText, IsochronError, ignoreIsochronError } from '../../../protocol/errors.ts';
+import { errorText, ignoreIsochronError } from '../../../protocol/errors.ts';
 import type { HistoryStep, TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
@@ -188,7 +188,7 @@ const fetchSnapshot = (connection: Connection, address: ActorAddress, key: strin
 /** A long history is stored in many segments, so reading it gets a longer timeout. */
 const historyRequestOptions = { timeoutMs: 10_000 };
 
-/** Returns the history of a keyed actor. It is empty for applications that run 0.3 or earlier. */
+/** Returns the history of a keyed actor. */
 const fetchHistory = async (
   output: Output,
   connection: Connection,
@@ -205,7 +205,7 @@ const fetchHistory = async (
     );
     return history.steps ?? [];
   } catch (error) {
-    // The history is optional: an application may not support the request, and the rest is still worth showing.
+    // The history is optional, and the rest is still worth showing.
     if (error instanceof AskTimeoutError) output.warn(`the history could not be read: ${error.message}`);
     return [];
   }
@@ -225,10 +225,8 @@ const fetchDeadLetters = async (
     const page = await requestForActor(connection, address, 'actor.letters', request, historyRequestOptions);
     return page.total === 0 ? undefined : page;
   } catch (error) {
-    // The rest is still worth showing. Applications that run 0.3 or earlier do not serve this request.
-    const isUnsupported =
-      error instanceof NoRespondersError || (error instanceof IsochronError && error.code === 'UNKNOWN_VERB');
-    if (!isUnsupported) output.warn(`the dead letters could not be read: ${errorText(error)}`);
+    // The rest is still worth showing.
+    output.warn(`the dead letters could not be read: ${errorText(error)}`);
     return undefined;
   }
 };

@@ -1,7 +1,7 @@
 /** The sections of `isochron inspect` that show pending work, each with the command that unblocks it. */
 import type { ActorAddress, Connection } from '../../../cluster/actorRouting.ts';
 import type { PendingWork, WorkItem } from '../../../protocol/supervisor/verbs.ts';
-import { unfinishedJobStates, workItemsOf } from '../../../protocol/supervisor/workText.ts';
+import { unfinishedJobStates } from '../../../protocol/supervisor/workText.ts';
 import { type ProgressContext, requestKeys } from '../../keyListing.ts';
 import type { Paint } from '../../output.ts';
 import { plain } from '../../render/text.ts';
@@ -30,7 +30,7 @@ interface WorkSection {
 
 export const workSectionLines = (section: WorkSection, paint: Paint): readonly string[] => {
   const { pending, jobs, nowMs } = section;
-  const items = jobs?.work ?? (pending === undefined ? [] : workItemsOf(pending));
+  const items = jobs?.work ?? pending?.work ?? [];
   const counts = Object.entries(jobs?.states ?? {}).map(([state, count]) => `${count} ${state}`);
   if (items.length + counts.length === 0) return [];
   return [

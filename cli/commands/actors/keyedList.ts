@@ -4,7 +4,6 @@ import { connectTarget } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { resolveKeyedAddress } from '../../../cluster/keyedRouting.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
-import { nextPageAfter } from '../../../protocol/supervisor/keyListing.ts';
 import { actorsWithWorkMax, stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
@@ -25,7 +24,7 @@ export const listKeyedActors = async (context: Context, name: string, args: Argu
   const filter = parseFilter(args);
   // Scripts read one key per line, so a pipe never gets the table.
   const showsTable = output.interactive;
-  const details = showsTable || output.json || filter.status !== undefined || args.abandoned;
+  const details = showsTable || output.json;
   const connection = await connectTarget(context);
   const address = await resolveKeyedAddress(connection, name, output);
   const { id } = address;
@@ -41,18 +40,11 @@ export const listKeyedActors = async (context: Context, name: string, args: Argu
   let after: string | undefined;
   do {
     const page = await fetchPage(after, pageSizeMax);
-    // Releases up to 0.5 ignore the status filter. That is an error, because a cleanup script would otherwise get the
-    // keys of active actors.
-    if (filter.status !== undefined && page.statuses === undefined)
-      throw new UsageError(`${id} runs an earlier version of Isochron, which does not support --status`);
-    if (args.abandoned && page.abandoned === undefined)
-      throw new UsageError(`${id} runs an earlier version of Isochron, which does not support --abandoned`);
     // The work of jobs is indexed, but that of other actors costs a read each.
     work &&= page.jobStates !== undefined;
-    // The total tells only whether the first page is complete, because listed actors may be deleted meanwhile.
-    after = page.keys.length === page.total && keys.length === 0 ? undefined : nextPageAfter(page);
+    after = page.next;
     keys.push(...page.keys);
-    actors.push(...(page.actors ?? page.keys.map((key) => ({ key, value: null, fields: {} }))));
+    actors.push(...(page.actors ?? []));
   } while (after !== undefined);
   output.result({ actor: id, keys, actors }, () =>
     (showsTable

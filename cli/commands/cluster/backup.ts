@@ -53,7 +53,7 @@ export const backup = async (context: Context, args: Arguments<'backup'>): Promi
 
 const inconsistentBackupWarning = (cluster: string): string =>
   'Warning: the actors did not pause, so their states are from different moments, and a restore may lose or repeat ' +
-  'events between them. Upgrade any process of version 0.5 or earlier, and allow this user to publish to ' +
+  'events between them. Allow this user to publish to ' +
   `iso.v1.${cluster}.keyed.*.hold.`;
 
 /**

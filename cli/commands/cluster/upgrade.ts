@@ -1,7 +1,6 @@
 /** `isochron upgrade` finds out what a cluster is missing for this version, and upgrades it without downtime. */
 
 import { existsSync } from 'node:fs';
-import { askVerb } from '../../../bus/askVerb.ts';
 import { startupOnlySettings } from '../../../bus/nats/serverConfig.ts';
 import { isLoopback, splitServerUrls } from '../../../bus/nats/servers.ts';
 import { commandText } from '../../../cluster/commandText.ts';
@@ -34,7 +33,6 @@ import { fetchValidatorChecks, waitForPlacement } from '../../../cluster/members
 import { findLossyServers } from '../../../cluster/status/servers.ts';
 import { findDeniedMethods, renewPermissions } from '../../../cluster/status/singleServer.ts';
 import { hasOutdatedSyncSetting, inspectClusterStorage } from '../../../cluster/status/storage.ts';
-import { ignoreIsochronError } from '../../../protocol/errors.ts';
 import { validatorNamesOf } from '../../../protocol/membership/types.ts';
 import type { Arguments } from '../../arguments.ts';
 import { confirm } from '../../confirm.ts';
@@ -42,7 +40,7 @@ import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { formatCount } from '../../render/text.ts';
 import { confirmAndApplyMembership, pushResultLines, reportDelivery } from '../membership/signedChange.ts';
-import { loadAdministrator, observeThreshold, rejectIfOutdated, signChange } from '../membership/signing.ts';
+import { loadAdministrator, observeThreshold, signChange } from '../membership/signing.ts';
 import { planParameters } from './upgradeParameters.ts';
 
 interface OutdatedReport {
@@ -200,10 +198,7 @@ const findOutdated = async (
     findDeniedMethods(bus),
     Promise.all(names.map((name) => pushToNode(bus, name, { envelope: currentMembership.envelope, by: callerName() }))),
   ]);
-  const outdatedNodes = new Set([
-    ...pushResults.flatMap(({ ignores: unsupportedFields = [], node }) => (unsupportedFields.length > 0 ? [node] : [])),
-    ...(await findNodesWithoutClocks(connection)),
-  ]);
+  const outdatedNodes = new Set(pushResults.flatMap(({ isOutdated, node }) => (isOutdated ? node : [])));
   const isUnsynced = await hasUnsyncedServer(files, connection);
   // The nodes and servers of `isochron up` are upgraded by restarting it.
   if (record !== undefined && (isUnsynced || outdatedNodes.size > 0)) outdatedNodes.add('host');
@@ -212,15 +207,6 @@ const findOutdated = async (
     earlier: names.filter((name) => outdatedNodes.has(name)),
     unsynced: isUnsynced,
   };
-};
-
-/** Returns the nodes of release 0.6 or earlier, which do not report their clocks. Their own servers do not sync. */
-const findNodesWithoutClocks = async ({ bus, nodes }: OperatorConnection): Promise<readonly string[]> => {
-  const names = nodes.flatMap(({ name, role }) => (role === 'client' ? [] : [name]));
-  const replies = await Promise.all(
-    names.map((name) => askVerb(bus, name, 'epoch.get', {}).catch(ignoreIsochronError)),
-  );
-  return names.filter((_, index) => replies[index] !== undefined && replies[index].clocks === undefined);
 };
 
 /** Checks the servers that validators do not run themselves. */
@@ -289,10 +275,7 @@ const nodeInstructions = (names: readonly string[]): readonly string[] => [
 
 // ── New certificates ────────────────────────────────────────────────────────
 
-/**
- * Sends new TLS certificates to the nodes as part of a membership update. Nodes that run release 0.3 or earlier install
- * their certificates only after they are upgraded.
- */
+/** Sends new TLS certificates to the nodes as part of a membership update. */
 const renewCertificates = async (context: Context, keptLinks: number | undefined): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const { files, currentMembership } = membership;
@@ -302,12 +285,10 @@ const renewCertificates = async (context: Context, keptLinks: number | undefined
     );
   const admin = loadAdministrator(context, {}, membership);
   const signedMembership = signChange(context, membership, admin, {}, { renewal: { keptLinks } });
-  if (keptLinks !== undefined && keptLinks < linksOf(currentMembership.snapshot.settings ?? {}).length) {
-    await rejectIfOutdated(membership, 'ca');
+  if (keptLinks !== undefined && keptLinks < linksOf(currentMembership.snapshot.settings ?? {}).length)
     context.output.warn(
-      `clients, nodes and backups whose ca.pem has missed more than ${formatCount(keptLinks, 'CA change')} will need the current file. Nodes up to version 0.8 never update theirs`,
+      `clients, nodes and backups whose ca.pem has missed more than ${formatCount(keptLinks, 'CA change')} will need the current file`,
     );
-  }
   const { length } = Object.keys(signedMembership.snapshot.settings?.certificates ?? {});
   context.output.message(`Issued new certificates for the CA and ${length} servers; their keys are unchanged.`);
   return confirmAndApplyMembership(context, membership, signedMembership);

@@ -28,7 +28,7 @@ import type { Context } from '../../context.ts';
 import type { ExitCode } from '../../exitCodes.ts';
 import { parseMacOption } from '../../manifest/values.ts';
 import { confirmAndApplyMembership, type MembershipChange } from './signedChange.ts';
-import { loadAdministrator, planValidatorChange, rejectIfOutdated, signChange } from './signing.ts';
+import { loadAdministrator, planValidatorChange, signChange } from './signing.ts';
 
 /** @throws UsageError if the name is invalid, reserved or already in use */
 const assertNameAvailable = (name: string, { members }: Pick<Snapshot, 'members'>): void => {
@@ -192,7 +192,6 @@ const planValidator = async (
     ...withMember(currentMembership.snapshot, { ...toPublicMember(nodeKeys), addresses: server?.addresses ?? [] }),
     ...withFormerMembersRevoked(files.dir, currentMembership.snapshot, [name]),
   };
-  await rejectIfOutdated(membership, 'storage');
   const { plan, tokenKey } = await planValidatorChange(context, membership, { ...change, threshold: args.threshold });
   const nextMembership = signChange(context, membership, admin, change, { servers: server && [server], tokenKey });
   const node = { ...nodeKeys, groupShare: tokenKey.shares.get(name) };

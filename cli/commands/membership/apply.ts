@@ -27,8 +27,7 @@ import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { driveRecovery } from './recovery.ts';
-import { certificateWarnings } from './revocationWarnings.ts';
-import { findOutdatedNodes, loadAdministrator, planValidatorChange, signChange } from './signing.ts';
+import { loadAdministrator, planValidatorChange, signChange } from './signing.ts';
 
 const pollIntervalMs = 500;
 /** How long to wait for each step to become possible. It allows for a restart and an election. */
@@ -55,8 +54,8 @@ const rotateRouteSecret = async (context: Context, observed: Membership, admin: 
   const names = tokenShares?.formerHolders?.join(', ');
   if (names) context.output.message(`Revoking ${names}.`);
   context.output.message(`Replacing the route secret${next.hasNewCa ? ' and the CA' : ''}.`);
-  const { nodes } = await replaceMembership(context, membership, next);
-  const warnings = certificateWarnings(next, nodes);
+  await replaceMembership(context, membership, next);
+  const { warnings = [] } = next;
   if (next.snapshot.settings?.isCaExposed) throw new UsageError(warnings.join('; '));
   for (const warning of warnings) context.output.warn(warning);
 };
@@ -167,12 +166,11 @@ export const applyDueSteps = async (context: Context, args: Arguments<'membershi
     const envelope = envelopeSchema.parse(currentMembership.envelope);
     await replaceMembership(context, membership, { ...currentMembership, envelope, drafts: [] });
   }
-  const outdatedNodes = await findOutdatedNodes(membership, 'storage');
   const timeoutMs = args.wait ? Number.POSITIVE_INFINITY : stepTimeoutMs;
   const obstacle =
     (await performDueSteps(context, membership, { admin, awaitsStorage: true, checksLedger: true, timeoutMs })) ??
     (connection && findDueChange(await fetchChecks(connection.bus, currentMembership.snapshot))) ??
-    (outdatedNodes.length > 0 ? `an earlier release on ${outdatedNodes.join(', ')} cannot report what is due` : null);
+    null;
   output.result({ cluster: files.config.cluster, complete: obstacle === null, reason: obstacle }, () =>
     obstacle === null
       ? 'The membership is in effect, and no step is due. Any removed machine may be switched off.'

@@ -34,9 +34,7 @@ export const warnIfRejected = async (context: Context, membership: Membership, n
   const { connection, currentMembership } = membership;
   if (connection === undefined) return false;
   const expectedNames = nodes
-    .filter(
-      ({ error, ignores, node }) => error === null && !ignores?.includes('storage') && isValidator(membership, node),
-    )
+    .filter(({ error, node }) => error === null && isValidator(membership, node))
     .map(({ node }) => node);
   const { reason, silentNames } = await awaitReloads(
     context,
@@ -52,19 +50,6 @@ export const warnIfRejected = async (context: Context, membership: Membership, n
   return reason !== undefined;
 };
 
-/** Lists the steps as commands that work with validators of every release. */
-const manualSteps = (context: Context, dir: string, { draining, needsLedgerRecovery, secrets }: ChangePlan) => [
-  ...(secrets?.formerHolders.length && draining.length > 0
-    ? [
-        `Keep ${draining.join(', ')} running until a validator has logged jetstream_server_removed.`,
-        `It still knows the route secret, so then run: ${commandFor(context, dir, ['mat', 'redeal'])}`,
-      ]
-    : []),
-  ...(needsLedgerRecovery
-    ? [`When every validator is running, resume the ledger with: ${commandFor(context, dir, ['ledger', 'recover'])}`]
-    : []),
-];
-
 const performFollowUp = async (
   context: Context,
   membership: Membership,
@@ -72,13 +57,6 @@ const performFollowUp = async (
   { hasHost, nodes, runningValidators = [] }: ReplaceResult,
 ): Promise<ChangeOutcome> => {
   const { dir } = membership.files;
-  if (nodes.some(({ ignores, node }) => ignores?.includes('storage') && isValidator(membership, node))) {
-    if (waits)
-      context.output.warn(
-        'cannot wait for the change, because a validator runs an earlier release; check isochron status',
-      );
-    return { hasFailed: waits, lines: manualSteps(context, dir, plan) };
-  }
   if (!waits && !plan.needsLedgerRecovery && !plan.secrets?.formerHolders.length)
     return { hasFailed: false, lines: [] };
   const { connection, currentMembership } = membership;

@@ -10,28 +10,14 @@ import { generateNkey } from '../../../protocol/identity/identity.ts';
 import type { ChangePlan } from '../../../protocol/membership/plan.ts';
 import { effectiveRebuild } from '../../../protocol/membership/rebuild.ts';
 import { withRevokedMember } from '../../../protocol/membership/successor.ts';
-import type { ExtensionField, SnapshotFields } from '../../../protocol/membership/types.ts';
+import type { SnapshotFields } from '../../../protocol/membership/types.ts';
 import type { Context } from '../../context.ts';
-import { findOutdatedNodes, planValidatorChange, rejectIfOutdated, signChange } from './signing.ts';
+import { planValidatorChange, signChange } from './signing.ts';
 
-/**
- * Generates operator and viewer keys, and a host key unless a running node would ignore it.
- * @throws UsageError while nodes are running whose version would ignore `changedField`
- */
-export const generateLoginKeys = async (
-  { output, random }: Context,
-  membership: Membership,
-  changedField: ExtensionField,
-): Promise<LoginKeys> => {
-  await rejectIfOutdated(membership, changedField);
-  const randomBytes = (length: number): Uint8Array => random.bytes(length);
-  const userKeys = { operator: generateNkey(randomBytes), viewer: generateNkey(randomBytes) };
-  const outdatedNodes = await findOutdatedNodes(membership, 'host_login');
-  if (outdatedNodes.length === 0) return { ...userKeys, host: generateNkey(randomBytes) };
-  output.warn(
-    `keys/host.nk stays valid, because an earlier version runs on ${outdatedNodes.join(', ')}; to replace that key too, upgrade them and repeat this command`,
-  );
-  return userKeys;
+/** Generates the operator, viewer and host keys. */
+export const generateLoginKeys = ({ random }: Context): LoginKeys => {
+  const generate = () => generateNkey((length) => random.bytes(length));
+  return { operator: generate(), viewer: generate(), host: generate() };
 };
 
 /**
@@ -76,7 +62,7 @@ export const signHandOver = async (
   options: Omit<NonNullable<Parameters<typeof signChange>[4]>, 'tokenKey'>,
 ): Promise<SignedHandOver> => {
   const { plan, tokenKey } = await planValidatorChange(context, membership, { ...change, rotatesSecrets: true });
-  const people = await generateLoginKeys(context, membership, 'routes');
+  const people = generateLoginKeys(context);
   const admin = generateNkey((length) => context.random.bytes(length));
   const signed = signChange(context, membership, admin, change, { ...options, isHandOver: true, people, tokenKey });
   const adminKeyFile = secretFile(clusterPaths(membership.files.dir).key('admin'), `${admin.seed}\n`);

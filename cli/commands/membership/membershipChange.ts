@@ -8,7 +8,6 @@
 
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { commandText } from '../../../cluster/commandText.ts';
 import { FileError, UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths, readMembership } from '../../../cluster/files/clusterFiles.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
@@ -36,13 +35,7 @@ import { applyDueSteps } from './apply.ts';
 import { assertKeepsData, observeDeparture } from './departure.ts';
 import { generateLoginKeys, signHandOver, withInheritedRevocations } from './handOver.ts';
 import { confirmAndApplyMembership, parameterLines } from './signedChange.ts';
-import {
-  checkedSigningTime,
-  findOutdatedNodes,
-  loadAdministrator,
-  planValidatorChange,
-  signChange,
-} from './signing.ts';
+import { checkedSigningTime, loadAdministrator, planValidatorChange, signChange } from './signing.ts';
 
 /** @throws UsageError if the subcommand has no argument */
 const requireOperand = ({ action, operand }: Arguments<'membership'>, expected: string): string => {
@@ -104,16 +97,6 @@ const removeOrRevoke = async (
   const obstacle = findShrinkObstacle(departure);
   if (obstacle !== undefined) throw new UsageError(obstacle);
   // A departing validator keeps its share of the token signing key, so that key must be rotated.
-  const outdatedNodes = (await findOutdatedNodes(membership, 'routes')).filter(
-    (node) => node !== 'host' && node !== name,
-  );
-  if (outdatedNodes.length > 0) {
-    const followUp = `${outdatedNodes.join(', ')}: restart with this version, then rotate the secrets that ${name} knows with ${commandText(['mat', 'redeal', files.dir, '--revoke'])}`;
-    return confirmAndApplyMembership(context, membership, {
-      ...signChange(context, membership, admin, fields),
-      next: [followUp],
-    });
-  }
   const signedMembership = signChange(context, membership, admin, fields, { tokenKey });
   const lowerThreshold = commandFor(context, files.dir, ['mat', 'redeal', '--threshold', '1']);
   const needsBoth = tokenKey.threshold === 2 && tokenKey.shares.size === 2;
@@ -189,7 +172,7 @@ const effectiveExpiryNs = ({ adminProof, expiresAtNs }: Snapshot): bigint =>
 const rotateCredentials = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const admin = loadAdministrator(context, args, membership);
-  const userKeys = await generateLoginKeys(context, membership, 'logins');
+  const userKeys = generateLoginKeys(context);
   return confirmAndApplyMembership(
     context,
     membership,

@@ -26,7 +26,7 @@ import { signHandOver } from './handOver.ts';
 import { recoverySteps } from './rebuild.ts';
 import { explainMissingServer, prepareReplacedNodes, relocateServer } from './relocation.ts';
 import { confirmAndApplyMembership, type MembershipChange } from './signedChange.ts';
-import { loadAdministrator, planValidatorChange, rejectIfOutdated, signChange } from './signing.ts';
+import { loadAdministrator, planValidatorChange, signChange } from './signing.ts';
 
 /** Checks whether this is the last validator to be replaced in a backup that no surviving validator has confirmed. */
 const completesRebuild = ({ output }: Context, { files }: Membership, departure: Departure): boolean => {
@@ -72,7 +72,6 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
     ...withUpdatedMember(snapshot, updatedMember),
     ...(args.noRevoke && { revoked: snapshot.revoked ?? [] }),
   };
-  if (role === 'validator') await rejectIfOutdated(membership, 'routes');
   const isRebuild = departure !== undefined && completesRebuild(context, membership, departure);
   const servers = relocation ? [relocation.server] : [];
   const signReplacement = async () => {

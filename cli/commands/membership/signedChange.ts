@@ -23,7 +23,7 @@ import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { formatCount } from '../../render/text.ts';
 import { type FollowUp, finishChange } from './finish.ts';
-import { certificateWarnings, isRevocation, revocationWarnings } from './revocationWarnings.ts';
+import { isRevocation, revocationWarnings } from './revocationWarnings.ts';
 
 /** A signed membership that replaces the current one. */
 export interface MembershipChange extends SignedMembership {
@@ -201,7 +201,7 @@ export const reportDelivery = (
   { isUndelivered, nodes: pushResults }: ReplaceResult,
 ): ExitCode => {
   const after = next.snapshot;
-  for (const warning of [...revocationWarnings(before, after, pushResults), ...certificateWarnings(next, pushResults)])
+  for (const warning of [...revocationWarnings(before, after, pushResults), ...(next.warnings ?? [])])
     context.output.warn(warning);
   if (!isUndelivered) return pushExitCode(pushResults);
   context.output.warn(

@@ -1,7 +1,5 @@
 /** Plans a membership change and signs it with the administrator's key. Nothing is written or sent here. */
 import { resolve } from 'node:path';
-import { callerName } from '../../../cluster/connect.ts';
-import { UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths } from '../../../cluster/files/clusterFiles.ts';
 import {
   type Administrator,
@@ -11,13 +9,13 @@ import {
 } from '../../../cluster/files/nextMembership.ts';
 import { configuredServerNames } from '../../../cluster/files/servers/serverFile.ts';
 import { type DealtShares, dealShares, readLocalThreshold } from '../../../cluster/files/tokenKey.ts';
-import { fetchTokenThreshold, listOutdatedNodes, signingTime } from '../../../cluster/membership/heldMembership.ts';
+import { fetchTokenThreshold, signingTime } from '../../../cluster/membership/heldMembership.ts';
 import type { Membership } from '../../../cluster/membership/members.ts';
 import { runsFromDirectory } from '../../../cluster/membership/undelivered.ts';
 import { formatClockOffset } from '../../../cluster/status/view.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { type ChangeIntent, type ChangePlan, currentThreshold, planChange } from '../../../protocol/membership/plan.ts';
-import { type ExtensionField, type SnapshotFields, validatorNamesOf } from '../../../protocol/membership/types.ts';
+import { type SnapshotFields, validatorNamesOf } from '../../../protocol/membership/types.ts';
 import { issuerClockSkewMs } from '../../../protocol/membership/verify.ts';
 import { defaultThreshold } from '../../../protocol/tokens/groupKey.ts';
 import type { Arguments } from '../../arguments.ts';
@@ -52,40 +50,6 @@ export const planValidatorChange = async (
   const plan = planChange(snapshot, intent, facts);
   if (plan.secrets === undefined) throw new Error('the change affects no validator');
   return { plan, tokenKey: await dealShares(membership, intent.members, random, plan.secrets) };
-};
-
-/**
- * Returns the validators whose release is too old to support this membership field. The list includes `host` if the
- * `isochron up` process is too old as well.
- */
-export const findOutdatedNodes = async (
-  { connection, currentMembership }: Membership,
-  changedField: ExtensionField,
-): Promise<readonly string[]> =>
-  connection === undefined ? [] : listOutdatedNodes(connection.bus, currentMembership, callerName(), changedField);
-
-/** @throws UsageError while nodes are running that cannot apply the change */
-export const rejectIfOutdated = async (membership: Membership, changedField: ExtensionField): Promise<void> => {
-  const outdatedNodes = await findOutdatedNodes(membership, changedField);
-  if (outdatedNodes.length === 0) return;
-  throw new UsageError(
-    `${outdatedNodes.join(', ')}: restart with this version first; an earlier version ${incompatibilityTextByField[changedField]}`,
-  );
-};
-
-/**
- * For each membership field, the consequence for a node that is too old to support it. Release 0.3 added `logins` and
- * `token_shares`, release 0.4 added `routes`, and release 0.7 added `revocation`.
- */
-const incompatibilityTextByField: Readonly<Record<ExtensionField, string>> = {
-  logins: 'would not accept the new operator and viewer keys',
-  token_shares: 'would not find its new share of the token key',
-  routes: 'would not find the new nats-server route secret',
-  revocation: 'would keep accepting the keys and tokens of a revoked member until they expire',
-  host_login: 'would keep accepting the old keys/host.nk',
-  storage: 'would neither move the stored data nor raise its token threshold while it is running',
-  ca: 'trusts only the first CA, so it needs every link of the certificate chain',
-  binding: 'reads its parameters from its own file',
 };
 
 const clockOffText = (localMs: number, referenceMs: number, reference: string): string =>

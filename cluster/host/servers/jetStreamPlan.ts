@@ -16,7 +16,6 @@ export type PlacementStep =
   | { readonly type: 'waitForValidators' }
   | { readonly type: 'waitForLeader' }
   | { readonly type: 'waitForMembership' }
-  | { readonly type: 'waitForUpgrade'; readonly validators: readonly string[] }
   | { readonly type: 'waitForJoin'; readonly validator: string }
   | { readonly type: 'waitForReplicas' }
   /** An absent server may have data that no other server has. */
@@ -133,8 +132,6 @@ const planReplicaCounts = (observation: Observation): PlacementStep => {
 export const nextPlacementStep = (observation: Observation): PlacementStep => {
   const { hasLeader, isMembershipStale, leaving, members, peers } = observation;
   if (isMembershipStale) return { type: 'waitForMembership' };
-  const validators = members.flatMap(({ isOutdated, validator }) => (isOutdated ? validator : []));
-  if (validators.length > 0) return { type: 'waitForUpgrade', validators };
   if (!hasLeader) return planWithoutLeader(observation);
   const absentServer = leaving.find(({ isWorking }) => !isWorking);
   const newcomer = members.find(({ isPeer, state }) => !isPeer && state !== 'absent');

@@ -29,9 +29,9 @@ export type QuorumStep = 'admit' | 'withdraw' | 'rename' | 'startStandIn' | 'sto
 
 /** An admitted server is absent while it restarts, so a lower rank is skipped only once it counts as down. */
 const isNextToJoin = ({ downIds, members }: Observation, own: MemberServer): boolean =>
-  members.every(({ id, isOutdated, isPeer, rank, state }) => {
+  members.every(({ id, isPeer, rank, state }) => {
     if (state === 'joining') return false;
-    if (rank >= own.rank || isOutdated) return true;
+    if (rank >= own.rank) return true;
     return state === 'absent' ? downIds.has(id) : isPeer;
   });
 

@@ -169,7 +169,7 @@ export class JetStreamServers {
     const [ownServer] = this.#options.ownServers();
     const placement = ownServer && describePlacement(observation, snapshot, step, ownServer.url);
     if (snapshot === this.#snapshot) this.#check = { ...check, placement };
-    if (this.#unsettled.isPresent && step.type !== 'waitForUpgrade') return busyIntervalMs;
+    if (this.#unsettled.isPresent) return busyIntervalMs;
     const isComplete = check.status === undefined && observation.members.every(({ state }) => state === 'working');
     return isComplete ? idleIntervalMs : waitingIntervalMs;
   }

@@ -20,8 +20,6 @@ export interface MemberServer {
   readonly hasOldName: boolean;
   /** The names that the validator's earlier servers may have had, oldest first. */
   readonly formerNames: readonly string[];
-  /** Whether the validator runs release 0.7 or earlier, which places replicas by other rules. */
-  readonly isOutdated: boolean;
 }
 
 /** A peer that is not the current server of any member. */
@@ -70,7 +68,6 @@ const describeMember = ({ name: validator, rank = 0 }: Member, cluster: string, 
     isPeer,
     hasOldName: name !== newestName && validator !== initialValidatorNames(rank).at(-1),
     formerNames: names.slice(0, names.indexOf(name)),
-    isOutdated: peers.tags.get(name)?.length === 0,
   };
 };
 

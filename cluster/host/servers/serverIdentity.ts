@@ -37,7 +37,7 @@ export const hasLeftJetStream = (config: ServerConfig): boolean => {
 
 const rankTagPrefix = 'rank:';
 
-/** Returns the rank that a server announces. The servers of releases up to 0.7 announce none. */
+/** Returns the rank that a server announces, if any. */
 export const rankFromTags = (tags: readonly string[]): number | undefined => {
   const tag = tags.find((candidate) => candidate.startsWith(rankTagPrefix));
   return tag === undefined ? undefined : Number(tag.slice(rankTagPrefix.length));

@@ -84,12 +84,6 @@ test('a programming error is not mistaken for a validator that is down', async (
   await expect(nextRecoveryStep(bus, firstSnapshot)).rejects.toThrow('a bug');
 });
 
-test('a validator of an earlier release makes the recovery fail', async () => {
-  await expect(stepWith(only('validator-2', { nextSet: undefined }))).rejects.toThrow(
-    'validator-2 runs an earlier release',
-  );
-});
-
 test.each<[Partial<LedgerStatus>, readonly string[]]>([
   [{}, ['validator-2']],
   [{ state: 'syncing' }, []],
@@ -120,7 +114,6 @@ test.each([
   ['validator-1', false, ['validator-2'], ['validator-1']],
   ['validator-2', false, ['validator-1'], ['validator-2']],
   ['validator-3', false, ['validator-2', 'validator-1'], []],
-  ['validator-1', undefined, ['validator-2', 'validator-1'], []],
 ])('if %s reports hasVoted: %s, only %j can vouch for the chain', async (name, hasVoted, withVotes, withoutVotes) => {
   const { step } = await stepWith(only(name, { hasVoted }));
   expect(step).toMatchObject({ survivors: { withVotes: withVotes.map(voterOf), withoutVotes } });

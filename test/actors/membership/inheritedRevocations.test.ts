@@ -16,7 +16,6 @@ import type { SnapshotFields } from '../../../protocol/membership/types.ts';
 import { verifySnapshot } from '../../../protocol/membership/verify.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import { statusOf } from '../../support/cluster/membership.ts';
 import { firstSnapshot, material, startMs, TestNode } from '../../support/cluster/testNode.ts';
 
 const signedIn = (generation: number, change: Partial<SnapshotFields>): Envelope => {
@@ -141,12 +140,3 @@ test.each(['a validator', 'a copied file'])(
     );
   },
 );
-
-test('a validator fetches the evidence from a device of 0.8 before it serves the rebuilt membership', async () => {
-  const node = validatorWith(rebuilt);
-  const device = node.connect('device-1');
-  device.answer('membership.status', () => statusOf(lostSnapshot));
-  device.answer('membership.get', () => ({ envelope: lost }));
-  expect(await node.load(membership).request('device-1', 'membership.get', {})).toEqual({ envelope: rebuilt });
-  expect(admits(node, 'device-2')).toBe(false);
-});

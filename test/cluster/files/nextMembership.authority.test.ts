@@ -13,7 +13,7 @@ import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
 
 const dir = sharedCluster({ validators: 1, devices: 0 });
 const newKey = (byte: number) => nkeyOf(new Uint8Array(32).fill(byte));
-const storedKey = (name: 'admin' | 'operator' | 'viewer') => readNkey(clusterPaths(dir).key(name));
+const storedKey = (name: 'admin' | 'host' | 'operator' | 'viewer') => readNkey(clusterPaths(dir).key(name));
 
 const sign = (request: Partial<Parameters<typeof signNextMembership>[0]> = {}) => {
   const files = readClusterFiles(dir);
@@ -60,9 +60,12 @@ test('only a handover changes the administrator, whichever copy of the directory
   fc.assert(check, { numRuns: 6 });
 });
 
-test('new operator and viewer keys revoke all earlier ones', () => {
-  const first = sign({ people: { operator: newKey(1), viewer: newKey(2) } });
-  const { snapshot } = sign({ currentMembership: first, people: { operator: newKey(3), viewer: newKey(4) } });
-  const replaced = [storedKey('operator'), storedKey('viewer'), newKey(1), newKey(2)];
+test('new operator, viewer and host keys revoke all earlier ones', () => {
+  const first = sign({ people: { operator: newKey(1), viewer: newKey(2), host: newKey(5) } });
+  const { snapshot } = sign({
+    currentMembership: first,
+    people: { operator: newKey(3), viewer: newKey(4), host: newKey(6) },
+  });
+  const replaced = [storedKey('operator'), storedKey('viewer'), storedKey('host'), newKey(1), newKey(2), newKey(5)];
   expect(new Set(snapshot.revoked)).toEqual(new Set(replaced.map(({ publicKey }) => publicKey)));
 });

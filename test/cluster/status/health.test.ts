@@ -36,10 +36,10 @@ describe('a component', () => {
     expect([health, components.filter(({ status }) => status !== 'ok')]).toEqual(['healthy', []]);
   });
 
-  it('is unknown if a validator of an earlier release does not report it', () => {
+  it('is unknown if a validator does not report it', () => {
     expect(componentOf('ledger', [nodeOf('validator-1'), validator(2)])).toMatchObject({
       status: 'unknown',
-      detail: 'no report from validator-1, which may be starting, stopping or on an earlier release',
+      detail: 'no report from validator-1, which may be starting or stopping',
     });
   });
 

@@ -49,7 +49,8 @@ describe('the leader', () => {
 
 it('the leadership duration comes from the leader, and is null while it is starting', () => {
   const election = { clusterHead: 'validator-2', term: 258, hadHead: true, headSilentMs: 0, sinceMs: 900 };
-  const stateIs = (state: string) => leaderTenureMs(viewOf(nodesWith(1, { election: { ...election, state } })));
+  const stateIs = (state: string) =>
+    leaderTenureMs(viewOf(nodesWith(1, { election: { ...election, state, fitness: 'full', uptimeMs: 900 } })));
   expect([stateIs('leading'), stateIs('starting'), leaderTenureMs(viewOf([]))]).toEqual([900, null, null]);
 });
 

@@ -31,6 +31,8 @@ export const epochOf = (overrides: Partial<TimedEpoch> = {}): TimedEpoch => ({
   term: 258,
   configVersion: 1,
   offsetMs: 0,
+  lastBeaconMs: nowMs,
+  clocks: { systemMs: nowMs, earliestMs: nowMs },
   atMs: nowMs,
   ...overrides,
 });

@@ -1,6 +1,5 @@
 <script lang="ts">
 /** Lists the instances of a keyed actor with their states. Listing does not activate them, but opening one does. */
-import { nextPageAfter } from '../../../protocol/supervisor/keyListing.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { activePaths } from '../../chart/activity.ts';
 import { flattenStates, readStatechart, type State } from '../../chart/statechart.ts';
@@ -86,20 +85,9 @@ $effect(() => {
   };
 });
 
-const rows = $derived.by((): readonly ListedKey[] => {
-  if (page === undefined) return [];
-  const { keys, actors = keys.map((key) => ({ key, value: undefined, fields: {}, atMs: undefined })) } = page;
-  // Version 0.3 ignores the search and returns all keys, so its reply is filtered here.
-  const isFiltered = page.actors !== undefined || query.search === undefined;
-  return isFiltered ? actors : actors.filter(({ key }) => key.toLowerCase().includes(searchText.trim().toLowerCase()));
-});
+const rows = $derived<readonly ListedKey[]>(page?.actors ?? []);
 const fields = $derived(Object.keys(rows[0]?.fields ?? {}));
-const nextCursor = $derived.by((): string | undefined => {
-  if (page === undefined) return undefined;
-  // Without a cursor, the page is the last one or comes from a release that sends none.
-  const mayHaveMore = rows.length === rowsMax && cursors.length * rowsMax + rows.length < page.total;
-  return page.next ?? (mayHaveMore ? nextPageAfter(page) : undefined);
-});
+const nextCursor = $derived(page?.next);
 const isPool = $derived(page?.jobStates !== undefined);
 const hasWork = $derived(rows.some(({ work }) => work?.length));
 const cancelJob = async (key: string): Promise<void> => {

@@ -1,13 +1,10 @@
 /** Queries the keys and dead letters of a keyed actor without activating any instance. */
 
 import { askVerb } from '../../../bus/askVerb.ts';
-import { NoRespondersError } from '../../../bus/errors.ts';
-import { IsochronError } from '../../../protocol/errors.ts';
 import { listKeysAfterScan } from '../../../protocol/supervisor/keyListing.ts';
 import type { VerbReply, VerbRequest } from '../../../protocol/verbs.ts';
 import type { BrowserBus } from '../bus.ts';
 
-/** Version 0.3 omits `actors`, and returns all keys without filtering. */
 export type KeysReply = VerbReply<'actor.keys'>;
 export type ListedKey = NonNullable<KeysReply['actors']>[number];
 export type KeysQuery = Omit<VerbRequest<'actor.keys'>, 'id' | 'details'>;
@@ -40,15 +37,8 @@ export class KeyedActorClient {
     return askVerb(this.#bus, this.#node, 'actor.definition', { id: this.id });
   }
 
-  /** Returns an empty list for versions before 0.4, which do not store dead letters. */
-  async letters(limit?: number): Promise<VerbReply<'actor.letters'>> {
-    try {
-      return await askVerb(this.#bus, this.#node, 'actor.letters', { id: this.id, limit });
-    } catch (error) {
-      const isUnknownMethod = error instanceof IsochronError && error.code === 'UNKNOWN_VERB';
-      if (error instanceof NoRespondersError || isUnknownMethod) return { total: 0, letters: [] };
-      throw error;
-    }
+  letters(limit?: number): Promise<VerbReply<'actor.letters'>> {
+    return askVerb(this.#bus, this.#node, 'actor.letters', { id: this.id, limit });
   }
 
   resend(letterNumber: number): Promise<VerbReply<'actor.resend'>> {

@@ -20,7 +20,7 @@ import {
   type Edit,
   signEdits,
 } from './members.svelte.ts';
-import { auditName, planEdits } from './planEdits.ts';
+import { planEdits } from './planEdits.ts';
 
 interface Props {
   readonly bus: BrowserBus;
@@ -43,8 +43,6 @@ let isSending = $state(false);
 let publishResult = $state.raw<{
   readonly seq: number;
   readonly nodes: readonly PushResult[];
-  /** Validators that are too old to read a new token key share from the membership, and must be upgraded first. */
-  readonly outdatedNodes: readonly string[];
   readonly draining: readonly string[];
 }>();
 
@@ -80,15 +78,15 @@ const publish = async (): Promise<void> => {
   try {
     const nowMs = signingTime(Date.now(), await fetchClusterTime(bus, Date.now()));
     const editedMembership = applyEdits(current.snapshot, reviewedEdits);
-    const { draining, outdatedNodes, ...planned } = await planEdits(bus, current, editedMembership, jetStreamNodes);
+    const { draining, ...planned } = await planEdits(bus, current, editedMembership, jetStreamNodes);
     const next = signEdits(current, reviewedEdits, administrator, clusterIdentity, { nowMs, ...planned });
-    const push = { envelope: next.envelope, currentSnapshot: current.snapshot, next: next.snapshot, by: auditName };
+    const push = { envelope: next.envelope, currentSnapshot: current.snapshot, next: next.snapshot, by: 'admin page' };
     const { isRefused, nodes } = await pushMembership(bus, push);
     if (isRefused) {
       errorMessage = `The nodes rejected this change: ${nodes.find(({ error }) => error !== null)?.error?.message}`;
       return;
     }
-    publishResult = { seq: next.snapshot.seq, nodes, outdatedNodes, draining };
+    publishResult = { seq: next.snapshot.seq, nodes, draining };
     await onpublished();
     if (nodes.some(({ error }) => error === null)) onedits(edits.filter((edit) => !reviewedEdits.includes(edit)));
   } catch (error) {
@@ -148,12 +146,6 @@ const publish = async (): Promise<void> => {
       of {publishResult.nodes.length} nodes have received version {publishResult.seq}. Devices fetch it from the
       validators.
     </p>
-    {#if publishResult.outdatedNodes.length > 0}
-      <p class="warn">
-        Upgrade and restart {publishResult.outdatedNodes.join(', ')}. Then run <code>isochron mat redeal</code> to
-        invalidate the removed validator's share of the token key.
-      </p>
-    {/if}
     {#each publishResult.draining as name (name)}
       <p class="warn">Keep {name} running until <code>isochron membership apply</code> succeeds.</p>
     {/each}

@@ -1,18 +1,12 @@
 /** Observes the cluster for the membership planner, and deals the token key that the plan calls for. */
 import { type Departure, findLoss, findShrinkObstacle } from '../../../cluster/membership/departure.ts';
-import {
-  fetchTokenThreshold,
-  listOutdatedNodes,
-  type VerifiedMembership,
-} from '../../../cluster/membership/heldMembership.ts';
+import { fetchTokenThreshold, type VerifiedMembership } from '../../../cluster/membership/heldMembership.ts';
 import { fetchChecks } from '../../../cluster/membership/placement.ts';
 import { isCaExposed, planChange, plannedFields, withPlannedRoutes } from '../../../protocol/membership/plan.ts';
 import { diffMemberships } from '../../../protocol/membership/successor.ts';
 import type { SnapshotFields } from '../../../protocol/membership/types.ts';
 import { dealTokenKey, validatorsOf } from '../../../protocol/tokens/groupKey.ts';
 import type { BrowserBus } from '../bus.ts';
-
-export const auditName = 'admin page';
 
 const randomBytes = (length: number): Uint8Array => crypto.getRandomValues(new Uint8Array(length));
 
@@ -30,13 +24,12 @@ const assertKeepsData = (departure: Departure): void => {
 /** @throws Error if the change could lose data */
 export const planEdits = async (
   bus: BrowserBus,
-  current: VerifiedMembership,
+  { snapshot }: VerifiedMembership,
   next: SnapshotFields,
   configuredNames: readonly string[],
 ) => {
-  const { snapshot } = current;
   const [leaving, ...others] = validatorsOf(diffMemberships(snapshot, next).removed);
-  if (leaving === undefined) return { draining: [], outdatedNodes: [] };
+  if (leaving === undefined) return { draining: [] };
   if (others.length > 0) throw new Error('Remove or revoke one validator at a time, so that its data can move first.');
   const checks = await fetchChecks(bus, snapshot);
   const isLocal = checks.some(({ reporter }) => reporter === 'host');
@@ -45,14 +38,13 @@ export const planEdits = async (
   const observedThreshold = await fetchTokenThreshold(bus, snapshot);
   const plan = planChange(snapshot, next, { configuredNames, isLocal, observedThreshold });
   const draining = isLocal ? [] : plan.draining;
-  const outdatedNodes = (await listOutdatedNodes(bus, current, auditName, 'routes')).filter((name) => name !== 'host');
   const planned = plan.secrets && plannedFields(plan.secrets, next);
   // A browser cannot issue certificates, so it leaves the new CA to `membership apply`.
   const needsNewCa =
     snapshot.settings?.ca !== undefined && isCaExposed(snapshot, { ...next, ...planned }, configuredNames);
   const settings = snapshot.settings && { ...snapshot.settings, isCaExposed: needsNewCa };
-  if (plan.secrets === undefined || outdatedNodes.length > 0) return { draining, outdatedNodes, settings };
+  if (plan.secrets === undefined) return { draining, settings };
   const { groupKey, tokenShares } = await dealTokenKey(next.members, randomBytes, plan.secrets.threshold);
   const tokenKey = { ...planned, groupKey, tokenShares: withPlannedRoutes(snapshot, next, plan.secrets, tokenShares) };
-  return { draining, outdatedNodes, settings, tokenKey };
+  return { draining, settings, tokenKey };
 };

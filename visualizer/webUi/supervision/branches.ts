@@ -116,7 +116,7 @@ export const flattenBranches = (branch: Branch): readonly Branch[] => [
   ...branch.children.flatMap(flattenBranches),
 ];
 
-/** A stopped supervisor has no `supervision`, and neither has a supervisor on a node before version 0.7. */
+/** A stopped supervisor has no `supervision`. */
 export const isSupervisor = ({ actor, supervision, children }: Branch): boolean =>
   supervision !== undefined || actor === 'supervisor' || children.length > 0;
 

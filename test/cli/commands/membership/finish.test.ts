@@ -11,16 +11,7 @@ import { IsochronError } from '../../../../protocol/errors.ts';
 import { createVirtualClock } from '../../../../runtime/clock/virtualClock.ts';
 import { sharedCluster } from '../../../support/cluster/clusterFiles.ts';
 import { statusOf } from '../../../support/cluster/membership.ts';
-import { firstSnapshot } from '../../../support/cluster/testNode.ts';
 import { commandContext } from '../../../support/commandContext.ts';
-
-test.each([true, false])('with a validator of 0.7, a change fails only if it should wait: %s', async (waits) => {
-  const membership = { files: { dir: 'site' }, currentMembership: { snapshot: firstSnapshot } };
-  const followUp = { plan: { draining: [], needsLedgerRecovery: false }, waits };
-  const result = { nodes: [{ node: 'validator-1', error: null, ignores: ['storage'] }] };
-  const outcome = await finishChange(commandContext().context, membership as never, followUp as never, result as never);
-  expect(outcome.hasFailed).toBe(waits);
-});
 
 const dir = sharedCluster({ validators: 2, devices: 0 });
 

@@ -8,8 +8,8 @@ import { filled, firstSnapshot } from '../../../support/cluster/testNode.ts';
 
 const groupKey = filled(32, 1);
 const results: readonly PushResult[] = [
-  { node: 'validator-1', taken: true, error: null, ignores: ['revocation'] },
-  { node: 'validator-2', taken: true, error: null, ignores: [] },
+  { node: 'validator-1', taken: false, error: { code: 'ASK_TIMEOUT', message: 'late' } },
+  { node: 'validator-2', taken: true, error: null },
   { node: 'validator-3', taken: false, error: { code: 'NO_RESPONDERS', message: 'down' } },
 ];
 
@@ -18,17 +18,17 @@ test.each<[string, Partial<Snapshot>, readonly RegExp[]]>([
   [
     'a device',
     withRevokedMember(firstSnapshot, 'device-1'),
-    [/^validator-1: an earlier release .* tokens of device-1/, /^validator-3: did not confirm/],
+    [/^validator-1, validator-3: did not confirm.* tokens of device-1/],
   ],
   [
     'a validator',
     { ...withRevokedMember(firstSnapshot, 'validator-3'), groupKey },
-    [/previous token key and the device keys/],
+    [/^validator-1: .*previous token key and the device keys/],
   ],
   [
     'the token key',
     { ...withRevokedGroupKey(firstSnapshot), groupKey },
-    [/previous token key and the device keys/, /^validator-3/],
+    [/^validator-1, validator-3: .*previous token key and the device keys/],
   ],
   [
     'a validator but not its token key',

@@ -24,7 +24,6 @@ it.each<[string, Scene, string]>([
   ['a brief absence is not a failure', { ...shrinking, running: '1 2', isRecent: true }, 'waitForReplicas'],
   ['a replaced server stays until its successor runs', { ...three, members: '1 2 3-4', running: '1 2' }, 'done'],
   ['an unknown rank stops all changes', { ...shrinking, ...tagged('3', 'rank:10') }, 'waitForMembership'],
-  ['an earlier release stops all changes', { ...shrinking, ...tagged('2') }, 'waitForUpgrade'],
   ['the survivor of a pair lowers the quorum', lonePeer, 'rescue'],
   ['it first allows for an election', { ...lonePeer, isRecent: true }, 'waitForLeader'],
   ['it never outvotes a member', { ...lonePeer, members: '1 2' }, 'waitForValidators'],

@@ -2,12 +2,7 @@
 /** Shows the pending work of a durable actor or job, and lets an operator end a task or a job that hangs. */
 import { errorText } from '../../../../protocol/errors.ts';
 import type { PendingWork, WorkItem } from '../../../../protocol/supervisor/verbs.ts';
-import {
-  interruptionText,
-  unfinishedJobStates,
-  workDetails,
-  workItemsOf,
-} from '../../../../protocol/supervisor/workText.ts';
+import { interruptionText, unfinishedJobStates, workDetails } from '../../../../protocol/supervisor/workText.ts';
 import { eventText } from '../../../chart/wording.ts';
 import { poll } from '../../poll.ts';
 import type { ActorDataSource } from '../../source.ts';
@@ -25,7 +20,7 @@ let pending = $state.raw<PendingWork>();
 let errorMessage = $state('');
 /** The result of the last button. Changing it reloads the list. */
 let outcome = $state.raw<{ readonly id: string; readonly text: string }>();
-const items = $derived(pending === undefined ? [] : workItemsOf(pending));
+const items = $derived(pending?.work ?? []);
 
 $effect(() => {
   const requestedId = id;

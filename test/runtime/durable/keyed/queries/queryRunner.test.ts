@@ -6,7 +6,7 @@ import { createMachine } from 'xstate';
 import { askVerb } from '../../../../../bus/askVerb.ts';
 import { reportScanOf } from '../../../../../cli/keyListing.ts';
 import { defineActor, delay, keyed } from '../../../../../index.ts';
-import { listKeysAfterScan, nextPageAfter } from '../../../../../protocol/supervisor/keyListing.ts';
+import { listKeysAfterScan } from '../../../../../protocol/supervisor/keyListing.ts';
 import { KeyIndex } from '../../../../../runtime/durable/keyed/queries/keyIndex.ts';
 import { LocalRecordReader } from '../../../../../storage/embedded/recordReader.ts';
 import { MemoryStream } from '../../../../support/broker/stream.ts';
@@ -125,14 +125,13 @@ describe('an operator', () => {
     await expect(settle(list({}))).rejects.toThrow('interrupted');
   });
 
-  test('can pass the cursor of the longest key, or the last key of a reply without a cursor', async () => {
+  test('can pass the cursor of the longest key', async () => {
     const keys = ['€'.repeat(128), '\uff5e'];
     const { hub, clock, settle } = await setUp('a local store', keys);
     const bus = connectOperator(hub, clock);
     const list = (after?: string) =>
       settle(askVerb(bus, 'one', 'actor.keys', { id: 'one/order', order: 'oldest', limit: 1, after }));
     const first = await list();
-    for (const reply of [first, { ...first, next: undefined }])
-      expect(await list(nextPageAfter(reply))).toEqual({ total: 2, keys: keys.slice(1) });
+    expect(await list(first.next)).toEqual({ total: 2, keys: keys.slice(1) });
   });
 });
