@@ -7,6 +7,7 @@ import { createInbox, type Msg } from 'nats';
 import { settlesWithin } from '../../timing/waiting.ts';
 import { inboxPrefixOf } from './connection.ts';
 import {
+  allowedBatchSize,
   consumerStartTimeoutsMs,
   nanosPerMs,
   parseAckSubject,
@@ -75,11 +76,11 @@ class PullAttempt {
     const creation = manager.consumers.add(stream, scanConsumerConfig(this.#options));
     // Abandon a consumer that is slow to start. The server removes it once it has been inactive.
     if (startTimeoutMs !== undefined && !(await settlesWithin(clock, startTimeoutMs, creation))) return 'notStarted';
-    const { name, num_pending: expectedCount } = await creation;
+    const { name, config, num_pending: expectedCount } = await creation;
     const subject = `${manager.getOptions().apiPrefix}.CONSUMER.MSG.NEXT.${stream}.${name}`;
     const subscription = connection.subscribe(`${this.#inbox}.*`, { callback: (_, message) => this.#receive(message) });
     try {
-      return await this.#pullAll(subject, expectedCount);
+      return await this.#pullAll(subject, expectedCount, allowedBatchSize(config, batchMessagesMax));
     } finally {
       subscription.unsubscribe();
       // If the deletion fails, the server removes the inactive consumer later.
@@ -87,12 +88,12 @@ class PullAttempt {
     }
   }
 
-  async #pullAll(subject: string, expectedCount: number): Promise<Outcome> {
+  async #pullAll(subject: string, expectedCount: number, batchSize: number): Promise<Outcome> {
     const { signal, whenReady } = this.#options;
     let bytesMax = batchBytesMax;
     while (this.#receivedCount < expectedCount && !signal?.aborted) {
       const previousCount = this.#receivedCount;
-      const end = await this.#pull(subject, Math.min(batchMessagesMax, expectedCount - previousCount), bytesMax);
+      const end = await this.#pull(subject, Math.min(batchSize, expectedCount - previousCount), bytesMax);
       if (this.#failure !== undefined) throw this.#failure.error;
       if (this.#lastMessage === undefined || this.#receivedCount === previousCount) {
         if (typeof end === 'string') return 'silent';

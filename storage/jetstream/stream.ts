@@ -43,7 +43,7 @@ import { readStreamPaced } from './pacedScan.ts';
 import type { QuorumWatch } from './quorumWatch.ts';
 import { fetchConfirmedInfo } from './readIndex.ts';
 import { isConsumerLimit, isDenied } from './refusals.ts';
-import { readStream } from './streamReader.ts';
+import { allowedBatchSize, readStream } from './streamReader.ts';
 
 /** A long timeout, because the replies to a scan's requests may be queued behind many scanned messages. */
 const scanTimeoutMs = 10_000;
@@ -327,8 +327,9 @@ export class JetStreamStream implements Stream {
       })
       .catch((error: unknown) => (isConsumerLimit(error) ? undefined : throwBrokerError(error)));
     if (consumer === undefined) return yield* this.#poll({ from, filter }, signal);
+    const { config } = await consumer.info(true).catch(throwBrokerError);
     const messages = await consumer
-      .consume({ max_messages: consumerBatchSize, idle_heartbeat: consumerHeartbeatMs })
+      .consume({ max_messages: allowedBatchSize(config, consumerBatchSize), idle_heartbeat: consumerHeartbeatMs })
       .catch(throwBrokerError);
     const stop = (): void => messages.stop();
     signal.addEventListener('abort', stop, { once: true });

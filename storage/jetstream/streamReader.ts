@@ -43,6 +43,10 @@ export const scanConsumerConfig = ({ from, filter, headersOnly = false }: ReadSt
   ...(filter !== undefined && { filter_subject: filter }),
 });
 
+/** A server refuses a pull that exceeds its `max_request_batch`, which it reports as each consumer's `max_batch`. */
+export const allowedBatchSize = (config: { readonly max_batch?: number }, wantedSize: number): number =>
+  Math.min(wantedSize, config.max_batch || wantedSize);
+
 /**
  * The maximum number of concurrent scans on one connection. All other traffic, including heartbeats, is queued behind
  * them.

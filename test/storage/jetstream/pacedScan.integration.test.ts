@@ -61,6 +61,17 @@ test('batches are limited in messages and in bytes, but even the largest message
   expect(bytesMax).toBeLessThanOrEqual(2_000_000);
 });
 
+test("scans and followers respect the server's `max_request_batch`", async () => {
+  const limited = await startConfigured(join(directory, 'limited'), users, 'limits { max_request_batch: 10 }');
+  onTestFinished(() => limited.down());
+  const { stream, all } = await setUp(repeat(300, 1), 'full', limited);
+  expect(await scan(stream)).toMatchObject({ seqs: all, countMax: 10 });
+  const followed: number[] = [];
+  for await (const { seq } of stream.follow({ from: 1 }, AbortSignal.timeout(10_000)))
+    if (followed.push(seq) === all.length) break;
+  expect(followed).toEqual(all);
+});
+
 test('a scan reads a replicated stream', async () => {
   const servers = await startRouted(join(directory, 'cluster'));
   onTestFinished(async () => void (await Promise.all(servers.map((member) => member.down()))));
