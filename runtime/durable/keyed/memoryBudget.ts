@@ -7,6 +7,7 @@ import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 import type { Clock } from '../../../timing/clock.ts';
 import type { World } from '../../world/world.ts';
+import { readCgroupLimit } from './cgroupLimit.ts';
 
 /** The rest of the heap belongs to the application, and covers estimates that are too low. */
 const heapShare = 1 / 5;
@@ -93,7 +94,7 @@ export const budgetBytesOf = ({ heapBytes, totalBytes, nodeOptions }: MemoryLimi
 const readMemoryLimits = (): MemoryLimits => ({
   heapBytes: getHeapStatistics().heap_size_limit,
   // Without a container's limit, Node.js reports 0, undefined or a huge number, depending on its version.
-  totalBytes: Math.min(totalmem(), process.constrainedMemory?.() || Number.POSITIVE_INFINITY),
+  totalBytes: Math.min(totalmem(), process.constrainedMemory?.() || Number.POSITIVE_INFINITY, readCgroupLimit()),
   nodeOptions: [process.env.NODE_OPTIONS, ...process.execArgv].join(' '),
 });
 
