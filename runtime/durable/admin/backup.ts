@@ -16,6 +16,7 @@ import { createReadStream, existsSync } from 'node:fs';
 import { open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { createInterface } from 'node:readline';
+import { Readable } from 'node:stream';
 import { z } from 'zod';
 import { fromBase64, toBase64, toHex, utf8 } from '../../../protocol/bytes.ts';
 import { createSha512 } from '../../../protocol/crypto.ts';
@@ -30,6 +31,9 @@ const format = 'isochron-actors';
 const version = 2;
 /** Lines are buffered up to this many characters. */
 const writeBufferChars = 1_000_000;
+
+/** A valid line has less than 2 MB, because no stored item exceeds about 1 MB. */
+const lineBytesMax = 8_000_000;
 
 const appendixKinds = ['shards', 'store', 'entry'] as const;
 
@@ -212,8 +216,18 @@ export async function* readBackup(file: string, options: ReadBackupOptions = {})
   else if (hasChecksum && result === 'differs') throw new BackupInvalidError(file, undefined, checksumMismatchText);
 }
 
+/** Ends within an overlong line, such as the zeros of an unfinished download, so that the line is found to be damaged. */
+async function* readUpToLongLine(file: string): AsyncGenerator<Buffer> {
+  let lineBytes = 0;
+  for await (const chunk of createReadStream(file) as AsyncIterable<Buffer>) {
+    yield chunk;
+    lineBytes = chunk.includes('\n') || chunk.includes('\r') ? 0 : lineBytes + chunk.length;
+    if (lineBytes > lineBytesMax) return;
+  }
+}
+
 async function* readLines(file: string): AsyncGenerator<string> {
-  const input = createReadStream(file);
+  const input = Readable.from(readUpToLongLine(file));
   try {
     yield* createInterface({ input, crlfDelay: Number.POSITIVE_INFINITY });
   } finally {

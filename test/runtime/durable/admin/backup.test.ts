@@ -1,5 +1,5 @@
 /** The backup file format, and the check of stored states. stores.integration.test.ts covers backup and restore. */
-import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
@@ -39,6 +39,13 @@ test('a backup in format version 1 can be read', async () => {
     { kind: 'letter', actor: 'order', name: 'a', data: Uint8Array.of(3, 4) },
     { kind: 'record', actor: 'books=order', name: 'b=207', data: Uint8Array.of(5, 6), dueMs: 1_798_000_060_000 },
   ]);
+});
+
+test('a line that no backup can have is rejected without being read to its end', async () => {
+  const file = written(...lines.slice(0, 2));
+  // The zeros take no disk space, and exceed the longest string that V8 can hold.
+  truncateSync(file, 600_000_000);
+  await expect(itemsIn(file)).rejects.toThrow(':3: this line is damaged');
 });
 
 test('a backup that is truncated, damaged or from a later version is rejected with the reason', async () => {
