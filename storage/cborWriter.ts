@@ -36,6 +36,8 @@ const loneSurrogatePattern = /[\ud800-\udfff]/u;
  * The nesting limit in strict mode, which also stops cyclic values. It is lower than the store's own nesting limits.
  */
 const strictDepthMax = 24;
+/** Strict mode gives up beyond this size, which no store accepts. */
+const strictBytesMax = 2_000_000;
 /** In strict mode, a `write…` function returns this instead of an offset if its value is not plain. */
 const notPlainSentinel = -1;
 
@@ -92,6 +94,7 @@ const writeText = (offset: number, text: string): number => {
 };
 
 const writeUtf8 = (offset: number, text: string): number => {
+  if (isStrict && text.length > strictBytesMax) return notPlainSentinel;
   const length = Buffer.byteLength(text);
   // UTF-8 has no encoding for a lone surrogate.
   if (length > text.length && loneSurrogatePattern.test(text))
@@ -158,7 +161,7 @@ const writeObject = (offset: number, value: object, depth: number): number => {
   if (isStrict && depth > strictDepthMax) return notPlainSentinel;
   if (Array.isArray(value)) return writeList(offset, value, depth);
   if (isBytes(value))
-    return isStrict && Buffer.isBuffer(value)
+    return isStrict && (Buffer.isBuffer(value) || value.length > strictBytesMax)
       ? notPlainSentinel
       : writeRaw(writeHead(offset, bytesMajorType, value.length), value);
   if (isStrict) {
@@ -169,6 +172,7 @@ const writeObject = (offset: number, value: object, depth: number): number => {
 };
 
 const write = (offset: number, value: unknown, depth: number): number => {
+  if (isStrict && offset > strictBytesMax) return notPlainSentinel;
   if (typeof value === 'string') return writeText(offset, value);
   reserve(offset + headBytesMax);
   if (typeof value === 'number') return writeNumber(offset, value);

@@ -11,6 +11,7 @@ import { encodeIfPlain, encodePlain } from './cborWriter.ts';
 import { StoreError } from './errors.ts';
 import { longLivedSlabs, type SlabAllocator } from './slabs.ts';
 import type { StoreValue } from './store.ts';
+import { itemWeight, oversizedText, weightMax } from './valueWeight.ts';
 
 /** Maximum size of an encoded value. The store is meant for small state, not for bulk data. */
 export const valueBytesMax = 1_048_576;
@@ -44,8 +45,10 @@ export const checkKey = (file: string, key: string): void => {
  * Describes the first part of `value` that would not survive a round trip, beginning with its path, or returns
  * undefined if there is none.
  */
-const findUnstorable = (value: unknown, depth: number): string | undefined => {
+const findUnstorable = (value: unknown, depth: number, total: { weight: number }): string | undefined => {
   const type = typeof value;
+  total.weight += itemWeight + (typeof value === 'string' || isBytes(value) ? value.length : 0);
+  if (total.weight > weightMax) return ` ${oversizedText}`;
   if (type === 'undefined' || type === 'function' || type === 'symbol') return ` is ${type}`;
   if (typeof value !== 'object' || value === null || isBytes(value)) return undefined;
   if (depth === valueDepthMax) return ` is nested more than ${valueDepthMax} deep`;
@@ -53,8 +56,8 @@ const findUnstorable = (value: unknown, depth: number): string | undefined => {
   if (!isList && !isPlainObject(value)) return ' is not a plain object';
   if (!isList && Object.hasOwn(value, '__proto__')) return ' has a field named __proto__';
   for (const name of isList ? value.keys() : Object.keys(value)) {
-    const problem = findUnstorable((value as Record<string | number, unknown>)[name], depth + 1);
-    if (problem !== undefined) return `.${name}${problem}`;
+    const problem = findUnstorable((value as Record<string | number, unknown>)[name], depth + 1, total);
+    if (problem !== undefined) return total.weight > weightMax ? problem : `.${name}${problem}`;
   }
   return undefined;
 };
@@ -95,7 +98,7 @@ export const encodeEntry = (
   slabs: SlabAllocator = longLivedSlabs,
 ): Uint8Array => {
   checkKey(file, key);
-  const problem = findUnstorable(value, 0);
+  const problem = findUnstorable(value, 0, { weight: 0 });
   if (problem) throw invalidValueError(file, key, `value${problem}`);
   return encodeValidEntry(file, key, value, bytesMax, slabs);
 };

@@ -73,6 +73,11 @@ export const toBoundedPlainData = (value: unknown, bytesMax: number, options: Co
   return { value: fairShareCopier.copy(value, 0), bytes: bytesMax - fairShareCopier.remainingBytes, isCut: true };
 };
 
+/** V8 joins the pieces of a concatenated string before it takes any part, which could fill the heap. */
+const sliceableLengthMax = 32_000_000;
+const startOf = (text: string, length: number): string =>
+  text.length > sliceableLengthMax ? '' : text.slice(0, length);
+
 class BoundedCopier {
   remainingBytes: number;
   isCut = false;
@@ -233,7 +238,7 @@ class BoundedCopier {
     // Redact before truncating, because half a credential would not be recognised. Only the visible part and a margin
     // are searched.
     const isLong = fullText.length > availableBytes + credentialsLengthMax;
-    const text = withoutSecrets(isLong ? fullText.slice(0, availableBytes + credentialsLengthMax) : fullText);
+    const text = withoutSecrets(isLong ? startOf(fullText, availableBytes + credentialsLengthMax) : fullText);
     if (!isLong && text.length <= availableBytes) {
       // JSON adds two quotation marks.
       this.remainingBytes -= text.length + 2;

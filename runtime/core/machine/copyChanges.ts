@@ -3,6 +3,7 @@
  * other actors hold too, and a change in place would then be stored in all of them.
  */
 import { isBytes, isMap, isPlainObject, isSet } from '../../../protocol/valueTypes.ts';
+import { itemCountOf, itemsMax } from '../../../storage/valueWeight.ts';
 import { isBuiltInContainer } from '../state/thrownValues.ts';
 import { deepCopy } from './deepCopy.ts';
 
@@ -23,10 +24,14 @@ export const copyChanges = <T>(value: T, previous?: unknown): T =>
 
 class ChangeCopier {
   readonly #copies = new Map<object, unknown>();
+  #itemCount = 0;
 
   copy(value: unknown, previous: unknown, depth: number): unknown {
     if (value === previous || !isObject(value) || depth > depthMax) return value;
     if (this.#copies.has(value)) return this.#copies.get(value);
+    // The encoder will refuse such a value, and its copy could fill the heap before then.
+    this.#itemCount += itemCountOf(value);
+    if (this.#itemCount > itemsMax) return value;
     if (isPlainObject(value)) return this.#copyFields(value, isObject(previous) ? previous : {}, depth + 1);
     // The match of a regular expression is an array with further fields.
     if (Array.isArray(value))

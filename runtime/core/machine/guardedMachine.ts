@@ -9,7 +9,7 @@ import { isMachine, stateNodesOf } from '../definition/machineNames.ts';
 import { isAsyncFunction, requireSynchronous, toSynchronous } from '../definition/synchronous.ts';
 import { originalMachines } from '../state/actorSources.ts';
 import { checkUnstoredFields } from '../state/unstoredFields.ts';
-import { isStorable } from '../state/values.ts';
+import { isData } from '../state/values.ts';
 import { copyChanges } from './copyChanges.ts';
 import { deepCopy } from './deepCopy.ts';
 import {
@@ -133,7 +133,7 @@ const createContextFactory =
     const fields = (isFactory ? requireSynchronous('`context`', context(args)) : context) ?? {};
     if (isFactory) checkUnstoredFields(machine, unstoredFields, fields);
     return mapFields(fields, (value, name) => {
-      const isShared = typeof value !== 'object' || (isFactory && unstoredFields.includes(name)) || !isStorable(value);
+      const isShared = typeof value !== 'object' || (isFactory && unstoredFields.includes(name)) || !isData(value);
       return isShared ? value : deepCopy(value, copies);
     });
   };

@@ -7,17 +7,17 @@ import type { AnyEventObject } from 'xstate';
 import { isPlainObject } from '../../../protocol/valueTypes.ts';
 import type { RequestOptions } from '../definition/replies.ts';
 import { deepCopy } from '../machine/deepCopy.ts';
-import { isStorable } from '../state/values.ts';
+import { isData } from '../state/values.ts';
 import { callerOf, hideCaller, withCaller } from './caller.ts';
 
-const isData = (value: object): boolean => ArrayBuffer.isView(value) || isStorable(value);
+const isCopied = (value: object): boolean => ArrayBuffer.isView(value) || isData(value);
 
 const copyStorableFields = <T extends object>(source: T): T => {
   const copy = { ...source } as Record<string, unknown>;
   let copies: Map<unknown, unknown> | undefined;
   for (const name of Object.keys(copy)) {
     const value = copy[name];
-    if (typeof value !== 'object' || value === null || !isData(value)) continue;
+    if (typeof value !== 'object' || value === null || !isCopied(value)) continue;
     copies ??= new Map();
     copy[name] = deepCopy(value, copies);
   }
@@ -43,7 +43,7 @@ export const copyEvent = (event: AnyEventObject): AnyEventObject => hideCaller(c
  */
 export const copyInput = (input: unknown): unknown => {
   if (typeof input !== 'object' || input === null) return input;
-  if (!isPlainObject(input)) return isData(input) ? deepCopy(input) : input;
+  if (!isPlainObject(input)) return isCopied(input) ? deepCopy(input) : input;
   if (Object.values(input).some((field) => typeof field === 'function')) return input;
   return Object.setPrototypeOf(copyStorableFields(input), Object.getPrototypeOf(input) as object | null);
 };

@@ -4,6 +4,7 @@
  */
 import type { AnyActorRef } from 'xstate';
 import { isMap, isPlainObject, isSet } from '../../../protocol/valueTypes.ts';
+import { itemCountOf, itemsMax } from '../../../storage/valueWeight.ts';
 import { isActorRef, parentActorOf } from '../machine/xstatePrivate.ts';
 import { mapChildren } from './values.ts';
 
@@ -44,6 +45,7 @@ const searchDepthMax = 200;
 const deepReplace = <T>(root: T, replace: (value: object) => object | undefined): T => {
   const visited = new Map<object, unknown>();
   let depth = 0;
+  let itemCount = 0;
   const visit = (value: unknown): unknown => {
     if (typeof value !== 'object' || value === null || depth > searchDepthMax) return value;
     if (!visited.has(value)) {
@@ -56,6 +58,9 @@ const deepReplace = <T>(root: T, replace: (value: object) => object | undefined)
     return visited.get(value);
   };
   const visitParts = (value: object): object => {
+    // The encoder rejects such large values too.
+    itemCount += itemCountOf(value);
+    if (itemCount > itemsMax) return value;
     if (Array.isArray(value) || isPlainObject(value)) return mapChildren(value, visit);
     if (!(isMap(value) || isSet(value))) return value;
     const items = [...value];

@@ -13,6 +13,7 @@
 
 import { isBytes, isDate, isError, isMap, isPlainObject } from '../../../protocol/valueTypes.ts';
 import type { StoreValue } from '../../../storage/store.ts';
+import { itemWeight, oversizedText, weightMax } from '../../../storage/valueWeight.ts';
 import { isActorRef } from '../machine/xstatePrivate.ts';
 import { ErrorParts, errorClasses, isBuiltInContainer, type ThrownValueUse, toStorableThrown } from './thrownValues.ts';
 
@@ -67,6 +68,9 @@ export const isEncodedCollection = (value: object): value is { readonly value: r
 class Encoder {
   /** An upper bound of the copy's size in CBOR. It is infinite if the size is unknown. */
   bytesMax = 0;
+  /** Whether the lengths of text and bytes count towards the size limit. The number of items always does. */
+  limitsLengths = true;
+  #weight = 0;
   readonly #path: (string | number)[];
   /** Collects the paths of `undefined` fields. Without it, they stay in the copy. */
   readonly #undefinedPaths: Path[] | undefined;
@@ -83,6 +87,7 @@ class Encoder {
 
   encode(value: unknown, depth: number): unknown {
     if (depth > depthMax) throw this.#unstorableError(`is circular or nested more than ${depthMax} levels deep`);
+    this.#addWeight(1, typeof value === 'string' ? value.length : 0);
     this.bytesMax += typeof value === 'string' ? itemBytesMax + codeUnitBytesMax * value.length : itemBytesMax;
     if (typeof value === 'string') return isWellFormed(value) ? value : this.#encodeIllFormedText(value);
     if ((typeof value === 'number' && !Object.is(value, -0)) || typeof value === 'boolean' || value === null)
@@ -95,14 +100,24 @@ class Encoder {
     return this.#encodeSpecial(value, depth);
   }
 
+  #addWeight(itemCount: number, length: number): void {
+    this.#weight += itemCount * itemWeight + (this.limitsLengths ? length : 0);
+    if (this.#weight > weightMax) throw new UnstorableError(`${this.#path[0] || 'the value'} ${oversizedText}`);
+  }
+
   #encodeIllFormedText(text: string): Fields {
     this.bytesMax = Number.POSITIVE_INFINITY;
-    const units = [...text.matchAll(loneSurrogatePattern)].flatMap(({ index }) => [index, text.charCodeAt(index)]);
+    const units: number[] = [];
+    for (const { index } of text.matchAll(loneSurrogatePattern)) {
+      this.#addWeight(2, 0);
+      units.push(index, text.charCodeAt(index));
+    }
     return { ...wrapWithExactType('String', withoutLoneSurrogates(text)), units };
   }
 
   /** The bytes are copied, so that a sender and its receivers never share them. */
   #encodeBytes(bytes: Uint8Array): unknown {
+    this.#addWeight(0, bytes.length);
     this.bytesMax += bytes.length;
     const copy = new Uint8Array(bytes);
     return Buffer.isBuffer(bytes) ? wrapWithExactType('Buffer', copy) : copy;
@@ -143,6 +158,7 @@ class Encoder {
     for (const name of names) {
       if (name === '__proto__') throw this.#unstorableError('has a field named __proto__');
       const value = (object as Fields)[name];
+      this.#addWeight(1, name.length);
       this.bytesMax += itemBytesMax + codeUnitBytesMax * name.length;
       if (value !== undefined || this.#isTagged) copy[name] = this.#encodeChild(name, value, depth);
       else if (this.#undefinedPaths === undefined) copy[name] = undefined;
@@ -277,14 +293,23 @@ export const copyState = (state: object): StateCopy => {
 /** @throws UnstorableError */
 export const encodeState = (state: object): StoreValue => copyState(state).value;
 
-export const isStorable = (value: unknown, depth = 0): boolean => {
+const canEncode = (encoder: Encoder, value: unknown, depth: number): boolean => {
   try {
-    new Encoder([]).encode(value, depth);
+    encoder.encode(value, depth);
     return true;
   } catch {
     // Any other error comes from a getter, which makes the value unstorable too.
     return false;
   }
+};
+
+export const isStorable = (value: unknown, depth = 0): boolean => canEncode(new Encoder([]), value, depth);
+
+/** Like `isStorable`, but accepts text and bytes of any length, whose copies take no space on the heap. */
+export const isData = (value: unknown): boolean => {
+  const encoder = new Encoder([]);
+  encoder.limitsLengths = false;
+  return canEncode(encoder, value, 0);
 };
 
 // ── Decoding ────────────────────────────────────────────────────────────────
