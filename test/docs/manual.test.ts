@@ -17,7 +17,7 @@ import { configurationPage } from '../../scripts/reference/configuration.ts';
 import { logPage } from '../../scripts/reference/log.ts';
 import { subjectsPage } from '../../scripts/reference/subjects.ts';
 import { variables } from '../../scripts/reference/variables.ts';
-import { blocksOf, generatedPages, isMoved, pageText, writtenPages } from '../support/pages.ts';
+import { blocksOf, generatedPages, pageText, writtenPages } from '../support/pages.ts';
 import { isProduct, readRepository, root } from '../support/repository.ts';
 
 const pages = writtenPages();
@@ -183,17 +183,14 @@ const docs = readdirSync(join(root, 'docs'))
   .filter((name) => name.endsWith('.md'))
   .map((name) => `docs/${name}`);
 
-it.each(['CHANGELOG.md', 'examples/clinic/README.md', ...apiReference, ...docs.filter(isMoved)])(
-  '%s has no broken links',
-  (page) => {
-    expect(brokenLinksOf(page)).toEqual([]);
-  },
-);
+it.each(['CHANGELOG.md', 'examples/clinic/README.md', ...apiReference])('%s has no broken links', (page) => {
+  expect(brokenLinksOf(page)).toEqual([]);
+});
 
 it('the index links to every page', () => {
   const index = 'docs/README.md';
   const isListed = (page: string): boolean => pageText(index).includes(`](${basename(page)})`);
-  expect(docs.filter((page) => page !== index && !isMoved(page) && !isListed(page))).toEqual([]);
+  expect(docs.filter((page) => page !== index && !isListed(page))).toEqual([]);
 });
 
 it('the README and the changelog state the package version', () => {

@@ -27,9 +27,6 @@ export const generatedPages: readonly string[] = [
 
 export const pageText = (page: string): string => readFileSync(join(root, page), 'utf8');
 
-/** Whether a page is only a redirect. These exist because earlier releases print their paths. */
-export const isMoved = (page: string): boolean => /^Moved to .*\n$/.test(pageText(page));
-
 /** Returns the hand-written pages, including those in the repository root. */
 export const writtenPages = (): readonly string[] => [
   'README.md',
@@ -38,7 +35,7 @@ export const writtenPages = (): readonly string[] => [
   ...readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.md'))
     .map((name) => `docs/${name}`)
-    .filter((page) => !generatedPages.includes(page) && !isMoved(page)),
+    .filter((page) => !generatedPages.includes(page)),
 ];
 
 /** A block of code on a page. */

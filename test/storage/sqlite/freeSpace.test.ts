@@ -105,7 +105,7 @@ test('a damaged old file is opened as it is', () => {
 });
 
 test("the manual's command makes any old file shrink, and refuses one that is in use", async () => {
-  const manual = readFileSync(new URL('../../../docs/upgrade/from-0.9.md', import.meta.url), 'utf8');
+  const manual = readFileSync(new URL('../../../docs/sqlite.md', import.meta.url), 'utf8');
   const [, script = ''] = /^node -e "(.*)" shop\.db$/m.exec(manual) ?? [];
   const file = createOldFile(() => {});
   const convert = () => execFileSync(process.execPath, ['-e', script, file], { stdio: 'pipe' });
