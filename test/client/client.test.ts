@@ -43,6 +43,8 @@ const epochReply = {
   term: 257,
   configVersion: 3,
   offsetMs: 0.1,
+  lastBeaconMs: null,
+  clocks: { systemMs: 0, earliestMs: 0 },
 };
 
 let hub: MemoryHub;

@@ -81,7 +81,7 @@ test('a laptop that resumes from sleep stops, and its replacement keeps running'
   expect(duplicateStopReason(cluster.world('device-1'))).toContain(`${copy} is also running as device-1`);
 });
 
-test('duplicates from an older version, which have no start ID, cause no extra pings', { tags: 'slow' }, async () => {
+test('duplicates without a start ID cause no extra pings', { tags: 'slow' }, async () => {
   const cluster = await startSimulatedCluster({ validators: 2, devices: 1 }, 20_000);
   cluster.crash('device-1');
   let asked = 0;

@@ -117,6 +117,8 @@ test.each<[string, Partial<ElectionReply>, Partial<PollResult>]>([
     sinceMs: 0,
     hadHead: true,
     headSilentMs: 0,
+    fitness: 'full',
+    uptimeMs: 0,
   };
   node.connect('validator-1').answer('election.get', () => ({ ...reply, ...change }));
   expect(await settled(node, node.load(election).effects.pollValidators(following, signal))).toMatchObject(result);
@@ -124,7 +126,16 @@ test.each<[string, Partial<ElectionReply>, Partial<PollResult>]>([
 
 test.each([false, true])('a poll detects a cold start unless a validator has had a leader (%s)', async (hadHead) => {
   const node = new TestNode();
-  const reply = { clusterHead: null, term: 0, state: 'starting', sinceMs: 0, hadHead: false, headSilentMs: null };
+  const reply = {
+    clusterHead: null,
+    term: 0,
+    state: 'starting',
+    sinceMs: 0,
+    hadHead: false,
+    headSilentMs: null,
+    fitness: 'full',
+    uptimeMs: 0,
+  };
   node.connect('validator-1').answer('election.get', () => reply);
   node.connect('validator-3').answer('election.get', () => ({ ...reply, hadHead }));
   expect(await settled(node, node.load(election).effects.pollValidators(following, signal))).toMatchObject({

@@ -72,7 +72,7 @@ test.each([
     asked.add(node);
     const answer = node === 'validator-1' ? first : others;
     if (answer !== 'taken') throw new IsochronError(answer, 409, 'not taken');
-    return { taken: true, seq: 3 };
+    return { taken: true, seq: 3, knows: [] };
   };
   const next = { ...known.snapshot, members: members.slice(0, 2) };
   expect(await pushMembership({ ask }, { envelope, currentSnapshot: known.snapshot, next, by: 'ada' })).toMatchObject({
@@ -95,7 +95,7 @@ test.each([
     const elapsedMs = clock.elapsed() - startMs;
     if (elapsedMs < serverOutageMs) throw new IsochronError('BUS_UNAVAILABLE', 503, 'no server');
     if (elapsedMs < nodeOutageMs) throw new IsochronError('NO_RESPONDERS', 503, 'no node');
-    return { taken: true, seq: 3 };
+    return { taken: true, seq: 3, knows: [] };
   };
   const push = { envelope, currentSnapshot: known.snapshot, next: known.snapshot, by: 'ada' };
   const [{ nodes, hasHost }] = await Promise.all([pushMembership({ ask }, push, clock), clock.advance(11_000)]);
@@ -113,7 +113,7 @@ test('the signing time advances while a command waits for a new machine', () => 
 test('the devices receive a change directly if no validator can store it', async () => {
   const ask = async (node: string) => {
     if (node !== 'device-1') throw new IsochronError('STORE_FULL', 507, 'the disk is full');
-    return { taken: true, seq: 3 };
+    return { taken: true, seq: 3, knows: [] };
   };
   const push = { envelope, currentSnapshot: known.snapshot, next: known.snapshot, by: 'ada' };
   const { nodes } = await pushMembership({ ask }, push);

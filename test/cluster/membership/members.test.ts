@@ -64,7 +64,7 @@ test.each(['loses', 'wins'])('a change that only one validator accepts, and that
     if (verb !== 'membership.push' || node === 'operator') throw new IsochronError('UNKNOWN_VERB', 404, verb);
     held = outcome === 'wins' ? change.next.snapshot : other;
     if (node === 'validator-1') throw new IsochronError('MEMBERSHIP_FORKED', 400, 'it has another change');
-    return { taken: true, seq: held.seq };
+    return { taken: true, seq: held.seq, knows: [] };
   });
   if (outcome === 'wins') expect((await change.apply()).nodes).toMatchObject([{ error: null }, { error: null }]);
   else {

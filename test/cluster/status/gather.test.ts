@@ -42,6 +42,8 @@ const healthy = (name: string): Answers => {
       sinceMs: 5,
       hadHead: true,
       headSilentMs: 1,
+      fitness: 'full',
+      uptimeMs: 5,
     },
   };
 };

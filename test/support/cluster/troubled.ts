@@ -185,6 +185,8 @@ export const troubled = (name = 'troubled', seen: Seen = { ticks: 0, received: 0
           sinceMs: 0,
           hadHead: false,
           headSilentMs: null,
+          fitness: 'full' as const,
+          uptimeMs: 0,
         }),
         'membership.get': fail,
         'config.get': async () => fail(),
