@@ -24,7 +24,7 @@ import { readNetworkInterfaces } from '../bus/networkInterfaces.ts';
 import { tracedBus } from '../bus/traced.ts';
 import { type DatagramTransport, invalidUdpAddressMessage, openUdp, parseUdpAddress } from '../bus/udp.ts';
 import { toHex } from '../protocol/bytes.ts';
-import { IsochronError } from '../protocol/errors.ts';
+import { errorText, IsochronError } from '../protocol/errors.ts';
 import { keepAliveIntervalMs } from '../protocol/intervals.ts';
 import { type Snapshot, validatorNamesOf } from '../protocol/membership/types.ts';
 import { readShareHeader } from '../protocol/tokens/groupKey.ts';
@@ -206,7 +206,10 @@ const openNodeStore = async ({ clock, files, signal }: NodeWorldOptions, log: Lo
   const endMs = clock.elapsed() + storeLockTimeoutMs;
   for (let attempt = 1; ; attempt++) {
     try {
-      const store = openStore(file, { onDamage: (key, reason) => log.error('store_entry_damaged', { key, reason }) });
+      const store = openStore(file, {
+        onDamage: (key, reason) => log.error('store_entry_damaged', { key, reason }),
+        onFailure: (operation, error) => log.warn('storage_failed', { unit: file, operation, error: errorText(error) }),
+      });
       if (isStoreLost) log.warn('store_begun_anew', { file });
       return store;
     } catch (error) {

@@ -36,6 +36,8 @@ export interface StoreOptions {
   readonly onDamage?: CorruptionHandler;
   /** The file's size limit, at least 64 KiB. A write beyond it fails with `STORE_FULL`. Default: no limit. */
   readonly bytesMax?: number;
+  /** Receives the errors that reach no caller. A `commit` is reported only if its repetition has succeeded. */
+  readonly onFailure?: (operation: 'commit' | 'checkpoint' | 'shrink', error: unknown) => void;
 }
 
 interface Statements {
@@ -101,7 +103,7 @@ class SqliteStore implements Store {
 
   constructor(file: string, db: Database.Database, options: ApplicationStoreOptions) {
     const { onDamage = () => {}, clock, onFailure = () => {} } = options;
-    const transactions = new Transactions(file, db, clock);
+    const transactions = new Transactions(file, db, clock, (error) => onFailure('checkpoint', error));
     this.#file = file;
     this.#db = db;
     this.#statements = prepareStatements(db);
@@ -300,8 +302,6 @@ export interface ApplicationStoreOptions extends StoreOptions {
   readonly onMigrationPostponed?: (error: StoreError) => void;
   /** The real clock. With it, the store has a commit queue, and returns its free space to the file system. */
   readonly clock?: Clock;
-  /** Receives the errors that reach no caller: of a commit whose repetition succeeded, or of returning free space. */
-  readonly onFailure?: (operation: 'commit' | 'shrink', error: unknown) => void;
 }
 
 /**

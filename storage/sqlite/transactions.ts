@@ -7,6 +7,7 @@
 import type Database from 'libsql';
 import type { Clock } from '../../timing/clock.ts';
 import { StoreError } from '../errors.ts';
+import { monitorCheckpoints } from './checkpointMonitor.ts';
 import { checkpointPages, followPauseRequests } from './checkpointPause.ts';
 import { canExecInBackground, closedError, execInBackground, toStoreError } from './database.ts';
 import { checkFileClaim, findFileOwnershipError } from './fileClaim.ts';
@@ -53,6 +54,7 @@ export class Transactions {
   readonly #db: Database.Database;
   readonly #clock: Clock | undefined;
   readonly #isPauseRequested: () => boolean;
+  readonly #checkCheckpoints: () => void;
   #open: OpenTransaction | undefined;
   #isCommitting = false;
   #checkpointThreshold = checkpointPages;
@@ -64,11 +66,17 @@ export class Transactions {
   #lossAtClose: StoreError | undefined;
 
   /** @param clock measures the disk. Without it, the disk never counts as slow. */
-  constructor(file: string, db: Database.Database, clock: Clock | undefined) {
+  constructor(
+    file: string,
+    db: Database.Database,
+    clock: Clock | undefined,
+    onCheckpointFailed: (error: unknown) => void,
+  ) {
     this.#file = file;
     this.#db = db;
     this.#clock = clock;
     this.#isPauseRequested = followPauseRequests(file);
+    this.#checkCheckpoints = monitorCheckpoints(file, db, onCheckpointFailed);
     db.pragma(`journal_size_limit = ${retainedWalBytes}`);
   }
 
@@ -131,6 +139,7 @@ export class Transactions {
     try {
       this.use(() => {
         this.#checkFiles();
+        if (!this.isPaused && this.#checkpointThreshold > 0) this.#checkCheckpoints();
         this.#db.exec('BEGIN IMMEDIATE');
       });
       this.#open = transaction;
