@@ -2,7 +2,7 @@
 import { errorText } from '../../../protocol/errors.ts';
 import { findUnknownOptions } from '../../../protocol/optionNames.ts';
 import { DefinitionError } from '../../options/definitionError.ts';
-import { nextOccurrenceAfter, type ZonedSchedule } from './occurrences.ts';
+import { isOneTime, nextOccurrenceAfter, type ZonedSchedule } from './occurrences.ts';
 
 /** A cron pattern such as `0 7 * * 1`, or an ISO 8601 date. The default time zone is that of the process. */
 export type ScheduleTime = string | { readonly at: string; readonly timeZone: string };
@@ -33,14 +33,20 @@ export const checkScheduleFields = (actor: string, type: string, schedule: Zoned
   if (faults.length > 0) throw DefinitionError.of(actor, faults);
 };
 
-/** @throws DefinitionError for an unknown event type, or a time that is neither a pattern nor a date */
+/** @throws unless the time is a date, which may have passed, or a pattern with an occurrence */
+export const checkTime = (schedule: ZonedSchedule): void => {
+  if (nextOccurrenceAfter(schedule, 0) === undefined && !isOneTime(schedule))
+    throw new RangeError(`the pattern '${schedule.at}' never occurs`);
+};
+
+/** @throws DefinitionError for an unknown event type, or an invalid time */
 export const checkSchedules = (actor: string, times: EventSchedules | undefined, events: readonly string[]): void => {
   for (const [type, time] of Object.entries(times ?? {})) {
     if (!events.includes(type)) throw new DefinitionError(actor, 'every', `'${type}' is not an event of its machine`);
     if (typeof time === 'function') continue;
     const schedule = toZonedSchedule(time ?? '');
     checkScheduleFields(actor, type, schedule);
-    withDefinitionErrors(actor, type, () => nextOccurrenceAfter(schedule, 0));
+    withDefinitionErrors(actor, type, () => checkTime(schedule));
   }
 };
 

@@ -7,6 +7,7 @@
  */
 import {
   checkScheduleFields,
+  checkTime,
   type EventSchedules,
   resolveSchedules,
   type ScheduleState,
@@ -69,6 +70,8 @@ const deriveForEvent = (
   return zonedTimes.map((zonedTime) => {
     if (typeof time === 'function') checkScheduleFields(actorName, type, zonedTime);
     const kept = stored.find((candidate) => isSameTime(candidate, zonedTime) && candidate.removedMs === undefined);
+    // A stored schedule is exempt, because its actor could otherwise never handle an event again.
+    if (kept === undefined) checkTime(zonedTime);
     const schedule = kept ?? add(zonedTime);
     // Only the search for an occurrence reveals an unknown time zone.
     nextDueMs(schedule, nowMs);

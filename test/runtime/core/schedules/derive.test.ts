@@ -1,8 +1,9 @@
 /** An edited schedule starts at the deployment, repeats no occurrence, and loses none that was due. */
 import { expect, test } from 'vitest';
 import type { ScheduleTime } from '../../../../index.ts';
+import { checkSchedules } from '../../../../runtime/core/schedules/declared.ts';
 import { deriveSchedules } from '../../../../runtime/core/schedules/derive.ts';
-import { nextDueMs } from '../../../../runtime/core/schedules/pending.ts';
+import { nextDueMs, type PendingSchedule } from '../../../../runtime/core/schedules/pending.ts';
 
 const msOf = (time: string): number => Date.parse(`2030-${time}Z`);
 const utc = (at: string) => ({ at, timeZone: 'UTC' });
@@ -42,4 +43,18 @@ test('a schedule of release 0.6 that sent its event late does not repeat it afte
   const derivation = { actorName: 'plan', state: { value: '', context: {} }, previous, nowMs, deployedAtMs: nowMs };
   const schedules = deriveSchedules({ bill: utc('0 6 15 * *') }, derivation);
   expect(schedules.map((schedule) => nextDueMs(schedule, nowMs))).toEqual([msOf('03-15T06:00')]);
+});
+
+test('a new pattern must have an occurrence, whereas a past date and a stored pattern stay valid', () => {
+  const never = '0 0 30 2 *';
+  const derive = (at: string, previous: readonly PendingSchedule[] = []) =>
+    deriveSchedules(
+      { bill: () => at },
+      { actorName: 'plan', state: { value: '', context: {} }, previous, nowMs: sentMs },
+    );
+  for (const check of [derive, (at: string) => checkSchedules('plan', { bill: at }, ['bill'])]) {
+    expect(() => check(never)).toThrow(`the pattern '${never}' never occurs`);
+    for (const valid of ['0 0 29 2 *', '2001-02-03', '1960-01-01']) check(valid);
+  }
+  expect(derive(never, [{ type: 'bill', at: never, sinceMs: 0 }])).toHaveLength(1);
 });
