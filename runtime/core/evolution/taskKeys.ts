@@ -22,6 +22,15 @@ const collectIdempotencyKeys = (state: PersistedState): TaskKeys =>
     ),
   );
 
+/** Returns the paths whose tasks the state no longer has. A child without a snapshot may have any task inside it. */
+export const findEndedTasks = (state: PersistedState, paths: readonly string[]): readonly string[] => {
+  const children = collectChildren(state);
+  const missingPaths = paths.filter((path) => !children.has(path));
+  if (missingPaths.length === 0) return missingPaths;
+  const restartedPaths = [...children].flatMap(([path, { snapshot }]) => (snapshot === undefined ? `${path}/` : []));
+  return missingPaths.filter((path) => !restartedPaths.some((prefix) => path.startsWith(prefix)));
+};
+
 /**
  * Returns the idempotency keys by their tasks' current paths. It includes the stored keys of tasks inside child
  * machines that restart from scratch.

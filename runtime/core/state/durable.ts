@@ -21,7 +21,7 @@ import type { AnyDefinition } from '../definition/define.ts';
 import { errorCode } from '../errors.ts';
 import { type Finding, findBlockingFinding } from '../evolution/findings.ts';
 import { matchForRestore, type StateEntry, type StateMatch } from '../evolution/matchStored.ts';
-import { currentIdempotencyKeys, type TaskKeys, taskKeysSuffix } from '../evolution/taskKeys.ts';
+import { currentIdempotencyKeys, findEndedTasks, type TaskKeys, taskKeysSuffix } from '../evolution/taskKeys.ts';
 import { copyChanges } from '../machine/copyChanges.ts';
 import { deepCopy } from '../machine/deepCopy.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
@@ -116,6 +116,8 @@ export class DurableState {
   #isStoreFailing = false;
   /** The entries to write together with the state of the current dispatch, such as schedules and idempotency keys. */
   #stagedEntries: Readonly<Record<string, StoreValue>> | undefined;
+  /** The paths of the tasks that have an idempotency key, so that a save need not read the keys. */
+  #pathsWithKeys: readonly string[] = [];
   /** The deferred events to write together with the next state. */
   #stagedDeferredEvents: readonly StoreValue[] | undefined;
 
@@ -134,6 +136,7 @@ export class DurableState {
   load(): PersistedState | undefined {
     const { log, store } = this.#world;
     const keys = store.get(this.#key + taskKeysSuffix) as TaskKeys | undefined;
+    this.#pathsWithKeys = Object.keys(keys ?? {});
     const { state, findings } = this.#read(keys);
     const blocker = findBlockingFinding(findings);
     if (blocker !== undefined) return this.#replaceIncompatibleState(blocker);
@@ -253,6 +256,7 @@ export class DurableState {
     const { version } = this.#options;
     const retainedState = this.#withoutUnstoredFields(state);
     const { store } = this.#world;
+    if (this.#pathsWithKeys.length > 0) this.#dropKeysOfEndedTasks(state);
     const isStored =
       (this.#stagedDeferredEvents ?? this.#stagedEntries) === undefined &&
       isStaging(store) &&
@@ -309,7 +313,13 @@ export class DurableState {
   }
 
   set idempotencyKeys(keys: TaskKeys) {
+    this.#pathsWithKeys = Object.keys(keys);
     this.stage({ [this.#key + taskKeysSuffix]: keys });
+  }
+
+  #dropKeysOfEndedTasks(state: PersistedState): void {
+    const endedPaths = findEndedTasks(state, this.#pathsWithKeys);
+    if (endedPaths.length > 0) this.idempotencyKeys = omitFields(this.idempotencyKeys, endedPaths) as TaskKeys;
   }
 
   /**
@@ -393,6 +403,8 @@ export class DurableState {
   /** Deletes the state, so that the next actor with this id starts from scratch. */
   forget(): void {
     this.#tryWrite(() => this.#world.store.delete(this.#key));
+    // The empty entry stays, because it reveals that a run has finished (`markFinishedRun`).
+    if (this.#pathsWithKeys.length > 0) this.#tryWrite(() => this.#world.store.put(this.#key + taskKeysSuffix, {}));
   }
 
   /**
