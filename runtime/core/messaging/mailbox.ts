@@ -69,6 +69,8 @@ interface EventHandler {
   catchUp?(envelope: Envelope): void;
   /** The number of messages that were passed to another thread or process and have not been handled yet. */
   readonly inFlight?: number;
+  /** Whether the handler starts each event's span itself, because it may handle the event after `deliver` returns. */
+  readonly startsSpans?: boolean;
 }
 
 /** What a mailbox needs from its child and its system. */
@@ -335,7 +337,9 @@ export class Mailbox {
   }
 
   #trace(tracing: Tracing, receiver: EventHandler, envelope: Envelope, trace: TraceContext | undefined): unknown {
-    return tracing.dispatch(this.#host.actor, envelope.event.type, () => deliver(receiver, envelope), trace);
+    const run = () => deliver(receiver, envelope);
+    if (receiver.startsSpans !== true) return tracing.dispatch(this.#host.actor, envelope.event.type, run, trace);
+    return trace === undefined || tracing.resume === undefined ? run() : tracing.resume(trace, run);
   }
 }
 

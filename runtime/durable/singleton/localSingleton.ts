@@ -34,6 +34,7 @@ import {
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import type { Observer } from '../../core/runtimeWorld.ts';
 import { adoptState } from '../../core/state/adoptState.ts';
+import { currentCarrier } from '../../observability/traceCarrier.ts';
 import type { PendingRecord } from '../activation/actorRecord.ts';
 import { type Awaitable, andThen } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
@@ -55,6 +56,7 @@ const processIds = new WeakMap<Store, string>();
 export class LocalSingleton implements ChildHandle {
   readonly id: string;
   readonly deadLetters: SingletonDeadLetters;
+  readonly startsSpans = true;
   acceptsCalls = true;
   readonly #settings: SingletonSettings;
   readonly #actor: SingletonActor;
@@ -275,7 +277,9 @@ export class LocalSingleton implements ChildHandle {
   }
 
   /** Handles the batch of one event, and reports what it did if its sender has asked. */
-  #handle(batch: Batch, onReport: ReportListener | undefined): Promise<EventOutcome> {
+  #handle(untracedBatch: Batch, onReport: ReportListener | undefined): Promise<EventOutcome> {
+    const { tracing } = this.#settings.context.world;
+    const batch = tracing === undefined ? untracedBatch : { ...untracedBatch, traces: [currentCarrier(tracing) ?? ''] };
     if (onReport === undefined) return this.#actor.handle(batch);
     return this.#actor.handleAndReport(batch).then(({ outcome, report }) => {
       onReport(report);

@@ -139,3 +139,21 @@ test('a task keeps its trace and baggage while it waits for a slot or a retry', 
   const expected = await settle(Promise.all(['a', 'b'].map(request)));
   expect(attempts).toEqual([...expected, ...expected]);
 });
+
+test.each(storageKinds)(
+  "a singleton's event has one span in its sender's trace, with its error, on %s",
+  async (kind) => {
+    const spans = registerSdk();
+    const { start, clock } = createDeployment(kind);
+    const { system } = await start([singleton(counter)], { tracing: await openTracing('1.2.3') });
+    const traceId = trace.getTracer('test').startActiveSpan('request', (span) => {
+      for (const event of [{ type: 'reset' }, { type: 'crash' }] as const) void system.actor(counter).send(event);
+      return span.spanContext().traceId;
+    });
+    await clock.advance(1_000);
+    expect(spans.one('counter reset').status.code).toBe(SpanStatusCode.UNSET);
+    const span = spans.one('counter crash');
+    expect(span.status).toEqual({ code: SpanStatusCode.ERROR, message: expect.stringContaining('the database') });
+    expect(span.spanContext().traceId).toBe(traceId);
+  },
+);
