@@ -18,7 +18,7 @@ import type { StoredEvent } from '../core/messaging/recipient.ts';
 import { rejectSend } from '../core/messaging/sendResult.ts';
 import type { Observer } from '../core/runtimeWorld.ts';
 import { readFinalView } from '../core/state/finished.ts';
-import { isStorable } from '../core/state/values.ts';
+import { findUnstorable } from '../core/state/values.ts';
 import {
   ChildDestination,
   type Destination,
@@ -124,7 +124,11 @@ class CommitDestination extends ChildDestination {
 
   override send(event: AnyEventObject, onReport?: ReportListener): SendResult {
     // Neither a deferral nor a dead letter could hold such an event, and a broker refuses it too.
-    if (!isStorable(event)) return refuseEvent(this.child, event, 'unsendable');
+    const problem = findUnstorable(event, 'event');
+    if (problem !== undefined) {
+      this.child.unsendable(event, problem);
+      return refuseEvent(this.child, event, 'unsendable');
+    }
     const receipt: Receipt = {};
     const receipts = this.#receipts.get(event) ?? [];
     receipts.push(receipt);

@@ -9,7 +9,7 @@ import type { Pool, RunOptions } from '../core/definition/job.ts';
 import type { RequestOptions } from '../core/definition/replies.ts';
 import { publicView } from '../core/machine/view.ts';
 import { type PoolFinder, post } from '../core/messaging/recipient.ts';
-import { encodeValue, isStorable } from '../core/state/values.ts';
+import { encodeValue, findUnstorable } from '../core/state/values.ts';
 import type { SerializedError, SerializedView } from '../isolation/messages.ts';
 import { deserializeError, deserializeView } from '../isolation/serialization.ts';
 
@@ -68,7 +68,9 @@ export class GuestCalls {
   async #request(id: string, event: AnyEventObject, options: RequestOptions = {}): Promise<unknown> {
     if (typeof options.until === 'function')
       throw new TypeError('in a thread or process, `until` must be the name of a state instead of a function');
-    if (!isStorable([event, options.input])) return { outcome: 'failed', reason: 'unsendable' };
+    const message = findUnstorable(event, 'event') ?? findUnstorable(options.input, 'input');
+    if (message !== undefined)
+      return { outcome: 'failed', reason: 'unsendable', error: { code: 'BAD_REQUEST', status: 400, message } };
     return this.#call('request', id, event, options as object);
   }
 

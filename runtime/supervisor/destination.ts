@@ -69,6 +69,8 @@ export interface DestinationChild {
   readonly startsInMs: number | undefined;
   /** Calls `onSettled` once the child is up, or will not start. */
   wait(onSettled: () => void): void;
+  /** Logs why an event cannot be sent. */
+  unsendable(event: AnyEventObject, error: unknown): void;
   undelivered(event: AnyEventObject, reason: string, stack?: string, addressee?: Partial<Addressee>): void;
 }
 

@@ -11,6 +11,7 @@
  * `Object`. Its field `as` names the exact type, and `value` holds a plain approximation for release 0.5.
  */
 
+import { errorText } from '../../../protocol/errors.ts';
 import { isBytes, isDate, isError, isMap, isPlainObject } from '../../../protocol/valueTypes.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import { itemWeight, oversizedText, weightMax } from '../../../storage/valueWeight.ts';
@@ -292,6 +293,16 @@ export const copyState = (state: object): StateCopy => {
 
 /** @throws UnstorableError */
 export const encodeState = (state: object): StoreValue => copyState(state).value;
+
+/** Returns why a value cannot be stored, or undefined if it can. `name` begins the value's path. */
+export const findUnstorable = (value: unknown, name: string): string | undefined => {
+  try {
+    encodeValue(value, name);
+    return undefined;
+  } catch (error) {
+    return errorText(error);
+  }
+};
 
 const canEncode = (encoder: Encoder, value: unknown, depth: number): boolean => {
   try {

@@ -152,18 +152,20 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const undelivered = (event: AnyEventObject, reason: DeadLetterReason, key: string, isStored: boolean) =>
       reportFailedEvent(hooks, externalEnvelope(decodeValue(event) as AnyEventObject), { reason, key, isStored });
     const deliver: DeliverBatch = (batch, attempts) => this.#route(batch, attempts) as Promise<BatchResult>;
+    const onUnsendable = (error: unknown): void =>
+      log.warn('event_unsendable', { unit: context.id, error: errorText(error) });
     const logLongWait = (): void =>
       this.#failureLog.warn('long_queue', { unit: context.id, reason: 'no `capacity` is set' });
     const onLongWait = settings.capacity === undefined ? logLongWait : undefined;
     const budgetBytes = getMemoryBudget(context.world).bytesMax;
-    const limits = { capacity: settings.capacity, onLongWait, budgetBytes };
+    const limits = { capacity: settings.capacity, onLongWait, onUnsendable, budgetBytes };
     this.#router = new KeyedRouter(randomId(random), clock, deliver, undelivered, limits);
     this.#outboxRouter = new KeyedRouter(
       randomId(random),
       clock,
       withDeadLettersForIgnoredEvents(deliver, this),
       undelivered,
-      { budgetBytes },
+      { onUnsendable, budgetBytes },
     );
   }
 
@@ -363,7 +365,9 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const fingerprint = request === undefined ? undefined : fingerprintOf(encoded);
     const call = { input, scope, onResult, fingerprint, isCreation: event.type === creationEvent.type };
     const outcome = await this.#enqueue(token, key, encoded, { request, call, onReport });
-    return result ?? { outcome };
+    if (result !== undefined || outcome.reason !== 'unsendable') return result ?? { outcome };
+    const error = new IsochronError('PAYLOAD_TOO_LARGE', 413, 'the event is too large for the server');
+    return { outcome, reply: encodeError(error) };
   }
 
   /** Delivers an outbox event. Resolves with whether it was handled, or with undefined if the outbox must retry. */
@@ -446,7 +450,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     } catch (error) {
       this.#context.world.log.warn('event_unsendable', { unit: this.id, error: errorText(error) });
       this.#hooks.undelivered?.(event, 'unsendable');
-      return isError(error) ? error : new Error(errorText(error));
+      return error instanceof IsochronError ? error : new IsochronError('BAD_REQUEST', 400, errorText(error));
     }
   }
 

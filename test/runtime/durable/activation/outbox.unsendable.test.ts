@@ -96,3 +96,19 @@ describe.each(storageKinds)('on %s', (kind) => {
       expect((await settle(system.deadLettersOf(definition).list())).letters).toMatchObject([{ reason: 'invalid' }]);
   });
 });
+
+test.each(storageKinds)(
+  'the reason why an event is unsendable is logged, and reaches a request, on %s',
+  async (kind) => {
+    const { start, settle } = createDeployment(kind);
+    const { system, logged } = await start([keyed(stock), singleton(audit)]);
+    const event = { type: 'add', data: { total: new Money() } };
+    const message = 'event.data.total is an instance of Money';
+    expect(await settle(system.actor(stock, 'a').request(event))).toMatchObject({
+      reason: 'unsendable',
+      error: { message },
+    });
+    await expect(settle(system.actor(audit).send(event))).rejects.toThrow('unsendable');
+    expect(logged('event_unsendable').map(({ fields }) => fields.error)).toEqual([message, message]);
+  },
+);
