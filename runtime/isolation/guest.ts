@@ -29,6 +29,7 @@ import { board } from '../watchdog/activityBoard.ts';
 import { Heartbeat } from '../watchdog/heartbeat.ts';
 import { startWatchdog } from '../watchdog/watchdog.ts';
 import type { Tracing } from '../world/world.ts';
+import { findClassInstance } from './clonedTypes.ts';
 import { currentThreadId } from './descendants.ts';
 import { loadDefinition } from './guestDefinition.ts';
 import { GuestOutbox } from './guestOutbox.ts';
@@ -182,7 +183,7 @@ class Guest {
     if (isInDispatch) this.#outbox?.checkSendable(id, event);
     if (this.#outbox?.accepts(id, event))
       this.#outbox.add(callId, id, event, isInDispatch, currentCarrier(this.#tracing));
-    else this.#port.send({ type: 'send', call: callId, id, event, definition });
+    else this.#port.send({ type: 'send', call: callId, id, event, definition, instance: findClassInstance(event) });
   }
 
   #createTransaction(outbox: GuestOutbox): SingletonTransaction {

@@ -6,6 +6,7 @@
 import type { AnyEventObject } from 'xstate';
 import { finishedKey } from '../core/state/finished.ts';
 import { encodeValue, encodeWithSizeEstimate, isStorable } from '../core/state/values.ts';
+import { findClassInstance } from './clonedTypes.ts';
 import { callHost } from './guestWorld.ts';
 import type { GuestPort, OutboxSend, SyncCall } from './messages.ts';
 
@@ -38,7 +39,13 @@ export class GuestOutbox {
   /** @throws if the event could never reach its durable receiver, so that the sending dispatch fails */
   checkSendable(id: string, event: AnyEventObject): void {
     if (isStorable(event) && encodeWithSizeEstimate(event, 'event').bytesMax <= smallEventBytes) return;
-    if (this.#isDurable(id)) callHost(this.port, { port: 'router', method: 'checkSendable', args: [id, event] });
+    if (!this.#isDurable(id)) return;
+    callHost(this.port, {
+      port: 'router',
+      method: 'checkSendable',
+      args: [id, event],
+      instance: findClassInstance(event),
+    });
   }
 
   /** Whether the receiver is durable and the event can be stored. */

@@ -28,6 +28,7 @@ import type {
   Metrics,
   Sample,
 } from '../world/world.ts';
+import { findClassInstance } from './clonedTypes.ts';
 import {
   type GuestPort,
   type GuestSpec,
@@ -61,6 +62,8 @@ export const createGuestWorld = (spec: GuestSpec, port: GuestPort): GuestWorld =
       snapshot: serializeView(view),
       taken: takenTransitions,
       isEmitted,
+      // A singleton's emitted events are stored.
+      instance: isEmitted && spec.isTransactional ? findClassInstance(event) : undefined,
     });
   const world: RuntimeWorld = {
     ...spec.data,
@@ -99,7 +102,7 @@ const blockingProxy = (guestPort: GuestPort, port: SyncCall['port'], { data, met
   const call =
     (method: string) =>
     (...args: readonly unknown[]) =>
-      callHost(guestPort, { port, method, args });
+      callHost(guestPort, { port, method, args, instance: port === 'store' ? findClassInstance(args) : undefined });
   return { ...data, ...Object.fromEntries(methods.map((method) => [method, call(method)])) };
 };
 

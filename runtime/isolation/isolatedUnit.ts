@@ -63,6 +63,7 @@ import { decodeValue } from '../core/state/values.ts';
 import { runInTrace, withTrace } from '../observability/traceCarrier.ts';
 import { DefinitionError } from '../options/definitionError.ts';
 import { type Activity, hungAfterMsDefault } from '../watchdog/activityBoard.ts';
+import { keepUnstorable } from './clonedTypes.ts';
 import { planLoad, recordLoad } from './codeVersion.ts';
 import { InFlightEvents, SubprocessTracker } from './guestResources.ts';
 import { GuestTasks } from './guestTasks.ts';
@@ -340,8 +341,8 @@ export class IsolatedChild implements ChildHandle {
     if (this.#phase !== 'running') return { outcome: failed('stopped') };
     try {
       this.#sendEvent(envelope, { dispatch });
-    } catch {
-      // The event cannot be copied to another thread or process, which the dead letter's reason reports.
+    } catch (error) {
+      this.#options.world.log.warn('event_unsendable', { unit: this.id, error: errorText(error) });
       return { outcome: failed('unsendable') };
     }
     return new Promise((resolve) => {
@@ -494,6 +495,7 @@ export class IsolatedChild implements ChildHandle {
         hooks.kept?.(message.state);
         break;
       case 'observed':
+        keepUnstorable(message.instance);
         this.#notifyObserver(message);
         break;
       case 'inspected':
@@ -536,6 +538,7 @@ export class IsolatedChild implements ChildHandle {
       discard: () => transaction?.discardDispatch(),
       hasSpaceForDeadLetter: () => transaction?.hasSpaceForDeadLetter(),
     };
+    keepUnstorable(syncCall.instance);
     const result = this.#hostWorld.call(syncCall, { router, outbox });
     if (syncCall.dispatchSends === undefined || !('value' in result)) return result;
     this.effect = '';
@@ -546,8 +549,10 @@ export class IsolatedChild implements ChildHandle {
   }
 
   /** Routes an event from the guest to another actor, and reports whether it was accepted if the guest has asked. */
-  #forward({ call: callId, id, event, definition, trace }: Extract<MessageToHost, { readonly type: 'send' }>): void {
+  #forward(message: Extract<MessageToHost, { readonly type: 'send' }>): void {
+    const { call: callId, id, event, definition, trace, instance } = message;
     const { router = nullRouter, world } = this.#options;
+    if (instance !== undefined && router.lastingPlace?.(id) !== undefined) keepUnstorable(instance);
     const sent = captureResult(() => runInTrace(world.tracing, trace, () => router.send(id, event, definition)));
     if (callId === undefined) return;
     const acknowledge = (outcome: CallResult): void => this.#send({ type: 'sent', call: callId, outcome });

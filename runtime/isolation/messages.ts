@@ -14,6 +14,7 @@ import type { RecordedStep } from '../core/child/recordedStep.ts';
 import type { PersistedState } from '../core/machine/persistedState.ts';
 import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
 import type { Envelope, EventFailure, EventOutcome } from '../core/messaging/envelope.ts';
+import type { ClassHint } from './clonedTypes.ts';
 import type { GuestTask } from './guestTasks.ts';
 import type { PassedDefinition } from './sameCode.ts';
 
@@ -178,6 +179,7 @@ export type MessageToHost =
       readonly snapshot: SerializedView;
       readonly taken: readonly TakenTransition[];
       readonly isEmitted: boolean;
+      readonly instance?: ClassHint | undefined;
     }
   | { readonly type: 'inspected'; readonly call: number; readonly outcome: CallResult }
   | ({ readonly type: 'log' | 'bus' | 'notices'; readonly trace?: string } & RemoteCall)
@@ -195,6 +197,7 @@ export type MessageToHost =
       readonly event: AnyEventObject;
       readonly definition?: string | undefined;
       readonly handled?: boolean;
+      readonly instance?: ClassHint | undefined;
       readonly trace?: string | undefined;
     }
   /** Asks a singleton's host for a `sent` reply once everything up to now is committed. */
@@ -222,6 +225,7 @@ export interface SyncCall {
   readonly port: 'store' | 'identity' | 'router' | 'outbox';
   readonly method: string;
   readonly args: readonly unknown[];
+  readonly instance?: ClassHint | undefined;
   /**
    * The outgoing events of the dispatch whose state this call stores. The host sends them only if the call succeeds.
    */

@@ -6,6 +6,7 @@ import type { JobDefinition } from '../core/definition/job.ts';
 import { action } from '../core/definition/placeholder.ts';
 import { setup } from '../core/machine/xstate.ts';
 import { post } from '../core/messaging/recipient.ts';
+import { type ClassHint, findClassInstance } from '../isolation/clonedTypes.ts';
 import type { SerializedError } from '../isolation/messages.ts';
 import { getTransferList, transfer } from '../isolation/transfer.ts';
 import { checkOptions } from '../options/check.ts';
@@ -15,16 +16,30 @@ import { type CallReply, GuestCalls } from './guestCalls.ts';
 
 /** A message from a pool to a worker. `call` is the id of one run of the job. */
 export type JobCommand =
-  | { readonly type: 'job'; readonly call: number; readonly input: unknown; readonly isIsolated: boolean }
+  | {
+      readonly type: 'job';
+      readonly call: number;
+      readonly input: unknown;
+      readonly isIsolated: boolean;
+      readonly isDurable: boolean;
+    }
   | { readonly type: 'abort'; readonly call: number }
   | CallReply;
 
 /** A message from a worker to its own address, where the pool intercepts it. */
 export type JobReport =
-  | { readonly type: 'job.progress'; readonly call: number; readonly value: unknown }
-  | { readonly type: 'job.done'; readonly call: number; readonly value: unknown }
+  | ValueReport<'job.progress'>
+  | ValueReport<'job.done'>
   /** With `job.resultLost`, the job has succeeded, but its result cannot be copied out of the worker. */
   | { readonly type: 'job.failed' | 'job.resultLost'; readonly call: number; readonly error: SerializedError };
+
+interface ValueReport<Type> {
+  readonly type: Type;
+  readonly call: number;
+  readonly value: unknown;
+  /** Set if the value of a durable job would lose a class on its way out of a thread or process. */
+  readonly instance: ClassHint | undefined;
+}
 
 /**
  * The function of a job. `signal` aborts when the result is no longer wanted, and the last argument reports progress.
@@ -84,12 +99,15 @@ export const defineJob = <Input, Output>(options: JobOptions<Input, Output>): Jo
 export const workerDefinition = (job: JobDefinition) =>
   anyDefinition(job as unknown as ActorDefinition<typeof workerMachine>);
 
+type InstanceFinder = typeof findClassInstance;
+
 const createWorkerEffects = (run: JobRun<unknown, unknown>, world: ActorWorld) => {
   const controllersByCall = new Map<number, AbortController>();
   const guestCalls = new GuestCalls(world);
-  const reportResult = (callId: number, value: unknown): void => {
+  const reportResult = (callId: number, value: unknown, findInstance: InstanceFinder): void => {
     try {
-      post(world.self, transfer({ type: 'job.done', call: callId, value } satisfies JobReport, getTransferList(value)));
+      const report: JobReport = { type: 'job.done', call: callId, value, instance: findInstance([value]) };
+      post(world.self, transfer(report, getTransferList(value)));
     } catch (error) {
       post(world.self, { type: 'job.resultLost', call: callId, error: encodeJobError(error) } satisfies JobReport);
     }
@@ -99,17 +117,23 @@ const createWorkerEffects = (run: JobRun<unknown, unknown>, world: ActorWorld) =
     post(world.self, { type: 'job.failed', call: callId, error: encodeJobError(error) } satisfies JobReport);
     controllersByCall.delete(callId);
   };
-  const runJob = ({ call: callId, input, isIsolated }: Extract<JobCommand, { type: 'job' }>): void => {
+  const runJob = ({ call: callId, input, isIsolated, isDurable }: Extract<JobCommand, { type: 'job' }>): void => {
     const controller = new AbortController();
+    const findInstance: InstanceFinder = isIsolated && isDurable ? findClassInstance : () => undefined;
     controllersByCall.set(callId, controller);
     try {
       const reportProgress = (value: unknown) =>
-        post(world.self, { type: 'job.progress', call: callId, value } satisfies JobReport);
+        post(world.self, {
+          type: 'job.progress',
+          call: callId,
+          value,
+          instance: findInstance([value]),
+        } satisfies JobReport);
       const result = run(input, controller.signal, isIsolated ? guestCalls.world : world, reportProgress);
-      if (!isPromiseLike(result)) reportResult(callId, result);
+      if (!isPromiseLike(result)) reportResult(callId, result, findInstance);
       else
         void result.then(
-          (value) => reportResult(callId, value),
+          (value) => reportResult(callId, value, findInstance),
           (error: unknown) => reportFailure(callId, error),
         );
     } catch (error) {

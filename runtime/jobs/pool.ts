@@ -34,6 +34,7 @@ import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import type { MailboxOptions } from '../core/messaging/mailbox.ts';
 import { decodeValue } from '../core/state/values.ts';
 import { hasBroker } from '../durable/openStorage.ts';
+import { keepUnstorable } from '../isolation/clonedTypes.ts';
 import { copyUnlessTransferred, getTransferList, transfer } from '../isolation/transfer.ts';
 import { type Backoff, backoffDelayMs } from '../options/backoff.ts';
 import { startProgram } from '../supervisor/tree.ts';
@@ -307,7 +308,8 @@ export class JobPool implements ChildHandle, WorkerHooks {
       const isIsolated = isolation !== 'inline';
       // An inline attempt could change the input of later attempts, or of a durable job's stored state.
       const input = !isIsolated && (call.isDurable || job.retries > 0) ? copyInput(call.input) : call.input;
-      worker.send(transfer({ type: 'job', call: call.callId, input, isIsolated }, getTransferList(input)));
+      const { callId, isDurable } = call;
+      worker.send(transfer({ type: 'job', call: callId, input, isIsolated, isDurable }, getTransferList(input)));
     } catch (error) {
       worker.attemptTimer.cancel();
       worker.call = undefined;
@@ -365,6 +367,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
   onWorkerReport(worker: Worker, report: JobReport): void {
     const { call } = worker;
     if (call?.callId !== report.call) return;
+    if ('instance' in report) keepUnstorable(report.instance);
     if (report.type === 'job.progress') {
       call.reportProgress(report.value);
       return;

@@ -84,6 +84,7 @@ export class Worker implements ChildHooks {
       idOf: (name) => router.idOf(name),
       idOfOwn: (name, nameOrKey) => router.idOfOwn(name, nameOrKey),
       ...(router.idOfDurable && { idOfDurable: router.idOfDurable.bind(router) }),
+      lastingPlace: (to) => router.lastingPlace?.(to),
       ...calls,
       // A worker reports to its pool by sending events to its own id. All other events are routed as usual.
       send: (to, event, definition) =>
