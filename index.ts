@@ -100,7 +100,6 @@ export {
 export type { ScheduleTime, TimesIn } from './runtime/core/schedules/declared.ts';
 export { timesOf } from './runtime/core/schedules.ts';
 export type { DurableOptions, RestoreOptions } from './runtime/core/state/restore.ts';
-export * from './runtime/deprecated.ts';
 export { checkStore } from './runtime/durable/admin/checkStore.ts';
 export type { CheckResult, IncompatibleActors, StoreCheck } from './runtime/durable/admin/checkStored.ts';
 export { keyed } from './runtime/durable/keyed/keyed.ts';
@@ -156,8 +155,7 @@ export { ActorSystem, type PoolChildOptions, type StopOptions } from './runtime/
 export { createSystem } from './runtime/system/createSystem.ts';
 export type { CreateSystemOptions } from './runtime/system/createSystemOptions.ts';
 export { createVirtualWorld, type VirtualWorld, type VirtualWorldOptions } from './runtime/system/libraryWorld.ts';
-export type { ProgramWorld as World } from './runtime/world/programWorld.ts';
-export type { Counter, Histogram, Log, MetricFamily, Metrics, Sample } from './runtime/world/world.ts';
+export type { Counter, Histogram, Log, MetricFamily, Metrics, Sample, World } from './runtime/world/world.ts';
 export type { Store, StoreEntry, StoreValue, Tables } from './storage/store.ts';
 export type { Clock, Timer } from './timing/clock.ts';
 export { DeadlineError, deadline, delay, every } from './timing/waiting.ts';

@@ -14,7 +14,6 @@ export type {
   PeerLink,
   StateMachine,
 } from './actors/ledger/chain.ts';
-export * from './actors/ledger/deprecated.ts';
 export type { BlacklistReason } from './actors/ledger/errors.ts';
 export { SyncArgumentError, SyncEndedError } from './actors/ledger/errors.ts';
 export { KeyValueMachine } from './actors/ledger/keyValue.ts';
@@ -101,10 +100,6 @@ export {
   type TestSyncManager,
   type TestSyncOptions,
 } from './simulation/ledger/scenarios.ts';
-export type {
-  /** @deprecated Use `PeerMisbehaviour`. */
-  PeerMisbehaviour as Lie,
-} from './simulation/ledger/testChain.ts';
 export {
   honest,
   liar,

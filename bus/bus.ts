@@ -1,6 +1,6 @@
 /**
  * The message bus interface: broadcast (`say`), unicast (`tell`), request/reply (`ask`) and inspection (`live`).
- * `NatsBus` and `MemoryBus` implement it and pass the same contract tests. Nodes communicate only through the bus;
+ * The NATS bus and the in-memory bus pass the same contract tests. Nodes communicate only through the bus;
  * actors on the same node do not use it.
  *
  * Terms: a *verb* is an RPC method, and a *topic* is the name of a one-way message. Both begin with the feature that

@@ -1,5 +1,5 @@
 /**
- * Implements the message bus on top of any `Transport`. `NatsBus` and `MemoryBus` are this class with different
+ * Implements the message bus on top of any `Transport`. The NATS and in-memory buses are this class with different
  * transports.
  *
  * The methods come in pairs: `say` and `hear` for broadcasts, `tell` and `receive` for messages to one node, `ask` and

@@ -43,13 +43,6 @@ export interface MemoryHubOptions {
   readonly door?: (node: string, deliver: () => void) => void;
 }
 
-export class MemoryBus extends BusCore {
-  /** @deprecated Use `askOwnNode`. Applications reach this class through `VirtualWorld.hub`. */
-  askOwn(verb: string, request: unknown, timeoutMs?: number): Promise<unknown> {
-    return this.askOwnNode(verb, request, timeoutMs);
-  }
-}
-
 interface Subscription {
   readonly transport: MemoryTransport;
   readonly tokens: readonly string[];
@@ -66,7 +59,7 @@ export class MemoryHub {
   readonly #subscriptions = new Set<Subscription>();
   readonly #routes = new SubjectTree<Subscription>();
   readonly #transports = new Set<MemoryTransport>();
-  readonly #transportsByBus = new WeakMap<MemoryBus, Transport>();
+  readonly #transportsByBus = new WeakMap<BusCore, Transport>();
   #roundRobinIndex = 0;
 
   constructor(options: MemoryHubOptions) {
@@ -76,9 +69,9 @@ export class MemoryHub {
   }
 
   /** Connects a new bus to this hub. Deliveries use the hub's clock, and timeouts use the bus's clock. */
-  connect(options: BusOptions): MemoryBus {
+  connect(options: BusOptions): BusCore {
     const transport = this.attach(options.node);
-    const bus = new MemoryBus(transport, options);
+    const bus = new BusCore(transport, options);
     this.#transportsByBus.set(bus, transport);
     return bus;
   }
@@ -106,7 +99,7 @@ export class MemoryHub {
    * Simulates a crash of all buses with a node name, or of one specific bus. A killed bus stops sending and receiving,
    * and reports no status change.
    */
-  kill(node: string | MemoryBus): void {
+  kill(node: string | BusCore): void {
     for (const transport of [...this.#transports]) {
       if (transport.node === node || (typeof node !== 'string' && transport === this.#transportsByBus.get(node)))
         transport.vanish();

@@ -10,7 +10,6 @@ export { pilotTimes, selectSubcarriers } from '../protocol/time/featureConfig.ts
 export type { EpochReply } from '../protocol/time/verbs.ts';
 export type { MatReason } from '../protocol/tokens/mats.ts';
 export * from './client.ts';
-export * from './deprecated.ts';
 export * from './errors.ts';
 export * from './service.ts';
 export type { TokenClaims, TokenVerifier } from './tokenVerifier.ts';

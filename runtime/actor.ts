@@ -47,6 +47,5 @@ export type { ActorRuntimeInfo, HandlerBinding, HandlerBuilder } from './core/me
 export { ask, defineMessage, defineVerb, type MessageType, type RpcMethod, say } from './core/messaging/userVerbs.ts';
 export type { TimesIn } from './core/schedules/declared.ts';
 export type { DurableOptions, RestoreOptions } from './core/state/restore.ts';
-export type { OwnMessage, OwnVerb } from './deprecated.ts';
 export { transfer } from './isolation/transfer.ts';
 export { defineJob, type JobOptions, type JobRun } from './jobs/defineJob.ts';

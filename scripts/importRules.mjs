@@ -103,7 +103,7 @@ const toOverride = (path, { extras = '', forbidden = [] } = {}) => {
 };
 
 /** The entry points export every layer, so they count as the highest one. */
-const entryPoints = '{..,../..,../../..,../../../..}/{index,ledger,actor,deprecated}.ts';
+const entryPoints = '{..,../..,../../..,../../../..}/{index,ledger,actor}.ts';
 const layersFrom = (index) => [entryPoints, ...runtimeLayers.slice(index).map((layer) => `**/${layer}/**`)];
 
 // If several overrides include a file, only the last one applies.

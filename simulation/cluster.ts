@@ -14,7 +14,8 @@ import { sampler } from '../actors/radio/sampler.ts';
 import { verifyToken } from '../actors/tokens/verify.ts';
 import { createNodeIdentity, type NodeWorld } from '../actors/world.ts';
 import type { Bus } from '../bus/bus.ts';
-import { type MemoryBus, MemoryHub } from '../bus/memory.ts';
+import type { BusCore } from '../bus/core.ts';
+import { MemoryHub } from '../bus/memory.ts';
 import { MemoryUdpNetwork } from '../bus/memoryUdp.ts';
 import type { DatagramTransport } from '../bus/udp.ts';
 import { IsochronError } from '../protocol/errors.ts';
@@ -117,7 +118,7 @@ interface RunningNode {
   readonly clock: NodeClock;
   readonly metrics: Metrics;
   readonly world: NodeWorld;
-  readonly bus: MemoryBus;
+  readonly bus: BusCore;
 }
 
 export class SimulatedCluster {
@@ -476,7 +477,7 @@ export class SimulatedCluster {
     return this.#connect(name, role, this.clock);
   }
 
-  #connect(node: string, role: Role, clock: Clock): MemoryBus {
+  #connect(node: string, role: Role, clock: Clock): BusCore {
     const validators = this.material.nodes
       .filter((member) => member.name !== node && member.role === 'validator')
       .map(({ name }) => name);

@@ -11,7 +11,6 @@ export type { FactBoard } from '../runtime/core/messaging/facts.ts';
 export type { Sample } from '../runtime/world/world.ts';
 export type { MemoryStore } from '../storage/memory/store.ts';
 export * from './cluster.ts';
-export * from './deprecated.ts';
 export * from './fuzz.ts';
 export type { MessageListener, StepHook } from './interceptor.ts';
 export * from './invariants/all.ts';

@@ -8,7 +8,7 @@ import { IsochronError } from '../../protocol/errors.ts';
 import { blockHash } from '../../protocol/ledger/block.ts';
 import { decodeDelta } from '../../protocol/ledger/state.ts';
 import type { BlockSummary, LedgerStatus } from '../../protocol/ledger/verbs.ts';
-import { anyDefinition, hears } from '../../runtime/core/definition/define.ts';
+import { type ActorWorld, anyDefinition, hears } from '../../runtime/core/definition/define.ts';
 import { audit } from '../../runtime/observability/audit.ts';
 import { actor, type ChildDefinition, supervisor } from '../../runtime/supervisor/tree.ts';
 import type { AnswersOf } from '../answers.ts';
@@ -44,10 +44,14 @@ class BlockNotFoundError extends IsochronError {
 
 type GetLedger = (world: NodeActorWorld) => ClusterLedger;
 
+/** The sync actors also run without a cluster, so their callbacks are declared for any World. */
+const asNodeWorld = (world: ActorWorld): NodeActorWorld => world as NodeActorWorld;
+
 /** Returns the RPC methods that the `sync` actor serves: its status, and an operator's start and stop. */
 const syncHandlers =
   (getLedger: GetLedger): SyncHandlers =>
-  (world) => {
+  (actorWorld) => {
+    const world = asNodeWorld(actorWorld);
     const { context, voter } = getLedger(world);
     const { blocks, peers, progress } = context;
     return {
@@ -205,9 +209,13 @@ export const ledgerChildren = (
   const pollIntervalMs = pollEveryEpochs * config.parameters.epochDurationMs;
   const definitions = [
     ...syncActors(
-      (world) => getLedger(world).run,
+      (world) => getLedger(asNodeWorld(world)).run,
       { pollIntervalMs, retryMs, peerRetryMsMax },
-      { answers: syncHandlers(getLedger), loadPause: (world) => ledgerPause.of(world), storePause: tryStorePause },
+      {
+        answers: syncHandlers(getLedger),
+        loadPause: (world) => ledgerPause.of(world),
+        storePause: (world, pause) => tryStorePause(asNodeWorld(world), pause),
+      },
     ),
     anyDefinition(defineLedger(getLedger)),
   ];

@@ -14,7 +14,6 @@ export type { VerbReply } from '../../protocol/verbs.ts';
 export * from './client.ts';
 export type { Reshared } from './dealer.ts';
 export { Dealer, type DealerOptions, type HolderKey, type SharedSecret } from './dealer.ts';
-export * from './deprecated.ts';
 export { overGrpc, overRest, pinOf, type ServerTrust } from './httpTransports.ts';
 export * from './key.ts';
 export * from './mock.ts';

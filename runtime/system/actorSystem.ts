@@ -41,7 +41,7 @@ import {
   countChildren,
   whichChildren,
 } from '../supervisor/views.ts';
-import type { ProgramWorld } from '../world/programWorld.ts';
+import type { World } from '../world/world.ts';
 import { publishActorEvents } from './actorEvents.ts';
 import { refuseInAction, refusingActions } from './callsFromActions.ts';
 import type { CreateSystemOptions } from './createSystemOptions.ts';
@@ -99,7 +99,7 @@ const startAndWait = (id: string, command: (onSettled: (outcome: ChildOutcome) =
  * node.
  */
 export class ActorSystem {
-  readonly #world: ProgramWorld;
+  readonly #world: World;
   readonly #system: System;
   readonly #storageOptions: StorageOptions;
   readonly #exited: Promise<ExitReason>;
@@ -113,7 +113,7 @@ export class ActorSystem {
   #lastChildNumber = 0;
 
   /** @internal Use `createSystem`. */
-  constructor(world: ProgramWorld, options: CreateSystemOptions, cleanUp: () => Promise<void>) {
+  constructor(world: World, options: CreateSystemOptions, cleanUp: () => Promise<void>) {
     const { tree, world: customWorld, nats, log, metered = true, staysUp = false } = options;
     this.#lifetime = new ProcessLifetime(customWorld === undefined ? tree.name : undefined, staysUp, () =>
       this.stop({ withinMs: forcedStopMs }),

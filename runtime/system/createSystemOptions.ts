@@ -1,5 +1,5 @@
 import type { SupervisorDefinition } from '../supervisor/tree.ts';
-import type { ProgramWorld } from '../world/programWorld.ts';
+import type { World } from '../world/world.ts';
 import type { LibraryWorldOptions } from './libraryWorld.ts';
 
 /** Options of `createSystem`. Only `tree` is required, or `children` in its place. */
@@ -9,7 +9,7 @@ export interface CreateSystemOptions extends LibraryWorldOptions {
   /**
    * A custom World, such as one from `createVirtualWorld`. It replaces `name`, `store`, `nats`, `log` and `metrics`.
    */
-  readonly world?: ProgramWorld;
+  readonly world?: World;
   /**
    * Separates this application's keyed actors, singletons and durable jobs from those of others on a NATS server, and
    * is required for them. Processes with the same namespace share their actors.

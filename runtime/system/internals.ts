@@ -1,9 +1,9 @@
 /** The non-public parts of a system that the HTTP handler uses. */
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
-import type { ProgramWorld } from '../world/programWorld.ts';
+import type { World } from '../world/world.ts';
 
 export interface SystemInternals {
-  readonly world: ProgramWorld;
+  readonly world: World;
   /** Aborts when a shutdown begins. */
   readonly stopping: AbortSignal;
   readonly isKeyed: (name: string) => boolean;

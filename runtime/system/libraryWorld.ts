@@ -28,13 +28,11 @@ import { openTracing, withUntracedTimers } from '../observability/trace.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import { version } from '../version.ts';
-import { withLegacyFields } from '../world/compat.ts';
 import { createIdentity } from '../world/identity.ts';
 import { acceptInspectors, isInspectionRequested, warnNotInspectable } from '../world/inspection.ts';
 import { toNodeName } from '../world/nodeName.ts';
-import type { ProgramWorld } from '../world/programWorld.ts';
 import { createRandom, createSeededRandom } from '../world/random.ts';
-import type { Identity, Log, Metrics, Random, Tracing } from '../world/world.ts';
+import type { Identity, Log, Metrics, Random, Tracing, World } from '../world/world.ts';
 
 /** The parts of a World that the caller supplies. */
 interface WorldParts {
@@ -54,13 +52,14 @@ interface WorldParts {
   readonly identity?: Identity;
 }
 
-export const createWorld = ({ name, cluster = 'local', ...parts }: WorldParts): ProgramWorld =>
-  withLegacyFields(parts.random, () => {
-    const bytes = (length: number): Uint8Array => parts.random.bytes(length);
-    const keys = { memberSeed: generateNkey(bytes).seed, kexSecret: generateKexKey(bytes).secret };
-    const identity = createIdentity({ name, cluster, ...keys });
-    return { identity, log: silentLog, metrics: createMetrics(), ...parts };
-  });
+export const createWorld = ({ name, cluster = 'local', ...parts }: WorldParts): World => {
+  const bytes = (length: number): Uint8Array => parts.random.bytes(length);
+  // These bytes are unused. Drawing them keeps each seed's random sequence, so that seeded tests keep their results.
+  bytes(6);
+  const keys = { memberSeed: generateNkey(bytes).seed, kexSecret: generateKexKey(bytes).secret };
+  const identity = createIdentity({ name, cluster, ...keys });
+  return { identity, log: silentLog, metrics: createMetrics(), ...parts };
+};
 
 /** Options for the World that `createSystem` opens. */
 export interface LibraryWorldOptions {
@@ -88,7 +87,7 @@ export interface LibraryWorldOptions {
 }
 
 export interface WorldHandle {
-  readonly world: ProgramWorld;
+  readonly world: World;
   close(): void | Promise<void>;
 }
 
@@ -188,7 +187,7 @@ export interface VirtualWorldOptions {
 
 export interface VirtualWorld {
   /** The World to pass to `createSystem`. */
-  readonly world: ProgramWorld;
+  readonly world: World;
   /** The virtual clock. Advance time with `await clock.advance(1_000)`. */
   readonly clock: VirtualClock;
   /** The in-memory message server that this World's bus is connected to. */

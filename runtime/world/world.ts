@@ -172,7 +172,11 @@ export interface Tracing extends BusTracing {
   apart(run: () => void): void;
 }
 
-/** The injected environment that every system has. A cluster node extends it (actors/world.ts). */
+/**
+ * The World is the environment that is injected into every actor: clock, randomness, bus, store, identity, log and
+ * metrics. An actor that reaches the outside only through its World runs unchanged in production and in a deterministic
+ * test (`createVirtualWorld`). A cluster node extends it.
+ */
 export interface World {
   readonly clock: Clock;
   readonly random: Random;

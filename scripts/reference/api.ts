@@ -76,9 +76,8 @@ const escapeProse = (text: string): string =>
     .join('');
 const cell = (text: string): string => escapeProse(text).replaceAll('|', '\\|');
 
-/** Whether a member is omitted from the reference because it is private or deprecated. */
+/** Whether a member is omitted from the reference because it is private or internal. */
 const isOmitted = (member: ts.ClassElement | ts.TypeElement): boolean =>
-  ts.getJSDocDeprecatedTag(member) !== undefined ||
   ts.getJSDocTags(member).some(({ tagName }) => tagName.text === 'internal') ||
   (member.name !== undefined && ts.isPrivateIdentifier(member.name)) ||
   (member.name !== undefined && ts.isComputedPropertyName(member.name)) ||

@@ -50,7 +50,6 @@ export const listExports = (file: string): ReadonlyMap<string, Declaration> => {
         declarations.set(declarationName(declaration), declaration);
     if (!ts.isExportDeclaration(statement) || statement.moduleSpecifier === undefined) continue;
     const from = join(dirname(file), (statement.moduleSpecifier as ts.StringLiteral).text);
-    if (from.endsWith('/deprecated.ts')) continue;
     const { exportClause } = statement;
     if (exportClause === undefined)
       for (const [name, declaration] of listExports(from)) declarations.set(name, declaration);

@@ -30,6 +30,7 @@ import { isTransient, statesOf } from '../machines/models/parts.ts';
 import { momentOf, walk } from '../machines/models/walk.ts';
 import { beaconWith, damaged } from '../support/cluster/beacons.ts';
 import { envelopeOf, systemKey } from '../support/cluster/membership.ts';
+import { toNodeWorld } from '../support/cluster/virtualNodeWorld.ts';
 
 const actorsIn = (children: readonly ChildDefinition[]): readonly AnyDefinition[] =>
   children.flatMap(({ kind, definition }) => {
@@ -37,7 +38,7 @@ const actorsIn = (children: readonly ChildDefinition[]): readonly AnyDefinition[
     return kind === 'actor' ? [definition] : [];
   });
 const replication = actorsIn(defineReplicaSupervisor({ disk: {} } as ReplicaContext, () => {}).children);
-const ledger = actorsIn(ledgerChildren(createVirtualWorld().world));
+const ledger = actorsIn(ledgerChildren(toNodeWorld(createVirtualWorld().world)));
 
 const definitions: Readonly<Record<string, AnyDefinition>> = {
   ...Object.fromEntries(nodeActors),
@@ -54,9 +55,9 @@ const nobody = { id: 'nobody', send: () => false, request: throwRequestUnavailab
 const noPool = {} as Pool<never, never>;
 
 test('every statechart has an actor that provides exactly its placeholders', () => {
-  const { world: empty } = createVirtualWorld();
+  const empty = toNodeWorld(createVirtualWorld().world, { membership: envelopeOf(), systemKey });
   const identity = { ...empty.identity, name: 'validator-1', cluster: 'lab' };
-  const world = { ...empty, identity, config: { ...empty.config, membership: envelopeOf(), systemKey } };
+  const world = { ...empty, identity };
   // No actor runs the supervisor statechart, and a request handler runs that of a revocation.
   const run = Object.keys(allMachines).filter((name) => name !== 'supervisor' && name !== 'revocation');
   expect(Object.keys(definitions).sort()).toEqual(run.sort());
@@ -120,7 +121,7 @@ const runUnconfigured = async (): Promise<void> => {
   const { world, clock, hub } = createVirtualWorld();
   const { cluster, name: node } = world.identity;
   const bus = hub.connect({ cluster, node, role: 'validator', clock: world.clock, random: world.random, verbs });
-  const system = createNode({ world: { ...world, bus }, role: 'validator', onExit: () => {} });
+  const system = createNode({ world: toNodeWorld({ ...world, bus }), role: 'validator', onExit: () => {} });
   void system.start();
   watch(system, world.identity.name);
   await clock.advance(100);

@@ -18,12 +18,10 @@ const libraryProtocol = [
 
 /** The parts of the cluster that the library's released API exposes. Do not extend this list. */
 const releasedProtocol = [
-  // The names that `answers` and `receives` accept.
-  ...['reservedMethods', 'topics'],
+  // The names that `receives` accepts.
+  'topics',
   // The exported types `FeatureKeys` and `KeyEngine`.
   ...['identity/featureKeys', 'identity/keyEngine'],
-  // The deprecated field `world.config.parameters`.
-  ...['parameters', 'presets', 'ledger/config', 'ledger/syncStrategies'],
 ];
 
 const allowedPaths = [

@@ -3,14 +3,15 @@
  * reproducible. Threads and processes use real time, where each wait rechecks its condition after every event until a
  * timeout.
  */
+
 import assert from 'node:assert/strict';
 import type { Bus } from '../../bus/bus.ts';
 import { MemoryHub } from '../../bus/memory.ts';
+import { verbs } from '../../protocol/verbs.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createVirtualWorld, createWorld } from '../../runtime/system/libraryWorld.ts';
-import type { ProgramWorld } from '../../runtime/world/programWorld.ts';
 import { createRandom } from '../../runtime/world/random.ts';
-import type { Log, LogFields } from '../../runtime/world/world.ts';
+import type { Log, LogFields, World } from '../../runtime/world/world.ts';
 import { createMemoryStore } from '../../storage/memory/store.ts';
 import { delay } from '../../timing/waiting.ts';
 
@@ -27,7 +28,7 @@ const timeoutMs = 90_000;
 const virtualTimeoutMs = 600_000;
 
 export interface Stage {
-  readonly world: ProgramWorld;
+  readonly world: World;
   readonly hub: MemoryHub;
   /** A second node, which sends requests. */
   readonly operator: Bus;
@@ -69,6 +70,7 @@ export const virtualStage = (): Stage => {
     role: 'operator',
     clock,
     random: world.random,
+    verbs,
   });
   const until = async (description: string, condition: () => boolean): Promise<void> => {
     await clock.settle();
@@ -144,7 +146,7 @@ export const realStage = (): Stage => {
   const hub = new MemoryHub({ clock });
   const on = { cluster: 'local', clock, random } as const;
   const bus = hub.connect({ ...on, node: 'node-1', role: 'validator' });
-  const operator = hub.connect({ ...on, node: 'operator', role: 'operator' });
+  const operator = hub.connect({ ...on, node: 'operator', role: 'operator', verbs });
   const world = createWorld({
     name: 'node-1',
     clock,

@@ -53,7 +53,7 @@ export const right = defineActor({
   }),
   hears: () => [hears(level, (value) => (value > 1 ? { type: 'count', by: value } : undefined))],
   states: (state) => [state(level, ({ context }) => context.count)],
-  answers: () => ({ 'epoch.get': ({ context }, { from }, { stateMs }) => ({ count: context.count, from, stateMs }) }),
+  answers: () => ({ 'health.get': ({ context }, { from }, { stateMs }) => ({ count: context.count, from, stateMs }) }),
   operable: ['reset'],
 });
 

@@ -123,11 +123,6 @@ export class Downloads {
     return this.#requestSizeFactor;
   }
 
-  /** @deprecated Use `requestSizeFactor`. */
-  get share(): number {
-    return this.#requestSizeFactor;
-  }
-
   /**
    * Adapts the request size to the link: it is halved after a timeout, and doubled after a fast, large reply.
    * @param elapsedFraction the fraction of the timeout that had passed when the reply arrived or failed

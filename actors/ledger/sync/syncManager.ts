@@ -17,7 +17,6 @@ import { actor } from '../../../runtime/supervisor/tree.ts';
 import type { ActorSystem } from '../../../runtime/system/actorSystem.ts';
 import { createSystem } from '../../../runtime/system/createSystem.ts';
 import { type LibraryWorldOptions, openWorld } from '../../../runtime/system/libraryWorld.ts';
-import type { ProgramWorld } from '../../../runtime/world/programWorld.ts';
 import type { World } from '../../../runtime/world/world.ts';
 import type { Store } from '../../../storage/store.ts';
 import { DeadlineError } from '../../../timing/waiting.ts';
@@ -32,7 +31,6 @@ import {
 } from '../errors.ts';
 import { DownloadCoordinator, SyncBlockValidator } from '../library.ts';
 import { applyAnnouncedBlock } from './apply.ts';
-import { CompatibleSyncRun } from './compat.ts';
 import {
   type ChainOptions,
   createContext,
@@ -46,7 +44,7 @@ import { type BlockSource, importBlocks } from './fill.ts';
 import type { SyncProgress } from './progress.ts';
 import { installBestSnapshot } from './snapshots.ts';
 import { syncActors } from './sync.ts';
-import type { SyncRun } from './syncRun.ts';
+import { SyncRun } from './syncRun.ts';
 
 export interface SyncManagerOptions extends Omit<ChainOptions, 'state'> {
   /**
@@ -61,7 +59,7 @@ export interface SyncManagerOptions extends Omit<ChainOptions, 'state'> {
   /** The registry for the sync metrics. Default: a new registry. */
   readonly metrics?: LibraryWorldOptions['metrics'];
   /** A custom World, such as one from `createVirtualWorld`. It replaces `store`, `log` and `metrics`. */
-  readonly world?: ProgramWorld;
+  readonly world?: World;
 }
 
 /**
@@ -138,7 +136,7 @@ export class SyncManager {
   #state: SyncState | 'closed' = 'looking';
 
   /** @internal Use `createSyncManager`. */
-  constructor(context: ManagerContext, run: CompatibleSyncRun, system: ActorSystem, close: () => void | Promise<void>) {
+  constructor(context: ManagerContext, run: SyncRun, system: ActorSystem, close: () => void | Promise<void>) {
     this.context = context;
     this.#run = run;
     this.#system = system;
@@ -468,7 +466,7 @@ export const createSyncManager = async (options: SyncManagerOptions): Promise<Sy
     ...chainContext,
     downloads: new DownloadCoordinator(chainContext.peers, chainContext.clock, chainContext.config),
   };
-  const run = new CompatibleSyncRun(context);
+  const run = new SyncRun(context);
   const actors = syncActors(() => run, { pollIntervalMs: context.config.progressReportIntervalMs, retryMs });
   const tree = defineSupervisor({
     name: 'ledger',

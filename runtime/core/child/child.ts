@@ -7,13 +7,12 @@
 import type { AnyEventObject } from 'xstate';
 import type { CompletionPolicy, PersistedState } from '../machine/persistedState.ts';
 import type { MachineView } from '../machine/view.ts';
-import type { SingletonDeadLetters } from '../messaging/deadLetterQueue.ts';
+import type { DeadLetterSource } from '../messaging/deadLetterQueue.ts';
 import type { Envelope, EventFailure, EventOutcome } from '../messaging/envelope.ts';
 import type { KeyedActors } from '../messaging/keyedActors.ts';
 import type { ActorRouter, StoredEvent } from '../messaging/recipient.ts';
 import type { Observer, RuntimeWorld } from '../runtimeWorld.ts';
 import type { StoredEntries } from '../state/pendingWork.ts';
-import type { LegacyChildHandle, LegacyChildHooks } from './compat.ts';
 import type { CrashSeries } from './crashSeries.ts';
 import type { DrainRequest } from './draining.ts';
 import type { ExitReason } from './exitReason.ts';
@@ -51,7 +50,7 @@ export interface ChildView {
 export const noMachineMessage = 'has no statechart: it is a process with its own actors, or a job pool';
 
 /** One incarnation of a supervised child, as its supervisor controls it. */
-export interface ChildHandle extends LegacyChildHandle {
+export interface ChildHandle {
   /** The child's full id, such as `local/counter`. */
   readonly id: string;
   /** Returns the child's current status, as shown in the supervision tree. */
@@ -85,7 +84,7 @@ export interface ChildHandle extends LegacyChildHandle {
   /** @internal The inner child that runs the machine, if this child is only a wrapper. */
   readonly machine?: ChildHandle | undefined;
   /** @internal The stored dead letters of a singleton. */
-  readonly deadLetters?: SingletonDeadLetters | undefined;
+  readonly deadLetters?: DeadLetterSource | undefined;
   /** Returns the current state of the child's machine, if it has one. */
   look?(): MachineView | Promise<MachineView>;
   /** @internal The machine's final state, if it is stored outside this process. */
@@ -115,7 +114,7 @@ export interface ChildHandle extends LegacyChildHandle {
  * The callbacks with which a child reports to its supervisor. It calls `started` when it is up, and `exited` when all
  * its resources are released. Reports after that are ignored.
  */
-export interface ChildHooks extends LegacyChildHooks {
+export interface ChildHooks {
   /** Reports that the child is up, so that the supervisor can start the next child. */
   started(): void;
   /** Reports that the child has exited. The supervisor decides from the reason whether to restart it. */

@@ -28,7 +28,7 @@ import { checkOptions } from '../../options/check.ts';
 import { DefinitionError } from '../../options/definitionError.ts';
 import { optionTable } from '../../options/table.ts';
 import type { MemoStore } from '../../world/memory.ts';
-import type { ProgramWorld } from '../../world/programWorld.ts';
+import type { World } from '../../world/world.ts';
 import { cachedByMachine } from '../evolution/machineActions.ts';
 import { checkRenamedStates } from '../evolution/stateNames.ts';
 import { supportedXState } from '../machine/xstate.ts';
@@ -106,7 +106,7 @@ export interface ActorWorldMembers {
  * The argument of an actor's `input`, `effects` and subscriptions: the World (the injected environment), the node's
  * facts and shared memory, and access to the other actors.
  */
-export type ActorWorld = Omit<ProgramWorld, 'bus'> & ActorWorldMembers;
+export type ActorWorld = Omit<World, 'bus'> & ActorWorldMembers;
 
 interface ActorLookup {
   <M extends AnyStateMachine, Replies = AnyReplies, Errors = AnyErrors>(

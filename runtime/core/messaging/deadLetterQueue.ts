@@ -7,7 +7,7 @@ import type { DeadLetterExtent } from '../../../storage/actorStorage.ts';
 import type { Eviction } from '../../../storage/deadLetterEviction.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import type { DeadLetterReason } from './deadLetters.ts';
-import type { CompactOutcome, Envelope, EventOutcome } from './envelope.ts';
+import type { Envelope, EventOutcome } from './envelope.ts';
 import type { StoredEvent } from './recipient.ts';
 
 /** A stored dead letter. */
@@ -102,11 +102,6 @@ export interface DeadLetterSource {
   readonly definition: Pick<AnyDefinition, 'accepts' | 'name'>;
   readonly letters: StoredDeadLetters;
   post(token: string, key: string, event: AnyEventObject, options?: PostOptions): Promise<EventOutcome>;
-}
-
-export interface SingletonDeadLetters extends DeadLetterSource {
-  /** @deprecated Use `post`. */
-  request(token: string, key: string, event: AnyEventObject, sender?: string): Promise<CompactOutcome>;
 }
 
 export interface PostOptions extends Pick<Envelope, 'onReport'> {

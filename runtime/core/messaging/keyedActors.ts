@@ -1,13 +1,11 @@
 /** The interface of a child that hosts keyed actors, which `durable/` implements. */
 import type { AnyEventObject } from 'xstate';
 import type { HistoryStep, PendingWork, WorkItem } from '../../../protocol/supervisor/verbs.ts';
-import type { Liveness } from '../../../storage/actorStorage.ts';
-import type { Clock } from '../../../timing/clock.ts';
 import type { AnyDefinition } from '../definition/define.ts';
 import type { MachineView, Projection } from '../machine/view.ts';
 import type { Observer } from '../runtimeWorld.ts';
-import type { DeadLetterSource, PostOptions, ResentEvent, StoredDeadLetters } from './deadLetterQueue.ts';
-import type { CompactOutcome, EventOutcome } from './envelope.ts';
+import type { DeadLetterSource, PostOptions, StoredDeadLetters } from './deadLetterQueue.ts';
+import type { EventOutcome } from './envelope.ts';
 import type { StoredEvent } from './recipient.ts';
 import type { Schema } from './userVerbs.ts';
 
@@ -28,15 +26,6 @@ export interface KeyedActors {
   readonly post: DeadLetterSource['post'];
   /** @internal Like `post`, but also resolves with the reply and the resulting state. */
   postForReply(token: string, key: string, event: AnyEventObject, options?: CallOptions): Promise<CallResult>;
-  /** The released forms of `post` and `postForReply`, which the runtime itself does not use. */
-  request(
-    token: string,
-    key: string,
-    event: AnyEventObject,
-    id?: string,
-    resent?: ResentEvent,
-  ): Promise<CompactOutcome>;
-  call(token: string, key: string, event: AnyEventObject, options?: CallOptions): Promise<CallResult<CompactOutcome>>;
   /**
    * The stored dead letters.
    * @throws UnitStateError before the child has started
@@ -70,15 +59,6 @@ export interface KeyedActors {
    * @throws UnitStateError before the child has started
    */
   readonly reading: StoredActors;
-  /** Tracks which of the processes that host these actors are alive. Undefined before the child has started. */
-  readonly lives: (Liveness & LivenessAliases) | undefined;
-}
-
-interface LivenessAliases {
-  /** @deprecated Use `processId`. */
-  readonly holder: string;
-  /** @deprecated Use `hasDied`. */
-  isLiving(holder: string): boolean;
 }
 
 export interface CallOptions extends Omit<PostOptions, 'resent'> {
@@ -90,9 +70,9 @@ export interface CallOptions extends Omit<PostOptions, 'resent'> {
   readonly input?: unknown;
 }
 
-/** The result of a request. If the actor's process is running version 0.4 or earlier, only `outcome` is set. */
-export interface CallResult<Outcome = EventOutcome> extends EventResult {
-  readonly outcome: Outcome;
+/** The result of a request. */
+export interface CallResult extends EventResult {
+  readonly outcome: EventOutcome;
   /** Whether the request's id was first used for another event. */
   readonly isReused?: boolean | undefined;
   /** Whether `view` is missing because the actor's process no longer has the state that the event produced. */
@@ -139,8 +119,6 @@ export interface StoredActors {
 
 export interface QuerySource {
   readonly letters: StoredDeadLetters;
-  /** @deprecated It has no effect. */
-  readonly clock?: Clock;
   readonly withWork?: boolean;
   /** @internal Whether the caller will read `abandonedCount`. */
   readonly withCounts?: boolean;

@@ -27,14 +27,7 @@ import { isInWatchedDispatch } from '../../core/instance/watchedDispatch.ts';
 import type { MachineView, Projection } from '../../core/machine/view.ts';
 import type { PostOptions } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
-import {
-  type CompactOutcome,
-  type EventOutcome,
-  externalEnvelope,
-  failed,
-  ignored,
-  isHandled,
-} from '../../core/messaging/envelope.ts';
+import { type EventOutcome, externalEnvelope, failed, ignored, isHandled } from '../../core/messaging/envelope.ts';
 import type { CallOptions, CallResult, KeyedActors } from '../../core/messaging/keyedActors.ts';
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import { toSendResult } from '../../core/messaging/sendResult.ts';
@@ -47,7 +40,7 @@ import { interruptedReason } from '../activation/drain.ts';
 import { missedEventsReason } from '../activation/emittedEvents.ts';
 import { HangWatchdog } from '../activation/hangWatch.ts';
 import { ActorHistory } from '../activation/history.ts';
-import { compactOutcome, fingerprintOf } from '../activation/outcomes.ts';
+import { fingerprintOf } from '../activation/outcomes.ts';
 import type { BlockedCall } from '../activation/outgoingCalls.ts';
 import { getPoisonMessageIsolator } from '../activation/quarantine.ts';
 import type { SenderStatus } from '../activation/recentBatches.ts';
@@ -299,15 +292,6 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     return this.#openResources?.storageId;
   }
 
-  /** This process's id, and the liveness of the other processes that run these actors. */
-  get lives(): KeyedActors['lives'] {
-    const placement = this.#openResources?.placement;
-    if (placement === undefined) return undefined;
-    const { processId } = placement;
-    const hasDied = (id: string): boolean => placement.hasDied(id);
-    return { processId, hasDied, holder: processId, isLiving: (id) => !hasDied(id) };
-  }
-
   /** Queries the stored actors without activating them. */
   get reading(): StoredActorReader {
     return this.#resources.reading;
@@ -333,14 +317,6 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
 
   send(token: string, key: string, event: AnyEventObject): Promise<boolean> {
     return toSendResult(`${this.id}/${token}`, this.post(token, key, event));
-  }
-
-  request(...[token, key, event, sender, resent]: Parameters<KeyedActors['request']>): Promise<CompactOutcome> {
-    return this.post(token, key, event, { sender, resent }).then(compactOutcome);
-  }
-
-  call(...args: Parameters<KeyedActors['call']>): Promise<CallResult<CompactOutcome>> {
-    return this.postForReply(...args).then((result) => ({ ...result, outcome: compactOutcome(result.outcome) }));
   }
 
   post(token: string, key: string, event: AnyEventObject, options: PostOptions = {}): Promise<EventOutcome> {

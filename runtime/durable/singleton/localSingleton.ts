@@ -22,7 +22,7 @@ import type { DrainRequest } from '../../core/child/draining.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import { Instance } from '../../core/instance/instance.ts';
 import type { MachineView } from '../../core/machine/view.ts';
-import { type SingletonDeadLetters, toStoppedDeadLetter } from '../../core/messaging/deadLetterQueue.ts';
+import { type DeadLetterSource, toStoppedDeadLetter } from '../../core/messaging/deadLetterQueue.ts';
 import {
   type Envelope,
   type EventOutcome,
@@ -43,7 +43,6 @@ import { restoredSenderPrefix } from '../activation/deduplication.ts';
 import { StorageMonitor } from '../openStorage.ts';
 import { RecordTooLargeError } from '../record.ts';
 import { readCommittedState } from './committedView.ts';
-import { withRequestMethod } from './deadLetterCompat.ts';
 import { HeldObservations } from './heldObservations.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 
@@ -55,7 +54,7 @@ const processIds = new WeakMap<Store, string>();
 
 export class LocalSingleton implements ChildHandle {
   readonly id: string;
-  readonly deadLetters: SingletonDeadLetters;
+  readonly deadLetters: DeadLetterSource;
   readonly startsSpans = true;
   acceptsCalls = true;
   readonly #settings: SingletonSettings;
@@ -100,13 +99,13 @@ export class LocalSingleton implements ChildHandle {
       followsCrash: false,
     };
     const deadLetters = new DeadLetterStore(new LocalDeadLetterLog(store, name), world, definition.name);
-    this.deadLetters = withRequestMethod({
+    this.deadLetters = {
       letters: deadLetters,
       definition,
       // If the actor ends first, the outcome is unknown (`away`), and the dead letter stays.
       post: (_token, _key, event, { sender = this.#sender, resent, onReport } = {}) =>
         this.#handle({ sender, number: 1, events: [event], resent }, onReport).catch(() => failed('away')),
-    });
+    };
     this.#observations =
       store.commitQueue &&
       new HeldObservations({

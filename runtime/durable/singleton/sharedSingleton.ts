@@ -31,7 +31,7 @@ import type { ExitReason } from '../../core/child/exitReason.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
 import type { PersistedState } from '../../core/machine/persistedState.ts';
 import type { MachineView } from '../../core/machine/view.ts';
-import type { PostOptions, SingletonDeadLetters } from '../../core/messaging/deadLetterQueue.ts';
+import type { DeadLetterSource, PostOptions } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../core/messaging/deadLetters.ts';
 import {
   type Envelope,
@@ -69,7 +69,6 @@ import {
   toSingletonRecord,
   withRestoreGeneration,
 } from './compat.ts';
-import { withRequestMethod } from './deadLetterCompat.ts';
 import { decodeInboxEvent, handleInboxEvent } from './inboxEvents.ts';
 import { type InboxResult, InboxResults, type ListedEvent, withResults } from './inboxResults.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
@@ -107,7 +106,7 @@ export class SharedSingleton implements ChildHandle {
   /** The last state that any process has committed, in its stored form. */
   storedState: PersistedState | undefined;
   storedEntries: StoredEntries | undefined;
-  deadLetters: SingletonDeadLetters | undefined;
+  deadLetters: DeadLetterSource | undefined;
   readonly #settings: SingletonSettings;
   readonly #name: string;
   readonly #capacity: number;
@@ -160,8 +159,8 @@ export class SharedSingleton implements ChildHandle {
       (storage) => {
         this.#storage = storage;
         this.#storageOpened.resolve(storage);
-        const post: SingletonDeadLetters['post'] = (_token, _key, event, options = {}) => this.#resend(event, options);
-        this.deadLetters = withRequestMethod({ letters: storage.letters, definition, post });
+        const post: DeadLetterSource['post'] = (_token, _key, event, options = {}) => this.#resend(event, options);
+        this.deadLetters = { letters: storage.letters, definition, post };
         if (this.#exitReason === undefined) hooks.started();
         else void this.#releaseAndExit(this.#exitReason);
       },

@@ -4,6 +4,7 @@
  */
 
 import { expect, test } from 'vitest';
+import type { AnswersOf } from '../../../actors/answers.ts';
 import { findEnrolled, isRemoved } from '../../../actors/identity/enrolled.ts';
 import { keyRotation } from '../../../actors/identity/keyRotation.ts';
 import { fromBase64, fromHex, toBase64, toHex } from '../../../protocol/bytes.ts';
@@ -169,7 +170,7 @@ const withoutComparison: SimulationOptions['replace'] = (definition) => {
   return anyDefinition({
     ...keyRotation,
     answers: (world) => {
-      const { 'keys.enrolled': _, ...others } = keyRotation.answers?.(world) ?? {};
+      const { 'keys.enrolled': _, ...others } = keyRotation.answers!(world) as AnswersOf<typeof keyRotation.machine>;
       return others;
     },
   });

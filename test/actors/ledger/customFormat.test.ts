@@ -8,9 +8,9 @@ import {
   type Block,
   type BlockFormat,
   createSyncManager,
-  type Question,
   type SyncManager,
   type SyncManagerOptions,
+  type SyncPeerRequest,
 } from '../../../ledger.ts';
 import { fromUtf8, utf8 } from '../../../protocol/bytes.ts';
 import { createSigner, ed25519Verify, sha256 } from '../../../protocol/crypto.ts';
@@ -88,7 +88,7 @@ const open = async (peers: Readonly<Record<string, SyncManager>>, options: Parti
     chain: 'own',
     link: {
       discover: () => Object.keys(peers),
-      ask: async (peer, question: Question) => peers[peer]?.answer('me', question) ?? {},
+      ask: async (peer, question: SyncPeerRequest) => peers[peer]?.answer('me', question) ?? {},
     },
     config: { progressReportIntervalMs: 20, blockBatchSize: 30, strategySwitchThreshold: 3 },
     ...parts,
@@ -113,7 +113,8 @@ test('a node follows changing signers even if a peer offers unsigned blocks', as
   const honest = await filled(blocks);
   const liar = await filled(forged, { format: anyFormat });
   const asLiar = Object.assign(Object.create(liar) as SyncManager, {
-    answer: (from: string, question: Question) => (question.want === 'head' ? honest : liar).answer(from, question),
+    answer: (from: string, question: SyncPeerRequest) =>
+      (question.want === 'head' ? honest : liar).answer(from, question),
   });
   // Peers are chosen by their measured speed, so a sync may finish without asking the liar for a forged block.
   let ban: string | undefined;
@@ -134,7 +135,7 @@ test('parallel sync downloads a range with a bad signature only once more', asyn
   const honest = await filled(blocks);
   const liar = await filled(unsignedBlocks, { format: { ...chainParts().format, isFinal: () => true } });
   const askedPeers: string[] = [];
-  const ask = async (peer: string, question: Question) => {
+  const ask = async (peer: string, question: SyncPeerRequest) => {
     if (question.want !== 'blocks' || question.from !== 31) return honest.answer('me', question);
     askedPeers.push(peer);
     // The first peer to be asked lies, so the result does not depend on how the peers are ranked.
@@ -241,7 +242,8 @@ describe('after the validators have changed', () => {
     const first = await filled(blocks, currentOnly());
     const liar = await filled(forged, currentOnly());
     const asLiar = Object.assign(Object.create(liar) as SyncManager, {
-      answer: (from: string, question: Question) => (question.want === 'head' ? first : liar).answer(from, question),
+      answer: (from: string, question: SyncPeerRequest) =>
+        (question.want === 'head' ? first : liar).answer(from, question),
     });
     const manager = await open({ first, liar: asLiar }, { format: currentOnly(499).format, database: undefined });
     await manager.startSync();

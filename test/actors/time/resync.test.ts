@@ -1,4 +1,5 @@
 // @module-tag slow
+
 import { describe, expect, test } from 'vitest';
 import {
   clockFact,
@@ -8,6 +9,7 @@ import {
   timeRequestFact,
 } from '../../../actors/facts.ts';
 import { epoch } from '../../../actors/time/epoch.ts';
+import type { NodeActorWorld } from '../../../actors/world.ts';
 import type { AnyDefinition, EffectsOf, Log } from '../../../index.ts';
 import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
@@ -154,7 +156,7 @@ describe('the simulation detects a violated invariant', () => {
   test('when a node receives beacons but never requests the time', async () => {
     const effects: typeof epoch.effects = (world) => {
       const original = epoch.effects?.(world) as EffectsOf<typeof epoch.machine>;
-      const isFaultActive = () => world.clock.elapsed() > world.config.startedAtMs + 60_000;
+      const isFaultActive = () => world.clock.elapsed() > (world as NodeActorWorld).config.startedAtMs + 60_000;
       return { ...original, requestTime: (...all) => (isFaultActive() ? undefined : original.requestTime(...all)) };
     };
     expect(await violationsOf('alone', { effects })).toContain(soonResynchronized.promise);

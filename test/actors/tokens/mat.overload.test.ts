@@ -1,9 +1,11 @@
 /** Tests bursts of token requests. A slow network stands in for the signing time, which takes no virtual time. */
 // @module-tag slow
+
 import { expect, test } from 'vitest';
 import { prepareCommitments } from '../../../actors/tokens/coSigning.ts';
 import { mat } from '../../../actors/tokens/mat.ts';
 import type { NodeActorWorld } from '../../../actors/world.ts';
+import type { BusRequest } from '../../../bus/bus.ts';
 import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import type { SimulationOptions } from '../../../simulation/index.ts';
 import { claimOf, installKeys, keysOf, startSimulatedCluster } from '../../support/cluster/tokens.ts';
@@ -48,7 +50,7 @@ test('co-signers that know no batches get one request per token, and at most eig
     ...mat,
     answers: (world) => ({
       ...mat.answers!(world),
-      'signer.prepare': async (_, { payload }) => {
+      'signer.prepare': async (_: unknown, { payload }: BusRequest) => {
         const { count } = payload as { count: number };
         requested.push(count);
         return { ...(await prepareCommitments(world as NodeActorWorld, count)), batches: undefined };

@@ -1,11 +1,12 @@
 /** Tests that a replica keeps syncing when one of its actors restarts. */
+
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { createSystem } from '../../../index.ts';
 import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
 import { defineReplicaSupervisor } from '../../../replication/replica/actors.ts';
-import type { ProgramWorld } from '../../../runtime/world/programWorld.ts';
+import type { World } from '../../../runtime/world/world.ts';
 import { clock, createMember, createMemoryServer, exchange } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
@@ -22,7 +23,7 @@ it.each(['replication', 'folder', 'conflictResolver'])(
     const tree = defineReplicaSupervisor(eu.site, (touched) => {
       touch = touched;
     });
-    const system = await createSystem({ tree, world: eu.world as unknown as ProgramWorld, attributeErrors: false });
+    const system = await createSystem({ tree, world: eu.world as unknown as World, attributeErrors: false });
     onTestFinished(async () => void (await Promise.all([system.stop(), clock.advance(60_000)])));
     await clock.advance(5_000);
 

@@ -1,5 +1,6 @@
 /** The mass-deletion guard evaluates one `rm -r` as a whole, however its deletions are spread over scans. */
 // @module-tag slow
+
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -8,7 +9,7 @@ import { defineReplicaSupervisor } from '../../../replication/replica/actors.ts'
 import type { FolderContext } from '../../../replication/replica/context.ts';
 import { restoreVersions } from '../../../replication/replica/history/restoring.ts';
 import { buildReplicaStatus } from '../../../replication/replica/status.ts';
-import type { ProgramWorld } from '../../../runtime/world/programWorld.ts';
+import type { World } from '../../../runtime/world/world.ts';
 import { clock, createMember, createMemoryServer, exchange } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
@@ -28,7 +29,7 @@ const startReplica = async (isWatched = true) => {
   const tree = defineReplicaSupervisor(eu.site, (onChange) => {
     if (isWatched) report = onChange;
   });
-  const system = await createSystem({ tree, world: eu.world as unknown as ProgramWorld, attributeErrors: false });
+  const system = await createSystem({ tree, world: eu.world as unknown as World, attributeErrors: false });
   onTestFinished(async () => void (await Promise.all([system.stop(), clock.advance(60_000)])));
   await clock.advance(1_000);
   const deletePhotos = async (count: number, stepSize: number, pauseMs: number): Promise<void> => {

@@ -1,4 +1,5 @@
 /** Tests that there are no spans without an SDK, and one trace across nodes with one. */
+
 import { context, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
 import type { ReadableSpan } from '@opentelemetry/sdk-trace-base';
 import { describe, expect, it } from 'vitest';
@@ -6,6 +7,7 @@ import type { Bus, BusMessage } from '../../../bus/bus.ts';
 import { MemoryHub } from '../../../bus/memory.ts';
 import { tracedBus } from '../../../bus/traced.ts';
 import { type BusRequest, every } from '../../../index.ts';
+import { verbs } from '../../../protocol/verbs.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { openTracing, withUntracedTimers } from '../../../runtime/observability/trace.ts';
 import { System } from '../../../runtime/system/system.ts';
@@ -30,7 +32,10 @@ const twoNodes = (tracing: Tracing | undefined) => {
   const clock = createVirtualClock();
   const hub = new MemoryHub({ clock });
   const connect = (node: string): Bus =>
-    tracedBus(hub.connect({ cluster: 'test', node, role: 'validator', clock, random: createSeededRandom(1) }), tracing);
+    tracedBus(
+      hub.connect({ cluster: 'test', node, role: 'validator', clock, random: createSeededRandom(1), verbs }),
+      tracing,
+    );
   return { clock, a: connect('node-a'), b: connect('node-b') };
 };
 

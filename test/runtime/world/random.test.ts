@@ -1,6 +1,8 @@
 /** Tests the reproducibility and uniformity of the random generators. */
+
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { createVirtualWorld } from '../../../index.ts';
 import { createRandom, createSeededRandom, integerBelow, jitter } from '../../../runtime/world/random.ts';
 
 const draw = (seed: number, count = 8) => {
@@ -93,4 +95,9 @@ describe.each([
     expect([...seen].sort()).toEqual([0, 1, 2, 3, 4]);
     for (const bound of [0, -1, 1.5, Number.NaN]) expect(() => integerBelow(random, bound)).toThrow(RangeError);
   });
+});
+
+it('a seed gives a virtual World the same keys as in the previous release', () => {
+  const { peerId } = createVirtualWorld({ seed: 7 }).world.identity;
+  expect(peerId).toBe('UCGLXL22IIK53TTC7ZLUKV5WENANII6N3XDROPIXEQX3Y6XW6FDQSB7H');
 });

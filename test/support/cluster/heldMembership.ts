@@ -1,4 +1,5 @@
 /** Runs a node's membership logic without its actors, to test what it accepts, rejects and persists. */
+
 import { clockFact } from '../../../actors/facts.ts';
 import { adoptSnapshot, loadSnapshot } from '../../../actors/membership/currentSnapshot.ts';
 import { createVirtualWorld } from '../../../index.ts';
@@ -10,6 +11,7 @@ import { FactBoard } from '../../../runtime/core/messaging/facts.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import { createMemoryStore, type MemoryStore } from '../../../storage/memory/store.ts';
 import { admin, envelopeOf, nowMs, proof, proofFields, system, systemKey } from './membership.ts';
+import { toNodeWorld } from './virtualNodeWorld.ts';
 
 export interface Holder {
   readonly store: MemoryStore;
@@ -24,12 +26,11 @@ export interface Holder {
 
 /** @param store the store from before a restart */
 export const holder = (membership: unknown = envelopeOf(), store = createMemoryStore()): Holder => {
-  const { world } = createVirtualWorld({ startMs: nowMs });
+  const world = toNodeWorld(createVirtualWorld({ startMs: nowMs }).world, { membership, systemKey });
   const nodeWorld = {
     ...world,
     store,
     identity: { ...world.identity, cluster: 'lab' },
-    config: { ...world.config, membership, systemKey },
     facts: new FactBoard(),
     memory: new MemoStore(),
   };

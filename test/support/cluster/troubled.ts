@@ -2,7 +2,9 @@
  * A test actor that holds every kind of resource (a delayed transition, a ticking activity, a running task and
  * subscriptions) and can be made to fail at every point where its own code runs.
  */
-import { assign, setup } from 'xstate';
+
+import { type AnyStateMachine, assign, setup } from 'xstate';
+import type { AnswersOf } from '../../../actors/answers.ts';
 import { type ActorWorld, action, activity, defineActor, fact, hears, refuse, task } from '../../../index.ts';
 import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { every } from '../../../timing/waiting.ts';
@@ -177,7 +179,7 @@ export const troubled = (name = 'troubled', seen: Seen = { ticks: 0, received: 0
         },
         'election.answer': () => undefined,
       }),
-      answers: () => ({
+      answers: (): AnswersOf<AnyStateMachine> => ({
         'election.get': () => ({
           clusterHead: null,
           term: 0,

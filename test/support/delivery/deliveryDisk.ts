@@ -8,9 +8,10 @@ import { backUpIfDue } from '../../../actors/delivery/storage/backups.ts';
 import { deliveryCommands } from '../../../actors/delivery/storage/commands.ts';
 import { deliverySchema, deliveryTablesName } from '../../../actors/delivery/storage/schema.ts';
 import { nodeMetrics } from '../../../actors/metricsTable.ts';
+import type { NodeActorWorld } from '../../../actors/world.ts';
 import { createNodeIdentity } from '../../../actors/world.ts';
 import { Dealer, type DealerOptions } from '../../../client/delivery/index.ts';
-import { type ActorWorld, createClock, createMetrics } from '../../../index.ts';
+import { createClock, createMetrics } from '../../../index.ts';
 import { fromBase64, toBase64, toHex, utf8 } from '../../../protocol/bytes.ts';
 import { createKeyAgreement } from '../../../protocol/crypto.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
@@ -67,7 +68,7 @@ export const createDiskValidator = (dir: string, kexSecret = random.bytes(32), s
       get: () => ({ byName: () => ({ kexKey }), adminProof, settings: { parameters: { onlySealedSecrets: false } } }),
     },
     config: { systemKey: system.publicKey },
-  } as unknown as ActorWorld;
+  } as unknown as NodeActorWorld;
   const file = join(dir, `${deliveryTablesName}.sqlite`);
   const tables = openTables(file, { clock, schema: deliverySchema });
   const book = new CommandRegistry(deliveryCommands('lab', system.publicKey));

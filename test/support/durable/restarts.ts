@@ -13,7 +13,7 @@ import {
   singleton,
 } from '../../../index.ts';
 import { anyDefinition } from '../../../runtime/core/definition/define.ts';
-import type { ProgramWorld } from '../../../runtime/world/programWorld.ts';
+import type { World } from '../../../runtime/world/world.ts';
 import { testWorld } from '../runtime/runtime.ts';
 import { wasHandled } from './sends.ts';
 
@@ -32,7 +32,7 @@ export const restartable = async (
   options: Pick<ChildOptions, 'restart'> = { restart: 'transient' },
   run = testWorld(),
 ) => {
-  const world = run.world as ProgramWorld;
+  const world = run.world as World;
   let system: ActorSystem;
   let definition: AnyDefinition;
   const settled = async <T>(result: T | Promise<T>): Promise<T> => {

@@ -29,8 +29,8 @@ import type { Coordinator } from '../../../replication/server/coordinator.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { createWorld } from '../../../runtime/system/libraryWorld.ts';
 import { createIdentity } from '../../../runtime/world/identity.ts';
-import type { ProgramWorld } from '../../../runtime/world/programWorld.ts';
 import { createSeededRandom, type SeededRandom } from '../../../runtime/world/random.ts';
+import type { World } from '../../../runtime/world/world.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 import { openTables } from '../../../storage/sqlite/tables.ts';
 import type { Tables } from '../../../storage/store.ts';
@@ -135,7 +135,7 @@ export class SimulatedReplica {
   readonly name: string;
   readonly folder: string;
   readonly tables: Tables;
-  readonly world: ProgramWorld;
+  readonly world: World;
   readonly changeTimes = new Map<string, number>();
   readonly unflushed: (() => void)[] = [];
   readonly logLines: Line[] = [];

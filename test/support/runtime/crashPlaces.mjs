@@ -63,7 +63,7 @@ const placesOf = (boom, rejected) => ({
   }),
   immediate: stray(() => setImmediate(boom)),
   nextTick: stray(() => process.nextTick(boom)),
-  reply: stray((_signal, { bus }) => void bus.ask('other', 'epoch.get', {}, { timeoutMs: 500 }).then(boom)),
+  reply: stray((_signal, { bus }) => void bus.ask('other', 'health.get', {}, { timeoutMs: 500 }).then(boom)),
   abortListener: stray((signal) => signal.addEventListener('abort', boom)),
 });
 
@@ -139,7 +139,7 @@ const defineCrashingActor = (name) => {
 const clock = createClock();
 const random = createRandom();
 const hub = new MemoryHub({ clock });
-hub.connect({ cluster: 'test', node: 'other', role: 'validator', clock, random }).answer('epoch.get', () => ({}));
+hub.connect({ cluster: 'test', node: 'other', role: 'validator', clock, random }).answer('health.get', () => ({}));
 const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 const activeHandles = () => process.getActiveResourcesInfo().sort();
 const unattributed = [];

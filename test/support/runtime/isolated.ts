@@ -4,6 +4,7 @@
  */
 
 import { MemoryHub } from '../../../bus/memory.ts';
+import { verbs } from '../../../protocol/verbs.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import type { ExitReason } from '../../../runtime/core/child/exitReason.ts';
 import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
@@ -38,13 +39,13 @@ export const realWorld = () => {
   const clock = createClock();
   const random = createRandom();
   const hub = new MemoryHub({ clock });
-  const operator = hub.connect({ cluster: 'test', node: 'operator', role: 'operator', clock, random });
+  const operator = hub.connect({ cluster: 'test', node: 'operator', role: 'operator', clock, random, verbs });
   const lines: Line[] = [];
   const facts = new FactBoard();
   const world: World = {
     clock,
     random,
-    bus: hub.connect({ cluster: 'test', node: 'node-1', role: 'validator', clock, random }),
+    bus: hub.connect({ cluster: 'test', node: 'node-1', role: 'validator', clock, random, verbs }),
     store: createMemoryStore(),
     identity: {
       name: 'node-1',

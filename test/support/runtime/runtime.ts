@@ -7,6 +7,7 @@ import { expect } from 'vitest';
 import type { Bus } from '../../../bus/bus.ts';
 import { MemoryHub } from '../../../bus/memory.ts';
 import { type AnyDefinition, createMetrics, type ExitReason, type IsochronError, type Log } from '../../../index.ts';
+import { verbs } from '../../../protocol/verbs.ts';
 import { createVirtualClock, type VirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { Instance } from '../../../runtime/core/instance/instance.ts';
 import type { StartOptions } from '../../../runtime/core/instance/instanceParts.ts';
@@ -61,13 +62,13 @@ export const testWorld = (node = 'node-1'): TestWorld => {
   const hub = new MemoryHub({ clock });
   const random = createSeededRandom(1);
   const nodeClock = clock.clockOf();
-  const operator = hub.connect({ cluster: 'test', node: 'operator', role: 'operator', clock, random });
+  const operator = hub.connect({ cluster: 'test', node: 'operator', role: 'operator', clock, random, verbs });
   const lines: Line[] = [];
   const metrics = createMetrics();
   const world: World = {
     clock: nodeClock,
     random,
-    bus: hub.connect({ cluster: 'test', node, role: 'validator', clock: nodeClock, random }),
+    bus: hub.connect({ cluster: 'test', node, role: 'validator', clock: nodeClock, random, verbs }),
     store: createMemoryStore(),
     identity: {
       name: node,

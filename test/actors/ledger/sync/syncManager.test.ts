@@ -8,9 +8,9 @@ import {
   honest,
   KeyValueState,
   liar,
-  type Question,
   SyncBlockValidator,
   type SyncManager,
+  type SyncPeerRequest,
   SyncPerformanceMonitor,
   SyncProgressTracker,
   SyncStateValidator,
@@ -56,7 +56,7 @@ describe('SyncManager', () => {
     ['height', (manager) => manager.syncSingleBlock(1.5)],
     ['height', (manager) => manager.downloadStateSnapshot('ten' as unknown as number)],
     ['peer', async (manager) => manager.addSyncPeer('')],
-    ['want', async (manager) => manager.answer('a', { want: 'nonsense' } as unknown as Question)],
+    ['want', async (manager) => manager.answer('a', { want: 'nonsense' } as unknown as SyncPeerRequest)],
     ['from', async (manager) => manager.answer('a', { want: 'headers', from: Number.NaN, to: 3 })],
   ])('an invalid %s is rejected immediately, naming the field', async (field, call) => {
     await expect(call(sync.manager)).rejects.toMatchObject({ code: 'SYNC_ARGUMENT_INVALID', details: { field } });

@@ -1,4 +1,5 @@
 /** Tests how old versions are archived, listed, expired and restored. */
+
 import {
   chmodSync,
   existsSync,
@@ -27,7 +28,7 @@ import { retentionKey } from '../../../../replication/replica/history/retention.
 import { previewRestore, type RestoreRequest } from '../../../../replication/replica/history/rewinding.ts';
 import { scanAll, scanStoppedReplica } from '../../../../replication/replica/scanning.ts';
 import { listOldVersions, resolveManually } from '../../../../replication/replica/versionQueries.ts';
-import type { ProgramWorld } from '../../../../runtime/world/programWorld.ts';
+import type { World } from '../../../../runtime/world/world.ts';
 import {
   clock,
   createMember,
@@ -168,7 +169,7 @@ it('a large version that another replica needs is uploaded continuously, each pi
   const { site, world } = createMember('eu', meeting, here, clock);
   writeFileSync(join(here, 'film'), Buffer.concat([1, 2, 3, 4, 5, 6, 7, 8].map((n) => Buffer.alloc(pieceBytes, n))));
   const tree = defineReplicaSupervisor(site, () => undefined);
-  const system = await createSystem({ tree, world: world as unknown as ProgramWorld, attributeErrors: false });
+  const system = await createSystem({ tree, world: world as unknown as World, attributeErrors: false });
   onTestFinished(async () => void (await Promise.all([system.stop(), clock.advance(60_000)])));
   await clock.advance(60_000);
   const { hash, size } = site.replica.records.filesBelow('')[0]!.versions[0].file;

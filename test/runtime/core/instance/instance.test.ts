@@ -59,7 +59,7 @@ describe('crash containment', () => {
           },
           last: () => void clock.after(1_000, () => {}),
         }),
-        answers: () => ({ 'membership.get': () => ({ envelope: null }) }),
+        answers: () => ({ 'health.get': () => ({}) }),
       }),
     );
     const { instance, exits, starts } = runInstance(world, definition);

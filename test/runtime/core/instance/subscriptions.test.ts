@@ -52,8 +52,8 @@ const start = (takesMs: number) => {
       check: (epoch) => new Promise((resolve) => void clock.after(takesMs, () => resolve(epoch % 2 === 0))),
     }),
     answers: () => ({
-      'epoch.valid': {
-        event: ({ payload }) => ({ type: 'check', epoch: (payload as { epoch: number }).epoch }),
+      'log.read': {
+        event: ({ payload }) => ({ type: 'check', epoch: (payload as { from: number }).from }),
         reply: ({ context }) => {
           if (context.asked === 13) throw new Error('not that one');
           return context.valid === null ? undefined : { valid: context.valid };
@@ -74,7 +74,7 @@ const startWith = async <M extends AnyStateMachine>(oracle: ActorDefinition<M>) 
   const about = { cluster: 'local', node: 'asker', role: 'validator', clock, random: virtual.world.random } as const;
   const asker = hub.connect(about);
   const ask = (epoch: number) =>
-    asker.ask('node-1', 'epoch.valid', { epoch }).catch(({ code }: IsochronError) => ({ code }));
+    asker.ask('node-1', 'log.read', { from: epoch }).catch(({ code }: IsochronError) => ({ code }));
   return { ...virtual, system, oracle, ask };
 };
 
@@ -125,7 +125,7 @@ test('no reply is sent from a state that could not be stored', async () => {
     machine: forgetful,
     durable: { version: 1 },
     answers: () => ({
-      'epoch.valid': {
+      'log.read': {
         event: () => ({ type: 'check' }),
         reply: ({ context: { valid } }) => (valid === undefined ? undefined : { valid }),
         withinMs: 500,

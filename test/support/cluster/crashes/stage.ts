@@ -1,6 +1,8 @@
 /** A simulated cluster with every optional actor enabled, and the controls that the crash situations use. */
+
 import { defineSampler } from '../../../../actors/radio/sampler.ts';
 import { signer } from '../../../../actors/tokens/signer.ts';
+import type { NodeActorWorld } from '../../../../actors/world.ts';
 import { toHex } from '../../../../protocol/bytes.ts';
 import type { Verb } from '../../../../protocol/verbs.ts';
 import type { NodeClock } from '../../../../runtime/clock/virtualClock.ts';
@@ -28,8 +30,10 @@ const signerWithShareIf = (isReadable: () => boolean) =>
   anyDefinition({
     ...signer,
     effects: (world) => {
-      const groupShare = () => (isReadable() ? world.identity.groupShare() : undefined);
-      return signer.effects!({ ...world, identity: { ...world.identity, groupShare } });
+      const { identity } = world as NodeActorWorld;
+      const groupShare = () => (isReadable() ? identity.groupShare() : undefined);
+      const faultyIdentity = { ...identity, groupShare };
+      return signer.effects!({ ...world, identity: faultyIdentity });
     },
   });
 
