@@ -5,9 +5,9 @@
  */
 import type { Snapshot } from '../protocol/membership/types.ts';
 import { validatorsOf } from '../protocol/tokens/groupKey.ts';
+import { parseLegacyStream } from '../storage/commitLog/legacyStreams.ts';
 import { shardStreamConfigs } from '../storage/commitLog/names.ts';
 import { LayoutRegistry, readyState } from '../storage/commitLog/registry.ts';
-import { parseStreamName, shardNumbersOf, shardStream } from '../storage/distributed/layout.ts';
 import { listMissingStreams, recordLostStreams } from '../storage/distributed/losses.ts';
 import { inboxStream } from '../storage/distributed/singleton/singletonRecord.ts';
 import { loadAllWatermarks, Watermarks, type WatermarksOptions } from '../storage/distributed/watermarks.ts';
@@ -39,7 +39,7 @@ export const expectsActors = (
 const hasEverStoredActors = async ({ address: { cluster }, broker, clock }: WatermarksOptions): Promise<boolean> => {
   const prefixes = [`isochron-${cluster}-store-`, inboxStream({ cluster, name: '' })];
   const holdsActors = (name: string): boolean =>
-    prefixes.some((prefix) => name.startsWith(prefix)) || parseStreamName(cluster, name) !== undefined;
+    prefixes.some((prefix) => name.startsWith(prefix)) || parseLegacyStream(cluster, name) !== undefined;
   return (await broker.streamNames()).some(holdsActors) || (await loadAllWatermarks(broker, cluster, clock)).size > 0;
 };
 
@@ -63,9 +63,6 @@ export const recordTotalLoss = async (
   const missingStreams = await listMissingStreams(storage);
   if (!sharedStreams.every((name) => missingStreams.includes(name))) return;
   if (kind === 'singleton') return watermarks.markAsUsed([inboxStream(address)]);
-  // Servers that cannot run the commit log use one stream per shard.
-  if (!broker.fencesSubjects)
-    return watermarks.markAsUsed(shardNumbersOf(broker).map((shard) => shardStream(address, shard)));
   // An unregistered definition would fail to start, instead of refusing events and reporting the loss.
   const state = readyState(shards ?? broker.shardCount ?? defaultShardCount);
   await new LayoutRegistry(broker, address, clock).replaceState(undefined, state);

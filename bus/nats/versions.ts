@@ -48,7 +48,7 @@ export const serverProblems = {
   noCommitLog: {
     fixedIn: '2.10.0',
     setup: 'replicated',
-    risk: 'each keyed definition needs 32 streams, because the shared commit log is unavailable',
+    risk: 'keyed actors and durable jobs refuse to start',
   },
   anonymousUser: {
     fixedIn: '2.10.2',

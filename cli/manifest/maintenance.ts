@@ -137,7 +137,7 @@ export const maintenanceCommands = [
     name: 'migrate',
     summary: 'move keyed actors on a NATS server to the current storage layout or another shard count',
     description:
-      'Versions 0.3 and 0.4 used 32 streams for each keyed definition and job pool. This command copies their data to six streams for each namespace, verifies it, and deletes the old streams. With --shards, it also changes the shard count. Stop the applications first. If the command is interrupted, run it again. Earlier versions cannot open a migrated namespace.',
+      'Keyed actors and durable jobs that still have one stream per shard do not start until they are migrated. This command copies their data to the commit log of their namespace, verifies it, and deletes the old streams. They keep 32 shards. With --shards, it also changes the shard count of any definition. Stop the applications first. Several servers must run nats-server 2.10 or later. If the command is interrupted, run it again.',
     json: '{migrated: [{actor, records, historySegments, deadLetters}], resharded: [{actor, shards}]}',
     args: [{ name: 'server', summary: serverOrDirectory, required: true, value: text('url', 'file') }],
     options: [

@@ -195,7 +195,7 @@ export class StreamPairEraser implements ShardErasure {
 
   /** Starts a new file, copies the live messages to it, and drops the tombstones that remain in the older files. */
   async #compactRecordStream(isErasure: boolean): Promise<void> {
-    const { broker, address } = this.#context;
+    const { address } = this.#context;
     const records = this.#withRetries(this.#records);
     const subject = shardNames(address, this.#pairNumber).filler;
     // An erasure needs a filler of its own, because the erased record may follow an earlier one.
@@ -215,7 +215,7 @@ export class StreamPairEraser implements ShardErasure {
       reads: concurrentCompactionReads,
       visits: concurrentCopies,
     });
-    await dropTombstones(broker, records, filler);
+    await dropTombstones(records, filler);
   }
 
   /** Has the log that holds this entry checkpointed: by its owner, or by this process if it has none. */

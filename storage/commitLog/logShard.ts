@@ -12,6 +12,7 @@
  */
 
 import { utf8 } from '../../protocol/bytes.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { coalesced } from '../../timing/promises.ts';
 import type { RecordChange, StoredRecord } from '../actorStorage.ts';
 import { BrokerError, isBrokerFailure, type Stream, type Subscription } from '../broker.ts';
@@ -19,16 +20,16 @@ import { claimSubject, shardCountOf, slotsPerShard } from '../distributed/layout
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { outdatedError } from '../distributed/provenRead.ts';
 import { ClockSkewCorrector } from '../distributed/recordTime.ts';
-import type { ShardStore, ShardStoreOptions, StoredClaim } from '../distributed/shardStore.ts';
+import type { Relay } from '../distributed/relay.ts';
 import { getBallast } from '../distributed/space/ballast.ts';
-import { erasureMarkerBytes, ignoreStoreFullError } from '../distributed/space/secureErasure.ts';
 import type { SpaceReserve } from '../distributed/space/spaceReserve.ts';
 import { StorageLostError } from '../distributed/watermarks.ts';
-import { FencedWriter } from '../distributed/writer.ts';
+import { FencedWriter, type FencedWriterOptions } from '../distributed/writer.ts';
 import type { DueRange } from '../dueTimes.ts';
 import { appliedMarker, findResumedRollout, isApplied, markerForClaim, noSignature } from '../rollout.ts';
 import { Checkpointer, type CheckpointScope } from './checkpointer.ts';
 import type { CompactionPolicy } from './compactionPolicy.ts';
+import { markLegacyDeletions } from './legacyDeletions.ts';
 import { type LogEntry, type StoredEntry, sealedLogMarker } from './logEntry.ts';
 import { LogTail, readNewestEntry } from './logTail.ts';
 import { LogWriter, type LogWriterOptions } from './logWriter.ts';
@@ -65,7 +66,28 @@ export interface LogObserver {
   ended(): void;
 }
 
-interface LogShardOptions extends ShardStoreOptions {
+/** What the store says about a shard's owner. */
+export interface StoredClaim {
+  /** The owner's process id. It is empty after a graceful release. */
+  readonly owner: string;
+  /** The shard's position: the sequence number on which the next write's compare-and-set depends. */
+  readonly seq: number;
+  /** Whether the owner may be serving reads without further writes. */
+  readonly mayHoldReadLease: boolean;
+}
+
+export interface OpenShardOptions extends Pick<FencedWriterOptions, 'mayWrite' | 'sharedAcks'> {
+  /** The shard's number. */
+  readonly number: number;
+  /** A unique id, which differs even between two claims by the same process. */
+  readonly claimId: string;
+  /** The shard's clock, which follows the leader of its log stream. */
+  readonly clock: Clock;
+  /** Called when the shard has to be claimed again. */
+  readonly onLost: () => void;
+}
+
+interface LogShardOptions extends OpenShardOptions {
   readonly pair: StreamPair;
   /** How long this owner retains finished actors. */
   readonly keepMs: number;
@@ -105,36 +127,19 @@ const deploymentFieldsForClaim = (newestEntry: LogEntry, signature: string | und
   return isEmpty ? { ...noDeploymentFields, ...appliedMarker(signature) } : {};
 };
 
-/**
- * Release 0.5 deleted records without tombstones, so a server crash can bring them back (`space/tombstones.ts`). This
- * marks the shard for an erasure, which removes their old versions, and returns the hint that it has been done.
- */
-const markLegacyDeletions = async (
-  { broker, address, random }: LayoutContext,
-  names: ShardNames,
-  { deletedIndex, usesTombstones }: StoredEntry,
-): Promise<true | undefined> => {
-  // Release 0.5 cannot open a definition with a stored shard count.
-  if (address.storedShardCount !== undefined) return undefined;
-  if (usesTombstones || deletedIndex === 0) return true;
-  const marker = { subject: names.erasure, data: random.bytes(erasureMarkerBytes) };
-  return broker
-    .stream(names.records.name)
-    .append(marker)
-    .then(
-      () => true,
-      (error: unknown) => void ignoreStoreFullError(error),
-    );
-};
-
-export class LogShard implements ShardStore {
+/** The stored data of one shard, for the duration of one claim (one period of ownership). */
+export class LogShard implements Relay {
+  /** When an earlier owner began to apply this deployment, if it did not finish. */
   resumedRolloutMs: number | undefined;
-  readonly hasDueIndex = true;
+  /** The log stream. */
   readonly stream: Stream;
   readonly writer: FencedWriter;
+  /** Refuses ordinary writes while `stream` still has space for deletions and claims. */
   readonly reserve: SpaceReserve;
+  /** The name in this shard's fencing tokens. Only tokens with the same name can be compared. */
   readonly fenceName: string;
   readonly relaySubject: string;
+  /** The claim that was stored when the shard was opened. */
   readonly previousClaim: StoredClaim;
   readonly #context: LayoutContext;
   readonly #options: LogShardOptions;
@@ -229,8 +234,7 @@ export class LogShard implements ShardStore {
       const loss = await createStreams(context, missingStreams);
       if (loss !== undefined) throw loss;
     }
-    // If the first log stream was recreated, restore the subjects that keep releases up to 0.4 from creating their own
-    // streams (`guardSubject`).
+    // If the first log stream was recreated, restore its guard subjects (`registry.ts`).
     if (logStreamSeq === undefined && streamPairNumber(options.number) === 0)
       await new LayoutRegistry(broker, address, context.clock).restoreGuards();
     const expectedSeq = watermarks.acknowledgedSeq(names.logSource);

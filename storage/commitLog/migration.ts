@@ -1,13 +1,13 @@
 /**
- * Moves the stored actors of one definition (a named kind of actor) from the older layout, which has one stream per
- * shard, to the commit log. Every step can be repeated, so a migration that was killed continues when it is run again.
- * The registry is a key that records each definition's layout.
+ * Moves the stored actors of one definition (a named kind of actor) from the layout with one stream per shard
+ * (`legacyStreams.ts`) to the commit log. Every step can be repeated, so a migration that was killed continues when it
+ * is run again. The registry is a key that records each definition's layout.
  *
  * 1. The registry says `migrating`, so this version refuses to open the definition.
  * 2. The old streams stop listening on their subjects and the log stream takes an overlapping subject (the guard), so
  *   no release can write to them or recreate them.
  * 3. Every message is copied, and then compared with its copy.
- * 4. The registry says `ready`, and the old streams are deleted.
+ * 4. The registry says `shards-<count>`, and the old streams are deleted.
  *
  * An old stream's `kind` tells whether it holds actor states (`record`), history segments (`past`) or dead letters
  * (`letter`). Its `actor` field is the name of the definition.
@@ -23,10 +23,10 @@ import { waitForLeaderStepDown } from '../distributed/deposedLeader.ts';
 import {
   type ActorAddress,
   dueHeader,
-  hashSlots,
-  type LegacyStream,
+  hashSlotCount,
   namespaceOf,
-  parseStreamName,
+  shardNumbersOf,
+  withoutNamespace,
 } from '../distributed/layout.ts';
 import { currentState } from '../distributed/provenRead.ts';
 import { inParallel, readInPages } from '../distributed/readAll.ts';
@@ -34,8 +34,9 @@ import { withCopyHeaders } from '../distributed/space/secureErasure.ts';
 import { Watermarks } from '../distributed/watermarks.ts';
 import { retry } from '../retry.ts';
 import { splitKeepingTokenIntact } from '../tokens.ts';
+import { type LegacyStream, listLegacyStreams, parseLegacyStream } from './legacyStreams.ts';
 import { describeDeadLetterStream, historyOf, shardNames, shardStreamConfigs, tokenFromSubject } from './names.ts';
-import { LayoutRegistry, LayoutUnavailableError, registeredStates, unsafeServerText } from './registry.ts';
+import { checkServerVersion, LayoutRegistry, readyState, registeredStates } from './registry.ts';
 import { createStreams } from './streams.ts';
 
 export interface MigrationOptions {
@@ -62,33 +63,41 @@ export const retryStep = <T>(clock: Clock, run: () => Promise<T>): Promise<T> =>
     isTransient: (error) => isBrokerFailure(error, 'timeout', 'unavailable'),
   });
 
-const listOldStreams = async (broker: Broker, cluster: string): Promise<readonly LegacyStream[]> =>
-  (await broker.streamNames()).flatMap((name) => parseStreamName(cluster, name) ?? []);
-
 /**
  * Returns the qualified names of the definitions that still have to be migrated, or whose migration has not finished.
+ * @param chosenName a name without a namespace, which is migrated even if it has only a singleton's dead letters
  */
-export const findUnmigrated = async (broker: Broker, cluster: string): Promise<readonly string[]> => {
-  const [streams, states] = await Promise.all([listOldStreams(broker, cluster), registeredStates(broker, cluster)]);
-  // Skip singletons, which have a dead-letter stream but no record streams, and are not migrated.
-  const names = streams.filter(({ kind, actor }) => kind === 'record' || states.has(actor)).map(({ actor }) => actor);
+export const findUnmigrated = async (
+  broker: Broker,
+  cluster: string,
+  chosenName?: string,
+): Promise<readonly string[]> => {
+  const [streams, states] = await Promise.all([listLegacyStreams(broker, cluster), registeredStates(broker, cluster)]);
+  const names = streams
+    .filter(({ kind, actor }) => kind !== 'letter' || states.has(actor) || withoutNamespace(actor) === chosenName)
+    .map(({ actor }) => actor);
   const unfinished = [...states].filter(([, state]) => state === 'migrating').map(([name]) => name);
   return [...new Set([...names, ...unfinished])].sort();
 };
 
 /**
  * Migrates one definition, which no process may be running.
+ * @param shardCount the default is that of the old layout, so that as many processes as before have work
  * @throws StorageLostError, LayoutUnavailableError, BrokerError
  */
-export const migrate = async (options: MigrationOptions): Promise<MigratedCounts> => {
+export const migrate = async (
+  options: MigrationOptions,
+  shardCount = options.broker.shardCount ?? hashSlotCount,
+): Promise<MigratedCounts> => {
   const { broker, address, clock } = options;
   const registry = new LayoutRegistry(broker, address, clock);
   const watermarks = new Watermarks(options);
   const step = <T>(run: () => Promise<T>): Promise<T> => retryStep(clock, run);
   const listOwnStreams = async () =>
-    (await listOldStreams(broker, address.cluster)).filter(({ actor }) => actor === address.name);
+    (await listLegacyStreams(broker, address.cluster)).filter(({ actor }) => actor === address.name);
   const counts = { record: 0, past: 0, letter: 0 };
   try {
+    checkServerVersion(broker, address.name);
     if ((await step(() => registry.state())) === undefined)
       await step(async () => prepareNewStreams(options, await listOwnStreams()));
     if ((await step(() => registry.replaceState(undefined, 'migrating'))) === 'migrating') {
@@ -99,14 +108,14 @@ export const migrate = async (options: MigrationOptions): Promise<MigratedCounts
         streams.map((oldStream) => step(() => readFinalState(options, oldStream))),
       ))
         counts[stream.kind] += await step(() => copyStream(options, stream));
-      await step(() => setInitialWatermarks(options, watermarks));
-      await step(() => registry.replaceState('migrating', 'ready'));
+      await step(() => setInitialWatermarks(options, watermarks, shardCount));
+      await step(() => registry.replaceState('migrating', readyState(shardCount)));
     }
     // Called only for its check: it throws if a later release has written an unknown registry state.
     await step(() => registry.storedShardCount());
     await step(() => registry.restoreGuards());
     await step(() => watermarks.refresh());
-    await step(() => watermarks.reset(watermarks.sources.filter((name) => parseStreamName(address.cluster, name))));
+    await step(() => watermarks.reset(watermarks.sources.filter((name) => parseLegacyStream(address.cluster, name))));
     await inParallel(await step(listOwnStreams), concurrentCopies, ({ name }) => step(() => broker.deleteStream(name)));
     return counts;
   } finally {
@@ -114,10 +123,9 @@ export const migrate = async (options: MigrationOptions): Promise<MigratedCounts
   }
 };
 
-/** Checks the server and creates the new streams. This runs first, so that a failure leaves the old layout usable. */
+/** Checks for lost data and creates the new streams. This runs first, so that a failure leaves the old layout usable. */
 const prepareNewStreams = async (options: MigrationOptions, streams: readonly LegacyStream[]): Promise<void> => {
   const { broker, address } = options;
-  if (!broker.fencesSubjects) throw new LayoutUnavailableError(address.name, unsafeServerText);
   const [existingDataLoss] = await new Watermarks(options).findLosses();
   const loss = existingDataLoss ?? (await createStreams(options, shardStreamConfigs(address)));
   if (loss !== undefined) throw loss;
@@ -228,9 +236,13 @@ const copyOnce = async (target: Stream, subject: string, message: StoredMessage)
 };
 
 /** Sets the high-water marks of the new streams, so that a later loss of the migrated records is detected. */
-const setInitialWatermarks = async ({ broker, address }: MigrationOptions, watermarks: Watermarks): Promise<void> => {
+const setInitialWatermarks = async (
+  { broker, address }: MigrationOptions,
+  watermarks: Watermarks,
+  storedShardCount: number,
+): Promise<void> => {
   await watermarks.refresh();
-  for (const shard of hashSlots) {
+  for (const shard of shardNumbersOf({ storedShardCount })) {
     const { records, checkpointMarker, checkpointSource } = shardNames(address, shard);
     const seq = await broker.stream(records.name).append({ subject: checkpointMarker, data: new Uint8Array() });
     for (const source of [checkpointSource, records.name]) watermarks.raise(source, seq);

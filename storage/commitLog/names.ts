@@ -123,6 +123,6 @@ export type ShardNames = ReturnType<typeof shardNames>;
 
 /**
  * The first log stream also listens on this subject, on which nothing is published. It overlaps the subjects of every
- * stream that the definition would have in the stream-per-shard layout, so the server refuses to create those streams.
+ * stream that the definition would have in `legacyStreams.ts`, so the server refuses to create those streams.
  */
 export const guardSubject = (address: ActorAddress): string => `${baseSubject(address)}.*.moved`;

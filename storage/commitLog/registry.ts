@@ -1,14 +1,14 @@
 /**
- * Records how each definition (a named kind of actor) is stored on JetStream, so that all processes open it in the same
- * way. There are two layouts: the commit log, whose streams a whole namespace shares, and the older one with a stream
- * per shard. A new definition uses the commit log, unless its namespace already has data in the older layout.
+ * Records the shard count of each definition (a named kind of actor) on JetStream, so that all processes open its commit
+ * log in the same way. It refuses a definition that still has the old layout of `legacyStreams.ts`.
  *
  * The registry has one key per namespace in a key-value bucket. It maps each definition in the commit log to a state:
  * `shards-<count>` or `ready` (usable), or `migrating` or `resharding-<count>` (a change is unfinished).
  *
  * Each listed definition has a guard: an unused subject of the log stream that overlaps the subjects of its old
  * streams. The server allows no overlap, so it refuses the guard subject of a definition that has streams of the old
- * layout, and refuses those streams once the guard exists. No definition can therefore be written in both layouts.
+ * layout, and refuses those streams once the guard exists. Release 0.10 therefore cannot write a second copy of a
+ * definition in the old layout.
  */
 import { z } from 'zod';
 import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
@@ -16,18 +16,23 @@ import { IsochronError } from '../../protocol/errors.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { type Broker, isBrokerFailure, undefinedIfMissing } from '../broker.ts';
 import { Bucket } from '../distributed/bucket.ts';
-import { type ActorAddress, actorsBucket, hashSlotCount, namespaceOf, parseStreamName } from '../distributed/layout.ts';
+import {
+  type ActorAddress,
+  actorsBucket,
+  hashSlotCount,
+  namespaceOf,
+  withoutNamespace,
+} from '../distributed/layout.ts';
 import { currentState } from '../distributed/provenRead.ts';
 import { Watermarks } from '../distributed/watermarks.ts';
 import { retry } from '../retry.ts';
 import { defaultShardCount } from '../shardCounts.ts';
+import { listLegacyStreams, parseLegacyStream } from './legacyStreams.ts';
 import type { StoredEntry } from './logEntry.ts';
 import { hasReliableShardCount, sealedLogMarker } from './logEntry.ts';
 import { readNewestEntry } from './logTail.ts';
 import { describeLogStream, guardSubject, isLogStream, shardStreamConfigs, streamPairNumbers } from './names.ts';
 import { createStreams } from './streams.ts';
-
-export type LayoutName = 'commit-log' | 'stream-per-shard';
 
 /** The state of each definition, by its qualified name. A later version may add states. */
 const statesSchema = z.record(z.string(), z.string());
@@ -46,8 +51,14 @@ export class LayoutUnavailableError extends IsochronError {
   }
 }
 
-export const unsafeServerText =
-  'a cluster of nats-server before 2.10 cannot fence the writers of a commit log. Upgrade the servers';
+const oldServerText = 'keyed actors and durable jobs on several servers need nats-server 2.10 or later';
+
+/** @throws LayoutUnavailableError if the servers cannot fence the writers of a commit log */
+export const checkServerVersion = ({ fencesSubjects }: Broker, name: string): void => {
+  if (!fencesSubjects) throw new LayoutUnavailableError(name, `${oldServerText}. Upgrade the servers`);
+};
+
+const migrateCommand = (name: string): string => `isochron migrate <server> --namespace '${namespaceOf(name)}'`;
 
 const laterVersionText = 'it was written by a later version of Isochron';
 
@@ -69,6 +80,42 @@ export const reshardingTarget = (state: string | undefined): number | undefined 
 
 /** Whether the data is in the commit log, as opposed to the old layout or the middle of its migration. */
 export const usesCommitLog = (state: string | undefined): boolean => state !== undefined && state !== 'migrating';
+
+/**
+ * Refuses definitions whose records are in the old layout, which would otherwise seem to have no actors.
+ * @param includes selects definitions by their qualified name
+ * @throws LayoutUnavailableError, BrokerError
+ */
+export const checkIsMigrated = async (
+  broker: Broker,
+  cluster: string,
+  includes: (name: string) => boolean,
+): Promise<void> => {
+  const streams = (await listLegacyStreams(broker, cluster)).filter(
+    ({ kind, actor }) => kind !== 'letter' && includes(actor),
+  );
+  if (streams.length === 0) return;
+  const states = await registeredStates(broker, cluster);
+  // A migration that was killed in its last step leaves old streams beside a complete commit log.
+  const name = streams.find(({ actor }) => !usesCommitLog(states.get(actor)))?.actor;
+  if (name === undefined) return;
+  if (states.has(name)) throw new LayoutUnavailableError(name, unfinishedMigrationText);
+  const upgradeStep = broker.fencesSubjects ? '' : ' upgrade the servers to nats-server 2.10 or later,';
+  const advice = `Stop the application's processes,${upgradeStep} and run: ${migrateCommand(name)}`;
+  throw new LayoutUnavailableError(name, `it has the old layout with one stream per shard. ${advice}`);
+};
+
+/** Checks the stored layout and the servers for these definitions, without a write. @throws LayoutUnavailableError */
+export const checkCanRunKeyedActors = async (
+  broker: Broker,
+  cluster: string,
+  names: readonly string[],
+): Promise<void> => {
+  const [firstName] = names;
+  if (firstName === undefined) return;
+  await checkIsMigrated(broker, cluster, (name) => names.includes(name));
+  checkServerVersion(broker, firstName);
+};
 
 /**
  * Returns the shard count in a registry state, or undefined for `ready`.
@@ -105,10 +152,6 @@ const recoverState = async (broker: Broker, address: ActorAddress, clock: Clock)
   }
   return undefined;
 };
-
-interface ResolvedLayout extends Pick<ActorAddress, 'storedShardCount'> {
-  readonly layout: LayoutName;
-}
 
 /** The registry entry of one definition. */
 export class LayoutRegistry {
@@ -148,25 +191,37 @@ export class LayoutRegistry {
   }
 
   /**
-   * Returns the definition's layout, and registers a new definition with the given shard count.
-   * @throws LayoutUnavailableError, BrokerError
+   * Returns the definition's stored shard count, and registers a new definition with the given one.
+   * @throws LayoutUnavailableError, StorageLostError, BrokerError
    */
-  async resolve(shardCount = this.#broker.shardCount ?? defaultShardCount): Promise<ResolvedLayout> {
+  async resolve(shardCount = this.#broker.shardCount ?? defaultShardCount): Promise<number | undefined> {
     const { name } = this.#address;
-    const state = (await this.state()) ?? (await this.#register(shardCount));
-    if (state === undefined) return { layout: 'stream-per-shard' };
-    const storedShardCount = parseReadyState(name, state);
-    if (!this.#broker.fencesSubjects) throw new LayoutUnavailableError(name, unsafeServerText);
+    const storedShardCount = parseReadyState(name, (await this.state()) ?? (await this.#register(shardCount)));
+    checkServerVersion(this.#broker, name);
     // A missing stream can be ignored here, because claiming a shard reports it as lost data.
     await this.restoreGuards().catch(undefinedIfMissing);
-    return { layout: 'commit-log', storedShardCount };
+    return storedShardCount;
   }
 
-  /** Registers the definition and returns its state, or undefined if it has to use the older layout. */
-  async #register(shardCount: number): Promise<string | undefined> {
-    if (!(await this.#trySetUpCommitLog())) return undefined;
-    const recoveredState = await recoverState(this.#broker, this.#address, this.#clock);
-    return this.replaceState(undefined, recoveredState ?? readyState(shardCount));
+  /** Creates the streams and the guard subject of a new definition, registers it, and returns its state. */
+  async #register(shardCount: number): Promise<string> {
+    const context = { broker: this.#broker, address: this.#address, clock: this.#clock };
+    const { broker, address, clock } = context;
+    const { cluster, name } = address;
+    await checkCanRunKeyedActors(broker, cluster, [name]);
+    // A definition whose old streams were deleted must not be mistaken for a new one.
+    const watermarks = new Watermarks(context);
+    await watermarks.refresh();
+    for (const source of watermarks.sources)
+      if (parseLegacyStream(cluster, source) !== undefined) await watermarks.verifyWithoutRefresh(source);
+    const loss = await createStreams(context, shardStreamConfigs(address));
+    if (loss !== undefined) throw loss;
+    await this.addGuard().catch((error: unknown) => {
+      if (!isBrokerFailure(error, 'conflict')) throw error;
+      const advice = `Stop it, and move them with: ${migrateCommand(name)} --actor ${withoutNamespace(name)}`;
+      throw new LayoutUnavailableError(name, `a singleton with that name has stored dead letters. ${advice}`);
+    });
+    return this.replaceState(undefined, (await recoverState(broker, address, clock)) ?? readyState(shardCount));
   }
 
   /** Sets the state if it is the expected one or missing, and returns the resulting state. */
@@ -214,33 +269,6 @@ export class LayoutRegistry {
 
   async #read(): Promise<StatesByDefinition> {
     return decodeStates((await this.#bucket.get(this.#key).catch(undefinedIfMissing))?.value);
-  }
-
-  /** Creates the streams and the guard subject of a new definition. Returns false if it has to use the old layout. */
-  async #trySetUpCommitLog(): Promise<boolean> {
-    const broker = this.#broker;
-    const address = this.#address;
-    if (!broker.fencesSubjects) return false;
-    const watermarks = new Watermarks({ broker, address, clock: this.#clock });
-    const [streams] = await Promise.all([broker.streamNames(), watermarks.refresh()]);
-    const definitionsWithShardStreams = (names: readonly string[]) =>
-      names.flatMap((stream) => {
-        const parsed = parseStreamName(address.cluster, stream);
-        return parsed?.kind === 'record' ? [parsed.actor] : [];
-      });
-    // Include streams that are known only from their watermarks (the saved sequence numbers of acknowledged writes), so
-    // that a definition whose streams were deleted is not mistaken for a new one.
-    const oldDefinitions = definitionsWithShardStreams([...streams, ...watermarks.sources]);
-    const isOldNamespace =
-      !streams.includes(describeLogStream(address, 0).config.name) &&
-      oldDefinitions.some((name) => namespaceOf(name) === namespaceOf(address.name));
-    if (isOldNamespace || oldDefinitions.includes(address.name)) return false;
-    const loss = await createStreams({ broker, address, clock: this.#clock }, shardStreamConfigs(address));
-    if (loss !== undefined) throw loss;
-    return this.addGuard().then(
-      () => true,
-      (error: unknown) => (isBrokerFailure(error, 'conflict') ? false : Promise.reject(error)),
-    );
   }
 }
 

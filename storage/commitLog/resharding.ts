@@ -23,14 +23,7 @@ import { checkpointUnowned } from './maintenanceClaim.ts';
 import type { MigrationOptions } from './migration.ts';
 import { retryStep } from './migration.ts';
 import { shardNames } from './names.ts';
-import {
-  LayoutRegistry,
-  LayoutUnavailableError,
-  readyState,
-  reshardingState,
-  reshardingTarget,
-  unsafeServerText,
-} from './registry.ts';
+import { checkServerVersion, LayoutRegistry, readyState, reshardingState, reshardingTarget } from './registry.ts';
 
 interface ReshardOptions extends MigrationOptions {
   readonly random: LayoutContext['random'];
@@ -50,7 +43,7 @@ const reporter = { failed: () => {}, succeeded: () => {} };
 export const reshard = async (options: ReshardOptions, shardCount: number): Promise<void> => {
   const { broker, address, clock } = options;
   const registry = new LayoutRegistry(broker, address, clock);
-  if (!broker.fencesSubjects) throw new LayoutUnavailableError(address.name, unsafeServerText);
+  checkServerVersion(broker, address.name);
   for (;;) {
     const state = await retryStep(clock, () => registry.state());
     if (state === readyState(shardCount)) return;

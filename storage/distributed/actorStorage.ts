@@ -1,32 +1,28 @@
 /**
  * Opens the storage of one definition (a named kind of actor) that many processes share through a broker. It assembles
- * the records, dead letters and history in the layout that the definition uses: a commit log, or one stream per shard.
+ * the records in the commit log, the dead letters and the history.
  */
 
 import type { BusRandom } from '../../bus/bus.ts';
 import type { Clock } from '../../timing/clock.ts';
 import type { ActorStorage, DeadLetterLog, StorageObserver } from '../actorStorage.ts';
 import type { Broker } from '../broker.ts';
-import { commitLog } from '../commitLog/commitLog.ts';
-import * as commitLogNames from '../commitLog/names.ts';
+import { describeDeadLetterStream, historyOf, shardNames } from '../commitLog/names.ts';
 import { LayoutRegistry, usesCommitLog } from '../commitLog/registry.ts';
 import { retry } from '../retry.ts';
-import { streamPerShard } from '../streamPerShard/streamPerShard.ts';
 import { SharedDeadLetterLog } from './deadLetterLog.ts';
-import { PurgingHistoryLog, type Retention, SharedHistoryLog } from './historyLog.ts';
-import {
-  type ActorAddress,
-  historyOf,
-  lettersOf,
-  recordSubject,
-  shardCountOf,
-  shardOf,
-  shardStream,
-} from './layout.ts';
+import { SharedHistoryLog } from './historyLog.ts';
+import { type ActorAddress, lettersOf, shardCountOf, shardOf } from './layout.ts';
 import { Shards } from './ownership/shards.ts';
 import { forcedDeletion } from './space/forcedDeletion.ts';
 
 export { checkIsRestored } from './restoreMarkers.ts';
+
+interface Retention {
+  readonly maxAgeMs: number;
+  /** Whether this process also deletes the segments that are older. */
+  readonly updates: boolean;
+}
 
 export interface SharedStorageOptions {
   readonly broker: Broker;
@@ -51,44 +47,22 @@ export const createSharedActorStorage = async ({
   ...settings
 }: SharedStorageOptions): Promise<ActorStorage> => {
   const { broker, clock, observer } = settings;
-  const { layout, storedShardCount } = await new LayoutRegistry(broker, settings.address, clock).resolve(shards);
+  const storedShardCount = await new LayoutRegistry(broker, settings.address, clock).resolve(shards);
   const address = { ...settings.address, shardCount: broker.shardCount, storedShardCount };
   const options = { ...settings, address };
   if (shards !== undefined && shards !== shardCountOf(address))
     observer.shardCountDiffers?.(shardCountOf(address), shards);
-  if (layout === 'stream-per-shard')
-    return {
-      deadLetters: new SharedDeadLetterLog(broker, lettersOf(address), clock, restoreGeneration),
-      history: new SharedHistoryLog(broker, historyOf(address), clock, history),
-      deleteFreeingSpace: forcedDeletion(options, (token) => ({
-        stream: shardStream(address, shardOf(token, address)),
-        subject: recordSubject(address, token),
-      })),
-      join: (joinOptions) => Shards.join({ ...options, ...joinOptions, layout: streamPerShard }),
-    };
   // All definitions of a namespace share the history stream, so it has no age limit. The shards' owners expire this
   // definition's segments after `historyMs` instead.
   const historyMs = history?.updates ? history.maxAgeMs : undefined;
-  const unlimitedRetention = history && { maxAgeMs: Number.POSITIVE_INFINITY, updates: false };
   return {
-    deadLetters: new SharedDeadLetterLog(
-      broker,
-      commitLogNames.describeDeadLetterStream(address),
-      clock,
-      restoreGeneration,
-    ),
-    history: new PurgingHistoryLog(broker, commitLogNames.historyOf(address), clock, unlimitedRetention),
+    deadLetters: new SharedDeadLetterLog(broker, describeDeadLetterStream(address), clock, restoreGeneration),
+    history: new SharedHistoryLog(broker, historyOf(address), clock, { createsStream: history !== undefined }),
     deleteFreeingSpace: forcedDeletion(options, (token) => {
-      const { records, record } = commitLogNames.shardNames(address, shardOf(token, address));
+      const { records, record } = shardNames(address, shardOf(token, address));
       return { stream: records.name, subject: record(token) };
     }),
-    join: (joinOptions) =>
-      Shards.join({
-        ...options,
-        ...joinOptions,
-        layout: (context) => commitLog(context, historyMs, joinOptions.keepMs, joinOptions.deployment),
-        detectResharding: () => new LayoutRegistry(broker, address, clock).detectResharding(),
-      }),
+    join: (joinOptions) => Shards.join({ ...options, ...joinOptions, historyMs }),
   };
 };
 
@@ -103,7 +77,7 @@ export const singletonDeadLetters = async (
   const isInCommitLog = usesCommitLog(await retry(() => registry.state(), { clock, withinMs: openTimeoutMs }));
   return new SharedDeadLetterLog(
     broker,
-    isInCommitLog ? commitLogNames.describeDeadLetterStream(address) : lettersOf(address),
+    isInCommitLog ? describeDeadLetterStream(address) : lettersOf(address),
     clock,
     restoreGeneration,
   );

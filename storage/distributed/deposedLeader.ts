@@ -7,7 +7,6 @@
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
 import type { Broker, StoredMessage, Stream } from '../broker.ts';
-import { dueHeader } from './layout.ts';
 import { outdatedError } from './provenRead.ts';
 
 /**
@@ -20,8 +19,6 @@ export const staleLeaderMaxMs = 22_000;
 
 /** Once a log has reached this fraction of its size limit, it is trimmed without waiting for an unreachable replica. */
 const forcedTrimFillRatio = 3 / 4;
-/** The number of recently written records whose sequence numbers are remembered. */
-const recentSeqsMax = 256;
 
 interface ReadContext {
   readonly broker: Pick<Broker, 'provesReads'>;
@@ -103,52 +100,5 @@ export class StaleRecordGuard {
       if (clock.elapsed() >= this.#absentSinceMs + staleLeaderMaxMs) return;
       await delay(clock, leaderStepDownMs / 2);
     }
-  }
-}
-
-interface RecordWrite {
-  readonly seq: number;
-  /** A deleted record may have no message at all, because a compaction removes its tombstone. */
-  readonly isDeletion: boolean;
-}
-
-/**
- * Guards a shard of the stream-per-shard layout against stale reads. Recently written records are compared with their
- * cached sequence numbers. Records with a due time are verified with extra reads, because their outbox events and tasks
- * run before any write could reveal that they are stale.
- */
-export class StaleStreamGuard {
-  readonly #stream: Stream;
-  readonly #onOutdated: () => Promise<unknown>;
-  /** The most recent writes of records, by subject and oldest first. */
-  readonly #recentWrites = new Map<string, RecordWrite>();
-
-  constructor(stream: Stream, onOutdated: () => Promise<unknown>) {
-    this.#stream = stream;
-    this.#onOutdated = onOutdated;
-  }
-
-  noteWritten(subject: string, write: RecordWrite): void {
-    this.#recentWrites.delete(subject);
-    this.#recentWrites.set(subject, write);
-    if (this.#recentWrites.size > recentSeqsMax)
-      this.#recentWrites.delete(this.#recentWrites.keys().next().value ?? '');
-  }
-
-  /**
-   * Reads a subject's last message, and throws if it turns out to be stale.
-   * @param lastSeq the sequence number of the owner's last write
-   */
-  async read(subject: string, lastSeq: number): Promise<StoredMessage | undefined> {
-    const stream = this.#stream;
-    const write = this.#recentWrites.get(subject);
-    const message = await stream.last(subject);
-    if (write === undefined) {
-      if (message?.header(dueHeader) === undefined) return message;
-      const hasLastWrite = (await stream.state()).lastSeq >= lastSeq;
-      if (hasLastWrite && (await stream.last(subject))?.seq === message.seq) return message;
-    } else if (message === undefined ? write.isDeletion : message.seq >= write.seq) return message;
-    await this.#onOutdated();
-    throw outdatedError();
   }
 }

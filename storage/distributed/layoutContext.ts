@@ -1,4 +1,4 @@
-/** The dependencies of a storage layout (commit log or stream per shard) for one named kind of actor. */
+/** The dependencies of the commit log for one named kind of actor. */
 
 import type { BusRandom } from '../../bus/bus.ts';
 import type { Clock } from '../../timing/clock.ts';

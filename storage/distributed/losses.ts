@@ -9,9 +9,10 @@
  */
 import { delay } from '../../timing/waiting.ts';
 import { type Broker, undefinedIfMissing } from '../broker.ts';
+import { parseLegacyStream } from '../commitLog/legacyStreams.ts';
 import { readNewestEntry } from '../commitLog/logTail.ts';
 import { isLogStream, shardNames, shardStreamConfigs } from '../commitLog/names.ts';
-import { type ActorAddress, parseStreamName } from './layout.ts';
+import type { ActorAddress } from './layout.ts';
 import { inboxStream } from './singleton/singletonRecord.ts';
 import {
   loadAllWatermarks,
@@ -133,7 +134,7 @@ const ownerOf = (cluster: string, stream: string): string | undefined => {
   if (stream.startsWith(inboxPrefix)) return stream.slice(inboxPrefix.length);
   if (stream.startsWith(`isochron-${cluster}-store-`))
     return /[-=](log|records)-\d+$/.test(stream) ? sharedStreamsOwner : undefined;
-  const legacyStream = parseStreamName(cluster, stream);
+  const legacyStream = parseLegacyStream(cluster, stream);
   return legacyStream?.kind === 'record' ? legacyStream.actor : undefined;
 };
 

@@ -11,7 +11,8 @@ import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { type Broker, isBrokerFailure } from '../broker.ts';
-import { registeredStates } from '../commitLog/registry.ts';
+import { parseLegacyStream } from '../commitLog/legacyStreams.ts';
+import { checkCanRunKeyedActors, registeredStates } from '../commitLog/registry.ts';
 import { hasLocalData } from '../embedded/storedItems.ts';
 import { retry } from '../retry.ts';
 import type { Store } from '../store.ts';
@@ -24,7 +25,7 @@ import {
   type SharedDefinition,
   singletonOwnerKey,
 } from './formerNamespaces.ts';
-import { actorsBucket, namespaceOf, parseStreamName, qualifiedName, withoutNamespace } from './layout.ts';
+import { actorsBucket, namespaceOf, qualifiedName, withoutNamespace } from './layout.ts';
 import { inboxStream, stateKey } from './singleton/singletonRecord.ts';
 
 /** An application's identity on a broker. */
@@ -52,7 +53,7 @@ const bucketOf = ({ broker, cluster }: Server): Bucket => new Bucket(broker, act
 const listStoredNamespaces = async ({ broker, cluster }: Server) => {
   const streams = await broker.streamNames();
   const inboxPrefix = inboxStream({ cluster, name: '' });
-  const legacyStreams = streams.flatMap((stream) => parseStreamName(cluster, stream) ?? []);
+  const legacyStreams = streams.flatMap((stream) => parseLegacyStream(cluster, stream) ?? []);
   const names = {
     keyed: [
       ...(await registeredStates(broker, cluster)).keys(),
@@ -200,6 +201,11 @@ export const resolveStoredName = async (
   localStore: Store,
 ): Promise<string> => {
   const { kind, name } = definition;
+  // Every definition checks all keyed ones, so that a refused application starts none of its actors.
+  const keyedNames = (service?.definitions ?? []).flatMap((each) =>
+    each.kind === 'keyed' ? qualifiedName(service?.namespace ?? '', each.name) : [],
+  );
+  await checkCanRunKeyedActors(server.broker, server.cluster, keyedNames);
   await server.broker.createBucket(actorsBucket(server.cluster));
   // An attempt can be repeated after a conflicting write or a timeout, because it rereads everything.
   const attempt = async (): Promise<string> => {

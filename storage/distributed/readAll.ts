@@ -106,7 +106,7 @@ const readInPasses = async (
 };
 
 /** Visits the last message of each subject, if it follows the given sequence number. */
-export const visitLastPerSubject = (
+const visitLastPerSubject = (
   source: Pick<Stream, 'last'>,
   subjects: readonly string[],
   after: number,

@@ -61,20 +61,12 @@ export class ClockSkewCorrector {
   }
 
   /**
-   * The headers of a record that is written to the stream whose leader the shard's clock follows.
-   * @param dueMs when the actor must next be activated. Without it, the record needs no headers.
-   */
-  recordHeaders(dueMs: number | undefined): MessageHeaders | undefined {
-    return dueMs === undefined ? undefined : { [dueHeader]: String(Math.ceil(dueMs)), ...this.clockHeaders() };
-  }
-
-  /**
    * The headers of a message that a checkpoint writes to the record stream.
    * @param aheadMs how far the clock that set the timers was ahead of this one
    */
   checkpointHeaders(dueMs?: number, aheadMs = 0): MessageHeaders {
     return {
-      ...this.recordHeaders(dueMs),
+      ...(dueMs !== undefined && { [dueHeader]: String(Math.ceil(dueMs)) }),
       ...this.clockHeaders(aheadMs),
       [aheadHeader]: String(Math.round(aheadMs)),
     };

@@ -10,9 +10,7 @@ import type { SingletonItem, StoredItem } from '../actorStorage.ts';
 import { type Broker, messageIdHeader } from '../broker.ts';
 import { findTokensDueAtOnce } from '../commitLog/dueAtOnce.ts';
 import { LogReader } from '../commitLog/logReader.ts';
-import type { LayoutName } from '../commitLog/registry.ts';
 import { encodeEntry } from '../entries.ts';
-import { RecordReader } from '../streamPerShard/recordReader.ts';
 import { isPageToken, pageToken } from '../tokens.ts';
 import { Bucket, type BucketEntry } from './bucket.ts';
 import { type ActorAddress, actorsBucket, withoutNamespace } from './layout.ts';
@@ -51,16 +49,10 @@ const concurrentReads = 16;
  * Creates the copy of keyed actors' records. They are indexed by token, which is an actor's encoded key.
  * @param needsOnlyDueActors whether the records that are not due at once may be left out
  */
-export const createKeyedCopy = (
-  context: CopyContext,
-  layout: LayoutName,
-  spool: Spool,
-  needsOnlyDueActors = false,
-): StateCopy => {
-  const { broker, address, clock } = context;
+export const createKeyedCopy = (context: CopyContext, spool: Spool, needsOnlyDueActors = false): StateCopy => {
+  const { address } = context;
   const watermarks = new Watermarks(context);
-  const logReader = layout === 'commit-log' ? new LogReader({ ...context, reporter, watermarks }) : undefined;
-  const reader = logReader ?? new RecordReader(broker, address, clock, reporter, watermarks);
+  const reader = new LogReader({ ...context, reporter, watermarks });
   // Closing releases only the resources for watching records. The reader can still scan.
   reader.close();
   const records = new Map<string, { readonly read: () => Uint8Array; readonly dueMs: number | undefined }>();
@@ -74,8 +66,7 @@ export const createKeyedCopy = (
     isChanged = true;
   };
   const remove = (token: string): void => {
-    // The older layout has no commit count, so a record that came and went between two scans must count here.
-    if (records.delete(token) || logReader === undefined) isChanged = true;
+    if (records.delete(token)) isChanged = true;
   };
   const copyDueRecord = async (token: string): Promise<void> => {
     const data = await reader.get(token);
@@ -84,12 +75,11 @@ export const createKeyedCopy = (
   return {
     address,
     update: async () => {
-      const usesIndex = needsOnlyDueActors && logReader !== undefined;
-      const tokens = usesIndex ? await findTokensDueAtOnce({ ...context, watermarks }) : undefined;
+      const tokens = needsOnlyDueActors ? await findTokensDueAtOnce({ ...context, watermarks }) : undefined;
       await (tokens === undefined ? reader.scan({ set, remove }) : inParallel(tokens, concurrentReads, copyDueRecord));
-      const hasChanged = isChanged || commitCount !== logReader?.commitCount;
+      const hasChanged = isChanged || commitCount !== reader.commitCount;
       isChanged = false;
-      commitCount = logReader?.commitCount;
+      commitCount = reader.commitCount;
       return hasChanged;
     },
     *items() {

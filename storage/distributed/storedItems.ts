@@ -13,20 +13,14 @@ import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
 import type { StoredItem } from '../actorStorage.ts';
 import { type Broker, isBrokerFailure, undefinedIfMissing } from '../broker.ts';
+import { listLegacyStreams } from '../commitLog/legacyStreams.ts';
 import * as commitLogNames from '../commitLog/names.ts';
-import { commitLogDefinitions } from '../commitLog/registry.ts';
+import { checkIsMigrated, commitLogDefinitions } from '../commitLog/registry.ts';
 import { retry } from '../retry.ts';
 import { Bucket } from './bucket.ts';
 import { encodeClaims, readClaims } from './claims.ts';
 import { setCommitsPaused } from './commitPause.ts';
-import {
-  type ActorAddress,
-  actorsBucket,
-  heartbeatSubject,
-  parseStreamName,
-  qualifiedName,
-  shardCountOf,
-} from './layout.ts';
+import { type ActorAddress, actorsBucket, heartbeatSubject, qualifiedName, shardCountOf } from './layout.ts';
 import { findDataLosses } from './losses.ts';
 import { subscribeToCombinedHeartbeats } from './ownership/combinedHeartbeats.ts';
 import { inParallel, readMessages } from './readAll.ts';
@@ -85,10 +79,9 @@ const createDefinitionDiscovery = async (
     clock,
     address: { cluster, name, shardCount: broker.shardCount, storedShardCount },
   });
-  const addKeyed = (name: string, layout: Parameters<typeof createKeyedCopy>[1], storedShardCount?: number): void => {
+  const addKeyed = (name: string, storedShardCount: number | undefined): void => {
     const id = `keyed ${name}`;
-    if (!copies.has(id))
-      copies.set(id, createKeyedCopy(contextOf(name, storedShardCount), layout, spool, needsOnlyOutboxes));
+    if (!copies.has(id)) copies.set(id, createKeyedCopy(contextOf(name, storedShardCount), spool, needsOnlyOutboxes));
   };
   const addSingleton = (name: string): void => {
     const id = `singleton ${name}`;
@@ -99,14 +92,12 @@ const createDefinitionDiscovery = async (
   const usedStreams = await readWithRetries(clock, () => listUsedStreams(broker, cluster, clock));
 
   return async () => {
+    await checkIsMigrated(broker, cluster, includes);
     const shardCounts = await commitLogDefinitions(broker, cluster, clock);
-    for (const name of [...shardCounts.keys()].sort()) addKeyed(name, 'commit-log', shardCounts.get(name));
+    for (const name of [...shardCounts.keys()].sort()) addKeyed(name, shardCounts.get(name));
     const streams = new Set([...(await broker.streamNames()), ...usedStreams]);
-    for (const stream of [...streams].sort()) {
-      const legacyStream = parseStreamName(cluster, stream);
-      if (legacyStream?.kind === 'record') addKeyed(legacyStream.actor, 'stream-per-shard');
+    for (const stream of [...streams].sort())
       if (stream.startsWith(inboxPrefix)) addSingleton(stream.slice(inboxPrefix.length));
-    }
     return [...copies.values()].filter(({ address }) => includes(address.name));
   };
 };
@@ -163,6 +154,7 @@ const copyStates = async (
 /**
  * Yields the stored states of all actors.
  * @throws StorageLostError if a stream has lost data, so that an incomplete backup cannot replace a complete one
+ * @throws LayoutUnavailableError if a definition has not been migrated
  */
 export async function* readSharedStates(
   broker: Broker,
@@ -201,13 +193,10 @@ export async function* readSharedItems(
     }));
   };
   const definitionsInCommitLog = await readWithRetries(clock, () => commitLogDefinitions(broker, cluster, clock));
-  const streams = await readWithRetries(clock, () => broker.streamNames());
-  for (const stream of [...streams].sort()) {
-    // Outside the commit log, each definition has its own streams for dead letters and history.
-    const legacyStream = parseStreamName(cluster, stream);
-    if (legacyStream !== undefined && legacyStream.kind !== 'record' && !definitionsInCommitLog.has(legacyStream.actor))
-      yield* await readItems(legacyStream.kind, legacyStream.actor, stream);
-  }
+  const streams = await readWithRetries(clock, () => listLegacyStreams(broker, cluster));
+  // A singleton has its own stream of dead letters.
+  for (const { kind, actor, name } of streams.toSorted((a, b) => (a.name < b.name ? -1 : 1)))
+    if (kind === 'letter' && !definitionsInCommitLog.has(actor)) yield* await readItems(kind, actor, name);
   for (const name of [...definitionsInCommitLog.keys()].sort()) {
     const letters = commitLogNames.describeDeadLetterStream({ cluster, name });
     const history = commitLogNames.historyOf({ cluster, name });

@@ -1,18 +1,18 @@
 /**
- * A fenced writer for a stream, or for one subject of it. Each write is a compare-and-set on the last sequence number
+ * A fenced writer for one subject of a stream. Each write is a compare-and-set on the last sequence number
  * that the writer knows. Once another process has written, a paused or partitioned writer can change nothing, so safety
  * does not depend on clocks. Leases and heartbeats only decide which process should try to write.
  *
  * If an acknowledgement is lost, the writer looks for the message by its id and resends it if it is absent. It writes
  * nothing else in the meantime. If the writer ends first, the next writer's first message fences the one in flight.
  *
- * Trade-off: each stream has only one write in flight.
+ * Trade-off: each subject has only one write in flight.
  */
 
 import { LeaseLostError } from '../../bus/errors.ts';
 import type { Clock } from '../../timing/clock.ts';
 import type { CommitWaiter } from '../actorStorage.ts';
-import { isBrokerFailure, type NewMessage, type StoredMessage, type Stream } from '../broker.ts';
+import { isBrokerFailure, type NewMessage, type Stream } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
 import type { AckReceiver } from './acks.ts';
 import { hasLeaderLease } from './ownership/leaderLease.ts';
@@ -21,8 +21,8 @@ import { withAdvancedClock } from './recordTime.ts';
 
 export interface FencedWriterOptions {
   readonly stream: Stream;
-  /** Restricts the fencing to one subject, so that other processes may write to the rest of the stream. */
-  readonly subject?: string;
+  /** The fenced subject. Other processes may write to the rest of the stream. */
+  readonly subject: string;
   /** An id of letters and digits that no other writer has. */
   readonly id: string;
   /** The name of the data, for error messages. */
@@ -77,17 +77,6 @@ export class FencedWriter {
   }
 
   /**
-   * Stores a message that depends on the stream's content. `create` runs after all earlier writes have finished. It must
-   * not wait for another write, which would be queued behind it and deadlock.
-   */
-  writeComputed(create: () => Promise<NewMessage | undefined>): Promise<number | undefined> {
-    return this.#enqueue(async () => {
-      const message = await create();
-      return message && this.#write(message);
-    });
-  }
-
-  /**
    * Checks with a read that no other writer has written. It replaces a confirming write when the store is full.
    * @throws LeaseLostError
    */
@@ -95,7 +84,7 @@ export class FencedWriter {
     const { stream, subject, clock } = this.#options;
     return this.#enqueue(async () => {
       const view = await currentView(stream, clock);
-      const lastSeq = subject === undefined ? (await view.state()).lastSeq : (await view.last(subject))?.seq;
+      const lastSeq = (await view.last(subject))?.seq;
       if (lastSeq !== this.#lastSeq) this.#throwFenced();
     });
   }
@@ -112,7 +101,7 @@ export class FencedWriter {
     const sentMs = clock.elapsed();
     const state = await stream.state();
     if (!hasLeaderLease(state)) return undefined;
-    const lastSeq = subject === undefined ? state.lastSeq : (await stream.last(subject))?.seq;
+    const lastSeq = (await stream.last(subject))?.seq;
     return lastSeq === this.#lastSeq && !this.#hasEnded ? sentMs - state.followerSilenceMs : undefined;
   }
 
@@ -126,8 +115,8 @@ export class FencedWriter {
   /** @param createdMs when the message was queued, so that its clock header can be advanced by the time since then */
   async #write(
     { subject, data, headers }: NewMessage,
-    waiter?: CommitWaiter,
-    createdMs = this.#options.clock.elapsed(),
+    waiter: CommitWaiter | undefined,
+    createdMs: number,
   ): Promise<number> {
     const { clock, mayWrite, reporter } = this.#options;
     const isWanted = (): boolean => !this.#hasEnded && mayWrite();
@@ -153,9 +142,8 @@ export class FencedWriter {
   }
 
   async #send(message: NewMessage, waiter?: CommitWaiter): Promise<number> {
-    const { stream, subject, id, sharedAcks } = this.#options;
-    const lastSeq = this.#lastSeq;
-    const condition = subject === undefined ? { lastSeq } : { lastSubjectSeq: lastSeq };
+    const { stream, id, sharedAcks } = this.#options;
+    const condition = { lastSubjectSeq: this.#lastSeq };
     // The waiter can be this process, if it claimed the shard just after forwarding the request. Use a plain append
     // then, because `AckReceiver` supports only one local waiter per write.
     if (sharedAcks === undefined || waiter === undefined || waiter.processId === sharedAcks.processId)
@@ -169,21 +157,10 @@ export class FencedWriter {
 
   /** Returns the sequence number of an unacknowledged write, or undefined if nothing has been stored since. */
   async #findUnackedWrite(id: string): Promise<number | undefined> {
-    const next = await this.#readNextMessage();
-    if (next === undefined) return undefined;
-    return next?.header(writeIdHeader) === id ? next.seq : this.#throwFenced();
-  }
-
-  /** Returns the message after the last known one: undefined if there is none, and null if it has been replaced. */
-  async #readNextMessage(): Promise<StoredMessage | null | undefined> {
     const { stream, subject } = this.#options;
-    if (subject !== undefined) {
-      const newest = await stream.last(subject);
-      return (newest?.seq ?? 0) === this.#lastSeq ? undefined : (newest ?? null);
-    }
-    const next = await stream.get(this.#lastSeq + 1);
-    if (next !== undefined) return next;
-    return (await stream.state()).lastSeq === this.#lastSeq ? undefined : null;
+    const newest = await stream.last(subject);
+    if ((newest?.seq ?? 0) === this.#lastSeq) return undefined;
+    return newest?.header(writeIdHeader) === id ? newest.seq : this.#throwFenced();
   }
 
   /** Ends this writer, and throws a `LeaseLostError`. */

@@ -36,9 +36,7 @@ export const parseAccountLimits = (account: JetStreamAccountStats, replicas: num
 
 /** The storage that is divided among the streams if the account requires sizes but has no total limit. */
 const assumedAccountBytes = 4 * 2 ** 30;
-/**
- * The default fraction of the account's storage per stream. It is small enough for the 32 streams of the older layout.
- */
+/** The default fraction of the account's storage per stream. It is small, because each singleton has its own streams. */
 const defaultStorageFraction = 1 / 40;
 
 /**

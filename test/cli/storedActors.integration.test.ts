@@ -81,8 +81,7 @@ test("the commands for stored actors find a cluster's application, and repair it
   const login = await clusterStoreLogin(caller, join(cli.root, 'site'));
   const connection = await connectJetStream({ ...login, node: 'test' });
   const broker = new JetStreamBroker(connection, { replicas: 1 }, createClock());
-  for (const name of await broker.streamNames())
-    if (/-log-\d+$|-keyed-meter-\d+$/.test(name)) await broker.deleteStream(name);
+  for (const name of await broker.streamNames()) if (/-log-\d+$/.test(name)) await broker.deleteStream(name);
   await connection.close();
   await until('the loss to be reported', async () =>
     (await applicationOf(cli))?.findings.find(

@@ -25,8 +25,8 @@ const defineCounter = (onAdded: (sum: number) => void) => {
 
 const variants = [
   { kind: 'keyed', fencesSubjects: true },
-  { kind: 'keyed', fencesSubjects: false },
   { kind: 'singleton', fencesSubjects: true },
+  { kind: 'singleton', fencesSubjects: false },
 ] as const;
 
 const createCluster = ({ fencesSubjects, kind }: (typeof variants)[number]) => {

@@ -8,7 +8,6 @@ import { GroupCommit } from '../../storage/embedded/groupCommit.ts';
 import { LocalPartition } from '../../storage/embedded/partition.ts';
 import { openStore } from '../../storage/sqlite/store.ts';
 import { actorStorageContract } from '../support/contracts/actorStorageContract.ts';
-import { layouts, selectLayout } from '../support/durable/layouts.ts';
 import { memoryNetwork, unobserved } from '../support/durable/memoryBroker.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 
@@ -44,18 +43,16 @@ test('names that differ only in case have separate hang files on a file system t
   expect(new Set(files).size).toBe(3);
 });
 
-for (const layout of layouts)
-  for (const followerLagMs of [0, 30_000])
-    actorStorageContract(`the in-memory broker (${layout}) with a follower that lags by ${followerLagMs} ms`, () => {
-      const { clock, random, server, connect, settled } = memoryNetwork();
-      const options = { clock, random, observer: unobserved, history: { maxAgeMs: historyMs, updates: true } };
-      server.faults.followerLagMs = followerLagMs;
-      return {
-        open: async (name) => {
-          const [broker, address] = [connect(), { cluster: 'local', name }];
-          await selectLayout(layout, broker, address);
-          return createSharedActorStorage({ ...options, broker, address });
-        },
-        run: (body) => settled(body()),
-      };
-    });
+for (const followerLagMs of [0, 30_000])
+  actorStorageContract(`the in-memory broker with a follower that lags by ${followerLagMs} ms`, () => {
+    const { clock, random, server, connect, settled } = memoryNetwork();
+    const options = { clock, random, observer: unobserved, history: { maxAgeMs: historyMs, updates: true } };
+    server.faults.followerLagMs = followerLagMs;
+    return {
+      open: async (name) => {
+        const [broker, address] = [connect(), { cluster: 'local', name }];
+        return createSharedActorStorage({ ...options, broker, address });
+      },
+      run: (body) => settled(body()),
+    };
+  });

@@ -45,7 +45,7 @@ test('a compaction does not purge a live record that it has failed to move', () 
     await stream.append({ subject, data });
     const endSeq = await stream.append({ subject: 'test.filler', data: new Uint8Array() });
     const filler = { subject: 'test.filler', firstSeq: endSeq, endSeq };
-    await expect(dropTombstones(broker, stream, filler)).rejects.toThrow('has not moved');
+    await expect(dropTombstones(stream, filler)).rejects.toThrow('has not moved');
     expect((await stream.last(subject))?.data).toEqual(data);
   }));
 

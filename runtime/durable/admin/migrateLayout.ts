@@ -35,7 +35,7 @@ export const migrateLayout = async (options: MigrateOptions): Promise<void> => {
   const cluster = clusterOf(login);
   const { broker, close } = await openServer(server, login, 'migrate', clock);
   try {
-    const unmigratedNames = await findUnmigrated(broker, cluster);
+    const unmigratedNames = await findUnmigrated(broker, cluster, actor);
     const layoutStates = await registeredStates(broker, cluster);
     /** Returns the shard count to change to, if any. Without `shards`, only an interrupted resharding is completed. */
     const newShardCount = (name: string): number | undefined => {
@@ -59,7 +59,8 @@ export const migrateLayout = async (options: MigrateOptions): Promise<void> => {
     const [runningActor] = addresses.length === 0 ? [] : await findRunningActors(broker, addresses, clock);
     if (runningActor !== undefined) throw new ActorsRunningError(server, runningActor);
     for (const address of addresses) {
-      if (unmigratedNames.includes(address.name)) onMigrated(address.name, await migrate({ broker, address, clock }));
+      if (unmigratedNames.includes(address.name))
+        onMigrated(address.name, await migrate({ broker, address, clock }, shards));
       const shardCount = newShardCount(address.name);
       if (shardCount === undefined) continue;
       await reshard({ broker, address, clock, random }, shardCount);

@@ -11,9 +11,9 @@
  */
 import type { Clock } from '../../../timing/clock.ts';
 import type { Broker, Subscription } from '../../broker.ts';
+import type { StoredClaim } from '../../commitLog/logShard.ts';
 import { type ActorAddress, blockedSubject, challengeSubject } from '../layout.ts';
 import { type Relay, relaySignal } from '../relay.ts';
-import type { StoredClaim } from '../shardStore.ts';
 import { heartbeatMs } from './combinedHeartbeats.ts';
 import { readLeaseMs } from './readLease.ts';
 

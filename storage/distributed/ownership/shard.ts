@@ -1,7 +1,7 @@
 /**
  * Implements `Partition` for one shard that this process has claimed. A claim is a compare-and-set write of the owner's
  * id, which fences all earlier owners. Repeating that write confirms the ownership. Reads and commits of records are
- * delegated to the layout's `ShardStore`. A record is one actor's state, addressed by its token (its encoded key).
+ * delegated to `LogShard`. A record is one actor's state, addressed by its token (its encoded key).
  */
 import { LeaseLostError } from '../../../bus/errors.ts';
 import { delay } from '../../../timing/waiting.ts';
@@ -14,12 +14,13 @@ import {
   type StoredRecord,
 } from '../../actorStorage.ts';
 import { type Broker, isBrokerFailure, type Subscription } from '../../broker.ts';
+import type { CommitLog } from '../../commitLog/commitLog.ts';
+import type { LogShard } from '../../commitLog/logShard.ts';
 import { allDueTimes } from '../../dueTimes.ts';
 import { type FailureReporter, retry } from '../../retry.ts';
 import { expandPageChanges } from '../../tokens.ts';
 import type { AckReceiver } from '../acks.ts';
 import { type ActorAddress, requestSubject, slotsPerShard } from '../layout.ts';
-import type { Layout, ShardStore } from '../shardStore.ts';
 import { getBallast } from '../space/ballast.ts';
 import { StorageLostError } from '../watermarks.ts';
 import { type Challenges, subscribeToChallenges } from './challenges.ts';
@@ -42,7 +43,7 @@ export interface ClaimOptions extends Liveness {
   readonly clock: ServerClock;
   readonly acks: AckReceiver;
   readonly challenges: Challenges;
-  readonly layout: Layout;
+  readonly commitLog: CommitLog;
   readonly reporter: FailureReporter;
   /** Returns false while a peer may have taken the shard unnoticed. */
   readonly isConfirmed: () => boolean;
@@ -62,6 +63,9 @@ export interface ClaimOptions extends Liveness {
 export class Shard implements Partition {
   /** Another process may own the shard next. */
   readonly isShared = true;
+  readonly hasDueIndex = true;
+  /** A scan that finds nothing reads no message, and it also repairs an index that has turned out to be damaged. */
+  readonly hasUnreadDueTimes = true;
   /** Whether the rarely changing parts of a record (pages) may be stored separately. */
   readonly hasPages: boolean;
   readonly hashSlotCount: number;
@@ -77,7 +81,7 @@ export class Shard implements Partition {
   /** The monotonic time at which the server's clock should be measured again. */
   measureClockAtMs: number;
   readonly #options: ClaimOptions;
-  readonly #store: ShardStore;
+  readonly #store: LogShard;
   readonly #readLease: ReadLease;
   /** When this process took over from an owner that had not released the shard. */
   #crashSeenMs = Number.NEGATIVE_INFINITY;
@@ -90,7 +94,7 @@ export class Shard implements Partition {
   #challengeSubscription: Subscription | undefined;
   #isReplyingToChallenge = false;
 
-  private constructor(claim: ClaimOptions, store: ShardStore) {
+  private constructor(claim: ClaimOptions, store: LogShard) {
     const { number, clock, processId } = claim;
     this.number = number;
     // Release 0.5 would ignore pages, so enable them only for definitions that it cannot open: those with a stored
@@ -113,8 +117,15 @@ export class Shard implements Partition {
    * @throws StorageLostError if the stream was deleted or rolled back
    */
   static async claim(claim: ClaimOptions): Promise<Shard> {
-    const { broker, address, layout, number, claimId, clock, acks, processId, mayWrite, onLost } = claim;
-    const store = await layout.openShard({ number, claimId, clock, mayWrite, onLost, sharedAcks: { acks, processId } });
+    const { broker, address, commitLog, number, claimId, clock, acks, processId, mayWrite, onLost } = claim;
+    const store = await commitLog.openShard({
+      number,
+      claimId,
+      clock,
+      mayWrite,
+      onLost,
+      sharedAcks: { acks, processId },
+    });
     const shard = new Shard(claim, store);
     await shard.#awaitPreviousOwner();
     claim.challenges.end(number);
@@ -264,7 +275,7 @@ export class Shard implements Partition {
     };
     await retry(() => this.#store.verifyWatermark(), options);
     await this.confirm();
-    await retry(async () => this.#store.verify?.(), options);
+    await retry(() => this.#store.verify(), options);
   }
 
   /** Confirms the ownership before a read from memory. Returns undefined if the read lease makes that unnecessary. */
@@ -328,7 +339,7 @@ export class Shard implements Partition {
   commit(changes: readonly RecordChange[]): readonly Promise<void>[] {
     return changes.map((change) => {
       const { data, erases } = change;
-      const commit = () => this.#options.layout.commitPause.run(() => this.#store.commit(change));
+      const commit = () => this.#options.commitLog.commitPause.run(() => this.#store.commit(change));
       const bytes = expandPageChanges(change).reduce((sum, row) => sum + (row.data?.length ?? 0), 0);
       const isDeletion = data === undefined || erases;
       return this.#trackWrite(
@@ -348,29 +359,20 @@ export class Shard implements Partition {
   }
 
   findDueBatchEnd(afterMs: number, untilMs: number): number | undefined {
-    return this.#store.findDueBatchEnd?.(afterMs, untilMs);
-  }
-
-  get hasDueIndex(): boolean {
-    return this.#store.hasDueIndex === true;
-  }
-
-  /** A scan that finds nothing reads no message, and it also repairs an index that has turned out to be damaged. */
-  get hasUnreadDueTimes(): boolean {
-    return this.hasDueIndex;
+    return this.#store.findDueBatchEnd(afterMs, untilMs);
   }
 
   /** Whether this process's retention period has been applied to all finished actors in the shard. */
   get isRetentionApplied(): boolean {
-    return this.#store.isRetentionApplied === true;
+    return this.#store.isRetentionApplied;
   }
 
   markRetentionApplied(): void {
-    this.#reportIfFails(this.#store.markRetentionApplied?.());
+    this.#reportIfFails(this.#store.markRetentionApplied());
   }
 
-  /** Whether all actors follow this process's schedules and migration. Undefined if the layout does not store that. */
-  get isDeploymentApplied(): boolean | undefined {
+  /** Whether all actors follow this process's schedules and migration. */
+  get isDeploymentApplied(): boolean {
     return this.#store.isDeploymentApplied;
   }
 
@@ -380,11 +382,11 @@ export class Shard implements Partition {
   }
 
   markDeploymentApplied(): void {
-    this.#reportIfFails(this.#store.markDeploymentApplied?.());
+    this.#reportIfFails(this.#store.markDeploymentApplied());
   }
 
-  #reportIfFails(write: Promise<unknown> | undefined): void {
-    write?.catch((error: unknown) => {
+  #reportIfFails(write: Promise<unknown>): void {
+    write.catch((error: unknown) => {
       if (!(error instanceof LeaseLostError)) this.#options.reporter.failed('write', error);
     });
   }

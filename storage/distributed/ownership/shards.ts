@@ -28,11 +28,11 @@ import type {
   WatchdogReportSettings,
 } from '../../actorStorage.ts';
 import { type Broker, type IncomingMessage, isBrokerFailure, type Subscription } from '../../broker.ts';
+import { type CommitLog, openCommitLog } from '../../commitLog/commitLog.ts';
+import { LayoutRegistry } from '../../commitLog/registry.ts';
 import { source } from '../../jetstream/standIn.embedded.ts';
 import { AckReceiver } from '../acks.ts';
 import { type ActorAddress, baseSubject, requestSubject, shardCountOf, shardOf } from '../layout.ts';
-import type { LayoutContext } from '../layoutContext.ts';
-import type { Layout } from '../shardStore.ts';
 import { StorageLostError, Watermarks } from '../watermarks.ts';
 import { Challenges } from './challenges.ts';
 import { Heartbeats, silenceMaxMs } from './heartbeats.ts';
@@ -46,10 +46,8 @@ export interface ShardsOptions extends JoinOptions {
   readonly clock: Clock;
   readonly random: Pick<BusRandom, 'bytes'>;
   readonly observer: StorageObserver;
-  /** Creates the layout, which arranges the actors' stored states (records) in streams. */
-  readonly layout: (context: LayoutContext) => Layout;
-  /** Resolves with an error if the shard count has changed. It is omitted for a layout with a fixed count. */
-  readonly detectResharding?: () => Promise<Error | undefined>;
+  /** The retention of history segments, or undefined if this process leaves their expiry to others. */
+  readonly historyMs?: number | undefined;
 }
 
 const requestTimeoutMs = 2_000;
@@ -80,7 +78,7 @@ interface OwnedShard {
 export class Shards implements Placement {
   readonly processId: string;
   readonly records: RecordSource;
-  readonly #layout: Layout;
+  readonly #commitLog: CommitLog;
   readonly #options: ShardsOptions;
   readonly #acks: AckReceiver;
   readonly #heartbeats: Heartbeats;
@@ -104,12 +102,12 @@ export class Shards implements Placement {
   #isCheckingForResharding = false;
   #isClosed = false;
 
-  private constructor(options: ShardsOptions, watermarks: Watermarks, layout: Layout) {
+  private constructor(options: ShardsOptions, watermarks: Watermarks, commitLog: CommitLog) {
     const { broker, address, clock, random, version } = options;
     const processId = randomId(random);
     this.processId = processId;
-    this.records = layout.records;
-    this.#layout = layout;
+    this.records = commitLog.records;
+    this.#commitLog = commitLog;
     this.#watermarks = watermarks;
     this.#options = options;
     this.#acks = new AckReceiver(broker, baseSubject(address), processId, clock);
@@ -118,7 +116,7 @@ export class Shards implements Placement {
       address,
       clock,
       openShard: (number) =>
-        layout.openShard({ number, claimId: processId, clock, mayWrite: () => false, onLost() {} }),
+        commitLog.openShard({ number, claimId: processId, clock, mayWrite: () => false, onLost() {} }),
       isSilent: (ownerId) => !this.#isClosed && this.hasDied(ownerId),
       onUnreachable: () => this.#onOwnerUnreachable(),
     });
@@ -145,19 +143,19 @@ export class Shards implements Placement {
   static async join(options: ShardsOptions): Promise<Shards> {
     const { broker, address, clock, random, observer } = options;
     const watermarks = new Watermarks({ broker, address, clock, reporter: observer });
-    const layout = options.layout({ broker, address, random, watermarks, clock, reporter: observer });
-    await layout.createStreams().catch(async (error: unknown) => {
-      await layout.close();
+    const commitLog = openCommitLog({ broker, address, random, watermarks, clock, reporter: observer }, options);
+    await commitLog.createStreams().catch(async (error: unknown) => {
+      await commitLog.close();
       throw error;
     });
-    return new Shards(options, watermarks, layout);
+    return new Shards(options, watermarks, commitLog);
   }
 
   /** The settings with which a watchdog thread sends heartbeats while this process's event loop is blocked. */
   get standIn(): WatchdogReportSettings | undefined {
     const { broker, address, version } = this.#options;
     const { credentials } = broker;
-    const { hungSubjects } = this.#layout;
+    const { hungSubjects } = this.#commitLog;
     const settings = { ...address, processId: this.processId, version, hungSubjects };
     return credentials && { kind: 'shared', clientSource: source, credentials, ...settings };
   }
@@ -166,9 +164,7 @@ export class Shards implements Placement {
   get deployment(): ScanMarker {
     const shards = Array.from(this.#ownedShards.values(), ({ shard }) => shard);
     return {
-      isApplied: shards.every(
-        ({ isDeploymentApplied }) => isDeploymentApplied ?? this.#options.deployment === undefined,
-      ),
+      isApplied: shards.every(({ isDeploymentApplied }) => isDeploymentApplied),
       markApplied: () => {
         for (const shard of shards) shard.markDeploymentApplied();
       },
@@ -245,7 +241,7 @@ export class Shards implements Placement {
     this.#isClosed = true;
     this.#unsubscribeReconnect?.();
     this.#stopRejectingRequests(() => true);
-    await this.#layout.close();
+    await this.#commitLog.close();
     await Promise.all([...this.#ownedShards.values()].map((ownedShard) => this.#release(ownedShard)));
     this.#heartbeats.leave(/* isGraceful */ true);
     this.#claimSubscription?.unsubscribe();
@@ -260,7 +256,7 @@ export class Shards implements Placement {
     this.#heartbeats.leave(/* isGraceful */ false);
     this.#claimSubscription?.unsubscribe();
     this.#challenges.close();
-    void this.#layout.close();
+    void this.#commitLog.close();
     this.#acks.close();
     this.#watermarks.stop();
     this.#unsubscribeReconnect?.();
@@ -313,11 +309,11 @@ export class Shards implements Placement {
    */
   async #checkForResharding(): Promise<void> {
     if (this.#isCheckingForResharding) return;
-    const { detectResharding, onResharded, observer } = this.#options;
+    const { broker, address, clock, onResharded, observer } = this.#options;
     this.#isCheckingForResharding = true;
     this.#mayHaveMissedResharding = false;
     try {
-      const reshardedError = await detectResharding?.();
+      const reshardedError = await new LayoutRegistry(broker, address, clock).detectResharding();
       if (reshardedError !== undefined && !this.#isClosed) onResharded?.(reshardedError);
     } catch (error) {
       this.#mayHaveMissedResharding = true;
@@ -446,7 +442,7 @@ export class Shards implements Placement {
         clock: new ServerClock(clock),
         acks: this.#acks,
         challenges: this.#challenges,
-        layout: this.#layout,
+        commitLog: this.#commitLog,
         reporter: observer,
         hasDied: (processId) => this.hasDied(processId),
         hasStopped: (processId) => this.#heartbeats.hasStopped(processId),

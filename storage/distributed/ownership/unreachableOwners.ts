@@ -3,8 +3,8 @@
  * challenge (`challenges.ts`), although neither requests nor heartbeats pass between it and this process.
  */
 import type { Clock } from '../../../timing/clock.ts';
+import type { StoredClaim } from '../../commitLog/logShard.ts';
 import type { ActorAddress } from '../layout.ts';
-import type { StoredClaim } from '../shardStore.ts';
 import { type ChallengedShard, challengeMs, sendChallenge } from './challenges.ts';
 
 /** Failures that are further apart belong to different outages. */

@@ -28,7 +28,7 @@ export interface EraserOptions {
 }
 
 /** Marks a message as a copy of an older one. */
-export const copyHeader = 'Isochron-Copy';
+const copyHeader = 'Isochron-Copy';
 /** In a copied message, this header holds the original's timestamp, in Unix milliseconds. */
 const originalTimeHeader = 'Isochron-Stored';
 

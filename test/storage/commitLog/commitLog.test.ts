@@ -4,10 +4,11 @@ import { utf8 } from '../../../protocol/bytes.ts';
 import { decodeEntry } from '../../../storage/commitLog/logEntry.ts';
 import { tailLimits } from '../../../storage/commitLog/logWriter.ts';
 import { shardNames } from '../../../storage/commitLog/names.ts';
-import { hashSlotCount, shardConfig, shardOf } from '../../../storage/distributed/layout.ts';
+import { hashSlotCount, shardOf } from '../../../storage/distributed/layout.ts';
 import { readSharedItems } from '../../../storage/distributed/storedItems.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { noFaults } from '../../support/broker/brokerServer.ts';
+import { legacyShardConfig } from '../../support/durable/layouts.ts';
 import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
 import { joinStorage, textOf } from '../../support/durable/storageOwner.ts';
 
@@ -36,27 +37,11 @@ it('twenty definitions with histories and dead letters use seven streams, and st
   const { number = 0 } = (await first?.deadLetters.next(0)) ?? {};
   expect([await second?.deadLetters.remove(number), await second?.deadLetters.count()]).toEqual([false, 1]);
   expect((await second?.history.read('a'))?.map(textOf)).toEqual(['step 1']);
-  // This is how versions 0.3 and 0.4 start. The definitions added their guards at the same time.
+  // This is how release 0.10 starts in the old layout. The definitions added their guards at the same time.
   for (let kind = 0; kind < 20; kind++) {
-    const old = network.connect().createStream(shardConfig({ ...address, name: `kind${kind}` }, kind));
+    const old = network.connect().createStream(legacyShardConfig({ ...address, name: `kind${kind}` }, kind));
     await expect(old).rejects.toThrow('overlap');
   }
-});
-
-it('a namespace with old streams keeps the old layout, and a new namespace beside it does not', async (network) => {
-  await network.connect().createStream(shardConfig(address, 0));
-  for (const name of ['invoice', 'books=order']) await joinStorage(network, { name, ownsPartitions: false });
-  const streams = [...network.server.streams.keys()];
-  expect(streams).toContain('isochron-local-keyed-invoice-31');
-  expect(streams.filter((name) => name.includes('books'))).toHaveLength(4);
-});
-
-it('a server that cannot fence a subject gets the old layout, and refuses an existing commit log', async (network) => {
-  await joinStorage(network, { ownsPartitions: false });
-  network.server.faults.overwriteRaceMs = 5;
-  await expect(joinStorage(network)).rejects.toMatchObject({ code: 'STORAGE_LAYOUT' });
-  await joinStorage(network, { name: 'books=order', ownsPartitions: false });
-  expect(network.server.streams.has('isochron-local-keyed-books=order-0')).toBe(true);
 });
 
 it('concurrent commits share one write, and an oversized record fails alone', async (network) => {

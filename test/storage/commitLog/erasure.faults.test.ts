@@ -6,7 +6,7 @@ import { shardNames } from '../../../storage/commitLog/names.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { MemoryStream } from '../../support/broker/stream.ts';
 import { checkpointedMs, numberedTokens, onMemoryBroker } from '../../support/durable/brokerScenario.ts';
-import { layouts, registerAsRelease05, selectLayout } from '../../support/durable/layouts.ts';
+import { registerAsRelease05 } from '../../support/durable/layouts.ts';
 import { unobserved } from '../../support/durable/memoryBroker.ts';
 import { joinStorage } from '../../support/durable/storageOwner.ts';
 
@@ -27,11 +27,10 @@ test('an erasure finishes although some of its many requests time out', { tags: 
   }),
 );
 
-test.each(layouts)('a new owner finishes an erasure although its first reads of the marker fail, in %s', (layout) =>
+test('a new owner finishes an erasure although its first reads of the marker fail', () =>
   onMemoryBroker(1, async (network) => {
-    const { server, clock, connect } = network;
+    const { server, clock } = network;
     server.fileBytes = 16_000;
-    await selectLayout(layout, connect(), address);
     const isMarker = (subject: string): boolean => subject.endsWith('.forgotten');
     const countMarkers = (): number =>
       [...server.streams.values()].flatMap((log) => Object.keys(log.state('>').subjects)).filter(isMarker).length;
@@ -59,8 +58,7 @@ test.each(layouts)('a new owner finishes an erasure although its first reads of 
     isOverloaded = false;
     await delay(clock, 5_000);
     expect([countMarkers(), [...failing]]).toEqual([0, []]);
-  }),
-);
+  }));
 
 test('a record that release 0.5 deleted does not return in a server crash after the upgrade', { tags: 'slow' }, () =>
   onMemoryBroker(1, async (network) => {

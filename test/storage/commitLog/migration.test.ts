@@ -1,49 +1,142 @@
-/** The migration from the stream-per-shard layout, on the in-memory broker. */
+/** The refusal and the migration of the layout with one stream per shard, on the in-memory broker. */
 import { expect, test, vi } from 'vitest';
+import { defineActor, keyed, singleton } from '../../../index.ts';
 import { utf8 } from '../../../protocol/bytes.ts';
+import { restoreItems } from '../../../runtime/durable/admin/restoreRecords.ts';
 import type { StoredItem } from '../../../storage/actorStorage.ts';
 import { findUnmigrated, migrate } from '../../../storage/commitLog/migration.ts';
-import { recordSubject, shardConfig, shardOf, shardStream } from '../../../storage/distributed/layout.ts';
+import { LayoutRegistry } from '../../../storage/commitLog/registry.ts';
+import {
+  actorsBucket,
+  baseSubject,
+  dueHeader,
+  hashSlots,
+  lettersOf,
+  shardOf,
+} from '../../../storage/distributed/layout.ts';
+import { findDataLosses } from '../../../storage/distributed/losses.ts';
 import { readSharedItems } from '../../../storage/distributed/storedItems.ts';
+import { Watermarks } from '../../../storage/distributed/watermarks.ts';
 import { numberedTokens } from '../../support/durable/brokerScenario.ts';
-import { selectLayout } from '../../support/durable/layouts.ts';
+import { counter } from '../../support/durable/counter.ts';
+import { createDeployment } from '../../support/durable/deployment.ts';
+import { legacyRecordSubject, legacyShardConfig } from '../../support/durable/layouts.ts';
 import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
 import { joinStorage, textOf } from '../../support/durable/storageOwner.ts';
 
 const address = { cluster: 'local', name: 'books=order' };
 const dueMs = 9_000_000;
 
+const tokens = ['a', 'b', 'c'];
+const shardStream = (token: string): string => legacyShardConfig(address, shardOf(token)).name;
+const history = { name: `isochron-local-past-${address.name}`, subject: `${baseSubject(address)}.past.>` };
+const migrateCommand = "isochron migrate <server> --namespace 'books'";
+
+/** The items that `withOldData` stores, in the order of its `backup`. */
+const storedItems = [
+  ...tokens.flatMap((token) => ['1', '2'].map((id) => ['letter', token, `letter ${id}`])),
+  ...tokens.flatMap((token) => ['1', '2'].map((id) => ['past', token, `step ${id}`])),
+  ...tokens.map((token) => ['record', token, token]),
+];
+
 const withOldData = async () => {
   const network = memoryNetwork();
-  const { connect, clock, settled } = network;
+  const { connect, clock, server, settled } = network;
   const join = () => joinStorage(network, { name: address.name });
   const write = async (): Promise<void> => {
-    await selectLayout('stream-per-shard', connect(), address);
-    const { commit, storage, placement } = await join();
-    for (const token of ['a', 'b', 'c']) {
-      await commit(token, token, token === 'a' ? { dueMs } : {});
+    const broker = connect();
+    const letters = lettersOf(address);
+    await broker.createBucket(actorsBucket('local'));
+    for (const config of [...hashSlots.map((shard) => legacyShardConfig(address, shard)), history, letters.config])
+      server.create(config, false);
+    const watermarks = new Watermarks({ broker, address, clock });
+    for (const token of tokens) {
+      const headers = token === 'a' ? { [dueHeader]: String(dueMs) } : {};
+      const record = { subject: legacyRecordSubject(address, token), data: utf8(token), headers };
+      watermarks.raise(shardStream(token), await broker.stream(shardStream(token)).append(record));
       for (const id of ['1', '2']) {
-        await storage.history.add(token, utf8(`step ${id}`));
-        await storage.deadLetters.add(token, [{ id, data: utf8(`letter ${id}`) }]);
+        server.log(history.name).append({ subject: history.subject.replace('>', token), data: utf8(`step ${id}`) });
+        server.log(letters.config.name).append({ subject: letters.prefix + token, data: utf8(`letter ${id}`) });
       }
     }
-    await placement.close();
+    await watermarks.close();
   };
   const backup = async () => {
     const items: StoredItem[] = [];
-    for await (const { readPage: _, ...item } of readSharedItems(connect(), 'local', clock)) items.push(item);
+    for await (const item of readSharedItems(connect(), 'local', clock)) items.push(item);
     const keyOf = ({ kind, name }: StoredItem): string => (kind === 'record' ? kind + name : kind);
-    return items.sort((a, b) => keyOf(a).localeCompare(keyOf(b)));
+    return items
+      .sort((a, b) => keyOf(a).localeCompare(keyOf(b)))
+      .map(({ kind, name, data }) => [kind, name, textOf(data)]);
   };
   await settled(write());
   return { ...network, join, backup };
 };
 
+const lastSeqsOf = ({ streams }: ReturnType<typeof memoryNetwork>['server']) =>
+  Array.from(streams, ([name, log]) => [name, log.state().lastSeq]);
+
+test('a definition in the old layout is not opened, backed up or restored, and nothing changes', async () => {
+  const { clock, connect, random, server, settled, join, backup } = await withOldData();
+  const before = lastSeqsOf(server);
+  async function* readBackup(): AsyncGenerator<StoredItem> {
+    yield { kind: 'record', actor: address.name, name: 'd', data: utf8('d') };
+  }
+  const target = { location: 'nats://memory', broker: connect(), clock, random, replaces: false };
+  for (const action of [join, backup, () => restoreItems(readBackup, target)])
+    await expect(settled<unknown>(action())).rejects.toThrow(migrateCommand);
+  server.faults.overwriteRaceMs = 1;
+  await expect(settled(join())).rejects.toThrow(`nats-server 2.10 or later, and run: ${migrateCommand}`);
+  expect(lastSeqsOf(server)).toEqual(before);
+});
+
+test('another namespace runs beside the old layout', async () => {
+  const network = await withOldData();
+  const { commit, read } = await network.settled(joinStorage(network, { name: 'shop=order' }));
+  await network.settled(commit('a', 'new'));
+  expect(await network.settled(read('a'))).toBe('new');
+});
+
+test.each([
+  ['the old layout', 'isochron migrate'],
+  ['a cluster of nats-server 2.9', 'need nats-server 2.10 or later'],
+])('with %s, an application starts none of its actors', async (obstacle, message) => {
+  const { server, start } = createDeployment();
+  if (obstacle === 'the old layout') server.create(legacyShardConfig({ cluster: 'local', name: 'counter' }, 0), false);
+  else server.faults.overwriteRaceMs = 1;
+  const before = lastSeqsOf(server);
+  const define = (name: string) => defineActor({ name, durable: { version: 1 }, machine: counter.machine });
+  await expect(start([singleton(define('single')), keyed(define('new')), keyed(counter)])).rejects.toThrow(message);
+  expect(lastSeqsOf(server)).toEqual(before);
+});
+
+test("a singleton's dead letters move to keyed actors of the same name only if that name is chosen", async () => {
+  const network = memoryNetwork();
+  const { clock, connect, server, settled } = network;
+  const { config, prefix } = lettersOf(address);
+  server.create(config, false);
+  server.log(config.name).append({ subject: `${prefix}order`, data: utf8('letter') });
+  const join = () => settled(joinStorage(network, { name: address.name }));
+  await expect(join()).rejects.toThrow(`${migrateCommand} --actor order`);
+  expect(await settled(findUnmigrated(connect(), 'local'))).toEqual([]);
+  expect(await settled(findUnmigrated(connect(), 'local', 'order'))).toEqual([address.name]);
+  await settled(migrate({ broker: connect(), address, clock }));
+  expect(await settled((await join()).storage.deadLetters.count())).toBe(1);
+});
+
+test.each([
+  [undefined, 'shards-32'],
+  [4, 'shards-4'],
+])('a migration to %s shards stores the state %s', async (shardCount, state) => {
+  const { connect, clock, settled, backup } = await withOldData();
+  await settled(migrate({ broker: connect(), address, clock }, shardCount));
+  expect(await settled(new LayoutRegistry(connect(), address, clock).state())).toBe(state);
+  expect(await settled(backup())).toEqual(storedItems);
+});
+
 test('a migration that is killed again and again loses nothing, and never allows both layouts', async () => {
   const { connect, clock, server, settled, join, backup } = await withOldData();
-  const before = await settled(backup());
-  expect(before).toHaveLength(15);
-  const oldStream = connect().stream(shardStream(address, shardOf('a')));
+  const oldStream = connect().stream(shardStream('a'));
   let kills = 0;
   // Each run gets a few requests further than the one before.
   for (let limit = 1; (await settled(findUnmigrated(connect(), 'local'))).length > 0; limit += 1 + (limit >> 2)) {
@@ -59,14 +152,16 @@ test('a migration that is killed again and again loses nothing, and never allows
     );
     await settled(Promise.race([killed.then(() => kills++), migrate({ broker, address, clock: own }).catch(() => {})]));
     await clock.advance(10);
-    expect(await settled(backup())).toEqual(before);
+    const items = await settled(backup()).catch(({ code }) => code);
+    expect([storedItems, 'STORAGE_LAYOUT']).toContainEqual(items);
     const hasCopies = [...server.streams].some(([name, log]) => name.includes('-store-') && log.state().messages > 0);
-    const write = () => oldStream.append({ subject: recordSubject(address, 'a'), data: utf8('fork') });
+    const write = () => oldStream.append({ subject: legacyRecordSubject(address, 'a'), data: utf8('fork') });
     if (hasCopies) await expect(settled(write())).rejects.toMatchObject({ kind: 'unavailable' });
   }
   expect(kills).toBeGreaterThan(15);
+  expect(await settled(backup())).toEqual(storedItems);
   expect(server.streams.size).toBe(7);
-  await expect(settled(connect().createStream(shardConfig(address, 0)))).rejects.toThrow('overlap');
+  await expect(settled(connect().createStream(legacyShardConfig(address, 0)))).rejects.toThrow('overlap');
   const { read, partitionOf } = await settled(join());
   expect(await settled(read('c'))).toBe('c');
   expect((await settled((await settled(partitionOf('a'))).dueTimes())).get('a')).toBeCloseTo(dueMs, -2);
@@ -90,8 +185,16 @@ test('a definition does not open while its migration is unfinished', async () =>
 
 test('a definition with a lost stream is not migrated', async () => {
   const { connect, clock, server, settled } = await withOldData();
-  server.streams.delete(shardStream(address, shardOf('a')));
+  server.streams.delete(shardStream('a'));
   await expect(settled(migrate({ broker: connect(), address, clock }))).rejects.toMatchObject({ code: 'STORAGE_LOST' });
+});
+
+test('a definition whose old streams were all deleted starts empty only after the loss is accepted', async () => {
+  const { connect, clock, server, settled, join } = await withOldData();
+  for (const name of server.streams.keys()) if (!name.startsWith('KV_')) server.streams.delete(name);
+  await expect(settled(join())).rejects.toMatchObject({ code: 'STORAGE_LOST' });
+  await settled(findDataLosses({ broker: connect(), clock, cluster: 'local', accepts: true }));
+  expect(await settled((await settled(join())).scan())).toEqual({});
 });
 
 test.each([1, 2, 3, 4, 5, 6])(
@@ -100,14 +203,14 @@ test.each([1, 2, 3, 4, 5, 6])(
     const network = memoryNetwork();
     const { connect, clock, server, settled } = network;
     Object.assign(server, { shardCount: 1, provesReads: false });
-    await settled(selectLayout('stream-per-shard', connect(), address));
-    const name = shardStream(address, 0);
+    const { name } = legacyShardConfig(address, 0);
+    server.create(legacyShardConfig(address, 0), false);
     const [deleted = '', changed = ''] = numberedTokens(200).filter((token) => shardOf(token) === 0);
     const write = (token: string, text: string) =>
       settled(
         connect()
           .stream(name)
-          .append({ subject: recordSubject(address, token), data: utf8(text) }),
+          .append({ subject: legacyRecordSubject(address, token), data: utf8(text) }),
       );
     await write(deleted, 'old');
     await write(changed, 'old');

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { migrate } from '../../../storage/commitLog/migration.ts';
 import { commitLogDefinitions, LayoutRegistry } from '../../../storage/commitLog/registry.ts';
 import { actorsBucket } from '../../../storage/distributed/layout.ts';
-import { selectLayout } from '../../support/durable/layouts.ts';
+import { legacyShardConfig } from '../../support/durable/layouts.ts';
 import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
 
 const address = { cluster: 'local', name: 'order' };
@@ -18,14 +18,14 @@ const setUp = async () => {
 
 test('an existing commit log is not opened on a server that cannot fence it', async () => {
   const { registry, server, settled } = await setUp();
-  expect(await settled(registry.resolve())).toMatchObject({ layout: 'commit-log' });
+  expect(await settled(registry.resolve())).toBe(4);
   server.faults.overwriteRaceMs = 1;
   await expect(settled(registry.resolve())).rejects.toMatchObject(unavailable);
 });
 
 test('a migration does not begin on a server that cannot fence the commit log', async () => {
   const { broker, clock, registry, server, settled } = await setUp();
-  await settled(selectLayout('stream-per-shard', broker, address));
+  await settled(broker.createStream(legacyShardConfig(address, 0)));
   server.faults.overwriteRaceMs = 1;
   await expect(settled(migrate({ broker, address, clock }))).rejects.toMatchObject(unavailable);
   expect(await settled(registry.state())).toBeUndefined();

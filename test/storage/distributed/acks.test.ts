@@ -17,7 +17,7 @@ const setUp = async () => {
   const options = { stream, sharedAcks, clock, id: 'w', name: 'log', reporter: unobserved, mayWrite: () => true };
   const senderAcks = new AckReceiver(connect(), 'base', 'sender', clock);
   await clock.advance(10);
-  return { ...network, stream, senderAcks, writer: new FencedWriter(options, 0) };
+  return { ...network, stream, senderAcks, writer: new FencedWriter({ ...options, subject: message.subject }, 0) };
 };
 
 test('the sender receives an acknowledgement that arrived before it began to wait', async () => {

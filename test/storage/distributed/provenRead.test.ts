@@ -3,16 +3,14 @@ import { expect, test, vi } from 'vitest';
 import { utf8 } from '../../../protocol/bytes.ts';
 import { Bucket } from '../../../storage/distributed/bucket.ts';
 import { delay } from '../../../timing/waiting.ts';
-import { layouts, selectLayout } from '../../support/durable/layouts.ts';
 import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
 import { joinStorage, textOf } from '../../support/durable/storageOwner.ts';
 
-test.each(layouts)('a read in the %s layout is current, or it fails', (layout) => {
+test('a read is current, or it fails', () => {
   const network = memoryNetwork();
   const { server, clock } = network;
   server.shardCount = 1;
   const run = async (): Promise<void> => {
-    await selectLayout(layout, network.connect(), { cluster: 'local', name: 'order' });
     const first = await joinStorage(network);
     await first.broker.createBucket('singletons');
     const bucket = new Bucket(network.connect(), 'singletons');

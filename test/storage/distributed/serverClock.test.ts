@@ -1,7 +1,6 @@
 /** A process with a wrong wall clock must not shift the timers that it inherits. */
 import { expect, test, vi } from 'vitest';
 import { reshard } from '../../../storage/commitLog/resharding.ts';
-import { claimSubject, shardConfig } from '../../../storage/distributed/layout.ts';
 import { ServerClock } from '../../../storage/distributed/ownership/serverClock.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { onMemoryBroker } from '../../support/durable/brokerScenario.ts';
@@ -46,13 +45,13 @@ test("a new owner learns the server's time even if a stale replica lacks its cla
 
 test('a slow first measurement does not distort a correct clock', () =>
   onMemoryBroker(1, async ({ clock, server, connect }) => {
-    const config = shardConfig(address, 0);
+    const config = { name: 'log', subject: 'log' };
     server.create(config, false);
     const stream = connect().stream(config.name);
     const serverClock = new ServerClock(clock);
     await serverClock.measure(stream, async () => {
       await delay(clock, 8_000);
-      return stream.append({ subject: claimSubject(address, 0), data: new Uint8Array() });
+      return stream.append({ subject: config.subject, data: new Uint8Array() });
     });
     expect(Math.abs(serverClock.now() - server.now())).toBeLessThan(toleranceMs);
   }));

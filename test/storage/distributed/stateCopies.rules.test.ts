@@ -11,19 +11,16 @@ import { encodeEntry } from '../../../storage/entries.ts';
 import { pageToken } from '../../../storage/tokens.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { checkpointedMs, type MemoryNetwork, onMemoryBroker } from '../../support/durable/brokerScenario.ts';
-import { layouts, selectLayout } from '../../support/durable/layouts.ts';
 import { joinStorage, textOf } from '../../support/durable/storageOwner.ts';
 
 const address = { cluster: 'local', name: 'order' };
 
-describe.each(layouts)('keyed actors in the %s layout', (layout) => {
+describe('keyed actors', () => {
   const startCopy = async (network: MemoryNetwork) => {
     const broker = network.connect();
-    await selectLayout(layout, broker, address);
     const owner = await joinStorage(network);
-    const storedShardCount = layout === 'commit-log' ? 1 : undefined;
-    const context = { broker, clock: network.clock, address: { ...address, shardCount: 1, storedShardCount } };
-    const copy = createKeyedCopy(context, layout, (data) => () => data);
+    const context = { broker, clock: network.clock, address: { ...address, shardCount: 1, storedShardCount: 1 } };
+    const copy = createKeyedCopy(context, (data) => () => data);
     /** Returns whether a pass finds a change, and checks that the next one finds none. */
     const hasChanged = async (): Promise<boolean> => {
       const result = await copy.update();

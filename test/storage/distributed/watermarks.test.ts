@@ -10,11 +10,10 @@ import { createSeededRandom } from '../../../runtime/world/random.ts';
 import type { StoredItem } from '../../../storage/actorStorage.ts';
 import { BrokerError } from '../../../storage/broker.ts';
 import { describeLogStream, guardSubject, shardNames } from '../../../storage/commitLog/names.ts';
-import { shardOf, shardStream } from '../../../storage/distributed/layout.ts';
+import { shardOf } from '../../../storage/distributed/layout.ts';
 import { findDataLosses, listMissingStreams, recordLostStreams } from '../../../storage/distributed/losses.ts';
 import { readSharedItems } from '../../../storage/distributed/storedItems.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';
-import { layouts, selectLayout } from '../../support/durable/layouts.ts';
 import { wasHandled } from '../../support/durable/sends.ts';
 
 const counter = defineActor({
@@ -46,16 +45,15 @@ const deploy = () => {
   return { ...deployment, accept };
 };
 
-describe.each(layouts)('a keyed actor in the %s layout', (layout) => {
+describe('a keyed actor', () => {
   const startCounting = async () => {
     const deployment = deploy();
-    const { server, settle, start, connect } = deployment;
-    await settle(selectLayout(layout, connect(), address));
+    const { server, settle, start } = deployment;
     const process = await start([keyed(counter)]);
     const actor = process.system.actor(counter, 'a');
     await settle(actor.send(add));
     const shard = shardOf(tokenOf('counter', 'a'));
-    const name = layout === 'commit-log' ? shardNames(address, shard).logs.name : shardStream(address, shard);
+    const name = shardNames(address, shard).logs.name;
     const log = server.log(name);
     const firstSeq = log.state().lastSeq;
     await settle(actor.send(add));
@@ -70,7 +68,7 @@ describe.each(layouts)('a keyed actor in the %s layout', (layout) => {
     await expect(settle(process.system.keys(counter))).rejects.toMatchObject(lost);
     await expect(settle(process.system.peek(counter, 'a'))).rejects.toMatchObject(lost);
     // A commit log has one watermark for its subject, and one for the whole stream.
-    expect(await accept()).toBe(layout === 'commit-log' ? 2 : 1);
+    expect(await accept()).toBe(2);
     expect(await settle(actor.send(add))).toBe(true);
     expect((await settle(process.system.peek(counter, 'a')))?.context.sum).toBe(2);
   });
@@ -116,19 +114,20 @@ describe.each(layouts)('a keyed actor in the %s layout', (layout) => {
 test.each([
   [5_000, 0],
   [30_000, 1],
-])('in a cluster of nats-server 2.9, a rollback for %i ms logs %i losses', async (durationMs, losses) => {
-  const { clock, server, settle, start } = deploy();
+])('in a cluster of nats-server 2.9, a rollback for %i ms counts as %i losses', async (durationMs, losses) => {
+  const { clock, connect, server, settle, start } = deploy();
   server.faults.overwriteRaceMs = 1;
-  const process = await start([keyed(counter)]);
-  const actor = process.system.actor(counter, 'a');
-  await settle(actor.send(add));
-  const name = shardStream(address, shardOf(tokenOf('counter', 'a')));
-  const log = server.log(name);
-  server.streams.set(name, log.copyUpTo(1));
-  const sent = wasHandled(actor.send(add));
+  const process = await start([singleton(counter)]);
+  await settle(process.system.actor(counter).send(add));
+  await settle(process.system.actor(counter).send(add));
+  await clock.advance(noticeMs);
+  await process.stop();
+  const log = server.log(inbox);
+  server.streams.set(inbox, log.copyUpTo(1));
+  const found = findDataLosses({ broker: connect(), clock, cluster: 'local' });
   await clock.advance(durationMs);
-  server.streams.set(name, log);
-  expect([await settle(sent), process.logged('storage_lost').length]).toEqual([losses === 0, losses]);
+  server.streams.set(inbox, log);
+  expect(await settle(found)).toHaveLength(losses);
 });
 
 describe('after an accepted loss of the commit log', () => {
@@ -174,12 +173,11 @@ test('accepting the loss of one definition leaves the others in its deleted stre
   expect(await settle(wasHandled(system.actor(other, 'a').send(add)))).toBe(false);
 });
 
-test.each([...layouts, 'singleton'] as const)(
+test.each(['keyed', 'singleton'] as const)(
   'a recorded loss is reported until it is accepted, although the watermarks were lost too: %s',
   { tags: 'slow' },
   async (kind) => {
     const { accept, clock, connect, server, settle, start } = deploy();
-    if (kind !== 'singleton') await settle(selectLayout(kind, connect(), address));
     const children = [kind === 'singleton' ? singleton(counter) : keyed(counter)];
     const send = async (): Promise<boolean> => {
       const process = await start(children);
@@ -245,10 +243,9 @@ describe('a server is lost with the watermarks, one log stream and the record st
   });
 });
 
-describe.each(layouts)('a restore after a rollback in the %s layout', (layout) => {
+describe('a restore after a rollback', () => {
   const prepare = async () => {
     const { clock, connect, server, settle, start } = deploy();
-    await settle(selectLayout(layout, connect(), address));
     /** Runs a process that adds to an actor, and returns the sum. */
     const addTo = async (key: string, count: number, { deletesFirst = false } = {}) => {
       const { system, stop } = await start([keyed(counter)]);

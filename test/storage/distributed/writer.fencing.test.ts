@@ -8,10 +8,7 @@ import { verdictOf } from '../../support/verdict.ts';
 const message = { subject: 'log.a', data: utf8('state') };
 const fenced = { code: 'LEASE_LOST' };
 
-describe.each([
-  ['a stream', {}],
-  ['a subject', { subject: message.subject }],
-])('the writer of %s', (_, scope) => {
+describe('a fenced writer', () => {
   const setUp = () => {
     const { clock, server, connect, settled } = memoryNetwork();
     server.create({ name: 'log', subject: 'log.>' }, false);
@@ -19,7 +16,7 @@ describe.each([
     const open = (id: string) =>
       new FencedWriter(
         {
-          ...scope,
+          subject: message.subject,
           stream: connect().stream('log'),
           id,
           name: 'log',
@@ -57,10 +54,10 @@ describe.each([
     expect(writer.hasEnded).toBe(true);
   });
 
-  test('is fenced by a write to another subject only if it owns the whole stream', async () => {
+  test('is not fenced by a write to another subject', async () => {
     const { write, log } = setUp();
     log.append({ ...message, subject: 'log.b' });
-    expect(await verdictOf(write)).toBe('subject' in scope ? 'accepted' : fenced.code);
+    expect(await verdictOf(write)).toBe('accepted');
   });
 
   test('writes nothing once its lease has ended, even if the lease returns', async () => {

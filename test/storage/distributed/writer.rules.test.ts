@@ -1,4 +1,4 @@
-/** A fenced writer's reads, computed writes and reports, with another writer acting between two of its steps. */
+/** A fenced writer's reads and reports, with another writer acting between two of its steps. */
 import { describe, expect, test, vi } from 'vitest';
 import { utf8 } from '../../../protocol/bytes.ts';
 import { BrokerError } from '../../../storage/broker.ts';
@@ -12,17 +12,23 @@ const fenced = { code: 'LEASE_LOST' };
 
 const openWriter = ({ stream, clock }: StagedStream, options: Partial<FencedWriterOptions> = {}) => {
   const reporter = { failed: vi.fn(), succeeded: vi.fn() };
-  const settings = { stream, clock, reporter, id: 'w', name: 'log', mayWrite: () => true, ...options };
+  const settings = {
+    stream,
+    subject: message.subject,
+    clock,
+    reporter,
+    id: 'w',
+    name: 'log',
+    mayWrite: () => true,
+    ...options,
+  };
   return { reporter, writer: new FencedWriter(settings, 0) };
 };
 
-describe.each([
-  ['a stream', {}],
-  ['a subject', { subject: message.subject }],
-])('the writer of %s', (_, scope) => {
+describe('a fenced writer', () => {
   test("finds a successor's write by a read, even if a lagging replica answers first", () =>
     onStagedStream(async (staged) => {
-      const { writer } = openWriter(staged, scope);
+      const { writer } = openWriter(staged);
       await writer.write(message);
       await writer.checkNotFenced();
       staged.lagFor(1);
@@ -32,7 +38,7 @@ describe.each([
 
   test('is fenced if its last write has been removed and replaced by nothing', () =>
     onStagedStream(async (staged) => {
-      const { writer } = openWriter(staged, scope);
+      const { writer } = openWriter(staged);
       await writer.write(message);
       staged.log.remove(staged.put(message.subject, 'of the successor'));
       await expect(writer.write(message)).rejects.toMatchObject(fenced);
@@ -41,7 +47,7 @@ describe.each([
 
   test('does not mistake its previous write, or that of a successor, for one whose reply was lost', () =>
     onStagedStream(async (staged) => {
-      const { writer, reporter } = openWriter(staged, scope);
+      const { writer, reporter } = openWriter(staged);
       await writer.write({ ...message, headers: { own: 'header' } });
       expect(staged.log.get(1)?.headers()).toEqual({ own: 'header', 'Isochron-Write': 'w.1' });
       const timeout = new BrokerError('timeout', 'timeout');
@@ -54,9 +60,9 @@ describe.each([
     }));
 });
 
-test('the writer of a subject is not fenced by other subjects, but by the removal of its own', () =>
+test('a writer is not fenced by other subjects, but by the removal of its own', () =>
   onStagedStream(async (staged) => {
-    const { writer } = openWriter(staged, { subject: message.subject });
+    const { writer } = openWriter(staged);
     const seq = await writer.write(message);
     staged.put('test.other', 'unrelated');
     await writer.checkNotFenced();
@@ -66,7 +72,7 @@ test('the writer of a subject is not fenced by other subjects, but by the remova
 
 test('a lost write is resent with a later clock, despite a failed read and a write to another subject', () =>
   onStagedStream(async (staged) => {
-    const { writer } = openWriter(staged, { subject: message.subject });
+    const { writer } = openWriter(staged);
     await delay(staged.clock, 10_000);
     const timeout = new BrokerError('timeout', 'timeout');
     vi.spyOn(staged.stream, 'append').mockRejectedValueOnce(timeout);
@@ -76,18 +82,6 @@ test('a lost write is resent with a later clock, despite a failed read and a wri
     const seq = await writer.write({ ...message, headers: { 'Isochron-Clock': '0' } });
     const clockMs = Number(staged.log.get(seq)?.header('Isochron-Clock'));
     expect([clockMs > 0, clockMs <= staged.clock.elapsed() - startMs]).toEqual([true, true]);
-  }));
-
-test('a computed write sees all earlier writes, and may turn out to be unnecessary', () =>
-  onStagedStream(async (staged) => {
-    const { writer } = openWriter(staged);
-    const ifFirstIsStored = async () => (writer.lastSeq === 1 ? message : undefined);
-    const writes = [
-      writer.write(message),
-      writer.writeComputed(ifFirstIsStored),
-      writer.writeComputed(ifFirstIsStored),
-    ];
-    expect(await Promise.all(writes)).toEqual([1, 2, undefined]);
   }));
 
 test('a writer that was ended writes nothing', () =>

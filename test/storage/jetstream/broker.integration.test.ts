@@ -11,7 +11,6 @@ import { connectJetStream, SharedJetStream } from '../../../storage/jetstream/co
 import { connectStandIn } from '../../../storage/jetstream/standIn.ts';
 import { actorStorageContract } from '../../support/contracts/actorStorageContract.ts';
 import { brokerContract } from '../../support/contracts/brokerContract.ts';
-import { layouts, selectLayout } from '../../support/durable/layouts.ts';
 import { unobserved } from '../../support/durable/memoryBroker.ts';
 import { type PlainServer, startJetStream } from '../../support/servers/jetStreamServer.ts';
 import { sharedDirectory } from '../../support/temporary.ts';
@@ -89,12 +88,10 @@ const options = {
   observer: unobserved,
   history: { maxAgeMs: 3_600_000, updates: true },
 };
-for (const layout of layouts)
-  actorStorageContract(`JetStream (${layout})`, () => ({
-    open: async (name) => {
-      const [broker, address] = [await connect(), { cluster: 'local', name: `${layout}=${name}` }];
-      await selectLayout(layout, broker, address);
-      return createSharedActorStorage({ ...options, broker, address });
-    },
-    run,
-  }));
+actorStorageContract('JetStream', () => ({
+  open: async (name) => {
+    const [broker, address] = [await connect(), { cluster: 'local', name: `contract=${name}` }];
+    return createSharedActorStorage({ ...options, broker, address });
+  },
+  run,
+}));

@@ -1,17 +1,20 @@
-/** Selects the stored layout of a test's definitions. */
+/** Writes the stored formats of earlier releases. */
 
 import { utf8 } from '../../../protocol/bytes.ts';
-import type { Broker } from '../../../storage/broker.ts';
-import type { LayoutName } from '../../../storage/commitLog/registry.ts';
-import { type ActorAddress, actorsBucket, shardConfig } from '../../../storage/distributed/layout.ts';
+import type { StreamConfig } from '../../../storage/broker.ts';
+import { type ActorAddress, actorsBucket, baseSubject, shardOf } from '../../../storage/distributed/layout.ts';
 import type { MemoryBrokerServer } from '../broker/brokerServer.ts';
 
-export const layouts: readonly LayoutName[] = ['commit-log', 'stream-per-shard'];
+/** Describes a shard's stream in the layout with one stream per shard. */
+export const legacyShardConfig = (address: ActorAddress, shard: number): StreamConfig => ({
+  name: `isochron-${address.cluster}-keyed-${address.name}-${shard}`,
+  subject: `${baseSubject(address)}.${shard}.>`,
+  maxPerSubject: 1,
+  allowsProvenReads: true,
+});
 
-/** A definition keeps the old layout if one of its old streams exists, and otherwise gets the commit log. */
-export const selectLayout = async (layout: LayoutName, broker: Broker, address: ActorAddress): Promise<void> => {
-  if (layout === 'stream-per-shard') await broker.createStream(shardConfig(address, 0));
-};
+export const legacyRecordSubject = (address: ActorAddress, token: string): string =>
+  `${baseSubject(address)}.${shardOf(token, address)}.of.${token}`;
 
 /** Registers definitions as release 0.5 does, without a stored shard count. */
 export const registerAsRelease05 = (server: MemoryBrokerServer, names: readonly string[]): void => {

@@ -3,7 +3,11 @@
 import { delay } from '../../../index.ts';
 import { fromUtf8, utf8 } from '../../../protocol/bytes.ts';
 import type { Partition, RecordChange } from '../../../storage/actorStorage.ts';
+import { decodeEntry, encodeEntry } from '../../../storage/commitLog/logEntry.ts';
+import { shardNames } from '../../../storage/commitLog/names.ts';
 import { createSharedActorStorage } from '../../../storage/distributed/actorStorage.ts';
+import type { ActorAddress } from '../../../storage/distributed/layout.ts';
+import type { MemoryBrokerServer } from '../broker/brokerServer.ts';
 import { type memoryNetwork, unobserved } from './memoryBroker.ts';
 
 export const textOf = (data: Uint8Array | undefined): string | undefined => data && fromUtf8(data);
@@ -56,4 +60,12 @@ export const joinStorage = async (
       broker.close();
     },
   };
+};
+
+/** Stores another process's claim of a shard, which this process does not announce. */
+export const appendClaim = (server: MemoryBrokerServer, address: ActorAddress, shard: number, owner: string): void => {
+  const { logs, log: subject } = shardNames(address, shard);
+  const log = server.log(logs.name);
+  const newest = decodeEntry(log.last(subject)?.data ?? new Uint8Array());
+  log.append({ subject, data: encodeEntry({ ...newest, index: newest.index + 1, owner, changes: [] }) });
 };

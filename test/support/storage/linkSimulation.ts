@@ -19,7 +19,7 @@ import {
 } from '../../../index.ts';
 import type { NodeClock } from '../../../runtime/clock/virtualClock.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
-import { shardConfig, shardOf } from '../../../storage/distributed/layout.ts';
+import { shardOf } from '../../../storage/distributed/layout.ts';
 import type { MemoryBroker } from '../broker/broker.ts';
 import { serverNumbers } from '../broker/network.ts';
 import { numberedTokens } from '../durable/brokerScenario.ts';
@@ -86,8 +86,6 @@ class LinkSimulation {
     const { server } = this.#network;
     server.shardCount = shardCount;
     server.faults.latencyMs = this.#pick([1, 1, 10]);
-    // An existing shard stream selects the stream-per-shard layout.
-    if (server.happens(1 / 4)) server.create(shardConfig({ cluster: 'local', name: tally.name }, 0), false);
   }
 
   #pick<T>(items: readonly T[]): T {

@@ -7,12 +7,20 @@
  * which keeps applications from starting.
  */
 import { ownValue } from '../../../../protocol/ownValue.ts';
-import type { ActorStorage, SingletonItem, StoredItem } from '../../../../storage/actorStorage.ts';
+import type { ActorStorage, DeadLetterLog, SingletonItem, StoredItem } from '../../../../storage/actorStorage.ts';
 import { type Broker, BrokerError, undefinedIfMissing } from '../../../../storage/broker.ts';
+import { parseLegacyStream } from '../../../../storage/commitLog/legacyStreams.ts';
 import * as commitLogNames from '../../../../storage/commitLog/names.ts';
-import { LayoutRegistry, readyState, registeredStates, usesCommitLog } from '../../../../storage/commitLog/registry.ts';
+import {
+  checkCanRunKeyedActors,
+  checkIsMigrated,
+  LayoutRegistry,
+  readyState,
+  registeredStates,
+  usesCommitLog,
+} from '../../../../storage/commitLog/registry.ts';
 import { reshard } from '../../../../storage/commitLog/resharding.ts';
-import { createSharedActorStorage } from '../../../../storage/distributed/actorStorage.ts';
+import { createSharedActorStorage, singletonDeadLetters } from '../../../../storage/distributed/actorStorage.ts';
 import { Bucket } from '../../../../storage/distributed/bucket.ts';
 import { readClaims } from '../../../../storage/distributed/claims.ts';
 import * as layout from '../../../../storage/distributed/layout.ts';
@@ -66,7 +74,7 @@ export class ServerTarget implements RestoreTarget {
   readonly #backup: Inventory;
   readonly #cluster: string;
   readonly #markers: RestoreMarkers;
-  readonly #addresses = new Map<string, layout.ActorAddress & { readonly usesCommitLog: boolean }>();
+  readonly #addresses = new Map<string, layout.ActorAddress>();
   #shardCounts: RestoreMarker['shardCounts'] = {};
 
   private constructor(broker: Broker, close: () => void, settings: RestoreSettings, backup: Inventory) {
@@ -100,6 +108,8 @@ export class ServerTarget implements RestoreTarget {
   async check(): Promise<void> {
     const { location, clock, replaces } = this.#settings;
     const { maxPayload } = this.#broker;
+    await checkCanRunKeyedActors(this.#broker, this.#cluster, this.#backup.shardedActors);
+    if (replaces) await checkIsMigrated(this.#broker, this.#cluster, this.#isInScope);
     for (const [actor, { singletons, itemBytesMax }] of this.#backup.definitions) {
       if (singletons.size > 1)
         throw new UnsuitableTargetError(
@@ -162,7 +172,7 @@ export class ServerTarget implements RestoreTarget {
     return lostSources;
   }
 
-  /** Returns a definition's address with its stored shard count and stream layout. */
+  /** Returns a definition's address with its stored shard count. */
   async #resolveAddress(actor: string) {
     const known = this.#addresses.get(actor);
     if (known !== undefined) return known;
@@ -171,20 +181,24 @@ export class ServerTarget implements RestoreTarget {
       ...this.#addressOf(actor),
       shardCount: this.#broker.shardCount,
       storedShardCount: await registry.storedShardCount(),
-      usesCommitLog: usesCommitLog(await registry.state()),
     };
-    if (address.usesCommitLog) this.#addresses.set(actor, address);
+    if (usesCommitLog(await registry.state())) this.#addresses.set(actor, address);
     return address;
+  }
+
+  /** Whether the backup has nothing of keyed actors under this name, whose dead letters are then a singleton's. */
+  #lacksKeyedActors(actor: string): boolean {
+    const definition = this.#backup.definitions.get(actor);
+    return definition === undefined || (definition.singletons.size > 0 && !this.#backup.shardedActors.includes(actor));
   }
 
   /** Returns the names of a definition's streams for dead letters (`letter`) and history (`past`). */
   async #sideStreamsOf(actor: string): Promise<{ readonly letter: string; readonly past: string }> {
     const address = this.#addressOf(actor);
     const state = await new LayoutRegistry(this.#broker, address, this.#settings.clock).state();
-    const [letters, past] = usesCommitLog(state)
-      ? [commitLogNames.describeDeadLetterStream(address), commitLogNames.historyOf(address)]
-      : [layout.lettersOf(address), layout.historyOf(address)];
-    return { letter: letters.config.name, past: past.config.name };
+    const hasOwnStream = this.#lacksKeyedActors(actor) && !usesCommitLog(state);
+    const letters = hasOwnStream ? layout.lettersOf(address) : commitLogNames.describeDeadLetterStream(address);
+    return { letter: letters.config.name, past: commitLogNames.historyOf(address).config.name };
   }
 
   /** Runs before the first write. It makes the streams with losses writable again, and sets the shard counts. */
@@ -222,28 +236,24 @@ export class ServerTarget implements RestoreTarget {
     const address = await this.#resolveAddress(actor);
     const shard = layout.shardOf(token, address);
     const names = commitLogNames.shardNames(address, shard);
-    const [stream, subject] = address.usesCommitLog
-      ? [names.records.name, names.record(token)]
-      : [layout.shardStream(address, shard), layout.recordSubject(address, token)];
-    const shardSources = address.usesCommitLog
-      ? [stream, names.logs.name, names.logSource, names.checkpointSource]
-      : [stream];
-    // A server that cannot run the commit log lacks its streams only to record that all storage was lost.
-    const isTotalLoss = !this.#broker.fencesSubjects && sources.includes(names.logs.name);
-    if (!isTotalLoss && !shardSources.some((source) => sources.includes(source))) return false;
-    const message = await this.#broker.stream(stream).last(subject).catch(undefinedIfMissing);
+    const shardSources = [names.records.name, names.logs.name, names.logSource, names.checkpointSource];
+    // `check` has found no records in the old layout, so if one of their streams was lost, all of them were.
+    const heldRecord = (source: string): boolean =>
+      shardSources.includes(source) || parseLegacyStream(this.#cluster, source)?.kind === 'record';
+    if (!sources.some(heldRecord)) return false;
+    const message = await this.#broker.stream(names.records.name).last(names.record(token)).catch(undefinedIfMissing);
     // A tombstone shows that the actor was deliberately deleted.
     return message?.header(tombstoneHeader) === undefined;
   }
 
+  /** A singleton needs no commit log, so it can be restored to servers that cannot run one. */
+  async openSingletonDeadLetters(actor: string): Promise<DeadLetterLog | undefined> {
+    if (!this.#lacksKeyedActors(actor)) return undefined;
+    return singletonDeadLetters(this.#broker, this.#addressOf(actor), this.#settings.clock);
+  }
+
   openStorage(actor: string): Promise<ActorStorage> {
-    const { clock, random, shards, onWarning } = this.#settings;
-    const shardCountDiffers = (stored: number): void => {
-      if (shards !== undefined)
-        onWarning?.(
-          `'${actor}' has ${stored} shards despite --shards, because it uses the old storage layout; see isochron migrate --help`,
-        );
-    };
+    const { clock, random } = this.#settings;
     return createSharedActorStorage({
       broker: this.#broker,
       address: this.#addressOf(actor),
@@ -251,7 +261,7 @@ export class ServerTarget implements RestoreTarget {
       random,
       history,
       shards: ownValue(this.#shardCounts, actor) ?? this.#backup.get(actor).shardCount,
-      observer: { ...noopStorageObserver, shardCountDiffers },
+      observer: noopStorageObserver,
     });
   }
 

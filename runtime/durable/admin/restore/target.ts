@@ -1,6 +1,6 @@
 /** The operations of a restore that differ between a SQLite database and a NATS server. */
 import { IsochronError } from '../../../../protocol/errors.ts';
-import type { ActorStorage, StorageObserver, StoredItem } from '../../../../storage/actorStorage.ts';
+import type { ActorStorage, DeadLetterLog, StorageObserver, StoredItem } from '../../../../storage/actorStorage.ts';
 import type { Broker } from '../../../../storage/broker.ts';
 import type { RestoreMarker } from '../../../../storage/restoreMarker.ts';
 import type { Store } from '../../../../storage/store.ts';
@@ -46,6 +46,8 @@ export interface RestoreTarget {
   /** Whether an item was in a stream or subject that lost data (`sources`), and was not rewritten or deleted since. */
   wasLost(item: StoredItem, sources: readonly string[]): Promise<boolean>;
   openStorage(actor: string): ActorStorage | Promise<ActorStorage>;
+  /** Returns the dead letters of a singleton, if the target stores them apart from those of keyed actors. */
+  openSingletonDeadLetters?(actor: string): Promise<DeadLetterLog | undefined>;
   writeSingleton(item: StoredItem, restoreId: string): Promise<void>;
   deleteSingleton(actor: string, processName: string): Promise<void>;
   /** Writes the backup's entries of `world.store`. If `replaces`, it deletes all others. */

@@ -8,6 +8,7 @@
 import { randomId } from '../../../../protocol/bytes.ts';
 import type {
   ActorStorage,
+  DeadLetterLog,
   PageChanges,
   Partition,
   Placement,
@@ -71,6 +72,7 @@ export class RestoreWriter {
   readonly #comparison: Comparison;
   readonly #placements = new Map<string, Promise<Placement>>();
   readonly #storageOf: (actor: string) => Promise<ActorStorage>;
+  readonly #deadLettersOf: (actor: string) => Promise<DeadLetterLog>;
   readonly #placementOf: (actor: string) => Promise<Placement>;
   #pendingRecords: RecordWrite[] = [];
 
@@ -79,6 +81,10 @@ export class RestoreWriter {
     this.#settings = settings;
     this.#comparison = comparison;
     this.#storageOf = memoized(async (actor) => target.openStorage(actor), new Map());
+    this.#deadLettersOf = memoized(
+      async (actor) => (await target.openSingletonDeadLetters?.(actor)) ?? (await this.#storageOf(actor)).deadLetters,
+      new Map(),
+    );
     const joinOptions = { ownsPartitions: true, version: 1, listener: noopPlacementListener };
     this.#placementOf = memoized(async (actor) => (await this.#storageOf(actor)).join(joinOptions), this.#placements);
   }
@@ -86,7 +92,9 @@ export class RestoreWriter {
   /** Opens definitions together, because acquiring the partitions of each takes seconds. */
   async open(actors: readonly string[]): Promise<void> {
     const hasRecords = (actor: string): boolean => this.#comparison.backupOf(actor).records.size > 0;
-    await Promise.all(actors.map((actor) => (hasRecords(actor) ? this.#placementOf(actor) : this.#storageOf(actor))));
+    await Promise.all(
+      actors.map((actor) => (hasRecords(actor) ? this.#placementOf(actor) : this.#deadLettersOf(actor))),
+    );
   }
 
   /** Deletes what the backup will not overwrite: further actors, and all dead letters and history. */
@@ -97,7 +105,7 @@ export class RestoreWriter {
         if (!backup.singletons.has(name)) await this.#target.deleteSingleton(actor, name);
       for (const name of records.keys())
         if (!backup.records.has(name)) await this.#queueRecord({ actor, name, data: undefined });
-      for (const token of letters.keys()) await (await this.#storageOf(actor)).deadLetters.removeAll(token);
+      for (const token of letters.keys()) await (await this.#deadLettersOf(actor)).removeAll(token);
       letters.clear();
       await this.#removeHistories(actor, [...histories]);
     }
@@ -130,7 +138,7 @@ export class RestoreWriter {
     else if (kind === 'singleton') await this.#target.writeSingleton(item, id);
     else if (kind === 'past') await (await this.#storageOf(actor)).history.add(name, data);
     else if (kind === 'letter' && !this.#comparison.stored.get(actor).letters.get(name)?.has(hashOf(data))) {
-      const { refused, evictedCount } = await (await this.#storageOf(actor)).deadLetters.add(name, [{ id, data }]);
+      const { refused, evictedCount } = await (await this.#deadLettersOf(actor)).add(name, [{ id, data }]);
       this.excessLetterCount += refused.length + evictedCount;
     }
   }

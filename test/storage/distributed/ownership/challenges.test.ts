@@ -2,23 +2,21 @@
 import { expect, test, vi } from 'vitest';
 import { decodeEntry, encodeEntry } from '../../../../storage/commitLog/logEntry.ts';
 import { shardNames } from '../../../../storage/commitLog/names.ts';
-import { blockedSubject, claimSubject, shardConfig } from '../../../../storage/distributed/layout.ts';
+import { blockedSubject } from '../../../../storage/distributed/layout.ts';
 import { Challenges, challengeMs } from '../../../../storage/distributed/ownership/challenges.ts';
 import { relaySignal } from '../../../../storage/distributed/relay.ts';
-import { layouts } from '../../../support/durable/layouts.ts';
 import { memoryNetwork } from '../../../support/durable/memoryBroker.ts';
 import { joinStorage } from '../../../support/durable/storageOwner.ts';
 
 const address = { cluster: 'local', name: 'order' };
 const names = shardNames(address, 0);
 
-const setUp = async (layout: (typeof layouts)[number] = 'commit-log') => {
+const setUp = async () => {
   const network = memoryNetwork();
   const { clock, server, settled } = network;
   Object.assign(server, { shardCount: 1, fileBytes: 16_000 });
   server.faults.latencyMs = 0;
   server.routes.leader = 2;
-  if (layout === 'stream-per-shard') server.create(shardConfig(address, 0), false);
   const joinOn = (serverNumber: number, options: Parameters<typeof joinStorage>[1] = {}) => {
     const connect: typeof network.connect = (own) => Object.assign(network.connect(own), { serverNumber });
     return settled(joinStorage({ ...network, connect }, options));
@@ -38,8 +36,8 @@ const setUp = async (layout: (typeof layouts)[number] = 'commit-log') => {
   return { ...network, joinOn, owner, shard, read, measureTakeoverMs };
 };
 
-test.each(layouts)('an idle owner keeps its shard from a process behind a failed route (%s)', async (layout) => {
-  const { clock, server, joinOn, shard, settled } = await setUp(layout);
+test('an idle owner keeps its shard from a process behind a failed route', async () => {
+  const { clock, server, joinOn, shard, settled } = await setUp();
   server.routes.close(0, 1);
   const rival = await joinOn(1);
   await clock.advance(10_000);
@@ -52,9 +50,9 @@ test.each(layouts)('an idle owner keeps its shard from a process behind a failed
   expect(server.disk.writes).toBe(writes);
 });
 
-test.each(layouts)('a restart waits 100 ms for the dead owner, or 1.5 s for its read lease (%s)', async (layout) => {
+test('a restart waits 100 ms for the dead owner, or 1.5 s for its read lease', async () => {
   const restartAfter = async (idleMs: number): Promise<number> => {
-    const { clock, owner, read, measureTakeoverMs } = await setUp(layout);
+    const { clock, owner, read, measureTakeoverMs } = await setUp();
     await read();
     await clock.advance(idleMs);
     owner.kill();
@@ -116,14 +114,6 @@ test('a log entry of release 0.9 counts as having a read lease', async () => {
   const { noLease, ...head } = decodeEntry(log.last(names.log)?.data ?? new Uint8Array());
   expect(noLease).toBe(true);
   log.append({ subject: names.log, data: encodeEntry({ ...head, index: head.index + 1, changes: [] }) });
-  expect(await measureTakeoverMs()).toBeGreaterThanOrEqual(1_500);
-});
-
-test('a claim of release 0.9 counts as having a read lease', async () => {
-  const { server, owner, measureTakeoverMs } = await setUp('stream-per-shard');
-  owner.kill();
-  const data = Buffer.from(owner.placement.processId);
-  server.log(shardConfig(address, 0).name).append({ subject: claimSubject(address, 0), data });
   expect(await measureTakeoverMs()).toBeGreaterThanOrEqual(1_500);
 });
 

@@ -2,13 +2,13 @@
 import { expect, test, vi } from 'vitest';
 import { utf8 } from '../../../../protocol/bytes.ts';
 import type { PlacementListener } from '../../../../storage/actorStorage.ts';
-import { claimSubject, hashSlotCount, heartbeatSubject, shardStream } from '../../../../storage/distributed/layout.ts';
+import { hashSlotCount, heartbeatSubject } from '../../../../storage/distributed/layout.ts';
 import { watchdogHeartbeat } from '../../../../storage/distributed/ownership/heartbeats.ts';
 import { Shards } from '../../../../storage/distributed/ownership/shards.ts';
-import { streamPerShard } from '../../../../storage/streamPerShard/streamPerShard.ts';
 import { memoryNetwork, unobserved } from '../../../support/durable/memoryBroker.ts';
+import { appendClaim } from '../../../support/durable/storageOwner.ts';
 
-const address = { cluster: 'local', name: 'counter' };
+const address = { cluster: 'local', name: 'counter', storedShardCount: hashSlotCount };
 const watchdogIntervalMs = 300;
 
 const setUp = () => {
@@ -20,7 +20,7 @@ const setUp = () => {
     const own = clock.clockOf();
     const [acquired, lost, paused, resumed, requested] = [vi.fn(), vi.fn(), vi.fn(), vi.fn(), vi.fn()];
     const listener = { acquired, lost, paused, resumed, requested, releasing: vi.fn(async () => {}) };
-    const options = { address, random, observer: unobserved, version: 1, ownsPartitions: true, layout: streamPerShard };
+    const options = { address, random, observer: unobserved, version: 1, ownsPartitions: true };
     const shards = await settled(
       Shards.join({ ...options, broker: connect(own), clock: own, listener: { ...listener, ...overrides } }),
     );
@@ -95,8 +95,7 @@ test.each([500, 2_000])(
     const first = await join();
     await clock.advance(1_000);
     first.shards.kill();
-    for (let number = 0; number < hashSlotCount; number++)
-      server.log(shardStream(address, number)).append({ subject: claimSubject(address, number), data: utf8('peer') });
+    for (let number = 0; number < hashSlotCount; number++) appendClaim(server, address, number, 'peer');
     const peer = connect();
     const beat = (): void => {
       peer.publish(heartbeatSubject(address), utf8(`retires peer ${clock.elapsed()} 1 `));

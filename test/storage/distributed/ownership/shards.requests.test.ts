@@ -37,7 +37,7 @@ const hold = async (write: Write, definition: AnyDefinition = counter, more: Par
   const broker = new MemoryBroker(new MemoryBrokerServer(run.clock, random), run.clock);
   const placement = { processId: 'me', owned: () => undefined, deployment: { isApplied: true } };
   const joining = vi.spyOn(Shards, 'join').mockResolvedValue(placement as never);
-  vi.spyOn(LayoutRegistry.prototype, 'resolve').mockResolvedValueOnce({ layout: 'commit-log' });
+  vi.spyOn(LayoutRegistry.prototype, 'resolve').mockResolvedValueOnce(undefined);
   vi.spyOn(RestoreMarkers.prototype, 'read').mockResolvedValueOnce({ markers: [], revision: 0 });
   const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [keyed(definition)] });
   await createSystem({ tree, world: { ...run.world, broker }, attributeErrors: false });

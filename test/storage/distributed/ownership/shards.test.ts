@@ -2,16 +2,14 @@
 import { expect, test, vi } from 'vitest';
 import { utf8 } from '../../../../protocol/bytes.ts';
 import type { PlacementListener, RecordChange } from '../../../../storage/actorStorage.ts';
-import { BrokerError } from '../../../../storage/broker.ts';
-import { claimSubject, heartbeatSubject, shardOf, shardStream } from '../../../../storage/distributed/layout.ts';
+import { shardNames } from '../../../../storage/commitLog/names.ts';
+import { claimSubject, hashSlotCount, heartbeatSubject, shardOf } from '../../../../storage/distributed/layout.ts';
 import type { Shard } from '../../../../storage/distributed/ownership/shard.ts';
 import { Shards } from '../../../../storage/distributed/ownership/shards.ts';
-import { Watermarks } from '../../../../storage/distributed/watermarks.ts';
-import { RecordReader } from '../../../../storage/streamPerShard/recordReader.ts';
-import { streamPerShard } from '../../../../storage/streamPerShard/streamPerShard.ts';
 import { memoryNetwork, unobserved } from '../../../support/durable/memoryBroker.ts';
+import { appendClaim } from '../../../support/durable/storageOwner.ts';
 
-const address = { cluster: 'local', name: 'counter' };
+const address = { cluster: 'local', name: 'counter', storedShardCount: hashSlotCount };
 
 /** Starts one process, and waits until it owns all shards. */
 const start = async (overrides: Partial<PlacementListener> = {}) => {
@@ -35,15 +33,14 @@ const start = async (overrides: Partial<PlacementListener> = {}) => {
     observer: unobserved,
     version: 1,
     ownsPartitions: true,
-    layout: streamPerShard,
   };
   const shards = await settled(Shards.join({ ...options, listener: { ...listener, ...overrides } }));
   await clock.advance(800);
   const shardFor = (token: string) => shards.owned(token) as Shard;
   const commit = (token: string, data: Uint8Array | undefined, more: Partial<RecordChange> = {}) =>
     settled(Promise.all(shardFor(token).commit([{ token, data, dueMs: undefined, ...more }])));
-  const logOf = (token: string) => server.log(shardStream(address, shardOf(token)));
-  return { ...network, own, broker, listener, shards, shardFor, commit, logOf };
+  const claimElsewhere = (token: string) => appendClaim(server, address, shardOf(token), 'another');
+  return { ...network, own, broker, listener, shards, shardFor, commit, claimElsewhere };
 };
 
 test('a record that a watcher cannot decode does not hide the next one', async () => {
@@ -67,9 +64,10 @@ test('a record is deleted only after the marker for its erasure has been stored'
   expect(await settled(shardFor('b').get('b'))).toBeDefined();
   server.faults.isFull = false;
   const written: string[] = [];
-  broker.subscribe(`iso.v1.local.keyed.counter.${shardOf('b')}.>`, ({ subject }) => written.push(subject));
+  const { erasure, log } = shardNames(address, shardOf('b'));
+  for (const subject of [erasure, log]) broker.subscribe(subject, () => written.push(subject));
   await commit('b', undefined, { erases: true });
-  expect(written.slice(0, 2)).toEqual([expect.stringMatching(/forgotten$/), expect.stringMatching(/of\.b$/)]);
+  expect(written.slice(0, 2)).toEqual([erasure, log]);
 });
 
 test("a jump of the server's clock does not shift the timers in a process's own records", async () => {
@@ -90,7 +88,7 @@ test("a jump of the server's clock does not shift the timers in a process's own 
 test('closing waits for the shards that are already being released', async () => {
   const releases: (() => void)[] = [];
   const { clock, broker, shards } = await start({ releasing: () => new Promise((resolve) => releases.push(resolve)) });
-  broker.publish(heartbeatSubject(address), utf8('joins another 0'));
+  broker.publish(heartbeatSubject(address), utf8('joins another 0 1'));
   await clock.advance(10);
   expect(releases.length).toBeGreaterThan(0);
   const closed = vi.fn();
@@ -105,22 +103,24 @@ test('closing waits for the shards that are already being released', async () =>
 });
 
 test('an erasure that is still due at a release is left to the next owner, and leaves no timer', async () => {
-  const { clock, own, shards, settled, commit, logOf } = await start();
+  const { clock, own, shards, server, settled, commit } = await start();
   await commit('b', undefined, { erases: true });
   await clock.advance(100);
   await commit('b', undefined, { erases: true });
   await settled(shards.close());
   expect(own.pending()).toBe(0);
-  expect(Object.keys(logOf('b').state('>').subjects)).toContainEqual(expect.stringMatching(/forgotten$/));
+  expect(Object.keys(server.log(shardNames(address, shardOf('b')).records.name).state('>').subjects)).toContainEqual(
+    expect.stringMatching(/forgotten$/),
+  );
 });
 
 test('after a short outage, a process resumes the shards that no peer has claimed', async () => {
-  const { clock, broker, listener, shards, logOf } = await start();
+  const { clock, broker, listener, shards, claimElsewhere } = await start();
   const counts = () => [listener.paused, listener.resumed, listener.lost].map(({ mock }) => mock.calls.length);
   broker.link = 'down';
   await clock.advance(3_000);
   expect([shards.owned('a'), counts()]).toEqual([undefined, [32, 0, 0]]);
-  logOf('a').append({ subject: claimSubject(address, shardOf('a')), data: utf8('another') });
+  claimElsewhere('a');
   broker.link = 'majority';
   await clock.runUntil(() => counts().join() === '32,31,1', 5_000);
   await clock.runUntil(() => shards.owned('a') !== undefined, 2_500);
@@ -145,18 +145,18 @@ test('a process on the minority side pauses its shards although its heartbeats a
 });
 
 test('an owner notices at once that a peer has claimed one of its shards', async () => {
-  const { clock, connect, settled, listener, shardFor } = await start();
-  const [shard, number] = [shardFor('a'), shardOf('a')];
-  const claim = { subject: claimSubject(address, number), data: utf8('another') };
-  await settled(connect().stream(shardStream(address, number)).append(claim));
+  const { clock, connect, listener, shardFor, claimElsewhere } = await start();
+  const shard = shardFor('a');
+  claimElsewhere('a');
+  connect().publish(claimSubject(address, shardOf('a')), utf8('another'));
   await clock.advance(100);
   expect(listener.lost.mock.calls).toEqual([[shard]]);
 });
 
 test('an owner that missed a claim finds it while another shard stays busy', async () => {
-  const { clock, listener, shardFor, commit, logOf } = await start();
+  const { clock, listener, shardFor, commit, claimElsewhere } = await start();
   const shard = shardFor('a');
-  logOf('a').append({ subject: claimSubject(address, shardOf('a')), data: utf8('another') });
+  claimElsewhere('a');
   while (listener.lost.mock.calls.length === 0 && clock.elapsed() < 90_000) {
     await commit('b', Uint8Array.of(1));
     await clock.advance(1_000);
@@ -164,36 +164,13 @@ test('an owner that missed a claim finds it while another shard stays busy', asy
   expect(listener.lost.mock.calls).toEqual([[shard]]);
 });
 
-test('a scan that fails removes no live record from the index', async () => {
-  const { clock, connect, settled, commit } = await start();
-  for (const token of ['a', 'b']) await commit(token, Uint8Array.of(1));
-  const broker = connect();
-  const stream = broker.stream(shardStream(address, shardOf('a')));
-  const [open, readIndex] = [broker.stream.bind(broker), stream.readIndex.bind(stream)];
-  vi.spyOn(broker, 'stream').mockImplementation((name) =>
-    name === shardStream(address, shardOf('a')) ? stream : open(name),
-  );
-  const reader = new RecordReader(broker, address, clock, unobserved, new Watermarks({ broker, address, clock }));
-  const visitor = { set: vi.fn(), remove: vi.fn() };
-  await settled(reader.scan(visitor));
-  expect(visitor.set).toHaveBeenCalledTimes(2);
-  await commit('a', undefined);
-  vi.spyOn(stream, 'readIndex')
-    .mockImplementationOnce(readIndex)
-    .mockRejectedValueOnce(new BrokerError('timeout', 'timeout'));
-  await expect(settled(reader.scan(visitor))).rejects.toThrow('timeout');
-  expect(visitor.remove.mock.calls).toEqual([['a']]);
-  await settled(reader.scan(visitor));
-  expect(new Set(visitor.remove.mock.calls.flat())).toEqual(new Set(['a']));
-});
-
 test('state is served from memory only while a recent write proves ownership', async () => {
-  const { clock, shardFor, settled, commit, logOf } = await start();
+  const { clock, shardFor, settled, commit, claimElsewhere } = await start();
   const shard = shardFor('a');
   await settled(Promise.all([shard.confirmed(), shard.confirmed()]));
   await commit('a', Uint8Array.of(1));
   expect(shard.confirmed()).toBeUndefined();
-  logOf('a').append({ subject: claimSubject(address, shardOf('a')), data: utf8('another') });
+  claimElsewhere('a');
   await clock.advance(1_500);
   await expect(settled(Promise.resolve(shard.confirmed()))).rejects.toMatchObject({ code: 'LEASE_LOST' });
 });

@@ -6,17 +6,15 @@ import { keyed, singleton } from '../../../../index.ts';
 import { checkpointedMs } from '../../../support/durable/brokerScenario.ts';
 import { counter } from '../../../support/durable/counter.ts';
 import { createDeployment, takeoverMs } from '../../../support/durable/deployment.ts';
-import { layouts, selectLayout } from '../../../support/durable/layouts.ts';
 
 const note = { type: 'note', note: 'x'.repeat(40_000) } as const;
 const add = { type: 'add', by: 1 } as const;
 const keys = ['a', 'b', 'c', 'd'];
 
-test.each(layouts)('forget works in the %s layout without any free byte or ballast', async (layout) => {
-  const { clock, server, settle, start, connect } = createDeployment();
+test('forget works without any free byte or ballast', async () => {
+  const { clock, server, settle, start } = createDeployment();
   server.shardCount = 2;
   server.fileBytes = 32_000;
-  await settle(selectLayout(layout, connect(), { cluster: 'local', name: 'counter' }));
   const first = await start([keyed(counter)]);
   for (const key of [...keys, 'kept']) await settle(first.system.actor(counter, key).send(note));
   await clock.advance(checkpointedMs);
@@ -36,7 +34,6 @@ const overshoot = fc.oneof(
   fc.record({ limit: fc.constant('serverBytesMax' as const), excessBytes: fc.integer({ min: 1, max: 100_000 }) }),
 );
 const workload = fc.record({
-  layout: fc.constantFrom(...layouts),
   noteBytes: fc.array(fc.constantFrom(0, 200, 5_000, 40_000), { minLength: 1, maxLength: 4 }),
   idleMs: fc.constantFrom(100, checkpointedMs),
   isRemote: fc.boolean(),
@@ -44,12 +41,11 @@ const workload = fc.record({
 
 test('actors can be deleted from a store that another application has filled, however little they have written', () =>
   fc.assert(
-    fc.asyncProperty(workload, overshoot, async ({ layout, noteBytes, idleMs, isRemote }, { limit, excessBytes }) => {
-      const { clock, server, settle, start, connect } = createDeployment();
+    fc.asyncProperty(workload, overshoot, async ({ noteBytes, idleMs, isRemote }, { limit, excessBytes }) => {
+      const { clock, server, settle, start } = createDeployment();
       server.shardCount = 2;
       server.fileBytes = 32_000;
       server.faults[limit] = 8_000_000;
-      await settle(selectLayout(layout, connect(), { cluster: 'local', name: 'counter' }));
       const owner = await start([keyed(counter)]);
       const { system } = isRemote ? await start([keyed(counter, { runsHere: false })], { name: 'two' }) : owner;
       for (const [index, bytes] of noteBytes.entries())
@@ -94,13 +90,12 @@ test('a singleton is taken over in a full account, and empties its inbox', async
   expect(await settle(system.actor(counter).send(note))).toBe(true);
 });
 
-test.each(layouts)('an account that is 95%% full accepts events in the %s layout', async (layout) => {
-  const { server, settle, start, connect } = createDeployment();
+test('an account that is 95%% full accepts events', async () => {
+  const { server, settle, start } = createDeployment();
   server.shardCount = 1;
   server.faults.accountBytesMax = 10_000_000;
   server.create({ name: 'other', subject: 'other' }, false);
   server.log('other').append({ subject: 'other', data: new Uint8Array(9_500_000) });
-  await settle(selectLayout(layout, connect(), { cluster: 'local', name: 'counter' }));
   const { system } = await start([keyed(counter)]);
   for (const key of keys) expect(await settle(system.actor(counter, key).send(note))).toBe(true);
 });

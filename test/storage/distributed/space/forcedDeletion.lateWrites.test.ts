@@ -1,7 +1,8 @@
 /** A write of a forced deletion may time out and still reach the server much later. */
 import { expect, test, vi } from 'vitest';
 import { utf8 } from '../../../../protocol/bytes.ts';
-import { recordSubject, shardConfig, shardOf } from '../../../../storage/distributed/layout.ts';
+import { shardNames } from '../../../../storage/commitLog/names.ts';
+import { shardOf } from '../../../../storage/distributed/layout.ts';
 import { getBallast } from '../../../../storage/distributed/space/ballast.ts';
 import { forcedDeletion } from '../../../../storage/distributed/space/forcedDeletion.ts';
 import { onMemoryBroker } from '../../../support/durable/brokerScenario.ts';
@@ -11,8 +12,8 @@ const address = { cluster: 'local', name: 'order' };
 
 test('writes that arrive after the erasure leave no unreadable record', () =>
   onMemoryBroker(undefined, async ({ clock, connect, server }) => {
-    const config = shardConfig(address, shardOf('a'));
-    const subject = recordSubject(address, 'a');
+    const { records: config, record } = shardNames(address, shardOf('a'));
+    const subject = record('a');
     server.create(config, false);
     const broker = connect();
     const stream = broker.stream(config.name);

@@ -2,19 +2,17 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { delay } from '../../../../timing/waiting.ts';
-import { layouts, selectLayout } from '../../../support/durable/layouts.ts';
 import { memoryNetwork } from '../../../support/durable/memoryBroker.ts';
 import { joinStorage } from '../../../support/durable/storageOwner.ts';
 
 const limits = ['accountBytesMax', 'streamBytesMax', 'serverBytesMax'] as const;
 
-test.each(layouts.flatMap((layout) => limits.map((limit) => [layout, limit] as const)))('%s at %s', (layout, limit) => {
+test.each(limits)('a store that has reached %s', (limit) => {
   const network = memoryNetwork();
   const { server, clock } = network;
   server.shardCount = 1;
   server.faults[limit] = limit === 'serverBytesMax' ? 400_000 : 200_000;
   const run = async (): Promise<void> => {
-    await selectLayout(layout, network.connect(), { cluster: 'local', name: 'order' });
     const first = await joinStorage(network);
     const tokens: string[] = [];
     const fill = async (bytes: number): Promise<void> => {

@@ -14,7 +14,6 @@ import { JetStreamBroker } from '../../../../storage/jetstream/broker.ts';
 import { connectJetStream } from '../../../../storage/jetstream/connection.ts';
 import { BrokerChangeLog } from '../../../../storage/replicatedTables/changeLog.ts';
 import { counter } from '../../../support/durable/counter.ts';
-import { layouts, selectLayout } from '../../../support/durable/layouts.ts';
 import { realWorld } from '../../../support/replication/realWorld.ts';
 import { startJetStream } from '../../../support/servers/jetStreamServer.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
@@ -39,10 +38,9 @@ const setUp = async () => {
   };
 };
 
-test.each(layouts)('a forgotten actor stays deleted after the compaction of the %s layout', async (layout) => {
+test('a forgotten actor stays deleted after the compaction', async () => {
   const { url, connect, crash } = await setUp();
   const broker = await connect();
-  await selectLayout(layout, broker, address);
   const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [keyed(counter)] });
   const system = await createSystem({ tree, namespace: '', nats: { servers: url } });
   const keys = Array.from({ length: 64 }, (_, index) => `k${index}`);

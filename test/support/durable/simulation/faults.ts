@@ -65,9 +65,9 @@ const failover: Fault = (target, forMs, environment) => {
   election(target, forMs, environment);
 };
 
-/** Whether no log shields the records: in the old layout, or if a size limit makes the log too short for that. */
+/** Whether no log shields the records, because a size limit makes it too short for that. */
 const holdsUnloggedRecords = (stream: string, { streamBytesMax }: BrokerFaults): boolean =>
-  stream.includes('-keyed-') || (stream.includes('-records-') && streamBytesMax !== undefined);
+  stream.includes('-records-') && streamBytesMax !== undefined;
 
 /**
  * One server is cut off and replaced as the leader of its streams. When it returns, it briefly answers reads again. A
@@ -146,8 +146,7 @@ const savedMarks = (server: Environment['server']): (readonly [source: string, s
  */
 const fullyMarked: typeof savedMarks = (server) => {
   const marks = savedMarks(server);
-  return marks.flatMap(([name, mark]) => {
-    if (/^isochron-local-keyed-/.test(name)) return [[name, mark] as const];
+  return marks.flatMap(([name]) => {
     const [, pair] = /^isochron-local-store-\w+-(\d)$/.exec(name) ?? [];
     if (pair === undefined) return [];
     const ofShards = marks.filter(([source]) => source.startsWith(`${name} `)).map(([, seq]) => seq);

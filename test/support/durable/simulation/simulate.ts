@@ -14,7 +14,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { type ActorSystem, delay, type PersistedState } from '../../../../index.ts';
 import { decodeState } from '../../../../runtime/core/state/values.ts';
 import { reshard } from '../../../../storage/commitLog/resharding.ts';
-import { hashSlotCount, shardConfig } from '../../../../storage/distributed/layout.ts';
+import { hashSlotCount } from '../../../../storage/distributed/layout.ts';
 import { decodeEntry } from '../../../../storage/entries.ts';
 import { retry } from '../../../../storage/retry.ts';
 import { shardCounts } from '../../../../storage/shardCounts.ts';
@@ -115,9 +115,8 @@ class Simulation {
     network.server.fileBytes = fileBytes;
     // Every fifth seed runs on servers that cannot prove a read.
     network.server.provesReads = seed % 5 !== 0;
-    // Every fourth seed starts from a namespace with the stream-per-shard layout, and some from the format of 0.5.
-    if (seed % 4 === 0) network.server.create(shardConfig({ cluster: 'local', name: account.name }, 0), false);
-    else if (seed % 7 === 0) registerAsRelease05(network.server, [account.name, statement.name]);
+    // Every seventh seed starts from the commit log of release 0.5.
+    if (seed % 7 === 0) registerAsRelease05(network.server, [account.name, statement.name]);
     network.server.shardCount =
       random.fraction() < allShardsShare ? hashSlotCount : 2 + Math.floor(3 * random.fraction());
     const { shardCount } = network.server;
