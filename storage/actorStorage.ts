@@ -119,7 +119,7 @@ export interface Partition extends Ownership {
   readonly mayPreviousOwnerBeRunning: boolean;
   /**
    * Whether the storage supports pages, which hold the rarely changing parts of a record. `get` reads a page by its
-   * `pageToken`. Releases up to 0.5 ignore pages, so they must be prevented from opening such storage.
+   * `pageToken`.
    */
   readonly hasPages?: boolean;
   /** Whether an operator has accepted a loss of data, after which a record may be older or newer than its pages. */

@@ -3,7 +3,7 @@
  *
  * A *queue position* is a special due time. It says that the actor has work to do as soon as a worker is free, and orders
  * it among other such actors. Positions are times between 1971 and 1979, which neither a correct nor an unset clock
- * shows. Releases up to 0.7 therefore treat them as overdue, and activate the actor at once.
+ * shows.
  */
 
 /** The due times above `afterMs`, up to and including `untilMs`. */

@@ -190,7 +190,6 @@ const instrumentedHandler =
       return await lock.withReadLock(async () => {
         const server = await primary.requireContext();
         server.keys.assertNoDataLoss();
-        if (verb === 'delivery.deposit') primary.assertValidatorsUpgraded();
         const reply = await service.handlers[verb](server, request.payload);
         // Removing a holder fails its deliveries in the database without notifying their actors, so refresh those
         // actors.

@@ -515,10 +515,7 @@ export const deliveryMethods = {
     }),
     reply: z.object({
       position: z.string().optional().describe("The validator's latest log entry and known terms."),
-      commands: z
-        .boolean()
-        .optional()
-        .describe('Whether the validator supports log commands. Absent in versions that write SQL to the log.'),
+      commands: z.boolean().optional().describe('Always true. Release 0.10 writes SQL to the log without it.'),
     }),
     askedBy: ['validator'],
     ...validatorMethodOptions,

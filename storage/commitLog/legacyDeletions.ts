@@ -13,7 +13,7 @@ export const markLegacyDeletions = async (
   names: ShardNames,
   { deletedIndex, usesTombstones }: StoredEntry,
 ): Promise<true | undefined> => {
-  // Release 0.5 cannot open a definition with a stored shard count.
+  // A definition with a stored shard count is not in that format.
   if (address.storedShardCount !== undefined) return undefined;
   if (usesTombstones || deletedIndex === 0) return true;
   const marker = { subject: names.erasure, data: random.bytes(erasureMarkerBytes) };

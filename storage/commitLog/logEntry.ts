@@ -25,7 +25,7 @@ const entrySchema = z.object({
   index: z.number(),
   /** The id of the owning process. It is empty after a graceful release. */
   owner: z.string(),
-  /** Set while the owner holds no read lease, so that a successor need not wait for one. Releases up to 0.9 drop it. */
+  /** Set while the owner holds no read lease, so that a successor need not wait for one. */
   noLease: z.literal(true).optional(),
   /** The index and the sequence number of the last log entry that has been checkpointed. */
   savedIndex: z.number(),
@@ -38,19 +38,19 @@ const entrySchema = z.object({
   changedIndex: z.number(),
   deletedIndex: z.number(),
   /**
-   * This field and the next four are hints that save a new owner a scan of all records. Release 0.5 drops them when it
-   * writes. `dueIndex` is present only while the stored due index is up to date (`dueIndex.ts`).
+   * This field and the next four are hints that save a new owner a scan of all records. `dueIndex` is
+   * present only while the stored due index is up to date (`dueIndex.ts`).
    */
   dueIndex: z.object({ generation: z.number(), pageCount: z.number(), versionSum: z.number() }).optional(),
   /** No finished actor in the shard is retained for longer than this. */
   keepMs: z.number().optional(),
-  /** The signature of the schedules and state migration that all actors follow. Release 0.6 drops it too. */
+  /** The signature of the schedules and state migration that all actors follow. */
   deployment: z.string().optional(),
-  /** The deployment that some actors do not follow yet (`rollout.ts`). Releases up to 0.6 drop it. */
+  /** The deployment that some actors do not follow yet (`rollout.ts`). */
   rollout: z.object({ signature: z.string(), startedMs: z.number() }).optional(),
   /** The number of tombstones that checkpoints have written since the compaction with this sequence number. */
   tombstones: z.object({ compactionSeq: z.number(), count: z.number() }).optional(),
-  /** Set in a log that release 0.5 can write to, once that release's deletions are compacted or marked for it. */
+  /** Set in a log in the format of release 0.5, once that release's deletions are compacted or marked for it. */
   usesTombstones: z.literal(true).optional(),
   /** Each change is the actor's encoded key (token), its record (null if deleted) and its next activation time. */
   changes: z.array(z.tuple([z.string(), recordSchema, dueTimeSchema])),
@@ -65,10 +65,7 @@ export interface LogEntry extends z.infer<typeof entrySchema> {
 
 const entryWithShardCountSchema = z.tuple([z.int(), entrySchema]);
 
-/**
- * Encodes an entry, as `[count, entry]` if it has a shard count. That form deliberately locks out release 0.5, which
- * would otherwise checkpoint this log with the wrong shard count during a secure erasure.
- */
+/** Encodes an entry, as `[count, entry]` unless it belongs to the commit log of release 0.5, which has no shard count. */
 export const encodeEntry = ({ shardCount, ...entry }: LogEntry): Uint8Array =>
   encodePlain(shardCount === undefined ? entry : [shardCount, entry]);
 

@@ -64,7 +64,7 @@ const laterVersionText = 'it was written by a later version of Isochron';
 
 const unfinishedMigrationText = 'its migration has not finished. Run `isochron migrate` again';
 
-/** Returns the registry state of a usable definition. Release 0.5 knows only `ready`, which implies 32 shards. */
+/** Returns the registry state of a usable definition. `ready` is the commit log of release 0.5, with 32 shards. */
 export const readyState = (shardCount: number | undefined): string =>
   shardCount === undefined ? 'ready' : `shards-${shardCount}`;
 export const reshardingState = (shardCount: number): string => `resharding-${shardCount}`;

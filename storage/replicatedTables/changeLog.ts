@@ -195,7 +195,7 @@ export class BrokerChangeLog implements ChangeLog {
     for await (const piece of pieces()) numbers.push(await this.#publish(this.#subjects.piece, piece));
     const manifest: SnapshotManifest = { at, position, first: numbers[0] ?? 0, pieces: numbers.length, numbers };
     await this.#publish(this.#subjects.manifest, utf8(JSON.stringify(manifest)));
-    // Keep the last entry, because releases up to 0.2 use it for the compare-and-set of their next append.
+    // Keep the last entry, because `readState` begins its search for newer messages there.
     const { firstSeq } = await this.#ensureStreamState();
     await removeAll(this.#stream, [
       ...consecutiveNumbers(firstSeq, Math.floor(at) - firstSeq),

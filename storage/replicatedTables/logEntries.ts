@@ -1,6 +1,7 @@
 /**
  * Encodes the entries of the replicated log and applies them to this node's tables. An entry contains command names
- * (commands.ts). During a rolling upgrade from release 0.3 or earlier, it contains their SQL instead.
+ * (commands.ts). Stored entries may contain their SQL instead, which releases up to 0.10 write until all their peers have
+ * replied.
  */
 import { decode, encode } from 'cbor-x';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -19,8 +20,6 @@ export interface LogEntriesOptions {
   readonly version: number;
   /** The commands allowed in the log. Without this option, any SQL is allowed. */
   readonly commands?: Commands;
-  /** Returns whether all other nodes support named commands. */
-  readonly doPeersSupportCommands?: () => boolean;
   /** Called when an invalid entry is skipped. */
   readonly onRefused?: (reason: string) => void;
 }
@@ -54,9 +53,8 @@ export class LogEntries {
   }
 
   encode(changes: readonly SqlCommand[]): Uint8Array {
-    const { doPeersSupportCommands, version } = this.#options;
-    const usesCommands =
-      this.#registry !== undefined && (this.#hasSwitchedToCommands() || doPeersSupportCommands?.() === true);
+    const { version } = this.#options;
+    const usesCommands = this.#registry !== undefined;
     const encodedChanges = changes.map(
       ({ cells: parameters, name, sql }): Change => [usesCommands ? name : sql, parameters],
     );

@@ -20,8 +20,8 @@
 import type { BusRandom } from '../../bus/bus.ts';
 import { StoreError } from '../errors.ts';
 import type { Row, SqlValue, Tables } from '../store.ts';
-import { wasLogBypassed, watchForBypass } from './bypass.ts';
 import type { SqlCommand } from './commands.ts';
+import { wasLogBypassed } from './legacyDirectWrites.ts';
 import { LogEntries, type LogEntriesOptions } from './logEntries.ts';
 import {
   countEntriesAhead,
@@ -107,8 +107,6 @@ export interface ReplicatedTablesOptions extends LogEntriesOptions {
   readonly assertWriter: () => void;
   /** Resolves when enough other nodes have reached this position. Changes are acknowledged only then. */
   readonly onStored?: (position: LogPosition) => Promise<void>;
-  /** Whether an earlier release would write to the local tables directly after a rollback. */
-  readonly mayLogBeBypassed?: () => boolean;
   /** Called before this node appends commands to the log. */
   readonly onAppend?: (commands: readonly SqlCommand[]) => void;
   /** Called when this node has recovered entries that the log had lost. */
@@ -506,7 +504,6 @@ export class ReplicatedTables implements Tables {
   }
 
   #setAppliedSeq(at: number, position: LogPosition | undefined): void {
-    if (this.#options.mayLogBeBypassed?.()) watchForBypass(this.#options.localTables);
     const values = { log_at: at, log_position: position === undefined ? '' : `${at} ${formatPosition(position)}` };
     const sql = 'INSERT INTO meta VALUES (?, ?) ON CONFLICT DO UPDATE SET value = excluded.value';
     for (const row of Object.entries(values)) this.#options.localTables.change(sql, ...row);

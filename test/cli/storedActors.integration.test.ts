@@ -46,7 +46,9 @@ const startSite = async (cli: Cli, actors: string) => {
   return { url: readClusterFiles(join(cli.root, 'site')).config.nats.url, isCounting };
 };
 
-test("the commands for stored actors find a cluster's application, and repair it after a loss", async () => {
+test("the commands for stored actors find a cluster's application, and repair it after a loss", {
+  tags: 'nats-2.10',
+}, async () => {
   const cli = createCli();
   const { url, isCounting } = await startSite(cli, fieldActors);
   await isCounting('the start');

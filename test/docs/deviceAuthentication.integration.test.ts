@@ -78,7 +78,9 @@ test('a session lasts through ten epochs and a killed leader, and ends on revoca
   await until('the gate to refuse the token', () => lines.find((line) => line === 'refused: revoked'));
 });
 
-test('actors use keys, tokens, RPC and shared keyed actors from every isolation mode', async () => {
+test('actors use keys, tokens, RPC and shared keyed actors from every isolation mode', {
+  tags: 'nats-2.10',
+}, async () => {
   const { waitForState } = await startCluster(join(root, 'test/support/cluster/applicationActors.mjs'));
   for (const isolation of ['inline', 'thread', 'process'])
     expect(await waitForState(`device-1/${isolation}`, 'finished')).toEqual({

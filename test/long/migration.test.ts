@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { expect, onTestFinished, test } from 'vitest';
 import { connectJetStream } from '../../storage/jetstream/connection.ts';
@@ -24,9 +25,10 @@ const setUp = async () => {
       const args = [program, join(main, '../../..'), server.url, String(counters)];
       execFile(process.execPath, args, (_error, stdout, stderr) => resolve(stdout + stderr));
     });
-  const backup = async (): Promise<readonly string[]> => {
+  /** @param main the CLI that reads the data. This version refuses the layout with one stream per shard. */
+  const backup = async (main = mainFile): Promise<readonly string[]> => {
     const file = join(cli.root, 'actors.backup');
-    expect(await cli.run('backup', file, '--from', server.url)).toMatchObject({ code: 0 });
+    await promisify(execFile)(process.execPath, [main, 'backup', file, '--from', server.url]);
     // A migration changes the shard count, and with it the trailer that counts the items.
     const isActorData = (line: string): boolean => line.startsWith('{"kind":') && !line.startsWith('{"kind":"shards"');
     return readFileSync(file, 'utf8').split('\n').slice(1).filter(isActorData).sort();
@@ -34,12 +36,11 @@ const setUp = async () => {
   return { cli, server, connection, streams, run, backup };
 };
 
-test('a namespace of 0.5 works in both versions, until a killed change of its shard count', async () => {
+test('a namespace of 0.5 works, and survives a killed change of its shard count', async () => {
   const { cli, server, connection, run, backup } = await setUp();
   const old = buildRelease('8415c66b');
   expect(await run(old)).toContain('sums 1\n');
   expect(await run(mainFile)).toContain('sums 2\n');
-  expect(await run(old)).toContain('sums 3\n');
   const before = await backup();
 
   const registrations = connection.subscribe('$KV.isochron-local-actors.layout.=', { max: 1 });
@@ -52,17 +53,15 @@ test('a namespace of 0.5 works in both versions, until a killed change of its sh
   const { stdout } = await cli.run('migrate', server.url, '--json');
   expect(JSON.parse(stdout)).toEqual({ migrated: [], resharded: [{ actor: 'counter', shards: 4 }] });
   expect(await backup()).toEqual(before);
-  expect(await run(old)).toContain('a later version');
-  expect(await run(mainFile)).toContain('sums 4\n');
+  expect(await run(mainFile)).toContain('sums 3\n');
 });
 
 test.each(['9d92149d', 'd92f3cd'])('a namespace of %s survives a killed migration', async (commit) => {
   const { cli, server, connection, streams, run, backup } = await setUp();
   const old = buildRelease(commit);
   expect(await run(old)).toContain('sums 1\n');
-  expect(await run(mainFile)).toContain('sums 2\n');
-  expect(await run(old)).toContain('sums 3\n');
-  const before = await backup();
+  expect(await run(mainFile)).toContain("isochron migrate <server> --namespace ''");
+  const before = await backup(buildRelease('8c5221d4d'));
   for (const kind of ['record', 'past', 'letter']) expect(before.join()).toContain(`"kind":"${kind}"`);
 
   const copies = connection.subscribe('iso.v1.local.store.*.counter.*.of.*', { max: counters / 2 });
@@ -70,16 +69,12 @@ test.each(['9d92149d', 'd92f3cd'])('a namespace of %s survives a killed migratio
   for await (const _ of copies);
   migration.signal('SIGKILL');
   await migration.ended;
-  // The old streams still exist, but they accept no claim, so no shard has an owner.
-  expect(await run(old)).toContain('no responders');
   expect(await run(mainFile)).toContain('Run `isochron migrate` again');
-  expect(await backup()).toEqual(before);
 
-  const { stdout } = await cli.run('migrate', server.url, '--json');
+  const { stdout } = await cli.run('migrate', server.url, '--namespace', '', '--json');
   expect(JSON.parse(stdout)).toMatchObject({ migrated: [{ actor: 'counter', records: counters + 2 }] });
   expect(await backup()).toEqual(before);
-  expect(await run(old)).toContain('subjects overlap');
   expect(await streams.names().next()).toHaveLength(7);
-  expect(await run(mainFile)).toContain('sums 4\n');
+  expect(await run(mainFile)).toContain('sums 2\n');
   expect((await cli.run('migrate', server.url)).stdout).toBe('There is nothing to migrate.\n');
 });

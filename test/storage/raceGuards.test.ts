@@ -41,7 +41,7 @@ const withStaleReplies = async (stream: Stream): Promise<Stream> => {
 
 test('a compaction does not purge a live record that it has failed to move', () =>
   onMemoryBroker(1, async (network) => {
-    const { broker, stream } = await createStream(network);
+    const { stream } = await createStream(network);
     await stream.append({ subject, data });
     const endSeq = await stream.append({ subject: 'test.filler', data: new Uint8Array() });
     const filler = { subject: 'test.filler', firstSeq: endSeq, endSeq };

@@ -56,7 +56,6 @@ export interface DeliveryPrimary {
    * Checks that all validators support deposits of sealed secrets.
    * @throws DeliveryError
    */
-  assertValidatorsUpgraded(): void;
   /**
    * Deletes old data from the log and from the other validators' backups. Returns the validators that were unreachable.
    */
@@ -149,7 +148,6 @@ class FixedPrimary implements DeliveryPrimary {
   async syncWithLog(): Promise<void> {}
   async assertCaughtUp(): Promise<void> {}
   async handleFollowRequest(): Promise<undefined> {}
-  assertValidatorsUpgraded(): void {}
   async purgeHistory(): Promise<readonly string[]> {
     return [];
   }
@@ -416,10 +414,6 @@ class LeasedPrimary implements DeliveryPrimary {
     (await this.#replicatedTables.get()).follower.assertCaughtUp();
   }
 
-  assertValidatorsUpgraded(): void {
-    this.#replicas.assertValidatorsUpgraded();
-  }
-
   async purgeHistory(): Promise<readonly string[]> {
     const { tables, changeLog } = await this.#replicatedTables.get();
     await tables.restartLog(() => changeLog.remove().catch(throwUnavailable));
@@ -468,8 +462,6 @@ class LeasedPrimary implements DeliveryPrimary {
       version: deliverySchema.length,
       random,
       commands: deliveryCommands(identity.cluster, config.systemKey),
-      mayLogBeBypassed: () => this.#jetStream.replicas < 3,
-      doPeersSupportCommands: () => this.#replicas.allSupportCommands(),
       onRefused: (reason) => log.error('delivery_entry_refused', { reason }),
       assertWriter: () => {
         // A removed validator no longer knows its replicas, so it could not wait for a majority of them.

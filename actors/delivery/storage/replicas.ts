@@ -6,7 +6,6 @@
  * Trade-off: each change waits for one more round trip and disk write.
  */
 import { askVerb } from '../../../bus/askVerb.ts';
-import { DeliveryError } from '../../../protocol/delivery/limits.ts';
 import type { VerbRequest } from '../../../protocol/verbs.ts';
 import { type BurstLog, createBurstLog } from '../../../runtime/observability/log/logBurst.ts';
 import {
@@ -53,8 +52,6 @@ export class Replicas {
   readonly #pendingCatchUps = new Map<string, Promise<void>>();
   readonly #positions = new Map<string, LogPosition>();
   readonly #skipUntilMs = new Map<string, number>();
-  /** Whether each validator understands named commands in the log (0.4 and later), according to its last reply. */
-  readonly #supportsCommands = new Map<string, boolean>();
   readonly #hasPosition = new Map<string, boolean>();
   readonly #warnings: BurstLog;
   #newestPosition: LogPosition | undefined;
@@ -94,8 +91,7 @@ export class Replicas {
    */
   async catchUp(name: string, request: VerbRequest<'delivery.follow'> = {}): Promise<LogPosition | undefined> {
     const options = { timeoutMs: request.copy ? copyTimeoutMs : requestTimeoutMs };
-    const { commands = false, position } = await askVerb(this.#world.bus, name, 'delivery.follow', request, options);
-    this.#supportsCommands.set(name, commands);
+    const { position } = await askVerb(this.#world.bus, name, 'delivery.follow', request, options);
     this.#hasPosition.set(name, position !== undefined);
     return parsePosition(position);
   }
@@ -115,18 +111,11 @@ export class Replicas {
     return this.#peerNames().length === 1 && this.#hasPosition.get(name) === false;
   }
 
-  /**
-   * Makes all validators catch up with the log. Returns those that are unreachable, behind, or run 0.3 or earlier.
-   */
+  /** Makes all validators catch up with the log. Returns those that are unreachable or behind. */
   async findLagging(position: LogPosition | undefined): Promise<readonly string[]> {
     const isCaughtUp = async (name: string): Promise<boolean> => {
       const peerPosition = await this.catchUp(name);
-      return (
-        this.#supportsCommands.get(name) === true &&
-        !!peerPosition &&
-        !!position &&
-        hasAllEntries(peerPosition, position)
-      );
+      return !!peerPosition && !!position && hasAllEntries(peerPosition, position);
     };
     const names = this.#peerNames();
     const results = await Promise.allSettled(names.map(isCaughtUp));
@@ -138,19 +127,6 @@ export class Replicas {
     const names = this.#peerNames();
     const results = await Promise.allSettled(names.map((name) => this.catchUp(name, { forget: true })));
     return names.filter((_, index) => results[index]?.status === 'rejected');
-  }
-
-  /** Checks whether every other validator has reported that it supports the log's commands. */
-  allSupportCommands(): boolean {
-    return this.#peerNames().every((name) => this.#supportsCommands.get(name) === true);
-  }
-
-  /** @throws DeliveryError if a validator runs release 0.3 or earlier, which could not deliver pre-sealed shares */
-  assertValidatorsUpgraded(): void {
-    const outdatedValidators = this.#peerNames().filter((name) => this.#supportsCommands.get(name) === false);
-    if (outdatedValidators.length === 0) return;
-    const reason = `${outdatedValidators.join(', ')} ${outdatedValidators.length === 1 ? 'is' : 'are'} running an earlier version: update all validators first`;
-    throw new DeliveryError('WRONG_STATE', reason);
   }
 
   /**

@@ -1,8 +1,8 @@
 /**
  * Saves messages by combining heartbeats. A process sends a heartbeat for each definition (named kind of actor) that it
  * runs, and this module sends those of one namespace as one message. Each line is the name of a definition, a tab and
- * its heartbeat. Definitions that release 0.5 can also run send separate heartbeats, because that release does not read
- * combined ones.
+ * its heartbeat. Definitions in the commit log of release 0.5 send separate heartbeats, because release 0.10 reads no
+ * combined ones for them.
  */
 
 import { utf8 } from '../../../protocol/bytes.ts';

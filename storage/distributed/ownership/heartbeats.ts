@@ -14,9 +14,8 @@
  * A heartbeat is the following text:
  * `<kind> <process id> <monotonic ms> <version> <shard>:<version>,… <held shard>,… <protocol revision> <wanted>`
  * The kinds are `joins` (starting), `lives` (running), `retires` (draining, and assigned no shards), `leaves` (stopped)
- * and `dies` (killed by its watchdog). Releases up to 0.4 ignore held shards, and treat `retires` as `lives`.
- * Releases up to 0.8 send no revision. `wanted` is a hexadecimal bit mask of the shards that the sender assigns to
- * itself, and releases up to 0.9 omit it.
+ * and `dies` (killed by its watchdog). `wanted` is a hexadecimal bit mask of the shards that the sender assigns to itself.
+ * A watchdog's heartbeat ends after the version.
  */
 
 import { utf8 } from '../../../protocol/bytes.ts';
@@ -72,12 +71,12 @@ export const deathNotice = (processId: string, version: number): Uint8Array => u
 
 interface Peer {
   readonly seenMs: number;
-  /** The peer's version of the definition. Undefined for release 0.3, which announces none. */
-  readonly version: number | undefined;
+  /** The peer's version of the definition. */
+  readonly version: number;
   readonly isRetiring: boolean;
   /** The shards that the peer is still draining and that must not be claimed yet, as comma-separated numbers. */
   readonly heldShardList: string;
-  /** The shards that the peer assigns to itself. Undefined for releases up to 0.9. */
+  /** The shards that the peer assigns to itself. Undefined if only its watchdog has sent a heartbeat. */
   readonly wantedMask: number | undefined;
   /** For how long the peer's event loop has been seen running since the assignment last changed. */
   responsiveMs: number;
@@ -225,7 +224,7 @@ export class Heartbeats {
 
   #assignmentInputs(peers: Iterable<readonly [string, Peer]> = this.#peers): AssignmentInputs {
     const { address, processId, version } = this.#options;
-    const versions = new Map<string, number | undefined>(this.#isRetiring ? [] : [[processId, version]]);
+    const versions = new Map<string, number>(this.#isRetiring ? [] : [[processId, version]]);
     for (const [id, peer] of peers) if (!peer.isRetiring) versions.set(id, peer.version);
     if (versions.size === 0 && this.#adoptsOrphans) versions.set(processId, version);
     return { shards: shardNumbersOf(address), versions, requiredVersions: this.#requiredVersions };
@@ -392,7 +391,7 @@ export class Heartbeats {
     } else
       this.#peers.set(id, {
         seenMs: nowMs,
-        version: version === undefined ? undefined : Number(version),
+        version: Number(version),
         isRetiring: kind === 'retires',
         heldShardList,
         wantedMask: wanted === undefined ? undefined : Number.parseInt(wanted, 16),

@@ -97,8 +97,7 @@ export class Shard implements Partition {
   private constructor(claim: ClaimOptions, store: LogShard) {
     const { number, clock, processId } = claim;
     this.number = number;
-    // Release 0.5 would ignore pages, so enable them only for definitions that it cannot open: those with a stored
-    // shard count.
+    // Release 0.10 reads no pages in the commit log of release 0.5, which has no stored shard count.
     this.hasPages = claim.address.storedShardCount !== undefined;
     this.hashSlotCount = slotsPerShard(claim.address);
     this.processId = processId;

@@ -4,8 +4,8 @@ import { sha256 } from '../../../protocol/crypto.ts';
 
 export interface AssignmentInputs {
   readonly shards: readonly number[];
-  /** The version of the actors' code in each live process, by process id. Release 0.3 announces none. */
-  readonly versions: ReadonlyMap<string, number | undefined>;
+  /** The version of the actors' code in each live process, by process id. */
+  readonly versions: ReadonlyMap<string, number>;
   /** The version that the records of a shard require, if it is above 1. */
   readonly requiredVersions: ReadonlyMap<number, number>;
 }
@@ -22,16 +22,12 @@ const highestHashFirst = (a: Candidate, b: Candidate): number => (a.hash < b.has
 const rankCandidates = (shard: number, { versions, requiredVersions }: AssignmentInputs): readonly Candidate[] => {
   const toCandidate = (processId: string) => ({ shard, processId, hash: toHex(sha256(utf8(`${processId}/${shard}`))) });
   const candidates = Array.from(versions.keys(), toCandidate).sort(highestHashFirst);
-  const compatibleCandidates = candidates.filter(({ processId }, rank) => {
-    const version = versions.get(processId);
-    // A process without a version claims every shard for which it has the highest hash. Competing with it would make
-    // the shard move back and forth forever.
-    return version === undefined ? rank === 0 : version >= (requiredVersions.get(shard) ?? 1);
-  });
+  const requiredVersion = requiredVersions.get(shard) ?? 1;
+  const compatibleCandidates = candidates.filter(({ processId }) => Number(versions.get(processId)) >= requiredVersion);
   return compatibleCandidates.length > 0 ? compatibleCandidates : candidates;
 };
 
-/** Gives each shard to the process with the highest hash, as releases up to 0.5 do. */
+/** Gives each shard to the process with the highest hash alone. The commit log of release 0.5 is assigned this way. */
 export const assignByHash = (inputs: AssignmentInputs): ReadonlyMap<number, string | undefined> =>
   new Map(inputs.shards.map((shard) => [shard, rankCandidates(shard, inputs)[0]?.processId]));
 

@@ -73,9 +73,9 @@ export interface InboxHeaders {
   readonly traceparent?: string | undefined;
   /** The ids of earlier events that will never be resent. Only outboxes report these, and not in releases up to 0.5. */
   readonly settled?: readonly string[] | undefined;
-  /** Describes the dead letter from which the event was resent. Releases up to 0.7 omit and ignore it. */
+  /** Describes the dead letter from which the event was resent. Releases up to 0.7 omit it. */
   readonly resent?: string | undefined;
-  /** Whether the sender waits to learn what the event did. Releases up to 0.7 omit and ignore it. */
+  /** Whether the sender waits to learn what the event did. Releases up to 0.7 omit it. */
   readonly wantsReport?: boolean | undefined;
 }
 

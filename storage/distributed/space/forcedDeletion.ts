@@ -1,7 +1,7 @@
 /**
  * The last resort for deleting an actor from a store that is full and has no reserved space (`ballast.ts`), for example
- * because release 0.5 or another application filled it. A normal deletion has to write first, and so fails. This module
- * removes the record's message directly, which needs no space, and stores a one-byte placeholder. The next attempt then
+ * because another application filled it. A normal deletion has to write first, and so fails. This module removes the
+ * record's message directly, which needs no space, and stores a one-byte placeholder. The next attempt then
  * deletes the placeholder in the normal way.
  */
 import { LeaseLostError } from '../../../bus/errors.ts';

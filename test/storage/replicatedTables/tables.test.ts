@@ -175,7 +175,7 @@ test('transactions that pass the checks separately but not together are rejected
         },
     },
   } as const;
-  const tables = nodeOf(log, own, 1, { commands, doPeersSupportCommands: () => true });
+  const tables = nodeOf(log, own, 1, { commands });
   await tables.catchUp();
   const drop = () => tables.write(() => tables.change('DELETE FROM item WHERE name = ?', 'b'));
   const [first, ...both] = await Promise.allSettled([add(tables, 'a'), add(tables, 'b'), drop()]);
@@ -311,13 +311,19 @@ test.each(["INSERT INTO item (name) VALUES ('direct')", "UPDATE item SET name = 
     const log = new MemoryLog();
     const own = onDisk();
     const writer = await begin(log);
-    const replica = nodeOf(log, own, 1, { mayLogBeBypassed: () => true });
+    const replica = nodeOf(log, own);
     await replica.catchUp();
     await add(writer, 'old');
     await replica.catchUp();
     await replica.catchUp();
     expect(replica.position).toEqual(writer.position);
-    await own.write(() => own.change(sql));
+    await own.write(() => {
+      own.change(sql);
+      // Release 0.10 has left this trigger, and another one that has set the row.
+      own.change("INSERT INTO meta VALUES ('log_bypassed', 1)");
+      own.change(`CREATE TRIGGER bypass_cleared AFTER UPDATE ON meta WHEN new.name = 'log_at'
+        BEGIN UPDATE meta SET value = 0 WHERE name = 'log_bypassed' AND value <> 0; END`);
+    });
     const expectedNames = namesIn(own);
     await replica.catchUp();
     expect(findReplicaAhead(writer.position, new Map([['replica', replica.position]]))).toBe('replica');

@@ -26,7 +26,6 @@ const site = () => {
   const { admin, proof, system } = createDiskValidator(temporaryDirectory());
   const entries: Uint8Array[] = [];
   const refused: string[] = [];
-  let doPeersSupportCommands = false;
   const log: ChangeLog = {
     readState: async () => ({ newest: { at: entries.length } }),
     read: async function* (after) {
@@ -41,7 +40,7 @@ const site = () => {
       schema: deliverySchema,
     });
     const commands = deliveryCommands('lab', system.publicKey);
-    const options = { assertWriter: () => undefined, doPeersSupportCommands: () => doPeersSupportCommands };
+    const options = { assertWriter: () => undefined };
     const onRefused = (reason: string): void => void refused.push(reason);
     const tables = new ReplicatedTables({ localTables: own, log, version: 1, random, commands, onRefused, ...options });
     return { records: new DeliveryRecords(tables), tables };
@@ -53,10 +52,7 @@ const site = () => {
     const by = { adminProof: JSON.stringify(proof), admin: admin.publicKey, generation: 0 };
     return { clientId, publicKey, previousKey, challenge, signature, ...by };
   };
-  const enableCommands = (): void => {
-    doPeersSupportCommands = true;
-  };
-  return { entries, refused, sign, speak: enableCommands, system, validator };
+  return { entries, refused, sign, system, validator };
 };
 
 test('arbitrary SQL in the log changes nothing and creates no file', async () => {
@@ -75,7 +71,7 @@ test('arbitrary SQL in the log changes nothing and creates no file', async () =>
   expect([records.findClient('alice'), existsSync(elsewhere), refused.length]).toEqual([undefined, false, 2]);
 });
 
-test('a holder registered by an older version during a rolling upgrade is known to all validators', async () => {
+test('a holder registered by an entry with SQL is known to all validators', async () => {
   const { entries, refused, validator } = site();
   const { records, tables } = validator();
   // That version marks an approved key with a positive time, and stores no signature.
@@ -85,10 +81,9 @@ test('a holder registered by an older version during a rolling upgrade is known 
 });
 
 test("every validator requires an administrator's signature to replace a holder's key", async () => {
-  const { entries, refused, sign, speak: enableCommands, system, validator } = site();
+  const { entries, refused, sign, system, validator } = site();
   const [first, other] = [validator(), validator()];
   await createMissingTables(first.tables);
-  enableCommands();
   const put = (publicKey: Uint8Array, signed = sign('alice', publicKey)) =>
     first.tables.write(() => {
       first.records.putClient({ clientId: 'alice', publicKey, isApproved: true }, 5);
@@ -126,16 +121,11 @@ test("every validator requires an administrator's signature to replace a holder'
   ]);
 });
 
-test('entries stay readable by older versions until all validators support commands', async () => {
-  const { entries, speak: enableCommands, validator } = site();
+test('an entry holds named commands', async () => {
+  const { entries, validator } = site();
   const { records, tables } = validator();
   const register = (clientId: string) =>
     tables.write(() => records.putClient({ clientId, publicKey: key(2), isApproved: false }, 5));
-  await register('alice');
-  enableCommands();
   await register('bob');
-  expect(entries.map((bytes) => decode(bytes))).toEqual([
-    [1, [['REPLACE INTO client VALUES (?, ?, ?)', ['alice', key(2), -5]]]],
-    [2, [['client.put', ['bob', key(2), -5]]]],
-  ]);
+  expect(entries.map((bytes) => decode(bytes))).toEqual([[2, [['client.put', ['bob', key(2), -5]]]]]);
 });

@@ -46,7 +46,7 @@ const start = async () => {
     writeSnapshot: async () => undefined,
   };
   const commands = deliveryCommands('lab', own.system.publicKey);
-  const options = { assertWriter: () => undefined, doPeersSupportCommands: () => true };
+  const options = { assertWriter: () => undefined };
   const tables = new ReplicatedTables({ localTables: own.tables, log, version: 1, random, commands, ...options });
   const desk = await openServerContext(own.world, tables);
   const forget = async (): Promise<readonly string[]> => {

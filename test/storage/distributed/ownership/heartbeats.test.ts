@@ -1,8 +1,7 @@
 /** The assignment of shards to processes, in virtual time. */
 import { beforeEach, expect, test } from 'vitest';
-import { utf8 } from '../../../../protocol/bytes.ts';
 import type { NodeClock, VirtualClock } from '../../../../runtime/clock/virtualClock.ts';
-import { hashSlotCount, heartbeatSubject } from '../../../../storage/distributed/layout.ts';
+import { hashSlotCount } from '../../../../storage/distributed/layout.ts';
 import { Heartbeats } from '../../../../storage/distributed/ownership/heartbeats.ts';
 import type { MemoryBroker } from '../../../support/broker/broker.ts';
 import { memoryNetwork } from '../../../support/durable/memoryBroker.ts';
@@ -83,21 +82,11 @@ test('no shard has two owners while processes join, leave, pause and lose the se
   expect(holders()).toEqual(one);
 });
 
-test('a shard goes to a process that can read its records, unless an older release has the highest hash', async () => {
+test('a shard goes to a process that can read its records', async () => {
   const [old, updated] = [start('a', 1), start('b', 2)];
   await clock.advance(2_000);
-  const byHash = [...updated.held];
-  expect(byHash.length).toBeLessThan(hashSlotCount);
+  expect(updated.held.size).toBeLessThan(hashSlotCount);
   for (let number = 0; number < hashSlotCount; number++) updated.heartbeats.announceRequiredVersion(number, 2);
   await clock.advance(1_000);
   expect([old.held.size, updated.held.size]).toEqual([0, hashSlotCount]);
-  old.heartbeats.leave(true);
-  // Older releases do not announce their version.
-  const beat = (): void => {
-    old.broker.publish(heartbeatSubject(address), utf8('lives a 0'));
-    clock.after(500, beat);
-  };
-  beat();
-  await clock.advance(1_000);
-  expect([...updated.held].sort()).toEqual(byHash.sort());
 });
