@@ -3,6 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { defineActor, keyed, singleton } from '../../../index.ts';
 import { utf8 } from '../../../protocol/bytes.ts';
 import { restoreItems } from '../../../runtime/durable/admin/restoreRecords.ts';
+import { createSeededRandom } from '../../../runtime/world/random.ts';
 import type { StoredItem } from '../../../storage/actorStorage.ts';
 import { findUnmigrated, migrate } from '../../../storage/commitLog/migration.ts';
 import { LayoutRegistry } from '../../../storage/commitLog/registry.ts';
@@ -106,8 +107,32 @@ test.each([
   else server.faults.overwriteRaceMs = 1;
   const before = lastSeqsOf(server);
   const define = (name: string) => defineActor({ name, durable: { version: 1 }, machine: counter.machine });
-  await expect(start([singleton(define('single')), keyed(define('new')), keyed(counter)])).rejects.toThrow(message);
+  const children = [singleton(define('single')), keyed(define('new')), keyed(counter)];
+  await expect(start(children, { namespace: '' })).rejects.toThrow(message);
   expect(lastSeqsOf(server)).toEqual(before);
+});
+
+test('a singleton and its dead letters are restored on a cluster of nats-server 2.9', async () => {
+  const { clock, connect, server, settle, start } = createDeployment();
+  server.faults.overwriteRaceMs = 1;
+  const { system, stop } = await start([singleton(counter)]);
+  await settle(Promise.resolve(system.actor(counter).send({ type: 'add', by: 1 })));
+  await stop();
+  const { config, prefix } = lettersOf({ cluster: 'local', name: 'counter' });
+  server.create(config, false);
+  server.log(config.name).append({ subject: `${prefix}counter`, data: utf8('letter') });
+  const items: StoredItem[] = [];
+  const backUp = async (): Promise<void> => {
+    for await (const item of readSharedItems(connect(), 'local', clock)) items.push(item);
+  };
+  await settle(backUp());
+  async function* readBackup() {
+    yield* items;
+  }
+  server.streams.clear();
+  const target = { location: 'nats://memory', broker: connect(), clock, random: createSeededRandom(1) };
+  await settle(restoreItems(readBackup, { ...target, replaces: false }));
+  expect(textOf(server.log(config.name).last(`${prefix}counter`)?.data)).toBe('letter');
 });
 
 test("a singleton's dead letters move to keyed actors of the same name only if that name is chosen", async () => {
