@@ -1,6 +1,6 @@
 /**
  * Detects a membership that exists only in the cluster directory. Nodes fetch a change from each other, so at least one
- * of them must receive it from a command, unless they run from that directory.
+ * of them must receive it from a command, unless the whole cluster runs from that directory.
  */
 import { existsSync } from 'node:fs';
 import { isLoopback } from '../../bus/nats/servers.ts';
@@ -19,10 +19,14 @@ import type { PushResult } from './heldMembership.ts';
 /** Returns the arguments of the command that sends the directory's membership to the nodes. */
 export const pushCommandWords = (dir: string): string[] => ['membership', 'push', clusterPaths(dir).membership];
 
-/** Checks whether a validator runs from the cluster directory, so that it reads a change there when it starts. */
-export const runsFromDirectory = ({ config: { nats }, dir }: ClusterFiles, snapshot: Snapshot): boolean =>
-  (nats.servers ?? [nats.url]).every((url) => isLoopback(hostAndPort(url).host)) ||
-  validatorNamesOf(snapshot).some((name) => existsSync(nodePaths(clusterPaths(dir).node(name)).store));
+/** A cluster on loopback addresses has no nodes on other machines. */
+const isLocalCluster = ({ config: { nats } }: ClusterFiles): boolean =>
+  (nats.servers ?? [nats.url]).every((url) => isLoopback(hostAndPort(url).host));
+
+/** Checks whether a validator has run from the cluster directory. It may have been deployed elsewhere since. */
+export const runsFromDirectory = (files: ClusterFiles, snapshot: Snapshot): boolean =>
+  isLocalCluster(files) ||
+  validatorNamesOf(snapshot).some((name) => existsSync(nodePaths(clusterPaths(files.dir).node(name)).store));
 
 /**
  * Checks whether a change has no way to reach the validators. A node that is removed or gets new keys cannot pass the
@@ -41,7 +45,7 @@ export const isUndelivered = (
   return (
     remaining.some(({ role }) => role === 'validator') &&
     !remaining.some(({ name }) => confirmedNames.has(name)) &&
-    !runsFromDirectory(files, before)
+    !isLocalCluster(files)
   );
 };
 

@@ -95,8 +95,8 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
   return confirmAndApplyMembership(context, membership, {
     ...signed,
     drafts,
-    // After the loss of several validators, all are replaced before any of them can start.
-    mayBeUndelivered: role === 'validator' && !args.revoke,
+    // If the validators are lost, none is left to receive the change, and all are replaced before any can start.
+    mayBeUndelivered: role === 'validator' && args.acceptLoss && !args.revoke,
     followUp: plan && { admin: signed.admin, plan, newValidator: name, replacement, waits: args.wait },
     ...nextSteps(
       membership,

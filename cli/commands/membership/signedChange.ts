@@ -207,6 +207,8 @@ export const reportDelivery = (
   context.output.warn(
     `the change is saved in ${dir}, but is not in effect on nodes that are already deployed. When a validator is reachable, and before you start a new or replaced node, run: ${commandFor(context, dir, pushCommandWords(dir))}`,
   );
+  if (next.followUp?.replacement !== undefined && !next.mayBeUndelivered)
+    context.output.warn(`if all validators are lost, run: ${commandFor(context, dir, ['rebuild'])}`);
   return (isRevocation(before, after) && !next.mayBeUndelivered) || equalBytes(before.hash, after.hash)
     ? exitCodes.failure
     : pushExitCode(pushResults);

@@ -54,7 +54,12 @@ test.each<[string, number, Command]>([
     (context) => replaceNode(context, argumentsOf('replace', { node: 'validator-2', revoke: true })),
   ],
   ['replace of a device', 1, (context) => replaceNode(context, argumentsOf('replace', { node: 'device-1' }))],
-  ['replace of a validator', 0, (context) => replaceNode(context, argumentsOf('replace', { node: 'validator-2' }))],
+  ['replace of a validator', 1, (context) => replaceNode(context, argumentsOf('replace', { node: 'validator-2' }))],
+  [
+    'replace --accept-loss',
+    0,
+    (context) => replaceNode(context, argumentsOf('replace', { node: 'validator-2', acceptLoss: true })),
+  ],
   ['mat redeal --revoke', 1, (context) => redeal(context, argumentsOf('mat', { revoke: true }))],
   ['mat redeal', 0, (context) => redeal(context, argumentsOf('mat', {}))],
   ['membership add', 0, change({ action: 'add', operand: 'device-2', role: 'device' })],
@@ -73,9 +78,9 @@ test('a repeated revocation does not claim that the member is locked out', async
   await expect(runOffline(revoke)).rejects.toThrow(/may not have reached the validators.*membership push/);
 });
 
-test('a revocation succeeds if a stopped validator runs from the cluster directory', async () => {
+test('a revocation fails even if a validator has once run from the cluster directory', async () => {
   writeFileSync(nodePaths(clusterPaths(dir).node('validator-1')).store, '');
-  expect(await runOffline(revoke)).toMatchObject({ code: 0, messages: expect.not.stringContaining('push') });
+  expect(await runOffline(revoke)).toMatchObject({ code: 1, messages: expect.stringContaining('push') });
 });
 
 test('a change counts as delivered only if a remaining node confirms it', async () => {
