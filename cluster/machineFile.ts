@@ -1,5 +1,5 @@
 /** Loads the statecharts that a user's module exports. */
-import { detectUtf16, wrongEncodingMessage } from '../protocol/text.ts';
+import { isUtf16, wrongEncodingMessage } from '../protocol/textFile.ts';
 import type { AnyDefinition } from '../runtime/core/definition/define.ts';
 import { FileError, messageOf, systemCodeOf } from './errors.ts';
 import { readBytes, readText } from './files/read.ts';
@@ -81,7 +81,7 @@ export const explainImportError = (file: string, message: string, code: string):
  */
 export const checkModule = (file: string): void => {
   readText(file);
-  if (detectUtf16(readBytes(file)) !== undefined) throw new FileError(file, '', wrongEncodingMessage);
+  if (isUtf16(readBytes(file))) throw new FileError(file, '', wrongEncodingMessage);
 };
 
 /**

@@ -2,57 +2,9 @@
  * Normalises text that users save, email and paste. All external text passes through here first: files, standard input
  * and arguments.
  *
- * Legacy encodings such as Windows-1252 are rejected rather than guessed, because a wrong guess would go unnoticed.
  * Duplicate keys in typed or pasted JSON are rejected, because parsers silently keep the last value. In a file such as
  * `isochron.json`, a duplicate key only causes a warning and the last value is used, for compatibility.
  */
-import { fromUtf8 } from './bytes.ts';
-
-// ── Encodings (PowerShell and Notepad write UTF-16) ──
-
-/** Number of leading bytes needed to detect the encoding. */
-export const encodingSniffBytes = 8;
-
-const tab = 0x09;
-const lineFeed = 0x0a;
-const carriageReturn = 0x0d;
-const isAsciiText = (byte: number | undefined): boolean =>
-  byte !== undefined && ((byte >= 0x20 && byte < 0x7f) || byte === tab || byte === lineFeed || byte === carriageReturn);
-
-/** Checks whether the bytes start with ASCII characters in UTF-16, with the zero byte at offset `zeroOffset`. */
-const startsWithUtf16Ascii = (prefix: Uint8Array, zeroOffset: 0 | 1): boolean =>
-  prefix.length >= 2 &&
-  [0, 2, 4, 6].every(
-    (offset) =>
-      offset + 1 >= prefix.length ||
-      (prefix[offset + zeroOffset] === 0 && isAsciiText(prefix[offset + 1 - zeroOffset])),
-  );
-
-/** Detects UTF-16, with or without a byte order mark. Returns undefined for other encodings. */
-export const detectUtf16 = (prefix: Uint8Array): 'utf-16le' | 'utf-16be' | undefined => {
-  const [first, second] = prefix;
-  if ((first === 0xff && second === 0xfe) || startsWithUtf16Ascii(prefix, 1)) return 'utf-16le';
-  return (first === 0xfe && second === 0xff) || startsWithUtf16Ascii(prefix, 0) ? 'utf-16be' : undefined;
-};
-
-export const wrongEncodingMessage = 'expected UTF-8 text, found another encoding: save it again as UTF-8';
-
-/**
- * Decodes a whole file and strips the byte order mark.
- * @throws SyntaxError that says what was expected
- */
-export const decodeTextFile = (bytes: Uint8Array): string => {
-  const utf16 = detectUtf16(bytes);
-  let text: string;
-  try {
-    text = utf16 === undefined ? fromUtf8(bytes) : new TextDecoder(utf16, { fatal: true }).decode(bytes);
-  } catch (cause) {
-    throw new SyntaxError(wrongEncodingMessage, { cause });
-  }
-  if (text.includes('\0'))
-    throw new SyntaxError('expected text, found NUL bytes: the file is damaged or is not UTF-8 text');
-  return text.replace(/^\ufeff/, '');
-};
 
 /** Splits a text into lines. A line may end with LF, CRLF or CR, which spreadsheets on macOS still write. */
 export const splitLines = (text: string): readonly string[] => text.split(/\r\n?|\n/);

@@ -57,9 +57,10 @@ const unpublishedPattern = /^(bench|scripts|test)\//;
 
 /**
  * zod is compiled in because it consists of nearly a hundred modules, and nats.js because it works only with a single
- * copy of its core (docs/contributing/dependencies.md). All other packages stay external.
+ * copy of its core (docs/contributing/dependencies.md). Every start needs a small part of @scure/base and @exodus/bytes,
+ * and compiling them in drops the rest. All other packages stay external.
  */
-const bundledPackagePattern = /^(zod|nats|@nats-io|tweetnacl)($|\/)/;
+const bundledPackagePattern = /^(zod|nats|@nats-io|tweetnacl|@scure\/base|@exodus\/bytes)($|\/)/;
 const isPackage = (id) => !isAbsolute(id) && !/^(\.|builtin:)/.test(id) && !isBuiltin(id);
 
 /** These files are copied next to the chunks. Compiling them in would hide their `require` from other bundlers. */

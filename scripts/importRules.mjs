@@ -31,7 +31,7 @@ const natsClient = 'nats @nats-io/{jetstream,kv,obj}';
 
 /** What each folder may import besides its own files. A row for a subfolder replaces the row of its parent. */
 const folders = {
-  'protocol/': 'zod cbor-x libsodium-wrappers-sumo shamir-secret-sharing @noble/**',
+  'protocol/': 'zod cbor-x libsodium-wrappers-sumo shamir-secret-sharing @noble/** @scure/base',
   'timing/': 'protocol/',
   'hardware/': 'timing/ protocol/ node zod fft.js papaparse',
   'bus/': 'timing/ protocol/ node zod cbor-x nats',
@@ -61,6 +61,7 @@ const folders = {
 /** What single files may import in addition. */
 const files = {
   'protocol/commonJsBundle.ts': 'node:url',
+  'protocol/textFile.ts': '@exodus/bytes/encoding-lite.js',
   'protocol/crypto.ts': 'node:crypto',
   'protocol/delivery/curve.ts': 'node:{crypto,module}',
   'bus/nats/{certificateChain,clusterTrust,natsPrivate}.ts': 'node:crypto nats/**',

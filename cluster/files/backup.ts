@@ -12,6 +12,7 @@
  * passphrase, the file is the line `isochron-backup-1 <hex SHA-256 of the rest>` followed by the encrypted data. The
  * checksum distinguishes corruption from a wrong passphrase.
  */
+import { isUtf16 } from '../../protocol/textFile.ts';
 import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
@@ -272,9 +273,7 @@ export const openBackup = async (file: string, askPassphrase: () => Promise<stri
 
 const describeForeignFile = (bytes: Uint8Array): string | undefined => {
   if (bytes.length === 0) return 'an empty file';
-  const start = toHex(bytes.subarray(0, 3));
-  if (/^(fffe|feff)/.test(start)) return 'text that was converted to UTF-16';
-  return start === 'efbbbf' ? 'text with a byte-order mark' : undefined;
+  return isUtf16(bytes) ? 'text that was converted to UTF-16' : undefined;
 };
 
 const invalidBackupError = (file: string, found?: string): FileError =>

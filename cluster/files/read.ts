@@ -5,7 +5,8 @@ import { closeSync, existsSync, fstatSync, openSync, readSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { z } from 'zod';
 import { IsochronError } from '../../protocol/errors.ts';
-import { decodeTextFile, parseJson } from '../../protocol/text.ts';
+import { parseJson } from '../../protocol/text.ts';
+import { decodeTextFile } from '../../protocol/textFile.ts';
 import { FileError, messageOf, systemCodeOf } from '../errors.ts';
 
 /** The size limit for cluster files. The largest valid file, a membership of 1,000 members, is 0.8 MB. */

@@ -11,12 +11,12 @@
  */
 import { createReadStream } from 'node:fs';
 import { errorText } from '../../protocol/errors.ts';
-import { encodingSniffBytes } from '../../protocol/text.ts';
+import { byteOrderMarkBytesMax, createTextDecoder, isUtf16, wrongEncodingMessage } from '../../protocol/textFile.ts';
 import { type CsiFrame, type CsiSource, SourceError } from '../ports.ts';
 import { isArrayFile, openArrayFile } from '../saved/open.ts';
-import { binaryFormatHint, createTextConverter, describeUnsupportedFile, type TextConverter } from './firstBytes.ts';
+import { binaryFormatHint, describeUnsupportedFile, withUtf8Text } from './firstBytes.ts';
 import { atheros } from './formats/atheros.ts';
-import { esp32 } from './formats/esp32.ts';
+import { carriageReturn, esp32, lineFeed } from './formats/esp32.ts';
 import { feitcsi } from './formats/feitcsi.ts';
 import { intel5300 } from './formats/intel5300.ts';
 import { pcap, pcapng } from './formats/pcap.ts';
@@ -75,6 +75,8 @@ export const openCapture = async (
   throw unknownFormatError(name, readBuffer);
 };
 
+const rawSamplesHint = "For raw samples, add the type and rate: '…?type=ci16_le&rate=20e6'";
+
 /**
  * Builds the error for an unrecognised file. The message suggests that the file may hold raw IQ samples, which have no
  * header and cannot be detected.
@@ -84,13 +86,12 @@ const unknownFormatError = (name: string, { buffer, end }: ReadBuffer): SourceEr
   if (end === 0) return new SourceError('CAPTURE_EMPTY', `${name} is empty`, details);
   const reason =
     describeUnsupportedFile(buffer.subarray(0, end)) ??
-    `unknown capture format (supported: ${formatNames.join(', ')}). For raw samples, add the type and rate: '…?type=ci16_le&rate=20e6'`;
+    `unknown capture format (supported: ${formatNames.join(', ')}). Save a text log as UTF-8. ${rawSamplesHint}`;
   return new SourceError('CAPTURE_UNKNOWN_FORMAT', `${name}: ${reason}`, details);
 };
 
 /** Maximum number of bytes without a line break or a frame: 256 times the longest supported line. */
 const lineBytesMax = 4 * 2 ** 20;
-const lineFeed = 0x0a;
 
 class CaptureSource implements CsiSource {
   readonly format: CsiSource['format'];
@@ -136,7 +137,7 @@ class CaptureSource implements CsiSource {
    * @throws SourceError if the line exceeds the limit
    */
   #checkLineLength(chunk: Uint8Array, hasFrames: boolean): void {
-    this.#bytesSinceLineBreak = hasFrames || chunk.includes(lineFeed) ? 0 : this.#bytesSinceLineBreak + chunk.length;
+    this.#bytesSinceLineBreak = hasFrames || chunk.includes(lineFeed) || chunk.includes(carriageReturn) ? 0 : this.#bytesSinceLineBreak + chunk.length;
     if (this.#bytesSinceLineBreak <= lineBytesMax) return;
     const { bytes, name } = this.#chunks;
     const reason = `a line is too long: there is no line break in the 4 MB before byte ${bytes}. An ESP32 log has one line per packet`;
@@ -187,9 +188,9 @@ const detectFormatAtStart = (bytes: CaptureBytes): DetectedFormat | undefined =>
 };
 
 /** Whether a file that begins with these bytes is a capture, whatever its name. */
-export const isCapture = (firstBytes: Uint8Array): boolean => {
+export const isCapture = (firstBytes: Buffer): boolean => {
   const readBuffer = new ReadBuffer();
-  readBuffer.append(createTextConverter(firstBytes)?.(firstBytes) ?? firstBytes);
+  readBuffer.append(withUtf8Text(firstBytes));
   return detectFormatAtStart(readBuffer) !== undefined;
 };
 
@@ -241,7 +242,8 @@ class ChunkReader {
   readonly name: string;
   readonly #iterator: AsyncIterator<Uint8Array>;
   #remainingBytes: Uint8Array = new Uint8Array();
-  #convert: TextConverter | undefined;
+  /** Set only for UTF-16. Other input stays bytes, because it may be binary, or a log with noise from a serial line. */
+  #decoder: ReturnType<typeof createTextDecoder> | undefined;
   /** Bytes received so far, counted before any conversion. */
   bytes = 0;
 
@@ -250,13 +252,13 @@ class ChunkReader {
     this.#iterator = stream[Symbol.asyncIterator]();
   }
 
-  /** @throws SourceError if the stream fails */
+  /** @throws SourceError if the stream fails, or has invalid UTF-16 */
   async next(signal: AbortSignal): Promise<Uint8Array | undefined> {
     while (this.#remainingBytes.length === 0) {
       const result = await this.#read(signal);
       if (result === undefined) return undefined;
       this.#remainingBytes =
-        this.bytes === 0 ? await this.#detectEncoding(result, signal) : (this.#convert?.(result) ?? result);
+        this.bytes === 0 ? await this.#detectEncoding(result, signal) : this.#convert(result);
       this.bytes += result.length;
     }
     const chunk = this.#remainingBytes.subarray(0, chunkBytes);
@@ -265,19 +267,27 @@ class ChunkReader {
   }
 
   /**
-   * Detects the text encoding.
-   * @param firstChunk the first chunk, which may be too short for detection
+   * Reads the byte order mark, if there is one.
+   * @param firstChunk the first chunk, which may be shorter than the mark
    */
   async #detectEncoding(firstChunk: Uint8Array, signal: AbortSignal): Promise<Uint8Array> {
     let firstBytes = firstChunk;
-    while (firstBytes.length < encodingSniffBytes) {
+    while (firstBytes.length < byteOrderMarkBytesMax) {
       const nextChunk = await this.#read(signal);
       if (nextChunk === undefined) break;
       this.bytes += nextChunk.length;
       firstBytes = Buffer.concat([firstBytes, nextChunk]);
     }
-    this.#convert = createTextConverter(firstBytes);
-    return this.#convert?.(firstBytes) ?? firstBytes;
+    if (isUtf16(firstBytes)) this.#decoder = createTextDecoder(firstBytes);
+    return this.#convert(firstBytes);
+  }
+
+  #convert(chunk: Uint8Array): Uint8Array {
+    try {
+      return this.#decoder === undefined ? chunk : Buffer.from(this.#decoder.decode(chunk, { stream: true }));
+    } catch {
+      throw new SourceError('CAPTURE_UNKNOWN_FORMAT', `${this.name}: ${wrongEncodingMessage}. ${rawSamplesHint}`);
+    }
   }
 
   /** Reads the next chunk. The stream may stay silent indefinitely, so the signal can cancel the wait. */

@@ -1,51 +1,21 @@
-/**
- * Content sniffing: detects the text encoding of a file from its first bytes, or explains why it is not a readable
- * capture.
- */
+/** Content sniffing: explains from its first bytes why a file is not a readable capture. */
 
-import { detectUtf16 } from '../../protocol/text.ts';
+import { splitLines } from '../../protocol/text.ts';
+import { createTextDecoder, isUtf16 } from '../../protocol/textFile.ts';
 import { hasLittleEndianLength } from './formats/intel5300.ts';
 import { explainUnknownText } from './otherText.ts';
 
-// ── Text conversion to UTF-8 with LF. PowerShell and Notepad write UTF-16, and some terminals use a bare CR.
-
-/** Converts successive chunks of a text. */
-export type TextConverter = (chunk: Uint8Array) => Uint8Array;
-
-/**
- * Detects UTF-16. A byte order mark counts only if text follows it, because raw samples may begin with the same bytes
- * by chance.
- */
-const detectEncoding = (firstBytes: Uint8Array): ReturnType<typeof detectUtf16> => {
-  const [firstByte, secondByte] = firstBytes;
-  const hasByteOrderMark = (firstByte === 0xff && secondByte === 0xfe) || (firstByte === 0xfe && secondByte === 0xff);
-  return detectUtf16(hasByteOrderMark ? firstBytes.subarray(2) : firstBytes);
-};
-
-const lineFeed = 0x0a;
-const carriageReturn = 0x0d;
-const space = 0x20;
-const tab = 0x09;
-
-/**
- * Whether lines end with a bare CR. A CR at the end of the chunk is ignored, because its LF may be in the next chunk.
- */
-const hasBareCarriageReturns = (firstBytes: Uint8Array): boolean =>
-  !firstBytes.includes(lineFeed) &&
-  firstBytes.some((byte, index) => byte === carriageReturn && (firstBytes[index + 1] ?? 0) >= space) &&
-  firstBytes.every((byte) => byte >= tab);
-
-const withLineFeeds: TextConverter = (chunk) => chunk.map((byte) => (byte === carriageReturn ? lineFeed : byte));
-
-/**
- * Returns a converter, or `undefined` if the text needs none.
- * @param firstBytes the first chunk, at least `encodingSniffBytes` long unless the file is shorter
- */
-export const createTextConverter = (firstBytes: Uint8Array): TextConverter | undefined => {
-  const encoding = detectEncoding(firstBytes);
-  if (encoding === undefined) return hasBareCarriageReturns(firstBytes) ? withLineFeeds : undefined;
-  const decoder = new TextDecoder(encoding);
-  return (chunk) => Buffer.from(decoder.decode(chunk, { stream: true }));
+/** Converts UTF-16 text to UTF-8, which the readers parse. Any other content is returned unchanged. */
+export const withUtf8Text = (firstBytes: Buffer): Buffer => {
+  if (!isUtf16(firstBytes)) return firstBytes;
+  try {
+    const text = createTextDecoder(firstBytes).decode(firstBytes, { stream: true });
+    // Raw samples may begin with the bytes of a byte order mark by chance, but they have no words or numbers in ASCII.
+    return /[ -~]{4}/.test(text) ? Buffer.from(text) : firstBytes;
+  } catch {
+    // The content is not UTF-16 after all, so it is treated as binary data.
+    return firstBytes;
+  }
 };
 
 // ── Files that are not captures
@@ -122,6 +92,6 @@ export const describeUnsupportedFile = (firstBytes: Buffer): string | undefined 
     return 'it is an Intel 5300 log with little-endian record lengths: write each length in big-endian order, as log_to_file does';
   const reason = binaryFormatHint(firstBytes);
   if (reason !== undefined) return reason;
-  const text = Buffer.from(createTextConverter(firstBytes)?.(firstBytes) ?? firstBytes).toString('utf8');
+  const text = splitLines(withUtf8Text(firstBytes).toString('utf8')).join('\n');
   return isText(text) ? explainUnknownText(text) : undefined;
 };

@@ -4,7 +4,7 @@ import { readFile, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { errorText } from '../../protocol/errors.ts';
 import { createChannel } from '../channel.ts';
-import { createTextConverter, isTar } from '../csi/firstBytes.ts';
+import { isTar } from '../csi/firstBytes.ts';
 import type { HeaderStore } from '../csi/streamHeader.ts';
 import { openTransientChunks, streamKindOf } from '../device.ts';
 import { type SampleSource, type SourceClock, SourceError, type Tuning } from '../ports.ts';
@@ -61,15 +61,14 @@ const openRaw = (path: string, options: QueryOptions, { clock, trainingPattern }
   return new RecordedSource(async () => ({ file: path, recording }));
 };
 
-const readMetadataFile = async (path: string): Promise<string> => {
+const readMetadataFile = async (path: string): Promise<Uint8Array> => {
   try {
     const { size } = await stat(path);
     if (size > sigmfBytesMax)
       throw new SourceError('SIGMF_INVALID', `${path}: the metadata file is too large (${size} bytes)`, {
         limit: sigmfBytesMax,
       });
-    const bytes = await readFile(path);
-    return Buffer.from(createTextConverter(bytes)?.(bytes) ?? bytes).toString('utf8');
+    return await readFile(path);
   } catch (error) {
     if (error instanceof SourceError) throw error;
     throw new SourceError('NO_SUCH_SOURCE', `${path}: cannot read the recording metadata: ${errorText(error)}`, {

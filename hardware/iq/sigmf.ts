@@ -1,5 +1,6 @@
 /** Parses the SigMF metadata that is needed to read a recording's samples (SigMF 1.2.5, sigmf-schema.json). */
 
+import { decodeTextFile } from '../../protocol/textFile.ts';
 import { z } from 'zod';
 import { errorText } from '../../protocol/errors.ts';
 import { SourceError } from '../ports.ts';
@@ -98,7 +99,7 @@ const unwrapMetadata = (json: unknown, depth = 0): unknown => {
 const parseMetadata = (text: string): SigmfMetadata => {
   let json: unknown;
   try {
-    json = unwrapMetadata(JSON.parse(text.replace(/^\uFEFF/, '')));
+    json = unwrapMetadata(JSON.parse(text));
   } catch (error) {
     throw invalidSigmfError('json', errorText(error));
   }
@@ -177,11 +178,12 @@ export const parseSigmf = (text: string): ParsedSigmf => {
   };
 };
 
-/** Like `parseSigmf`, but errors name the file. @throws SourceError */
-export const parseSigmfFile = (path: string, text: string): ParsedSigmf => {
+/** Like `parseSigmf`, but decodes the file's bytes, and errors name the file. @throws SourceError */
+export const parseSigmfFile = (path: string, bytes: Uint8Array): ParsedSigmf => {
   try {
-    return parseSigmf(text);
-  } catch (error) {
+    return parseSigmf(decodeTextFile(bytes));
+  } catch (cause) {
+    const error = cause instanceof SyntaxError ? invalidSigmfError('json', cause.message) : cause;
     if (!(error instanceof SourceError)) throw error;
     throw new SourceError(error.code, `${path}: ${error.message}`, { ...error.details, file: path });
   }

@@ -85,7 +85,7 @@ const readArchiveMetadata = async (path: string, file: FileHandle): Promise<Reco
   }
   if (metadata.bytes > sigmfBytesMax)
     throw archiveError(path, `${metadata.name} is too large (${metadata.bytes} bytes)`);
-  const sigmf = parseSigmfFile(`${path} (${metadata.name})`, (await readAt(file, metadata)).toString('utf8'));
+  const sigmf = parseSigmfFile(`${path} (${metadata.name})`, await readAt(file, metadata));
   const { dataset } = sigmf;
   const dataFileName =
     dataset === undefined ? metadata.name.replace(/-meta$/, '-data') : metadata.name.replace(/[^/]*$/, dataset);

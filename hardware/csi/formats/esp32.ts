@@ -8,6 +8,7 @@
  * of CSI values in brackets. The *legacy field* is the part of that list measured on the legacy training field (L-LTF).
  */
 import { readMac } from '../../../protocol/bytes.ts';
+import { splitLines } from '../../../protocol/text.ts';
 import { type CsiFrame, csiFrame } from '../../ports.ts';
 import { areAmplitudes, explainAmplitudeTable } from '../otherText.ts';
 import {
@@ -55,7 +56,8 @@ export const listTruncatedReason = 'the list was shortened';
 export const amplitudesOnlyReason = 'amplitudes instead of channel values';
 
 const markerFirstByte = lineMarker.charCodeAt(0);
-const lineFeed = 0x0a;
+export const lineFeed = 0x0a;
+export const carriageReturn = 0x0d;
 const decimalPoint = 0x2e;
 const comma = 0x2c;
 const space = 0x20;
@@ -64,6 +66,15 @@ const digitZero = 0x30;
 const digitNine = 0x39;
 const openBracket = 0x5b;
 const closeBracket = 0x5d;
+
+/** Returns the offset after the next LF, CRLF or CR, or `undefined` if the line is still incomplete. */
+const findLineEnd = ({ buffer, end }: CaptureBytes, offset: number): number | undefined => {
+  const lineFeedOffset = buffer.indexOf(lineFeed, offset);
+  const hasLineFeed = lineFeedOffset >= 0 && lineFeedOffset < end;
+  const returnIndex = buffer.subarray(offset, hasLineFeed ? Math.max(offset, lineFeedOffset - 1) : end).indexOf(carriageReturn);
+  if (returnIndex >= 0) return offset + returnIndex + 1;
+  return hasLineFeed ? lineFeedOffset + 1 : undefined;
+};
 
 /** Parses the integer between two offsets, or returns `undefined`. */
 const parseInteger = (buffer: Buffer, from: number, to: number): number | undefined => {
@@ -235,10 +246,9 @@ class Esp32Reader implements CaptureRecordReader {
 
   read(bytes: CaptureBytes, offset: number): ParsedRecord {
     const { buffer, end, isAtEnd } = bytes;
-    const newline = buffer.indexOf(lineFeed, offset);
-    const hasLineEnd = newline >= 0 && newline < end;
-    if (!hasLineEnd && !isAtEnd && end - offset <= lineBytesMax) return incompleteRecord(end - offset + 1);
-    const lineEnd = hasLineEnd ? newline + 1 : end;
+    const nextLineOffset = findLineEnd(bytes, offset);
+    if (nextLineOffset === undefined && !isAtEnd && end - offset <= lineBytesMax) return incompleteRecord(end - offset + 1);
+    const lineEnd = nextLineOffset ?? end;
     // Fast path: nearly all lines are in the native format and end with the number list.
     if (
       this.isRecordStart(bytes, offset) &&
@@ -426,19 +436,21 @@ const isListByte = (byte: number): boolean =>
  * yet.
  */
 const lengthWithContinuation = (
-  { buffer, end, isAtEnd }: CaptureBytes,
+  bytes: CaptureBytes,
   offset: number,
   recordBytes: number,
 ): number | undefined => {
+  const { buffer, end, isAtEnd } = bytes;
   const line = buffer.subarray(offset, offset + recordBytes);
   const listOffset = line.lastIndexOf(openBracket);
-  if (listOffset < 0 || line.includes(closeBracket, listOffset) || line.at(-1) !== lineFeed) return recordBytes;
+  const hasLineEnd = line.at(-1) === lineFeed || line.at(-1) === carriageReturn;
+  if (listOffset < 0 || line.includes(closeBracket, listOffset) || !hasLineEnd) return recordBytes;
   let nextOffset = offset + recordBytes;
   while (nextOffset < end && nextOffset - offset < lineBytesMax && isListByte(buffer[nextOffset] ?? 0)) nextOffset++;
   if (nextOffset === end && !isAtEnd) return undefined;
   if (buffer[nextOffset] !== closeBracket) return recordBytes;
-  const lineEnd = buffer.indexOf(lineFeed, nextOffset);
-  if (lineEnd >= 0 && lineEnd < end) return lineEnd + 1 - offset;
+  const lineEnd = findLineEnd(bytes, nextOffset);
+  if (lineEnd !== undefined) return lineEnd - offset;
   return isAtEnd ? end - offset : undefined;
 };
 
@@ -454,7 +466,7 @@ export const esp32: CaptureFormat = {
   format: 'esp32',
   name: 'ESP32 (ESP32-CSI-Tool, esp-csi)',
   open({ buffer, end }, offset) {
-    const text = buffer.toString('latin1', offset, end);
+    const text = splitLines(buffer.toString('latin1', offset, end)).join('\n');
     const lines = text.slice(0, lineBytesMax).split('\n', headerSearchLinesMax);
     const [title = ''] = lines;
     const isHeader = (line: string): boolean => new ColumnFinder().readHeader(splitRow(line).cells);

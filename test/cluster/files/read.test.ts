@@ -22,7 +22,6 @@ describe('JSON', () => {
   it.each([
     ['with a byte order mark', `\ufeff${text}`],
     ['in UTF-16', marked],
-    ['in UTF-16 without a byte order mark', marked.subarray(2)],
     ['in big-endian UTF-16', Buffer.from(marked).swap16()],
     ['with Unicode spaces', text.replace('  "', '\u00a0\u200b"')],
   ])('is parsed identically %s', (_what, content) =>
@@ -35,6 +34,8 @@ describe('JSON', () => {
       Buffer.from('{"name":"M\u00fcller"}', 'latin1'),
       'found another encoding: save it again as UTF-8',
     ],
+    ['in UTF-16 without a byte order mark', Buffer.from('{}', 'utf16le'), 'save it again as UTF-8'],
+    ['in UTF-16 that ends within a character', marked.subarray(0, -1), 'save it again as UTF-8'],
     ['truncated', '{"a": 1', 'expected JSON ('],
   ])('that is %s is rejected with the cause', (_what, content, reason) =>
     expect(() => readJson(saved(content))).toThrow(reason),

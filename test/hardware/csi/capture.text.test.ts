@@ -34,7 +34,8 @@ const picked = order.map((name) => cells[names.indexOf(name)] ?? '');
 const saved: Readonly<Record<string, string | Buffer>> = {
   'PowerShell, in UTF-16': Buffer.from(`\uFEFF${text.replaceAll('\n', '\r\n')}`, 'utf16le'),
   'UTF-16 in the other byte order': Buffer.from(`\uFEFF${text}`, 'utf16le').swap16(),
-  'UTF-16 without a mark': Buffer.from(text, 'utf16le'),
+  'UTF-16 with lines that end with CR': Buffer.from(`\uFEFF${text.replaceAll('\n', '\r')}`, 'utf16le'),
+  'every kind of line end': `${header}\r${line}\r\n${line}\n`,
   'lines that end with CR': text.replaceAll('\n', '\r'),
   semicolons: text.replaceAll(',', ';'),
   tabs: text.replaceAll(',', '\t'),
@@ -93,6 +94,13 @@ describe('a re-saved ESP32 log', () => {
       expect([...frame.csi]).toEqual(expectedCsi({ receivers: 1, transmitters: 1, tones: 64 }));
       expect([...frame.tones.subarray(0, 2)]).toEqual([0, 1]);
     }
+  });
+
+  it.each([
+    ['UTF-16 without a mark', Buffer.from(text, 'utf16le')],
+    ['invalid UTF-16', Buffer.from(`\uFEFF${text}\uD800${text}`, 'utf16le')],
+  ])('is refused with the advice to save it as UTF-8: %s', async (_, content) => {
+    await expect(readAll(piecesOf(content, 700))).rejects.toThrow('as UTF-8');
   });
 
   it.each([

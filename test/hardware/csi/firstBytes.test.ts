@@ -20,3 +20,8 @@ test('a table of complex values is said to lack other columns only if it does', 
   );
   expect(describeUnsupportedFile(Buffer.from(`${values}\n`))).toContain('without the other columns');
 });
+
+test('samples that begin like a byte order mark are not taken for text', () => {
+  const tone = Int16Array.from({ length: 512 }, (_, i) => (i === 0 ? -257 : 5_000 + 1_000 * Math.sin(i)));
+  expect(describeUnsupportedFile(Buffer.from(tone.buffer))).toBeUndefined();
+});

@@ -150,6 +150,7 @@ it('a new file that becomes ignored before it is sent stays local, even if the r
 describe('an unreadable ignore file blocks syncing, because it may list secrets', () => {
   it.each([
     ['another encoding', (file: string) => writeFileSync(file, Buffer.from('geh\u00e4use.key', 'latin1'))],
+    ['UTF-16 without a byte order mark', (file: string) => writeFileSync(file, '*.key\r\n', 'utf16le')],
     ['a folder', (file: string) => mkdirSync(file)],
     ['an endless file', (file: string) => symlinkSync('/dev/zero', file)],
   ])('%s', (_what, make) => {
