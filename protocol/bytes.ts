@@ -3,118 +3,47 @@
  * form. The built-ins are unsuitable because browsers have no `Buffer`, and `atob` accepts whitespace and missing
  * padding.
  */
+import { base64, hex } from '@scure/base';
 import { IsochronError } from './errors.ts';
 
-/** Malformed hex, base64 or UTF-8. `details.field` is the field and `details.offset` is the first invalid character. */
+/** Malformed hex, base64 or UTF-8. `details.field` is the field. */
 export class BytesTextError extends IsochronError {
-  constructor(field: string, expected: string, offset: number) {
-    super('BYTES_TEXT_INVALID', 400, `${field}: expected ${expected}`, { details: { field, offset } });
+  constructor(field: string, expected: string) {
+    super('BYTES_TEXT_INVALID', 400, `${field}: expected ${expected}`, { details: { field } });
   }
 }
 
-const hexByByte: readonly string[] = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
-
 /** Encodes bytes as lower-case hex. */
-export const toHex = (bytes: Uint8Array): string => {
-  let text = '';
-  for (const byte of bytes) text += hexByByte[byte];
-  return text;
-};
+export const toHex = (bytes: Uint8Array): string => hex.encode(bytes);
 
 /** Returns an id of 96 random bits in hex, which is unique without coordination. */
 export const randomId = (random: { bytes(length: number): Uint8Array }): string => toHex(random.bytes(12));
-
-/** Returns the value of a character code in `0`–`9` (48–57) or `a`–`f` (97–102), and −1 for any other. */
-const hexDigitValue = (code: number): number => {
-  if (code >= 48 && code <= 57) return code - 48;
-  return code >= 97 && code <= 102 ? code - 87 : -1;
-};
 
 /**
  * Decodes lower-case hex. If `length` is given, the text must encode exactly that many bytes.
  * @throws BytesTextError
  */
 export const fromHex = (text: string, length = text.length >> 1, field = 'hex'): Uint8Array => {
-  const expected = `${length} bytes in lower-case hex`;
-  if (text.length !== 2 * length) throw new BytesTextError(field, expected, Math.min(text.length, 2 * length));
-  const bytes = new Uint8Array(length);
-  for (let i = 0; i < length; i++) {
-    const high = hexDigitValue(text.charCodeAt(2 * i));
-    const low = hexDigitValue(text.charCodeAt(2 * i + 1));
-    if (high < 0 || low < 0) throw new BytesTextError(field, expected, high < 0 ? 2 * i : 2 * i + 1);
-    bytes[i] = (high << 4) | low;
-  }
-  return bytes;
+  // The library would also accept upper case.
+  if (text.length !== 2 * length || /[^0-9a-f]/.test(text))
+    throw new BytesTextError(field, `${length} bytes in lower-case hex`);
+  return hex.decode(text);
 };
-
-const base64Alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/';
-const base64Values = new Int8Array(128).fill(-1);
-for (let i = 0; i < 64; i++) base64Values[base64Alphabet.charCodeAt(i)] = i;
-/** Returns a base64 character's 6-bit value, or −1 if the character is not in the alphabet. */
-const base64Value = (code: number): number => base64Values[code] ?? -1;
 
 /** Encodes bytes as padded base64. */
-export const toBase64 = (bytes: Uint8Array): string => {
-  let text = '';
-  for (let i = 0; i < bytes.length; i += 3) {
-    const remaining = bytes.length - i;
-    const word = ((bytes[i] ?? 0) << 16) | ((bytes[i + 1] ?? 0) << 8) | (bytes[i + 2] ?? 0);
-    text += base64Alphabet.charAt(word >> 18) + base64Alphabet.charAt((word >> 12) & 63);
-    text += remaining > 1 ? base64Alphabet.charAt((word >> 6) & 63) : '=';
-    text += remaining > 2 ? base64Alphabet.charAt(word & 63) : '=';
-  }
-  return text;
-};
-
-/**
- * Decodes groups of four characters and stops at the first invalid group.
- * @returns the number of characters consumed
- */
-const decodeBase64Groups = (text: string, digits: number, bytes: Uint8Array): number => {
-  const valueAt = (i: number): number => base64Value(text.charCodeAt(i));
-  let offset = 0;
-  for (let i = 0; i + 4 <= digits; i += 4) {
-    const word = (valueAt(i) << 18) | (valueAt(i + 1) << 12) | (valueAt(i + 2) << 6) | valueAt(i + 3);
-    if (word < 0) return i;
-    bytes[offset++] = word >> 16;
-    bytes[offset++] = word >> 8;
-    bytes[offset++] = word;
-  }
-  return digits - (digits % 4);
-};
-
-const countPadding = (base64: string): number => {
-  if (base64.endsWith('==')) return 2;
-  return base64.endsWith('=') ? 1 : 0;
-};
-
-const base64Description = 'base64 with padding and without spaces';
+export const toBase64 = (bytes: Uint8Array): string => base64.encode(bytes);
 
 /**
  * Decodes canonical base64: padded, without whitespace, and with all unused bits zero.
  * @throws BytesTextError
  */
 export const fromBase64 = (text: string, field = 'base64'): Uint8Array => {
-  if (text.length % 4 !== 0) throw new BytesTextError(field, base64Description, text.length);
-  const padding = countPadding(text);
-  const digits = text.length - padding;
-  const bytes = new Uint8Array((text.length / 4) * 3 - padding);
-  const decodedChars = decodeBase64Groups(text, digits, bytes);
-  let bits = 0;
-  let accumulator = 0;
-  let offset = (decodedChars / 4) * 3;
-  for (let i = decodedChars; i < digits; i++) {
-    const value = base64Value(text.charCodeAt(i));
-    if (value < 0) throw new BytesTextError(field, base64Description, i);
-    accumulator = ((accumulator << 6) | value) & 0xffff;
-    bits += 6;
-    if (bits >= 8) {
-      bits -= 8;
-      bytes[offset++] = (accumulator >> bits) & 0xff;
-    }
+  try {
+    return base64.decode(text);
+  } catch {
+    // The library's error is dropped, because it quotes the text, which may be a key.
+    throw new BytesTextError(field, 'base64 with padding and without spaces');
   }
-  if ((accumulator & ((1 << bits) - 1)) !== 0) throw new BytesTextError(field, base64Description, digits - 1);
-  return bytes;
 };
 
 const encoder = new TextEncoder();
@@ -139,7 +68,7 @@ export const fromUtf8 = (bytes: Uint8Array, field = 'text'): string => {
   try {
     return decoder.decode(bytes);
   } catch {
-    throw new BytesTextError(field, 'UTF-8', 0);
+    throw new BytesTextError(field, 'UTF-8');
   }
 };
 

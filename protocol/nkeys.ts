@@ -3,6 +3,7 @@
  * little-endian CRC-16/XMODEM (see `strkey.go` in nats-io/nkeys). @nats-io/nkeys is not used because it does not export
  * its codec, would add a third Ed25519 implementation and does not report why a key is invalid.
  */
+import { base32nopad } from '@scure/base';
 import { createSigner } from './crypto.ts';
 import type { Signer } from './cryptoTypes.ts';
 import { IsochronError } from './errors.ts';
@@ -16,7 +17,6 @@ export class NkeyError extends IsochronError {
 
 const keyBytes = 32;
 const crcBytes = 2;
-const alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567';
 /** A prefix's upper five bits become the first base32 character: 20 is `U`, and 18 is `S`. */
 const userPrefix = 20 << 3;
 const seedPrefix = 18 << 3;
@@ -40,39 +40,18 @@ const crc16 = (bytes: Uint8Array): number => {
 };
 
 /** Encodes unpadded base32 (RFC 4648 §6). */
-export const toBase32 = (bytes: Uint8Array): string => {
-  let text = '';
-  let accumulator = 0;
-  let bits = 0;
-  for (const byte of bytes) {
-    accumulator = ((accumulator << 8) | byte) & 0xfff;
-    bits += 8;
-    for (; bits >= 5; bits -= 5) text += alphabet.charAt((accumulator >> (bits - 5)) & 31);
-  }
-  return bits === 0 ? text : text + alphabet.charAt((accumulator << (5 - bits)) & 31);
-};
-
-const base32Table = Int8Array.from({ length: 128 }, (_, code) => alphabet.indexOf(String.fromCharCode(code)));
+export const toBase32 = (bytes: Uint8Array): string => base32nopad.encode(bytes);
 
 /**
  * Decodes base32. Returns undefined for an invalid character or non-zero unused bits, so each key has one text form.
  */
 export const fromBase32 = (text: string): Uint8Array | undefined => {
-  const bytes = new Uint8Array((text.length * 5) >> 3);
-  let accumulator = 0;
-  let bits = 0;
-  let offset = 0;
-  for (let i = 0; i < text.length; i++) {
-    const value = base32Table[text.charCodeAt(i)] ?? -1;
-    if (value < 0) return undefined;
-    accumulator = ((accumulator << 5) | value) & 0xfff;
-    bits += 5;
-    if (bits >= 8) {
-      bits -= 8;
-      bytes[offset++] = (accumulator >> bits) & 0xff;
-    }
+  try {
+    return base32nopad.decode(text);
+  } catch {
+    // The caller reports what it expected.
+    return undefined;
   }
-  return (accumulator & ((1 << bits) - 1)) === 0 ? bytes : undefined;
 };
 
 const encode = (prefix: readonly number[], key: Uint8Array): string => {

@@ -48,7 +48,7 @@ export const parseFeatureBits = (count: number, base64: string): FeatureBits => 
   const paddingBits = 8 * packed.length - count;
   const hasValidPadding =
     paddingBits >= 0 && paddingBits < 8 && ((packed.at(-1) ?? 0) & ((1 << paddingBits) - 1)) === 0;
-  if (!hasValidPadding) throw new BytesTextError('features.bits', `${count} bits, padded with zeros to whole bytes`, 0);
+  if (!hasValidPadding) throw new BytesTextError('features.bits', `${count} bits, padded with zeros to whole bytes`);
   return { count, packed };
 };
 

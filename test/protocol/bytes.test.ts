@@ -26,18 +26,9 @@ describe('hex and base64', () => {
     );
   });
 
-  it('reject every non-canonical form with the field and offset', () => {
-    for (const [text, offset] of [
-      ['0G', 1],
-      ['AB', 0],
-      ['0', 0],
-      ['0x', 1],
-      ['é0', 0],
-    ] as const) {
-      expect(() => fromHex(text, undefined, 'key')).toThrow(
-        expect.objectContaining({ details: { field: 'key', offset } }),
-      );
-    }
+  it('reject every non-canonical form with the field', () => {
+    for (const text of ['0G', 'AB', '0', '0x', 'é0'])
+      expect(() => fromHex(text, undefined, 'key')).toThrow(expect.objectContaining({ details: { field: 'key' } }));
     expect(() => fromHex('0011', 1)).toThrow(BytesTextError);
     for (const text of [
       'A',
