@@ -12,7 +12,6 @@ import type { RandomBytes } from '../identity/identity.ts';
 import { padBase64, splitLines, unwrapPastedText } from '../text.ts';
 import { emitWarningOnce } from '../warnings.ts';
 import { type Share, ShareError, secretBytesMax, sharesMax, sharesMin } from './limits.ts';
-import { decodeMailParts } from './mail.ts';
 import { combineResharedShares, isResharedVersion, readResharedShare } from './reshare.ts';
 import { fromWords, toWords } from './words.ts';
 
@@ -159,7 +158,7 @@ export const shareToText = (share: Share): string =>
 
 /**
  * Parses the output of `shareToText` or `shareToWords`. The share may be wrapped, quoted or surrounded by other text,
- * as in an email or a saved `.eml` file. If the text contains several shares, it returns the first and emits a warning.
+ * as in an email. If the text contains several shares, it returns the first and emits a warning.
  * @throws ShareError
  */
 export const shareFromText = (text: string): Share =>
@@ -184,13 +183,10 @@ export const isIntact = (parsed: ParsedShare | undefined): parsed is Share =>
 
 /** Parses every share in a text. A share that appears repeatedly, as in a quoted reply, is returned once. */
 export const sharesFromText = (text: string): readonly [ParsedShare, ...ParsedShare[]] => {
-  const mailParts = decodeMailParts(text).filter((part) => sharePrefixPattern.test(part));
-  const prefixedShares = parsePrefixedShares(mailParts.length === 0 ? [text] : mailParts);
-  // Also search the raw email, because parts without a transfer encoding were not returned above.
-  const rawTextShares = mailParts.length === 0 ? [] : parsePrefixedShares([text]).filter(isIntact);
+  const prefixedShares = parsePrefixedShares(text);
   const distinctShares = new Map<unknown, ParsedShare>();
   const mnemonicShares = parseMnemonicShares(splitLines(text).join('\n'), prefixedShares.length > 0);
-  for (const parsed of [...prefixedShares, ...rawTextShares, ...mnemonicShares]) {
+  for (const parsed of [...prefixedShares, ...mnemonicShares]) {
     const key = isIntact(parsed) ? shareSummary(parsed) : parsed;
     if (!distinctShares.has(key)) distinctShares.set(key, parsed);
   }
@@ -216,10 +212,9 @@ const catchShareError = <T>(parse: () => T): T | ShareError => {
 /** This many leading characters identify a share, because they include its index and random bytes. */
 const uniquePrefixLength = 24;
 
-const parsePrefixedShares = (texts: readonly string[]): readonly ParsedShare[] => {
-  const mentionedBackupIds = texts.flatMap(findBackupIds);
-  const sections = texts
-    .flatMap((text) => text.split(sharePrefixPattern).slice(1))
+const parsePrefixedShares = (text: string): readonly ParsedShare[] => {
+  const mentionedBackupIds = findBackupIds(text);
+  const sections = text.split(sharePrefixPattern).slice(1)
     .map((section) => ({
       start: unwrapPastedText(section).slice(0, uniquePrefixLength),
       parsed: catchShareError(() => shareFromLines(section, mentionedBackupIds)),

@@ -89,21 +89,6 @@ test('a share survives line wrapping, quoting and a signature in an email', { ta
   await expect(act('check', [save('long', 'a '.repeat(1_000_000))])).rejects.toThrow('expected at most');
 });
 
-test('a share is read from a saved email in any transfer encoding', async () => {
-  const { act, save, shares } = await holders();
-  const line = shareToText(shares[0]!);
-  const body = `Dear Alice =E2=80=93 here it is:\r\n${line.replaceAll('=', '=3D').replace(/.{70}/g, '$&=\r\n')}\r\n-- \r\nBob\r\n`;
-  const attached = btoa(`${line}\n`).replace(/.{76}/g, '$&\r\n');
-  const head = (encoding: string) =>
-    `Content-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: ${encoding}\r\n\r\n`;
-  const mail = `From: bob@example.com\r\nContent-Type: multipart/mixed; boundary="b1"\r\n\r\n--b1\r\n`;
-  for (const text of [
-    `From: bob@example.com\r\n${head('quoted-printable')}${body}`,
-    `${mail}${head('7bit')}See below\r\n--b1\r\n${head('BASE64')}${attached}\r\n--b1--\r\n`,
-  ])
-    expect(await act('check', [save('mail.eml', text)])).toContain(`share 1 of 3 for backup ${shares[0]!.backupId}`);
-});
-
 test('a printed share can be recovered from its QR code and from its words', { tags: 'slow' }, async () => {
   const secret = random.bytes(32);
   const { act, combine, dir, names, save, shares } = await holders(secret);
