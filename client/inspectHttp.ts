@@ -1,4 +1,5 @@
 /** The inspector's HTTP transport, with one implementation for Node.js and one for browsers. */
+import { createParser } from 'eventsource-parser';
 import { isOwnSocket, isOwnSocketInTables, socketTablePaths } from '../runtime/inspect/socketUsers.ts';
 
 interface HttpTransport {
@@ -29,15 +30,9 @@ interface ExitReporter {
   finalReports(code?: number, error?: unknown): readonly string[];
 }
 
-/** Returns a chunk handler that calls `onData` for each complete `data:` line. */
-const createSseParser = (onData: (data: string) => void): ((chunk: string) => void) => {
-  let partialLine = '';
-  return (chunk) => {
-    const lines = (partialLine + chunk).split('\n');
-    partialLine = lines.pop() ?? '';
-    for (const line of lines) if (line.startsWith('data: ')) onData(line.slice('data: '.length));
-  };
-};
+/** Returns a chunk handler that calls `onData` for each complete event. */
+const createSseParser = (onData: (data: string) => void): ((chunk: string) => void) =>
+  createParser({ onEvent: ({ data }) => onData(data) }).feed;
 
 /** Timeout for sending the final report on exit. */
 const finalReportTimeoutMs = 2_000;

@@ -33,7 +33,7 @@ const natsClient = 'nats @nats-io/{jetstream,kv,obj}';
 const folders = {
   'protocol/': 'zod cbor-x libsodium-wrappers-sumo shamir-secret-sharing @noble/** @scure/base',
   'timing/': 'protocol/',
-  'hardware/': 'timing/ protocol/ node zod fft.js papaparse',
+  'hardware/': 'timing/ protocol/ node zod fflate fft.js papaparse',
   'bus/': 'timing/ protocol/ node zod cbor-x nats',
   'storage/': `bus/ timing/ protocol/ node zod cbor-x libsql ${natsClient}`,
   'runtime/': 'storage/ bus/ timing/ protocol/ node zod cbor-x xstate croner pino prom-client @opentelemetry/api',
@@ -54,7 +54,7 @@ const folders = {
     cluster/membership/{departure,heldMembership,nextStep,placement}.ts
     bus/ -bus/{nats/transport,nats/natsPrivate,udp}.ts timing/ protocol/`,
   'cli/': `visualizer/chart/ replication/index.ts ./replication/{conflicts,replicate}.ts client/ cluster/ simulation/
-    actors/ machines/ hardware/ ${library} node zod cbor-x commander diff qr @bomb.sh/tab`,
+    actors/ machines/ hardware/ ${library} node zod cbor-x commander diff fast-png qr @bomb.sh/tab`,
   'cli/replication/': `replication/ client/ cluster/ ${library} node zod`,
 };
 
@@ -66,6 +66,7 @@ const files = {
   'protocol/delivery/curve.ts': 'node:{crypto,module}',
   'bus/nats/{certificateChain,clusterTrust,natsPrivate}.ts': 'node:crypto nats/**',
   'cluster/files/servers/certificates.ts': 'node:crypto',
+  'client/inspectHttp.ts': 'eventsource-parser',
   'cluster/webUi/bridge.ts': 'ws',
   'cluster/delivery/grpc.ts': 'node:crypto @grpc/**',
   'client/delivery/httpTransports.ts': 'node:crypto @grpc/**',

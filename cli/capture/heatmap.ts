@@ -1,5 +1,5 @@
 /** Renders a heatmap as a PNG for embedding in an SVG, because thousands of SVG rectangles would be slow to display. */
-import { crc32, deflateSync } from 'node:zlib';
+import { encode } from 'fast-png';
 
 export type RgbColour = readonly [red: number, green: number, blue: number];
 
@@ -36,21 +36,9 @@ export const phaseColours = interpolatePalette([
   [60, 30, 80],
 ]);
 
-const pngSignature = Buffer.from('89504e470d0a1a0a', 'hex');
-
-/** Encodes a PNG chunk: its length, name, content and checksum. */
-const pngChunk = (name: string, content: Buffer): Buffer => {
-  // The length, the name and the checksum take four bytes each.
-  const bytes = Buffer.alloc(12 + content.length);
-  bytes.writeUInt32BE(content.length, 0);
-  bytes.write(name, 4, 'latin1');
-  content.copy(bytes, 8);
-  bytes.writeUInt32BE(crc32(bytes.subarray(4, 8 + content.length)), 8 + content.length);
-  return bytes;
-};
-
-/** The palette index for missing values, which are drawn as transparent pixels. */
-const transparentIndex = 255;
+/** The colour of missing values. It has index 0, because fast-png writes transparency correctly only for leading colours. */
+const transparentColour = [0, 0, 0, 0];
+const opaque = 255;
 
 /**
  * Renders values between 0 and 1 as a PNG data URL, with row 0 at the top. NaN is transparent.
@@ -62,29 +50,14 @@ export const renderHeatmap = (
   colours: readonly RgbColour[],
   valueAt: (column: number, row: number) => number,
 ): string => {
-  // Each PNG row starts with a filter byte, which stays 0 (no filter).
-  const pixels = Buffer.alloc((width + 1) * height);
+  const pixels = new Uint8Array(width * height);
   for (let row = 0; row < height; row++)
     for (let column = 0; column < width; column++) {
       const value = valueAt(column, row);
-      const colour = Number.isNaN(value)
-        ? transparentIndex
-        : Math.round(Math.min(1, Math.max(0, value)) * (transparentIndex - 1));
-      pixels[row * (width + 1) + column + 1] = colour;
+      if (!Number.isNaN(value))
+        pixels[row * width + column] = 1 + Math.round(Math.min(1, Math.max(0, value)) * (colours.length - 1));
     }
-  // The IHDR chunk holds the width, the height and five one-byte settings.
-  const header = Buffer.alloc(13);
-  header.writeUInt32BE(width, 0);
-  header.writeUInt32BE(height, 4);
-  // 8 bits per pixel, indexed colour, the standard compression and filter methods, and no interlacing.
-  header.set([8, 3, 0, 0, 0], 8);
-  const png = Buffer.concat([
-    pngSignature,
-    pngChunk('IHDR', header),
-    pngChunk('PLTE', Buffer.from([...colours.flat(), 0, 0, 0])),
-    pngChunk('tRNS', Buffer.from([...colours.map(() => 255), 0])),
-    pngChunk('IDAT', deflateSync(pixels)),
-    pngChunk('IEND', Buffer.alloc(0)),
-  ]);
-  return `data:image/png;base64,${png.toString('base64')}`;
+  const palette = [transparentColour, ...colours.map((colour) => [...colour, opaque])];
+  const png = encode({ width, height, data: pixels, channels: 1, palette });
+  return `data:image/png;base64,${Buffer.from(png).toString('base64')}`;
 };

@@ -3,7 +3,7 @@
  * doc/neps/nep-0001-npy-format.rst.
  */
 import { endianness } from 'node:os';
-import { crc32, inflateRawSync } from 'node:zlib';
+import { type UnzipFileInfo, unzipSync, Zip, ZipPassThrough } from 'fflate';
 import { SourceError } from '../ports.ts';
 import {
   type ArrayToWrite,
@@ -58,111 +58,49 @@ function* encodeNpy(array: ArrayToWrite): Generator<Buffer> {
     yield encodePart(array.part(from, Math.min(rows, from + rowsPerBatch)), width);
 }
 
-/**
- * ZIP flags for UTF-8 names and a trailing data descriptor. The lengths and checksum are not known until the content
- * has been written.
- */
-const zipFlags = 0x808;
-const zipVersion = 20;
-/** A fixed date, 1 January 1980, which makes the output reproducible. */
-const zipDate = 0x21;
-
-const packLittleEndian = (...fields: readonly (readonly [value: number, bytes: 2 | 4])[]): Buffer => {
-  const bytes = Buffer.alloc(fields.reduce((sum, [, size]) => sum + size, 0));
-  let offset = 0;
-  for (const [value, size] of fields) offset = bytes.writeUIntLE(value, offset, size);
-  return bytes;
-};
+/** A fixed date, which makes the output reproducible. ZIP stores local time, from 1980 on. */
+const zipDate = new Date(1980, 0, 1);
 
 /** Yields the bytes of an uncompressed `.npz`, which NumPy can read at disk speed. */
-export function* encodeNpz(arrays: readonly ArrayToWrite[]): Generator<Buffer> {
-  const directory: Buffer[] = [];
-  let offset = 0;
+export function* encodeNpz(arrays: readonly ArrayToWrite[]): Generator<Uint8Array> {
+  const output: Uint8Array[] = [];
+  const zip = new Zip((error, chunk) => {
+    if (error !== null) throw error;
+    output.push(chunk);
+  });
   for (const array of arrays) {
-    const name = Buffer.from(`${array.name}.npy`);
-    const start = offset;
-    const commonFields = [
-      [zipVersion, 2],
-      [zipFlags, 2],
-      [0, 2],
-      [0, 2],
-      [zipDate, 2],
-    ] as const;
-    const header = Buffer.concat([
-      packLittleEndian([0x04034b50, 4], ...commonFields, [0, 4], [0, 4], [0, 4], [name.length, 2], [0, 2]),
-      name,
-    ]);
-    yield header;
-    let checksum = 0;
-    let length = 0;
+    const member = new ZipPassThrough(`${array.name}.npy`);
+    member.mtime = zipDate;
+    zip.add(member);
     for (const chunk of encodeNpy(array)) {
-      checksum = crc32(chunk, checksum);
-      length += chunk.length;
-      yield chunk;
+      member.push(chunk);
+      yield* output.splice(0);
     }
-    const sizes = [
-      [checksum, 4],
-      [length, 4],
-      [length, 4],
-    ] as const;
-    yield packLittleEndian([0x08074b50, 4], ...sizes);
-    offset += header.length + length + 16;
-    const directoryFields = [
-      [name.length, 2],
-      [0, 2],
-      [0, 2],
-      [0, 2],
-      [0, 2],
-      [0, 4],
-      [start, 4],
-    ] as const;
-    directory.push(
-      packLittleEndian([0x02014b50, 4], [zipVersion, 2], ...commonFields, ...sizes, ...directoryFields),
-      name,
-    );
+    member.push(new Uint8Array(), /* final */ true);
   }
-  const centralDirectory = Buffer.concat(directory);
-  yield centralDirectory;
-  const count = arrays.length;
-  yield packLittleEndian(
-    [0x06054b50, 4],
-    [0, 2],
-    [0, 2],
-    [count, 2],
-    [count, 2],
-    [centralDirectory.length, 4],
-    [offset, 4],
-    [0, 2],
-  );
+  zip.end();
+  yield* output;
 }
 
 // ── Read ────────────────────────────────────────────────────────────────────
 
 const damagedFileError = (message: string): SourceError => new SourceError('ARRAYS_UNREADABLE', message);
 
-/** Returns the members of a ZIP file, using its central directory. */
-const readZipEntries = (zip: Buffer): ReadonlyMap<string, Buffer> => {
-  const end = zip.lastIndexOf(Buffer.from('504b0506', 'hex'));
-  if (end < 0 || end + 22 > zip.length) throw damagedFileError('the file is truncated; copy it again');
-  const members = new Map<string, Buffer>();
-  let offset = zip.readUInt32LE(end + 16);
-  for (let remainingEntries = zip.readUInt16LE(end + 10); remainingEntries > 0; remainingEntries--) {
-    if (offset + 46 > zip.length || zip.readUInt32LE(offset) !== 0x02014b50)
-      throw damagedFileError('its ZIP directory is damaged: copy it again');
-    const method = zip.readUInt16LE(offset + 10);
-    const compressedBytes = zip.readUInt32LE(offset + 20);
-    const start = zip.readUInt32LE(offset + 42);
-    const nameEnd = offset + 46 + zip.readUInt16LE(offset + 28);
-    if (start + 30 > zip.length) throw damagedFileError('its ZIP directory is damaged: copy it again');
-    const from = start + 30 + zip.readUInt16LE(start + 26) + zip.readUInt16LE(start + 28);
-    const content = zip.subarray(from, from + compressedBytes);
-    members.set(
-      zip.toString('utf8', offset + 46, nameEnd),
-      method === 8 ? inflateRawSync(content, { maxOutputLength: arrayBytesMax }) : content,
-    );
-    offset = nameEnd + zip.readUInt16LE(offset + 30) + zip.readUInt16LE(offset + 32);
+/** Rejects a member that would grow beyond the limit. fflate never inflates more than the declared size. */
+const checkMemberSize = ({ name, size, originalSize }: UnzipFileInfo): boolean => {
+  if (originalSize <= Math.max(size, arrayBytesMax)) return true;
+  throw damagedFileError(`${name}: the array is too large (${originalSize} bytes): save it in parts`);
+};
+
+const readZipEntries = (zip: Buffer): readonly (readonly [string, Buffer])[] => {
+  try {
+    return Object.entries(unzipSync(zip, { filter: checkMemberSize })).map(([name, bytes]) => [
+      name,
+      Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length),
+    ]);
+  } catch (error) {
+    throw error instanceof SourceError ? error : damagedFileError('the file is truncated or damaged: copy it again');
   }
-  return members;
 };
 
 const readersByDtype: Readonly<Record<string, (bytes: Buffer, offset: number) => number>> = {

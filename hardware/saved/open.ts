@@ -2,7 +2,6 @@
 import { readFile, stat } from 'node:fs/promises';
 import { type CaptureCounts, type CsiFrame, type CsiSource, SourceError } from '../ports.ts';
 import { readMatlab } from './matlab.ts';
-import { readNumpy } from './numpy.ts';
 import { extractFrames, type SavedFrames } from './savedFrames.ts';
 
 /** The largest file that Node.js can read at once. */
@@ -48,6 +47,8 @@ export const openArrayFile = async (path: string): Promise<CsiSource> => {
       `${path}: the file is too large (${size} bytes): save it in parts of up to 2 GB`,
     );
   const file = await readFile(path);
+  // The ZIP library is loaded only when it is needed.
+  const { readNumpy } = await import('./numpy.ts');
   try {
     return new ArrayFileSource(extractFrames(isMatlab(file) ? readMatlab(file) : readNumpy(file)), size);
   } catch (error) {
