@@ -70,6 +70,7 @@ const files = {
   'cluster/webUi/bridge.ts': 'ws',
   'cluster/delivery/grpc.ts': 'node:crypto @grpc/**',
   'client/delivery/httpTransports.ts': 'node:crypto @grpc/**',
+  'replication/disk/ignore.ts': 'ignore',
   'replication/server/lanTransfer.ts': 'node:{net,os,tls}',
 };
 

@@ -6,12 +6,12 @@
  */
 
 import { join } from 'node:path';
+import ignore from 'ignore';
 import { FileError, systemCodeOf } from '../../cluster/errors.ts';
 import { readText } from '../../cluster/files/read.ts';
 import { splitLines, stripInvisibleCharacters } from '../../protocol/text.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { ignoreFile, parentOf, privateDirName, serverFolder } from '../messages/paths.ts';
-import { matchesPattern, type Pattern, parsePattern, toByteString } from './glob.ts';
+import { ignoreFile, privateDirName, serverFolder } from '../messages/paths.ts';
 import { isSelected, readSelection, type Selection, selectionFile } from './selectionFile.ts';
 
 export const localIgnoreFile = `${privateDirName}/ignore`;
@@ -66,7 +66,38 @@ const correctPatternTypos = (text: string): string => {
   return windowsSeparatorPattern.test(unquoted) ? unquoted.replaceAll('\\', '/') : unquoted;
 };
 
-const parseLine = (line: string): readonly Pattern[] => {
+/** Maps each UTF-8 byte to one character, because git matches bytes: `?` matches half of an `é`. */
+const toByteString = (text: string): string => (/^[\0-\x7f]*$/.test(text) ? text : Buffer.from(text).toString('latin1'));
+
+/** Matches an escaped character, or a bracket expression such as `[!a-z[:digit:]]` with its `]`, if there is one. */
+const escapeOrBracketPattern = /\\.|\[[!^]?\]?((?:\[:[^\]]*:\]|\\.|[^\]])*)(\]?)/gs;
+const unknownClassPattern = /\[:(?!(?:alnum|alpha|blank|cntrl|digit|graph|lower|print|punct|space|upper|xdigit):)[^\]]*:\]/;
+
+/**
+ * Finds the mistakes that git and the `ignore` package accept silently, although the file that was meant is then synced.
+ * @throws SyntaxError if the pattern can never match
+ */
+const checkPattern = (pattern: string): void => {
+  if (/^!?\/{0,2}$/.test(pattern)) throw new SyntaxError('the pattern is empty');
+  for (const [, members, end] of pattern.matchAll(escapeOrBracketPattern)) {
+    const [unknownClass] = unknownClassPattern.exec(members ?? '') ?? [];
+    if (unknownClass !== undefined) throw new SyntaxError(`${unknownClass} is not a character class`);
+    if (end === '') throw new SyntaxError('it has an unclosed [');
+  }
+  if (/\\\/?$/.test(pattern.replaceAll('\\\\', ''))) throw new SyntaxError('it ends with a lone \\');
+};
+
+// Git before 2.52, which most users have, lets the stars in `logs**/key` match across directories. The `ignore` package
+// needs `logs*/**/key` for that, and would otherwise let `logs/old/key` be synced.
+const attachedGlobstarPattern = /^([^*?[\\]*[^*?[\\/])\*{2,}(?=\/.)/s;
+
+const toLibraryPattern = (pattern: string): string => {
+  checkPattern(pattern);
+  const [, negation = '', body = ''] = /^(!?)(.*)/s.exec(pattern) ?? [];
+  return toByteString(negation + body.replace(attachedGlobstarPattern, '$1*/**').normalize('NFC'));
+};
+
+const parseLine = (line: string): readonly string[] => {
   if (line.startsWith('#')) return [];
   if (line.length > lineLengthMax) throw new SyntaxError(`the line is longer than ${lineLengthMax} characters`);
   const text = trimmedLinePattern.exec(line)?.[0] ?? '';
@@ -77,33 +108,22 @@ const parseLine = (line: string): readonly Pattern[] => {
   const variants = wasCorrected ? [correctedText, ...verbatimPatterns] : [text];
   return variants
     .filter((variant) => variant !== '')
-    .map((variant) => parsePattern(toByteString(variant.normalize('NFC'))));
+    .map(toLibraryPattern);
 };
 
-const parsedBuiltIns = builtInPatterns.map(parsePattern);
-/** Maximum number of cached results for directories. */
-const cachedFoldersMax = 10_000;
+/** The `ignore` package caches the result for every path, so its matcher is replaced after this many lookups. */
+const cachedPathsMax = 10_000;
+const matcherOptions = { ignoreCase: false, allowRelativePaths: true };
 
 /** Builds a matcher. The last matching pattern wins, and everything in an ignored directory is ignored too. */
-const createIgnoreMatcher = (patterns: readonly Pattern[]): IgnoreMatcher => {
-  const cache = new Map<string, boolean>();
-  const reversedPatterns = patterns.toReversed();
-  const isFolderIgnored = (path: string): boolean => {
-    const result = cache.get(path) ?? isIgnored(path, true);
-    if (cache.size >= cachedFoldersMax) cache.clear();
-    cache.set(path, result);
-    return result;
+const createIgnoreMatcher = (patterns: readonly string[]): IgnoreMatcher => {
+  const rules = ignore(matcherOptions).add([...patterns, ...builtInPatterns]);
+  let matcher = rules;
+  let lookupCount = 0;
+  return (path, isFolder) => {
+    if (lookupCount++ % cachedPathsMax === 0) matcher = ignore(matcherOptions).add(rules);
+    return matcher.ignores(toByteString(isFolder ? `${path}/` : path));
   };
-  const isIgnored: IgnoreMatcher = (path, isFolder) => {
-    const parent = parentOf(path);
-    if (parent !== '' && isFolderIgnored(parent)) return true;
-    const bytes = toByteString(path);
-    const name = bytes.slice(bytes.lastIndexOf('/') + 1);
-    const isMatch = (pattern: Pattern): boolean =>
-      (isFolder || !pattern.matchesOnlyDirectories) && matchesPattern(pattern, bytes, name);
-    return parsedBuiltIns.some(isMatch) || reversedPatterns.find(isMatch)?.isNegated === false;
-  };
-  return isIgnored;
 };
 
 /**
@@ -117,7 +137,7 @@ const ignoreEverything: IgnoreMatcher = (path) => path !== ignoreFile;
  * because it may list secrets.
  */
 export const parseIgnore = (files: IgnoreFileTexts): IgnoreRules => {
-  const patterns: Pattern[] = [];
+  const patterns: string[] = [];
   const problems: IgnoreRules['problems'][number][] = [];
   const addLine = (path: string, line: string, lineNumber: number): void => {
     try {
