@@ -66,6 +66,7 @@ const files = {
   'protocol/delivery/curve.ts': 'node:{crypto,module}',
   'bus/nats/{certificateChain,clusterTrust,natsPrivate}.ts': 'node:crypto nats/**',
   'cluster/files/servers/certificates.ts': 'node:crypto',
+  'cluster/files/servers/certificateEncoding.ts': 'node:crypto @peculiar/{asn1-schema,asn1-x509}',
   'client/inspectHttp.ts': 'eventsource-parser',
   'cluster/webUi/bridge.ts': 'ws',
   'cluster/delivery/grpc.ts': 'node:crypto @grpc/**',

@@ -12,7 +12,7 @@
  * passphrase, the file is the line `isochron-backup-1 <hex SHA-256 of the rest>` followed by the encrypted data. The
  * checksum distinguishes corruption from a wrong passphrase.
  */
-import { isUtf16 } from '../../protocol/textFile.ts';
+
 import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
@@ -23,6 +23,7 @@ import type { Nkey } from '../../protocol/identity/identity.ts';
 import { decryptWithSigningKey, encryptToSigningKey } from '../../protocol/identity/sealToSigner.ts';
 import { decodeNkeyPublic, decodeNkeySeed } from '../../protocol/nkeys.ts';
 import { decryptWithPassphrase, encryptWithPassphrase } from '../../protocol/passphrase.ts';
+import { isUtf16 } from '../../protocol/textFile.ts';
 import type { Random } from '../../runtime/world/world.ts';
 import { FileError, TargetNotEmptyError } from '../errors.ts';
 import {

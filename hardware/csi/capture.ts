@@ -137,7 +137,10 @@ class CaptureSource implements CsiSource {
    * @throws SourceError if the line exceeds the limit
    */
   #checkLineLength(chunk: Uint8Array, hasFrames: boolean): void {
-    this.#bytesSinceLineBreak = hasFrames || chunk.includes(lineFeed) || chunk.includes(carriageReturn) ? 0 : this.#bytesSinceLineBreak + chunk.length;
+    this.#bytesSinceLineBreak =
+      hasFrames || chunk.includes(lineFeed) || chunk.includes(carriageReturn)
+        ? 0
+        : this.#bytesSinceLineBreak + chunk.length;
     if (this.#bytesSinceLineBreak <= lineBytesMax) return;
     const { bytes, name } = this.#chunks;
     const reason = `a line is too long: there is no line break in the 4 MB before byte ${bytes}. An ESP32 log has one line per packet`;
@@ -257,8 +260,7 @@ class ChunkReader {
     while (this.#remainingBytes.length === 0) {
       const result = await this.#read(signal);
       if (result === undefined) return undefined;
-      this.#remainingBytes =
-        this.bytes === 0 ? await this.#detectEncoding(result, signal) : this.#convert(result);
+      this.#remainingBytes = this.bytes === 0 ? await this.#detectEncoding(result, signal) : this.#convert(result);
       this.bytes += result.length;
     }
     const chunk = this.#remainingBytes.subarray(0, chunkBytes);

@@ -1,8 +1,8 @@
 /** Parses the SigMF metadata that is needed to read a recording's samples (SigMF 1.2.5, sigmf-schema.json). */
 
-import { decodeTextFile } from '../../protocol/textFile.ts';
 import { z } from 'zod';
 import { errorText } from '../../protocol/errors.ts';
+import { decodeTextFile } from '../../protocol/textFile.ts';
 import { SourceError } from '../ports.ts';
 import { type Datatype, parseDatatypeName } from './datatypes.ts';
 import type { RecordingSegment, SampleRecording } from './recording.ts';

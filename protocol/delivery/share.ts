@@ -214,7 +214,9 @@ const uniquePrefixLength = 24;
 
 const parsePrefixedShares = (text: string): readonly ParsedShare[] => {
   const mentionedBackupIds = findBackupIds(text);
-  const sections = text.split(sharePrefixPattern).slice(1)
+  const sections = text
+    .split(sharePrefixPattern)
+    .slice(1)
     .map((section) => ({
       start: unwrapPastedText(section).slice(0, uniquePrefixLength),
       parsed: catchShareError(() => shareFromLines(section, mentionedBackupIds)),

@@ -67,11 +67,13 @@ const correctPatternTypos = (text: string): string => {
 };
 
 /** Maps each UTF-8 byte to one character, because git matches bytes: `?` matches half of an `é`. */
-const toByteString = (text: string): string => (/^[\0-\x7f]*$/.test(text) ? text : Buffer.from(text).toString('latin1'));
+const toByteString = (text: string): string =>
+  /^[\0-\x7f]*$/.test(text) ? text : Buffer.from(text).toString('latin1');
 
 /** Matches an escaped character, or a bracket expression such as `[!a-z[:digit:]]` with its `]`, if there is one. */
 const escapeOrBracketPattern = /\\.|\[[!^]?\]?((?:\[:[^\]]*:\]|\\.|[^\]])*)(\]?)/gs;
-const unknownClassPattern = /\[:(?!(?:alnum|alpha|blank|cntrl|digit|graph|lower|print|punct|space|upper|xdigit):)[^\]]*:\]/;
+const unknownClassPattern =
+  /\[:(?!(?:alnum|alpha|blank|cntrl|digit|graph|lower|print|punct|space|upper|xdigit):)[^\]]*:\]/;
 
 /**
  * Finds the mistakes that git and the `ignore` package accept silently, although the file that was meant is then synced.
@@ -106,9 +108,7 @@ const parseLine = (line: string): readonly string[] => {
   // The line also applies as written, as it would in git, unless a trailing backslash makes it invalid.
   const verbatimPatterns = text.endsWith('\\') ? [] : [text];
   const variants = wasCorrected ? [correctedText, ...verbatimPatterns] : [text];
-  return variants
-    .filter((variant) => variant !== '')
-    .map(toLibraryPattern);
+  return variants.filter((variant) => variant !== '').map(toLibraryPattern);
 };
 
 /** The `ignore` package caches the result for every path, so its matcher is replaced after this many lookups. */

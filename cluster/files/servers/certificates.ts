@@ -1,21 +1,19 @@
 /**
- * Issues X.509 server certificates (RFC 5280) from the cluster's private certificate authority (CA), which `init`
- * creates. Node.js can read certificates but not write them, so this file implements the small subset of DER that is
- * needed.
+ * Issues and inspects the X.509 server certificates of the cluster's private certificate authority (CA), which `init`
+ * creates.
  */
 import {
-  createHash,
   createPrivateKey,
   createPublicKey,
   ECDH,
   generateKeyPairSync,
   type KeyObject,
-  sign,
   X509Certificate,
 } from 'node:crypto';
-import { isIP, isIPv4 } from 'node:net';
+import { isIP } from 'node:net';
 import { isSignedBy, splitPemCertificates } from '../../../bus/nats/certificateChain.ts';
 import { alternativeNamesOf, type Succession, successionOf, successionUri } from '../../../bus/nats/clusterTrust.ts';
+import { type CertificateContents, encodeCertificate, keyIdentifier } from './certificateEncoding.ts';
 
 export interface TlsCertificate {
   /** The certificate in PEM format. */
@@ -38,166 +36,10 @@ interface AddedNames {
   readonly uris?: readonly string[];
 }
 
-/** DER-encoded object identifiers, in hex. */
-const oids = {
-  ecdsaWithSha256: '2a8648ce3d040302',
-  commonName: '550403',
-  basicConstraints: '551d13',
-  keyUsage: '551d0f',
-  extKeyUsage: '551d25',
-  serverAuth: '2b06010505070301',
-  clientAuth: '2b06010505070302',
-  subjectKeyIdentifier: '551d0e',
-  authorityKeyIdentifier: '551d23',
-  subjectAltName: '551d11',
-};
-
-const booleanTag = 0x01;
-const integerTag = 0x02;
-const bitStringTag = 0x03;
-const octetStringTag = 0x04;
-const objectIdTag = 0x06;
-const utf8StringTag = 0x0c;
-const utcTimeTag = 0x17;
-const sequenceTag = 0x30;
-const setTag = 0x31;
-const explicitTag = (tagNumber: number): number => 0xa0 + tagNumber;
-const implicitTag = (tagNumber: number): number => 0x80 + tagNumber;
-
-const encodeDer = (tag: number, ...parts: readonly Uint8Array[]): Buffer => {
-  const body = Buffer.concat(parts);
-  return Buffer.concat([Buffer.of(tag, ...encodeLength(body.length)), body]);
-};
-
-/** Encodes a length in its shortest form, the only one that DER allows (X.690 §10.1). */
-const encodeLength = (length: number): readonly number[] => {
-  if (length < 0x80) return [length];
-  return length < 0x100 ? [0x81, length] : [0x82, length >> 8, length & 0xff];
-};
-
-const derString = (tag: number, value: string): Buffer => encodeDer(tag, Buffer.from(value));
-const objectId = (hex: string): Buffer => encodeDer(objectIdTag, Buffer.from(hex, 'hex'));
-const bitString = (bytes: Uint8Array): Buffer => encodeDer(bitStringTag, Buffer.of(0), bytes);
-const extension = (id: string, value: Uint8Array, { isCritical = false } = {}): Buffer =>
-  encodeDer(
-    sequenceTag,
-    objectId(id),
-    ...(isCritical ? [encodeDer(booleanTag, Buffer.of(0xff))] : []),
-    encodeDer(octetStringTag, value),
-  );
-
-const ecdsaWithSha256 = encodeDer(sequenceTag, objectId(oids.ecdsaWithSha256));
-const commonName = (value: string): Buffer =>
-  encodeDer(
-    sequenceTag,
-    encodeDer(setTag, encodeDer(sequenceTag, objectId(oids.commonName), derString(utf8StringTag, value))),
-  );
 /**
  * Certificates are valid from 1970, because a board without a clock battery boots at that date and must still connect.
  */
 const validFromDefault = new Date(0);
-/** Certificates expire at the end of 2049, the last date that X.509's two-digit years can express. */
-const latestUtcTime = '491231235959Z';
-const utcTime = (date: Date): Buffer => derString(utcTimeTag, `${date.toISOString().replace(/\D/g, '').slice(2, 14)}Z`);
-const validity = (validFrom: Date): Buffer =>
-  encodeDer(sequenceTag, utcTime(validFrom), derString(utcTimeTag, latestUtcTime));
-
-// ── Extensions that strict clients such as Python 3.13 require (RFC 5280 §4.2.1) ──
-
-const basicConstraints = extension(
-  oids.basicConstraints,
-  encodeDer(sequenceTag, encodeDer(booleanTag, Buffer.of(0xff))),
-  { isCritical: true },
-);
-const keyUsage = (unusedBits: number, bits: number): Buffer =>
-  extension(oids.keyUsage, encodeDer(bitStringTag, Buffer.of(unusedBits, bits)), { isCritical: true });
-/** The CA signs certificates and revocation lists. */
-const authorityKeyUsage = keyUsage(1, 0b0000_0110);
-/** A server certificate is valid for both server and client authentication, because servers connect to each other. */
-const serverKeyUsages = [
-  keyUsage(7, 0b1000_0000),
-  extension(oids.extKeyUsage, encodeDer(sequenceTag, objectId(oids.serverAuth), objectId(oids.clientAuth))),
-];
-/** Computes a key identifier: the first 160 bits of the SubjectPublicKeyInfo digest (RFC 7093 §2). */
-const keyIdentifier = (key: KeyObject): Buffer => {
-  const bytes = (key.type === 'private' ? createPublicKey(key) : key).export({ format: 'der', type: 'spki' });
-  return createHash('sha256').update(bytes).digest().subarray(0, 20);
-};
-const subjectKeyId = (key: KeyObject): Buffer =>
-  extension(oids.subjectKeyIdentifier, encodeDer(octetStringTag, keyIdentifier(key)));
-const authorityKeyId = (key: KeyObject): Buffer =>
-  extension(oids.authorityKeyIdentifier, encodeDer(sequenceTag, encodeDer(implicitTag(0), keyIdentifier(key))));
-
-/** Encodes a subject alternative name. Tag 2 marks a DNS name, and tag 7 an IP address. */
-const alternativeName = (host: string): Buffer => {
-  const address = host.replace(/^\[|\]$/g, '');
-  return isIP(address) === 0
-    ? derString(implicitTag(2), address)
-    : encodeDer(implicitTag(7), Buffer.from(addressBytes(address)));
-};
-
-/** Tag 6 marks a URI. */
-const alternativeNames = (hosts: readonly string[], uris: readonly string[]): Buffer =>
-  extension(
-    oids.subjectAltName,
-    encodeDer(sequenceTag, ...hosts.map(alternativeName), ...uris.map((uri) => derString(implicitTag(6), uri))),
-  );
-
-const addressBytes = (address: string): readonly number[] => {
-  if (isIPv4(address)) return address.split('.').map(Number);
-  // In an IPv6 address, `::` stands for as many zero groups as are needed to reach eight groups.
-  const [leadingGroups = [], trailingGroups = []] = address
-    .split('::')
-    .map((part) => (part === '' ? [] : part.split(':')));
-  const zeroGroups = Array.from({ length: 8 - leadingGroups.length - trailingGroups.length }, () => '0');
-  const groups = [...leadingGroups, ...zeroGroups, ...trailingGroups];
-  return groups.map((group) => Number.parseInt(group, 16)).flatMap((group) => [group >> 8, group & 0xff]);
-};
-
-const encodePem = (label: string, bytes: Uint8Array): string =>
-  `-----BEGIN ${label}-----\n${Buffer.from(bytes)
-    .toString('base64')
-    .replace(/.{64}(?=.)/g, '$&\n')}\n-----END ${label}-----\n`;
-
-/** The "to be signed" part of a certificate. */
-interface TbsCertificate {
-  readonly issuer: string;
-  readonly subject: string;
-  readonly publicKey: KeyObject;
-  readonly validFrom: Date;
-  readonly extensions: readonly Buffer[];
-}
-
-const serialBytes = 8;
-
-/** Derives the serial number from the key, so that certificates for different keys never share one. */
-const serialNumber = (publicKey: KeyObject): Buffer => {
-  const hash = createHash('sha256').update(publicKey.export({ format: 'der', type: 'spki' }));
-  const [firstByte = 0, ...otherBytes] = hash.digest().subarray(0, serialBytes);
-  // The number must be positive and have no leading zero byte.
-  return encodeDer(integerTag, Buffer.of((firstByte & 0x7f) | 0x40, ...otherBytes));
-};
-
-const signCertificate = (contents: TbsCertificate, signer: KeyObject): string => {
-  const bytes = encodeTbsCertificate(contents);
-  return signedPem(bytes, sign('sha256', bytes, signer));
-};
-
-const signedPem = (contents: Uint8Array, signature: Uint8Array): string =>
-  encodePem('CERTIFICATE', encodeDer(sequenceTag, contents, ecdsaWithSha256, bitString(signature)));
-
-const encodeTbsCertificate = ({ issuer, subject, publicKey, validFrom, extensions }: TbsCertificate): Uint8Array =>
-  encodeDer(
-    sequenceTag,
-    encodeDer(explicitTag(0), encodeDer(integerTag, Buffer.of(2))),
-    serialNumber(publicKey),
-    ecdsaWithSha256,
-    commonName(issuer),
-    validity(validFrom),
-    commonName(subject),
-    publicKey.export({ format: 'der', type: 'spki' }),
-    encodeDer(explicitTag(3), encodeDer(sequenceTag, ...extensions)),
-  );
 
 const generateEcKeyPair = () => generateKeyPairSync('ec', { namedCurve: 'P-256' });
 const privateKeyPem = (key: KeyObject): string => key.export({ format: 'pem', type: 'pkcs8' }).toString();
@@ -233,7 +75,7 @@ export const replaceAuthority = (
   const succession = { ...origin, lineage: lineageOf(previous.cert) };
   return {
     authority: createSelfSignedAuthority(name, privateKey, validFromDefault, succession),
-    link: issueVerified(previous, authorityTbsCertificate(name, publicKey, validFromDefault)),
+    link: issueVerified(previous, authorityContents(name, publicKey, validFromDefault)),
   };
 };
 
@@ -243,16 +85,19 @@ const createSelfSignedAuthority = (
   validFrom: Date,
   succession?: Succession,
 ): Authority => {
-  const contents = authorityTbsCertificate(name, createPublicKey(privateKey), validFrom);
-  const names = succession === undefined ? [] : [alternativeNames([], [successionUri(succession)])];
-  const cert = signCertificate({ ...contents, extensions: [...contents.extensions, ...names] }, privateKey);
+  const contents = authorityContents(name, createPublicKey(privateKey), validFrom);
+  const uris = succession === undefined ? [] : [successionUri(succession)];
+  const cert = encodeCertificate({ ...contents, uris }, privateKey);
   return openAuthority({ cert, key: privateKeyPem(privateKey) }, validFrom);
 };
 
-const authorityTbsCertificate = (name: string, publicKey: KeyObject, validFrom: Date): TbsCertificate => {
-  const extensions = [basicConstraints, authorityKeyUsage, subjectKeyId(publicKey)];
-  return { issuer: name, subject: name, publicKey, validFrom, extensions };
-};
+const authorityContents = (name: string, publicKey: KeyObject, validFrom: Date): CertificateContents => ({
+  issuer: name,
+  subject: name,
+  publicKey,
+  validFrom,
+  isAuthority: true,
+});
 
 // ── A CA identified only by its public key ──
 
@@ -276,10 +121,7 @@ export const extractCompressedPublicKey = (cert: string): Uint8Array => {
 export const buildTrustAnchor = (cluster: string, compressedKey: Uint8Array): string => {
   const point = ECDH.convertKey(compressedKey, curve, undefined, undefined, 'uncompressed') as Buffer;
   const publicKey = createPublicKey({ key: Buffer.concat([spkiPrefix, point]), format: 'der', type: 'spki' });
-  return signedPem(
-    encodeTbsCertificate(authorityTbsCertificate(issuerName(cluster), publicKey, validFromDefault)),
-    new Uint8Array(),
-  );
+  return encodeCertificate(authorityContents(issuerName(cluster), publicKey, validFromDefault), undefined);
 };
 
 // ── Issuing certificates ──
@@ -289,19 +131,17 @@ const issuerName = (cluster: string): string => `Isochron cluster ${cluster}`;
 const subjectOf = (cert: string): string => new X509Certificate(cert).subject.replace(/^CN=/, '');
 
 /** @throws Error if clients of this CA would reject the certificate */
-const issueVerified = (ca: TlsCertificate, contents: Omit<TbsCertificate, 'issuer'>): string => {
+const issueVerified = (ca: TlsCertificate, contents: Omit<CertificateContents, 'issuer'>): string => {
   const key = createPrivateKey(ca.key);
   const issuer = subjectOf(ca.cert);
-  const cert = signCertificate({ ...contents, issuer, extensions: [...contents.extensions, authorityKeyId(key)] }, key);
+  const cert = encodeCertificate({ ...contents, issuer, issuerKey: key }, key);
   if (isIssuedBy(cert, ca.cert)) return cert;
   throw new Error(`the new certificate for ${contents.subject} does not verify against the CA ${issuer}`);
 };
 
 export const openAuthority = (ca: TlsCertificate, validFrom = validFromDefault): Authority => {
-  const certify = (publicKey: KeyObject, hosts: readonly string[], uris: readonly string[]): string => {
-    const extensions = [alternativeNames(hosts, uris), ...serverKeyUsages, subjectKeyId(publicKey)];
-    return issueVerified(ca, { subject: hosts[0] ?? '', publicKey, validFrom, extensions });
-  };
+  const certify = (publicKey: KeyObject, hosts: readonly string[], uris: readonly string[]): string =>
+    issueVerified(ca, { subject: hosts[0] ?? '', publicKey, validFrom, isAuthority: false, hosts, uris });
   return {
     cert: ca.cert,
     key: ca.key,
@@ -369,9 +209,12 @@ export const isKeyOf = (key: string, cert: string): boolean => {
   }
 };
 
+/** The object identifier 2.5.29.14 in DER. */
+const subjectKeyIdentifierOid = Buffer.from('0603551d0e', 'hex');
+
 /** Checks for the key identifier that strict clients require, which certificates from releases up to 0.3 lack. */
 export const hasKeyIdentifier = (cert: string): boolean => {
-  return new X509Certificate(cert).raw.includes(objectId(oids.subjectKeyIdentifier));
+  return new X509Certificate(cert).raw.includes(subjectKeyIdentifierOid);
 };
 
 const exportPublicKey = (cert: string): Buffer =>

@@ -71,7 +71,9 @@ const closeBracket = 0x5d;
 const findLineEnd = ({ buffer, end }: CaptureBytes, offset: number): number | undefined => {
   const lineFeedOffset = buffer.indexOf(lineFeed, offset);
   const hasLineFeed = lineFeedOffset >= 0 && lineFeedOffset < end;
-  const returnIndex = buffer.subarray(offset, hasLineFeed ? Math.max(offset, lineFeedOffset - 1) : end).indexOf(carriageReturn);
+  const returnIndex = buffer
+    .subarray(offset, hasLineFeed ? Math.max(offset, lineFeedOffset - 1) : end)
+    .indexOf(carriageReturn);
   if (returnIndex >= 0) return offset + returnIndex + 1;
   return hasLineFeed ? lineFeedOffset + 1 : undefined;
 };
@@ -247,7 +249,8 @@ class Esp32Reader implements CaptureRecordReader {
   read(bytes: CaptureBytes, offset: number): ParsedRecord {
     const { buffer, end, isAtEnd } = bytes;
     const nextLineOffset = findLineEnd(bytes, offset);
-    if (nextLineOffset === undefined && !isAtEnd && end - offset <= lineBytesMax) return incompleteRecord(end - offset + 1);
+    if (nextLineOffset === undefined && !isAtEnd && end - offset <= lineBytesMax)
+      return incompleteRecord(end - offset + 1);
     const lineEnd = nextLineOffset ?? end;
     // Fast path: nearly all lines are in the native format and end with the number list.
     if (
@@ -435,11 +438,7 @@ const isListByte = (byte: number): boolean =>
  * Returns the length of a line including the continuation lines of its list, or `undefined` if they have not arrived
  * yet.
  */
-const lengthWithContinuation = (
-  bytes: CaptureBytes,
-  offset: number,
-  recordBytes: number,
-): number | undefined => {
+const lengthWithContinuation = (bytes: CaptureBytes, offset: number, recordBytes: number): number | undefined => {
   const { buffer, end, isAtEnd } = bytes;
   const line = buffer.subarray(offset, offset + recordBytes);
   const listOffset = line.lastIndexOf(openBracket);
