@@ -86,17 +86,24 @@ const checkPattern = (pattern: string): void => {
     if (unknownClass !== undefined) throw new SyntaxError(`${unknownClass} is not a character class`);
     if (end === '') throw new SyntaxError('it has an unclosed [');
   }
-  if (/\\\/?$/.test(pattern.replaceAll('\\\\', ''))) throw new SyntaxError('it ends with a lone \\');
+  if (/\\\/?$/.test(pattern.replaceAll('\\\\', '_'))) throw new SyntaxError('it ends with a lone \\');
 };
 
-// Git before 2.52, which most users have, lets the stars in `logs**/key` match across directories. The `ignore` package
-// needs `logs*/**/key` for that, and would otherwise let `logs/old/key` be synced.
-const attachedGlobstarPattern = /^([^*?[\\]*[^*?[\\/])\*{2,}(?=\/.)/s;
+/**
+ * Spells out two uses of `**` that cross directories in git but not in the `ignore` package, which would ignore fewer
+ * files: before an escaped slash, and directly after a name (in git before 2.52, which most users have).
+ */
+const expandGlobstars = (pattern: string): readonly string[] => {
+  const text = pattern.replace(/(?<=^[^*?[\\]*|\/)\*{2,}\\\//g, '*/**/');
+  const [, negation, name, rest] = /^(!|(?!!))\/?([^*?[\\]*[^*?[\\/])\*{2,}\/(.+)/s.exec(text) ?? [];
+  if (name === undefined) return [text];
+  return [`${negation}${name}*/**/${rest}`, ...expandGlobstars(`${negation}/${name}${rest}`)];
+};
 
-const toLibraryPattern = (pattern: string): string => {
+const toLibraryPatterns = (pattern: string): readonly string[] => {
   checkPattern(pattern);
-  const [, negation = '', body = ''] = /^(!?)(.*)/s.exec(pattern) ?? [];
-  return toByteString(negation + body.replace(attachedGlobstarPattern, '$1*/**').normalize('NFC'));
+  // The package strips trailing spaces, but one that remains here was inside quotes.
+  return expandGlobstars(toByteString(pattern.normalize('NFC')).replace(/(?<!\\) $/, '\\ '));
 };
 
 const parseLine = (line: string): readonly string[] => {
@@ -108,7 +115,7 @@ const parseLine = (line: string): readonly string[] => {
   // The line also applies as written, as it would in git, unless a trailing backslash makes it invalid.
   const verbatimPatterns = text.endsWith('\\') ? [] : [text];
   const variants = wasCorrected ? [correctedText, ...verbatimPatterns] : [text];
-  return variants.filter((variant) => variant !== '').map(toLibraryPattern);
+  return variants.filter((variant) => variant !== '').flatMap(toLibraryPatterns);
 };
 
 /** The `ignore` package caches the result for every path, so its matcher is replaced after this many lookups. */

@@ -23,7 +23,9 @@ it.each<[string, string, readonly string[], readonly string[]]>([
   ['\\ escapes the next character', '\\#keep\n\\!bang\n\\*star', ['#keep', '!bang', '*star'], ['a*star']],
   ['trailing spaces count only if escaped with \\', 'trail\\ \nspaces  ', ['trail ', 'spaces'], ['trail', 'spaces  ']],
   ['node/**/ hides the folders in node', 'node/**/', ['node/d/', 'node/d/f'], ['node/', 'node/f', 'node/d']],
-  ['** after a name crosses directories', 'logs**/key', ['logs/key', 'logs2/old/key'], ['x/logs/key']],
+  ['** after a name crosses directories', 'logs**/key', ['logs/key', 'logs2/old/key', 'logskey'], ['x/logs/key']],
+  ['** crosses directories before an escaped slash', '**\\/key', ['a/key', 'a/b/key'], ['key']],
+  ['a space inside quotes is part of the name', '"a "', ['a '], ['a']],
   ['? is one byte', 'q?e\nz??e', ['q1e', 'zée'], ['qée', 'qe']],
   ['brackets support ranges, classes and !', '[!a]b\n[[:digit:]]\n[x-z]', ['bb', '1', 'y'], ['ab', 'w', 'd']],
   ['matching is case-sensitive', 'README', ['README'], ['readme']],
@@ -312,8 +314,9 @@ describe('compared with git', () => {
   };
 
   it('1,000 random ignore files match the same paths', { tags: ['slow', 'git'] }, () => {
-    // Git's versions disagree about the stars in `a**/b`.
-    const rounds = roundsOf(6, 1_000).filter(({ lines }) => !/[^/*\n]\*\*/.test(lines.join('\n')));
+    // Since 2.52, git treats the stars in `a**/b` as a single star.
+    const isLater = !hiddenByGit([{ lines: ['a**/b'], paths: ['ab'] }]).has('0/ab');
+    const rounds = roundsOf(6, 1_000).filter(({ lines }) => !isLater || !/[^/*]\*\*/.test(lines.join('\n')));
     const hidden = hiddenByGit(rounds);
     const differing = rounds.flatMap(({ lines, paths }, i) => {
       const ours = new Set(ignored(lines.join('\n'), paths));
