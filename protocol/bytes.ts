@@ -126,26 +126,7 @@ export const compareBytes = (a: Uint8Array, b: Uint8Array): number => {
 export const sortsAfter = (bytes: Uint8Array, previous: Uint8Array | undefined): boolean =>
   previous === undefined || compareBytes(previous, bytes) < 0;
 
-// ── MAC address notation ──
-
-/** Matches `02:00:5e:10:00:01`, `02-00-5e-10-00-01`, `0200.5e10.0001` and `02005e100001`. */
-const macPattern = /^[0-9a-f]{2}(?:[:.-]?[0-9a-f]{2}){5}$/i;
-const macHexDigits = 12;
-
-/** Returns the MAC address as 12 lower-case hex digits, or undefined if the text is not a MAC address. */
-export const readMac = (text: string): string | undefined => {
-  const digits = text.replace(/[:.-]/g, '').toLowerCase();
-  return macPattern.test(text) && digits.length === macHexDigits ? digits : undefined;
-};
-
-/** Formats 12 hex digits as `02:00:5e:10:00:01`. */
-export const macWithColons = (mac: string): string => mac.replace(/(..)(?=.)/g, '$1:');
-
-/** Returns why the address cannot be a sender's (IEEE 802 multicast, or all zeros), or undefined if it is valid. */
-export const validateSenderMac = (mac: string): string | undefined => {
-  if (/^0+$/.test(mac)) return 'only zeros';
-  return (Number.parseInt(mac.slice(0, 2), 16) & 1) === 0 ? undefined : 'multicast';
-};
+// ── Bits ──
 
 /** Packs an array of zeros and ones, most significant bit first, and pads the last byte with zeros. */
 export const packBits = (bits: Uint8Array): Uint8Array => {

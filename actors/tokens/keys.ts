@@ -4,12 +4,13 @@
  */
 
 import { askVerb } from '../../bus/askVerb.ts';
-import { fromHex, readMac, toHex } from '../../protocol/bytes.ts';
+import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { computeTokenRequestProof, pseudonymOf } from '../../protocol/identity/featureKeys.ts';
 import type { KeySecrets, OpenedKeyReply } from '../../protocol/identity/keyTransport.ts';
 import { type KeyDescription, removedDeviceKey } from '../../protocol/identity/verbs.ts';
+import { readMac } from '../../protocol/mac.ts';
 import { banId } from '../../protocol/tokens/mats.ts';
 import { delay } from '../../timing/waiting.ts';
 import { membersFact, requireCurrentEpoch } from '../facts.ts';

@@ -8,7 +8,7 @@ import { sanitisePhases } from '../../hardware/csi/phase.ts';
 import { csiScaleOf } from '../../hardware/csi/scale.ts';
 import { openCsi } from '../../hardware/open.ts';
 import { type CaptureCounts, type CsiFrame, type CsiSource, csiFrame } from '../../hardware/ports.ts';
-import { readMac } from '../../protocol/bytes.ts';
+import { readMac } from '../../protocol/mac.ts';
 import type { Arguments } from '../arguments.ts';
 import type { Context } from '../context.ts';
 import { parseDuration, parseTime } from '../times.ts';

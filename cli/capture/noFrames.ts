@@ -9,7 +9,7 @@ import {
   unknownHeaderReason,
 } from '../../hardware/csi/formats/nexmon.ts';
 import type { CsiSource } from '../../hardware/ports.ts';
-import { macWithColons } from '../../protocol/bytes.ts';
+import { macWithColons } from '../../protocol/mac.ts';
 import { formatCount } from '../render/text.ts';
 import type { FrameFilter } from './input.ts';
 

@@ -7,7 +7,7 @@ import { ElapsedTimeTracker } from '../../hardware/csi/frameTime.ts';
 import { measuredTones } from '../../hardware/csi/measured.ts';
 import { sanitisePhases } from '../../hardware/csi/phase.ts';
 import type { CsiFrame } from '../../hardware/ports.ts';
-import { macWithColons } from '../../protocol/bytes.ts';
+import { macWithColons } from '../../protocol/mac.ts';
 import { formatCount } from '../render/text.ts';
 import { amplitudeColours, phaseColours, type RgbColour, renderHeatmap } from './heatmap.ts';
 import { CaptureHistory } from './history.ts';

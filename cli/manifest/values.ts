@@ -1,8 +1,8 @@
 /** The kinds of values that arguments and options take, and their parsers. */
 
 import { messageOf, UsageError } from '../../cluster/errors.ts';
-import { readMac, validateSenderMac } from '../../protocol/bytes.ts';
 import { checkForRoundedInteger } from '../../protocol/exactNumbers.ts';
+import { readMac, validateSenderMac } from '../../protocol/mac.ts';
 import { checkForOctalAddress, parseJson } from '../../protocol/text.ts';
 import { parseDuration } from '../times.ts';
 

@@ -1,7 +1,7 @@
 /** Parses the device list of `isochron enrol`, which has a MAC address and an X25519 public key on each line. */
 import { FileError } from '../../../cluster/errors.ts';
 import { readInput } from '../../../cluster/files/read.ts';
-import { macWithColons, readMac, validateSenderMac } from '../../../protocol/bytes.ts';
+import { macWithColons, readMac, validateSenderMac } from '../../../protocol/mac.ts';
 import { splitWords } from '../../../protocol/text.ts';
 import type { VerbRequest } from '../../../protocol/verbs.ts';
 import type { Context } from '../../context.ts';

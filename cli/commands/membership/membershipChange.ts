@@ -18,7 +18,7 @@ import {
   pushCommandWords,
   runsFromDirectory,
 } from '../../../cluster/membership/undelivered.ts';
-import { readMac } from '../../../protocol/bytes.ts';
+import { readMac } from '../../../protocol/mac.ts';
 import { envelopeSchema } from '../../../protocol/membership/envelope.ts';
 import {
   assertExtendsSnapshot,

@@ -2,9 +2,9 @@
 import { askVerb } from '../../../bus/askVerb.ts';
 import { callerName, connectOperator, type OperatorConnection, validatorNames } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
-import { macWithColons, readMac } from '../../../protocol/bytes.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { enrolDevicesMax, removedDeviceKey } from '../../../protocol/identity/verbs.ts';
+import { macWithColons, readMac } from '../../../protocol/mac.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { formatCount } from '../../render/text.ts';

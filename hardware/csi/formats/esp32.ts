@@ -7,7 +7,7 @@
  * A line starts with the marker `CSI_DATA`, continues with comma-separated metadata columns, and ends with the *list*
  * of CSI values in brackets. The *legacy field* is the part of that list measured on the legacy training field (L-LTF).
  */
-import { readMac } from '../../../protocol/bytes.ts';
+import { readMac } from '../../../protocol/mac.ts';
 import { splitLines } from '../../../protocol/text.ts';
 import { type CsiFrame, csiFrame } from '../../ports.ts';
 import { areAmplitudes, explainAmplitudeTable } from '../otherText.ts';

@@ -1,8 +1,9 @@
 <script lang="ts">
 /** Lists the cluster members. With an admin bundle, the user can also edit the membership. */
 import { untrack } from 'svelte';
-import { fromHex, macWithColons, readMac, toHex } from '../../../protocol/bytes.ts';
+import { fromHex, toHex } from '../../../protocol/bytes.ts';
 import { errorText } from '../../../protocol/errors.ts';
+import { macWithColons, readMac } from '../../../protocol/mac.ts';
 import { parseMultiaddr } from '../../../protocol/membership/multiaddr.ts';
 import type { Member } from '../../../protocol/membership/types.ts';
 import type { BrowserBus } from '../bus.ts';

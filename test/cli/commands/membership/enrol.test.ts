@@ -8,7 +8,8 @@ import { parseCommandLine } from '../../../../cli/commandLine.ts';
 import { run as init, parseMacOptions } from '../../../../cli/commands/cluster/init.ts';
 import { run as enrol } from '../../../../cli/commands/membership/enrol.ts';
 import { clusterPaths, readClusterFiles, readMembership } from '../../../../cluster/files/clusterFiles.ts';
-import { readMac, toHex } from '../../../../protocol/bytes.ts';
+import { toHex } from '../../../../protocol/bytes.ts';
+import { readMac } from '../../../../protocol/mac.ts';
 import { argumentsOf, commandContext } from '../../../support/commandContext.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
