@@ -12,33 +12,26 @@ export const splitLines = (text: string): readonly string[] => text.split(/\r\n?
 // ── JSON ────────────────────────────────────────────────────────────────────
 
 const jsonString = /"[^"\\]*(?:\\.[^"\\]*)*"/.source;
-const stringOrUnicodeSpacePattern = new RegExp(
-  `${jsonString}|[\\u00a0\\u2000-\\u200b\\u202f\\u205f\\u2060\\u3000\\ufeff]+`,
-  'gs',
-);
 const keyOrBracePattern = new RegExp(`(${jsonString})\\s*:|${jsonString}|[{}]`, 'gs');
 
 /**
- * Parses hand-written JSON. Unicode spaces copied from web pages are treated as whitespace. A duplicate key is an error.
+ * Parses hand-written JSON. A duplicate key is an error.
  * @throws SyntaxError that says what was expected, and on which line
  */
 export const parseJson = (text: string): unknown => {
-  const value = parseWithAsciiSpaces(text);
+  const value = parseWithErrorLine(text);
   const duplicate = findDuplicateKey(text);
   if (duplicate !== undefined) throw new SyntaxError(`expected ${duplicate}`);
   return value;
 };
 
-const parseWithAsciiSpaces = (text: string): unknown => {
-  const asciiText = /[^\0-\x7f]/.test(text)
-    ? text.replace(stringOrUnicodeSpacePattern, (part) => (part.startsWith('"') ? part : ' '))
-    : text;
+const parseWithErrorLine = (text: string): unknown => {
   try {
-    return JSON.parse(asciiText);
+    return JSON.parse(text);
   } catch (cause) {
     // The rest of the message has a position only for some errors, and quotes the text for the others.
     const [reason] = (cause as Error).message.split(/(?: in JSON)? at position|, (?:\.{3})?"|\n/);
-    throw new SyntaxError(`expected JSON (line ${findInvalidLine(asciiText)}: ${reason})`, { cause });
+    throw new SyntaxError(`expected JSON (line ${findInvalidLine(text)}: ${reason})`, { cause });
   }
 };
 

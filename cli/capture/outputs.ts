@@ -14,10 +14,10 @@ import { SvgPlot } from './picture.ts';
 import type { FrameTally } from './tally.ts';
 
 /**
- * The first ZIP header of an `.npz` written by `capture`. NumPy writes a different header, so only a file with this one
+ * The first ZIP header of an `.npz` written by `capture`, after its flags. NumPy writes a different header, so only a file with this one
  * is safe to overwrite.
  */
-const npzHeader = `\x14\0\b\b\0\0\0\0!${'\0'.repeat(13)}\x07\0\0\0csi.npy`;
+const npzHeader = `\0\0\0\0!${'\0'.repeat(13)}\x07\0\0\0csi.npy`;
 
 /**
  * The output formats that are written after the last frame. Each maps to a marker string that identifies files written

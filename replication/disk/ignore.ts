@@ -91,10 +91,10 @@ const checkPattern = (pattern: string): void => {
 
 /**
  * Spells out two uses of `**` that cross directories in git but not in the `ignore` package, which would ignore fewer
- * files: before an escaped slash, and directly after a name (in git before 2.52, which most users have).
+ * files: beside an escaped slash, and directly after a name (in git before 2.52, which most users have).
  */
 const expandGlobstars = (pattern: string): readonly string[] => {
-  const text = pattern.replace(/(?<=^[^*?[\\]*|\/)\*{2,}\\\//g, '*/**/');
+  const text = pattern.replace(/(?<=^[^*?[\\]*|\/)\*{2,}\\\//g, '*/**/').replace(/(?<=[^\\!])\\\/(?=\*\*)/g, '/');
   const [, negation, name, rest] = /^(!|(?!!))\/?([^*?[\\]*[^*?[\\/])\*{2,}\/(.+)/s.exec(text) ?? [];
   if (name === undefined) return [text];
   return [`${negation}${name}*/**/${rest}`, ...expandGlobstars(`${negation}/${name}${rest}`)];

@@ -23,7 +23,6 @@ describe('JSON', () => {
     ['with a byte order mark', `\ufeff${text}`],
     ['in UTF-16', marked],
     ['in big-endian UTF-16', Buffer.from(marked).swap16()],
-    ['with Unicode spaces', text.replace('  "', '\u00a0\u200b"')],
   ])('is parsed identically %s', (_what, content) =>
     expect(readJson(saved(content))).toEqual({ name: 'Mu\u0308ller\u00a0AG' }),
   );
@@ -55,11 +54,12 @@ describe('JSON', () => {
     ['single quotes', `"b": 'c',`],
     ['an unclosed string', '"b": "c,'],
     ['a cut-off keyword', '"b": tru'],
+    ['a no-break space', '"b":\u00a01,'],
     ['a missing comma', '"b": 1 "c": 2,'],
   ])('with %s is rejected with its line, and without its content', (_what, line) => {
     for (const lineEnd of ['\n', '\r\n'])
       for (const precedingCount of [0, 1, 2, 7]) {
-        const preceding = Array.from({ length: precedingCount }, (_, index) => `"a${index}":\u00a0[true],`);
+        const preceding = Array.from({ length: precedingCount }, (_, index) => `"a${index}": [true],`);
         const file = saved(['{', ...preceding, line, '"y": 1,', '"z": 2', '}', ''].join(lineEnd));
         expect(() => readJson(file)).toThrow(new RegExp(`expected JSON \\(line ${precedingCount + 2}: [^"]+\\)$`));
       }
