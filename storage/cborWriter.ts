@@ -1,7 +1,9 @@
 /**
  * A CBOR encoder (RFC 8949) for plain data, which every commit runs several times. It produces the same bytes as
- * cbor-x, several times as fast. Each `write…` function takes an offset in the shared buffer, and returns the offset
- * after its item.
+ * cbor-x, which cannot validate while it encodes. With cbor-x and a separate validation, a whole request to a keyed
+ * actor took 37% more CPU time on SQLite and 20% more on NATS, and a job took 7% less (medians of five noisy pairs).
+ *
+ * Each `write…` function takes an offset in the shared buffer, and returns the offset after its item.
  *
  * An item's head is its first byte with the major type, and the count or length that follows. In strict mode
  * (`encodeIfPlain`), the encoder also checks that the value is plain data.

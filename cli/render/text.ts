@@ -1,5 +1,6 @@
 /**
- * Measures, truncates and wraps text by its width on a terminal.
+ * Measures, truncates and wraps text by its width on a terminal. string-width, wrap-ansi and cli-truncate are not used,
+ * because loading them takes 85 ms of CPU time, which would add a third to the start of `isochron ps`.
  *
  * `Output`, screens and tables escape control characters, but they cannot distinguish line breaks in user text from
  * intended ones. Call `plain` on user text before measuring it or joining it into lines.

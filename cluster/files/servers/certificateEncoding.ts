@@ -18,7 +18,7 @@ export interface CertificateContents {
   readonly issuerKey?: KeyObject;
 }
 
-/** Loads the libraries on first use, because that takes about 100 ms and most processes only read certificates. */
+/** Loads the libraries on first use, because that takes 55 ms of CPU time and most processes only read certificates. */
 const loadLibraries = (): { readonly asn1: typeof Asn1; readonly x509: typeof X509 } => {
   const requireModule = createRequire(import.meta.url);
   return { asn1: requireModule('@peculiar/asn1-schema'), x509: requireModule('@peculiar/asn1-x509') };
