@@ -61,7 +61,6 @@ export interface StreamState {
   readonly followerSilenceMs?: number | undefined;
   /** The server's wall clock when it replied. Servers before 2.10 do not report it. */
   readonly serverTimeMs?: number | undefined;
-  readonly consumerCount?: number;
   readonly subjectCount: number;
   /** The number of messages by subject. It is empty unless a filter was given. */
   readonly subjects: Readonly<Record<string, number>>;
@@ -73,11 +72,6 @@ export interface ReplicaView {
   readonly messages: ReadonlyMap<string, StoredMessage>;
   /** The last sequence number that the replica had stored, or 0 if none of the subjects has a message. */
   readonly lastSeq: number;
-}
-
-export interface ConsumerCounts {
-  /** Returns the number of consumers with exactly this filter. */
-  withFilter(filter: string): number;
 }
 
 export interface ScanOptions {
@@ -131,11 +125,6 @@ export interface Stream {
   scan(options: ScanOptions, visit: (message: StoredMessage) => void): Promise<void>;
   /** Yields stored messages, and then new ones, until the signal aborts. */
   follow(options: ScanOptions, signal: AbortSignal): AsyncIterable<StoredMessage>;
-  /**
-   * Counts the `follow` calls of all processes. A dead process may count for some minutes. It rejects rather than leave
-   * out a consumer.
-   */
-  countConsumers(): Promise<ConsumerCounts>;
   /** Returns false if the message was already gone. With `overwrite`, the server also overwrites its bytes on disk. */
   remove(seq: number, overwrite?: boolean): Promise<boolean>;
   /**

@@ -18,7 +18,6 @@ import {
   type AppendCondition,
   type Broker,
   BrokerError,
-  type ConsumerCounts,
   isBrokerFailure,
   type NewMessage,
   type Replacement,
@@ -32,7 +31,6 @@ import { retry } from '../retry.ts';
 import type { AccountSpace } from './accountSpace.ts';
 import { type AtomicBatches, discardStagedBatches } from './atomicBatches.ts';
 import { encodeRejectionAck, throwAppendError, throwBrokerError } from './brokerErrors.ts';
-import { ConsumerCensus, consumerNamePrefix } from './consumerCensus.ts';
 import { readDirect } from './directReads.ts';
 import { type HedgedReads, hedgedScan } from './hedging.ts';
 import { ignoreMissing } from './jetStream.ts';
@@ -90,7 +88,6 @@ export class JetStreamStream implements Stream {
   readonly #name: string;
   readonly #clients: Clients;
   readonly #timeoutMs: number;
-  #census: ConsumerCensus | undefined;
 
   constructor(broker: StreamHost, name: string, timeoutMs: number) {
     this.#broker = broker;
@@ -251,15 +248,9 @@ export class JetStreamStream implements Stream {
       isFullyReplicated: countCurrentReplicas(info) >= this.#broker.replicas,
       followerSilenceMs: isLeaderCurrent ? longestFollowerSilenceMs(info) : undefined,
       serverTimeMs: info.ts === undefined ? undefined : Date.parse(info.ts),
-      consumerCount: state.consumer_count,
       subjectCount,
       subjects,
     };
-  }
-
-  async countConsumers(): Promise<ConsumerCounts> {
-    this.#census ??= new ConsumerCensus(this.#broker.connection, this.#name);
-    return this.#census.count(await this.#clients.manager).catch(throwBrokerError);
   }
 
   /** Visits the messages that are stored now. It may end early or repeat a message. */
@@ -320,11 +311,7 @@ export class JetStreamStream implements Stream {
   async *#consume({ from, filter }: ScanOptions, signal: AbortSignal): AsyncGenerator<StoredMessage> {
     const options = { opt_start_seq: from, ...(filter !== undefined && { filter_subjects: filter }) };
     const consumer = await this.#clients.js.consumers
-      .get(this.#name, {
-        ...options,
-        name_prefix: consumerNamePrefix(filter),
-        inactive_threshold: consumerIdleTimeoutMs,
-      })
+      .get(this.#name, { ...options, inactive_threshold: consumerIdleTimeoutMs })
       .catch((error: unknown) => (isConsumerLimit(error) ? undefined : throwBrokerError(error)));
     if (consumer === undefined) return yield* this.#poll({ from, filter }, signal);
     const { config } = await consumer.info(true).catch(throwBrokerError);

@@ -311,7 +311,7 @@ class LeasedPrimary implements DeliveryPrimary {
   #competeForLease(broker: LeaseOptions['broker']): Lease {
     this.#assertNotLeaving();
     if ('lease' in this.#role) return this.#role.lease;
-    const { clock, facts, identity, log, random } = this.#world;
+    const { clock, identity, log, random } = this.#world;
     const lease = new Lease({
       broker,
       bucket: leaseBucket,
@@ -319,10 +319,7 @@ class LeasedPrimary implements DeliveryPrimary {
       random,
       key: streamName,
       holder: identity.name,
-      heartbeats: {
-        subject: `${leaseBucket}.${streamName}`,
-        countCandidates: () => facts.get(membersFact)?.validators.length ?? 0,
-      },
+      heartbeats: { subject: `${leaseBucket}.${streamName}` },
       onHeld: (fence) => log.info('delivery_lease_held', { fence }),
       onLost: () => {
         this.resetContext();

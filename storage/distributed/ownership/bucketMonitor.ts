@@ -3,14 +3,11 @@
  * fill a slow link until the renewals time out.
  */
 import type { Clock } from '../../../timing/clock.ts';
-import { coalesced } from '../../../timing/promises.ts';
-import type { Broker, ConsumerCounts, Stream, StreamState } from '../../broker.ts';
+import type { Broker, Stream, StreamState } from '../../broker.ts';
 import { Bucket } from '../bucket.ts';
 
 /** A renewal counts from the start of its read, so sharing one shortens that renewal by at most this time. */
 const stateAgeMaxMs = 250;
-/** One consumer may replace another without changing the bucket's total, so they are also counted at this interval. */
-const recountIntervalMs = 30_000;
 
 export interface BucketRead {
   readonly state: Promise<StreamState>;
@@ -22,10 +19,6 @@ export class BucketMonitor {
   readonly #stream: Stream;
   readonly #clock: Pick<Clock, 'elapsed'>;
   #lastRead: { readonly state: Promise<StreamState>; readonly sentMs: number } | undefined;
-  #lastCount:
-    | { readonly counts: Promise<ConsumerCounts>; readonly total: number | undefined; readonly untilMs: number }
-    | undefined;
-  readonly #count = coalesced(() => this.#stream.countConsumers());
 
   constructor(stream: Stream, clock: Pick<Clock, 'elapsed'>) {
     this.#stream = stream;
@@ -37,20 +30,6 @@ export class BucketMonitor {
     if (this.#lastRead === undefined || nowMs >= this.#lastRead.sentMs + stateAgeMaxMs)
       this.#lastRead = { state: this.#stream.state(), sentMs: nowMs };
     return { state: this.#lastRead.state, ageMs: nowMs - this.#lastRead.sentMs };
-  }
-
-  /** Counts the consumers with this filter. @param state the result of `read` @throws BrokerError */
-  async countConsumers(filter: string, { consumerCount: total }: StreamState): Promise<number> {
-    const nowMs = this.#clock.elapsed();
-    if (this.#lastCount === undefined || this.#lastCount.total !== total || nowMs >= this.#lastCount.untilMs)
-      this.#lastCount = { counts: this.#count(), total, untilMs: nowMs + recountIntervalMs };
-    const { counts } = this.#lastCount;
-    try {
-      return (await counts).withFilter(filter);
-    } catch (error) {
-      if (this.#lastCount?.counts === counts) this.#lastCount = undefined;
-      throw error;
-    }
   }
 }
 

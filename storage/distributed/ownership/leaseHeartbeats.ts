@@ -1,7 +1,7 @@
 /**
- * Renews a lease without writing. The holder checks with a read that its claim is unchanged, and then has each standby
- * acknowledge a heartbeat. An acknowledgement promises that the standby has restarted its takeover timeout, as it does
- * for a stored renewal. `storage/README.md` gives the safety argument.
+ * Renews a lease without writing. The holder checks with a read that its claim is unchanged, and then has each listed
+ * standby acknowledge a heartbeat. An acknowledgement promises that the standby has restarted its takeover timeout, as
+ * it does for a stored renewal. `storage/README.md` gives the safety argument.
  *
  * A heartbeat is the text `lives <lease id> <round>`. A watchdog thread sends the round 0, which needs no reply. An
  * acknowledgement is `<lease id of the standby> <round>`, on the subject `<subject>.<lease id of the holder>`.
@@ -17,11 +17,6 @@ import { hasLeaderLease } from './leaderLease.ts';
 
 export interface HeartbeatSettings {
   readonly subject: string;
-  /**
-   * Counts the processes that may compete for the lease, including this one. It must not rely on heartbeats, because
-   * releases up to 0.8 acknowledge none.
-   */
-  readonly countCandidates: (bucketState: StreamState) => number | Promise<number>;
   /** A filter for relayed signals that a process is blocked. Their subjects end with its lease id. */
   readonly blockedFilter?: string;
   readonly onSent?: () => void;
@@ -39,15 +34,10 @@ interface LeaseHeartbeatsOptions extends HeartbeatSettings {
   readonly onHeartbeat: (leaseId: string) => void;
 }
 
-interface PollResult {
-  readonly standbyIds: readonly string[];
-  /** When the poll's first read was sent, on the monotonic clock. */
-  readonly startMs: number;
-}
-
 interface Round {
   readonly number: number;
-  readonly expectedCount: number;
+  /** The standbys whose acknowledgements complete the round. A search has none, and lasts until its timeout. */
+  readonly expectedIds: readonly string[] | undefined;
   readonly standbyIds: Set<string>;
   readonly completed: Deferred<void>;
 }
@@ -71,18 +61,28 @@ export class LeaseHeartbeats {
     if (blockedFilter !== undefined) this.#subscriptions.push(broker.subscribe(blockedFilter, onBlocked));
   }
 
-  /** Returns the ids of all standbys, or undefined if the lease cannot be renewed by heartbeats at present. */
+  /**
+   * Returns the ids of the standbys that acknowledge a heartbeat in time, or undefined if the lease cannot be renewed by
+   * heartbeats at present. Missing a standby is safe, because it then ends the quiet renewals itself.
+   */
   async findStandbys(): Promise<readonly string[] | undefined> {
-    return (await this.#pollInTime())?.standbyIds;
+    if ((await this.#readInTime()) === undefined) return undefined;
+    const standbyIds = await this.#collectAcknowledgements(this.#options.timeoutMs);
+    return standbyIds && [...standbyIds];
   }
 
   /**
-   * Checks that the key still has this revision, and that exactly these standbys acknowledge a heartbeat. Returns the
-   * monotonic time from which the renewal counts, or undefined if the check fails.
+   * Checks that the key still has this revision, and that these standbys acknowledge a heartbeat. Returns the monotonic
+   * time from which the renewal counts, or undefined if the check fails. The reads come first, so that a holder that has
+   * lost the store does not delay the takeover with heartbeats.
    */
-  async confirm(revision: number, standbyIds: readonly string[]): Promise<number | undefined> {
-    const result = await this.#pollInTime(revision);
-    return result?.standbyIds.join() === standbyIds.join() ? result.startMs : undefined;
+  async confirm(revision: number, expectedIds: readonly string[]): Promise<number | undefined> {
+    const { clock, timeoutMs } = this.#options;
+    const endMs = clock.elapsed() + timeoutMs;
+    const startMs = await this.#readInTime(revision);
+    if (startMs === undefined) return undefined;
+    const standbyIds = await this.#collectAcknowledgements(endMs - clock.elapsed(), expectedIds);
+    return standbyIds !== undefined && expectedIds.every((id) => standbyIds.has(id)) ? startMs : undefined;
   }
 
   close(): void {
@@ -92,31 +92,34 @@ export class LeaseHeartbeats {
     for (const subscription of this.#subscriptions) subscription.unsubscribe();
   }
 
-  async #pollInTime(revision?: number): Promise<PollResult | undefined> {
+  async #readInTime(revision?: number): Promise<number | undefined> {
     const { clock, timeoutMs } = this.#options;
     // After a failure, the holder renews with a write, which reports the error if it persists.
-    const poll = this.#poll(revision, clock.elapsed() + timeoutMs).catch(() => undefined);
-    return (await settlesWithin(clock, timeoutMs, poll)) ? poll : undefined;
+    const read = this.#read(revision).catch(() => undefined);
+    return (await settlesWithin(clock, timeoutMs, read)) ? read : undefined;
   }
 
-  /** The reads come first, so that a holder that has lost the store does not delay the takeover with heartbeats. */
-  async #poll(revision: number | undefined, endMs: number): Promise<PollResult | undefined> {
-    const { broker, clock, countCandidates, leaseId, monitor, onSent, subject } = this.#options;
+  /** Returns when the first read was sent, or undefined if it may be stale or the key has another revision. */
+  async #read(revision: number | undefined): Promise<number | undefined> {
+    const { clock, monitor } = this.#options;
     const nowMs = clock.elapsed();
     const read = monitor.read();
     const state = await read.state;
     if (!hasLeaderLease(state)) return undefined;
-    if (revision !== undefined && !(await this.#hasRevision(revision, state))) return undefined;
-    const expectedCount = (await countCandidates(state)) - 1;
-    if (this.#isClosed || clock.elapsed() >= endMs) return undefined;
+    return revision === undefined || (await this.#hasRevision(revision, state)) ? nowMs - read.ageMs : undefined;
+  }
+
+  /** Sends a heartbeat and returns the standbys that acknowledge it, or undefined if it is too late to send one. */
+  async #collectAcknowledgements(withinMs: number, expectedIds?: readonly string[]): Promise<Set<string> | undefined> {
+    const { broker, clock, leaseId, onSent, subject } = this.#options;
+    if (this.#isClosed || withinMs <= 0) return undefined;
     const number = (this.#round?.number ?? 0) + 1;
-    const round: Round = { number, expectedCount, standbyIds: new Set(), completed: deferred() };
+    const round: Round = { number, expectedIds, standbyIds: new Set(), completed: deferred() };
     this.#round = round;
     broker.publish(subject, utf8(`lives ${leaseId} ${number}`));
     onSent?.();
-    if (expectedCount > 0) await round.completed.promise;
-    if (round.standbyIds.size !== expectedCount) return undefined;
-    return { standbyIds: [...round.standbyIds].sort(), startMs: nowMs - read.ageMs };
+    if (expectedIds?.length !== 0) await settlesWithin(clock, withinMs, round.completed.promise);
+    return round.standbyIds;
   }
 
   async #hasRevision(revision: number, { lastSeq, messages }: StreamState): Promise<boolean> {
@@ -139,6 +142,7 @@ export class LeaseHeartbeats {
     const [standbyId = '', number] = acknowledgement.split(' ');
     const round = this.#round;
     if (round?.number !== Number(number)) return;
-    if (round.standbyIds.add(standbyId).size >= round.expectedCount) round.completed.resolve();
+    round.standbyIds.add(standbyId);
+    if (round.expectedIds?.every((id) => round.standbyIds.has(id))) round.completed.resolve();
   }
 }

@@ -162,7 +162,7 @@ export class SingletonStore {
       clock,
       random,
       reporter: observer,
-      heartbeats: singletonHeartbeats(broker, address, clock),
+      heartbeats: singletonHeartbeats(broker, address),
       ballast: getBallast(options),
       onHeld: options.onAcquired,
       onLost: options.onLost,

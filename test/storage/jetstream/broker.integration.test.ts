@@ -46,20 +46,6 @@ test("the shared broker's timers do not depend on the actor that opened it", asy
   expect(broker.clock).toBe(clock);
 });
 
-test('a consumer of an earlier release is counted by its filter, which is fetched only once', async () => {
-  const broker = await connect();
-  await broker.createStream({ name: 'census', subject: 'census.>' });
-  const { consumers } = await broker.clients(2_000).manager;
-  await consumers.add('census', { durable_name: 'old', ack_policy: 'none', filter_subject: 'census.a' });
-  const info = vi.spyOn(consumers, 'info');
-  const stream = broker.stream('census');
-  for (const _ of [1, 2])
-    expect(['census.a', 'census.b'].map((await stream.countConsumers()).withFilter)).toEqual([1, 0]);
-  expect(info).toHaveBeenCalledTimes(1);
-  info.mockRejectedValueOnce(new Error('no reply'));
-  await expect(broker.stream('census').countConsumers()).rejects.toThrow('no reply');
-});
-
 test("a watchdog's heartbeat is also relayed by the stream's leader", async () => {
   const broker = await connect();
   await broker.createStream({ name: 'hung', subject: 'hung' });

@@ -103,8 +103,6 @@ export class MemoryBroker implements Broker {
   close(): void {
     this.#sendToServer(() => {
       for (const remove of this.#unsubscribers) remove();
-      for (const consumer of this.server.consumers)
-        if (consumer.connection === this) this.server.consumers.delete(consumer);
     }, true);
     this.#isClosed = true;
   }

@@ -74,12 +74,6 @@ export interface Subscriber {
   readonly deliver: (message: Omit<IncomingMessage, 'respond'>, reply: Reply | undefined) => void;
 }
 
-interface Consumer {
-  readonly stream: string;
-  readonly filter: string | undefined;
-  readonly connection: object;
-}
-
 /** Carries a response back to the requester. */
 export type Reply = (data: Uint8Array, responder: Endpoint) => void;
 
@@ -107,8 +101,6 @@ export class MemoryBrokerServer implements StreamHost {
   acceptsBatches = true;
   /** The data of failed atomic batches, which the server keeps on its disk, by stream. */
   readonly stagedBatches = new Map<string, Uint8Array[]>();
-  /** The consumers of `follow`. */
-  readonly consumers = new Set<Consumer>();
   /** Set this to false to emulate a nats-server before 2.12. */
   provesReads = true;
   /** Tests must set this field before any simulated process starts. */

@@ -5,7 +5,6 @@ import {
   type AppendCondition,
   type Broker,
   BrokerError,
-  type ConsumerCounts,
   type NewMessage,
   type Replacement,
   type ReplicaView,
@@ -175,17 +174,7 @@ export class MemoryStream implements Stream {
         followerSilenceMs: hasAbsentReplica() ? electionTimeoutMs : 0,
         serverTimeMs: this.#broker.server.now(),
       }),
-      consumerCount: this.#listConsumers().length,
     }));
-  }
-
-  #listConsumers() {
-    return [...this.#broker.server.consumers].filter(({ stream }) => stream === this.#name);
-  }
-
-  async countConsumers(): Promise<ConsumerCounts> {
-    const consumers = await this.#query(() => this.#listConsumers());
-    return { withFilter: (filter) => consumers.filter((consumer) => consumer.filter === filter).length };
   }
 
   async readIndex(): Promise<number> {
@@ -211,9 +200,6 @@ export class MemoryStream implements Stream {
     const broker = this.#broker;
     const { server, clock } = broker;
     const log = await this.#query((streamLog) => streamLog);
-    const consumer = { stream: this.#name, filter, connection: broker };
-    if (!signal.aborted) server.consumers.add(consumer);
-    signal.addEventListener('abort', () => server.consumers.delete(consumer), { once: true });
     for (let after = from - 1; !signal.aborted; ) {
       const message = log.next(after, filter);
       if (message === undefined) {

@@ -71,27 +71,12 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
       expect([await signal, (await stream.state()).lastSeq]).toEqual([`signal.${name}`, 1]);
     });
 
-    it('counts the consumers of one subject', async ({ name, stream, appendAll }) => {
-      const controller = new AbortController();
-      await appendAll('a', 'b');
-      const follow = (key: string) =>
-        stream.follow({ from: 1, filter: `${name}.${key}` }, controller.signal)[Symbol.asyncIterator]();
-      const consumers = ['a', 'a', 'b'].map(follow);
-      await Promise.all(consumers.map((consumer) => consumer.next()));
-      const { withFilter } = await stream.countConsumers();
-      expect(['a', 'b', 'c'].map((key) => withFilter(`${name}.${key}`))).toEqual([2, 1, 0]);
-      expect((await stream.state()).consumerCount).toBe(3);
-      controller.abort();
-      await Promise.all(consumers.map((consumer) => consumer.return?.()));
-    });
-
     it('reads messages by sequence number, by subject and by filter', async ({ name, stream, message, appendAll }) => {
       const { serverTimeMs: earliestMs = 0, ...emptyState } = await stream.state();
       expect(emptyState).toEqual({
         hasAbsentReplica: false,
         isFullyReplicated: true,
         followerSilenceMs: 0,
-        consumerCount: 0,
         firstSeq: 0,
         lastSeq: 0,
         messages: 0,
@@ -116,7 +101,6 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
       expect(state).toEqual({
         hasAbsentReplica: false,
         followerSilenceMs: 0,
-        consumerCount: 0,
         isFullyReplicated: true,
         firstSeq: 1,
         lastSeq: 3,

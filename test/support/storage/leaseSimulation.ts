@@ -1,8 +1,7 @@
 /**
  * Simulates the processes that compete for one lease. Faults are far enough apart for the holder to stop writing in
- * between. Some processes behave like release 0.8: they acknowledge no heartbeats, and ignore the list of standbys.
+ * between. Some visitors acknowledge no heartbeats, so the holder does not know of them.
  */
-import { fromUtf8, utf8 } from '../../../protocol/bytes.ts';
 import type { NodeClock } from '../../../runtime/clock/virtualClock.ts';
 import { Lease } from '../../../storage/distributed/ownership/lease.ts';
 import { every } from '../../../timing/waiting.ts';
@@ -21,21 +20,6 @@ const faultCount = 8;
 const latencyMs = 20;
 /** The takeover timeout, one interval until a standby reads the last renewal, and the round trips of a claim. */
 const failoverMaxMs = 2_500 + 500 + 12 * latencyMs;
-
-const hideStandbys = (broker: MemoryBroker): void => {
-  const openStream = broker.stream.bind(broker);
-  broker.stream = (...args) => {
-    const stream = openStream(...args);
-    const last = stream.last.bind(stream);
-    stream.last = async (subject) => {
-      const message = await last(subject);
-      if (message === undefined) return undefined;
-      const data = utf8(JSON.stringify({ ...JSON.parse(fromUtf8(message.data)), standbys: undefined }));
-      return { ...message, data, header: () => undefined, headers: () => ({}) };
-    };
-    return stream;
-  };
-};
 
 /**
  * Makes a standby miss all messages after its next acknowledgement, which then arrives again in every later round.
@@ -60,8 +44,6 @@ class LeaseSimulation {
   readonly violations: string[] = [];
   readonly #network: ReturnType<typeof memoryNetwork>;
   readonly #candidates = new Set<Candidate>();
-  /** The processes that the holder's count misses, as when the account has no consumer to spare. */
-  readonly #uncounted = new Set<Candidate>();
   #lastFence = 0;
 
   constructor(seed: number) {
@@ -77,15 +59,10 @@ class LeaseSimulation {
     if (!isTrue) this.violations.push(`at ${this.#network.clock.elapsed().toFixed(0)} ms: ${violation}`);
   }
 
-  #start(isLegacy = false): Candidate {
+  #start(isSilent = false): Candidate {
     const { random, connect } = this.#network;
     const clock = this.#network.clock.clockOf({ driftPpm: 1_000 * random.fraction() });
     const broker = connect(clock);
-    if (isLegacy) hideStandbys(broker);
-    const heartbeats = {
-      subject: heartbeatSubject,
-      countCandidates: () => this.#candidates.size - this.#uncounted.size,
-    };
     const onHeld = (fence: number): void => {
       this.#expect(this.#holders.length <= 1, 'two processes hold the lease');
       if (lease.fence === undefined) return;
@@ -93,7 +70,7 @@ class LeaseSimulation {
       this.#lastFence = fence;
     };
     const options = { broker, bucket: 'b', key: 'k', holder: 'process', clock, random, onHeld };
-    const lease = new Lease(isLegacy ? options : { ...options, heartbeats });
+    const lease = new Lease(isSilent ? options : { ...options, heartbeats: { subject: heartbeatSubject } });
     const candidate = { clock, broker, lease };
     this.#candidates.add(candidate);
     return candidate;
@@ -103,7 +80,6 @@ class LeaseSimulation {
     candidate.clock.halt();
     candidate.broker.close();
     this.#candidates.delete(candidate);
-    this.#uncounted.delete(candidate);
   }
 
   #pick<T>(items: readonly T[]): T {
@@ -126,11 +102,10 @@ class LeaseSimulation {
       () => set(server, { stalledUntilMs: server.elapsed() + forMs }, {}),
       () => set(server.faults, { lostAckRate: 0.3, lateRate: 0.2 }, { lostAckRate: 0, lateRate: 0 }),
       () => () => target.clock.stall(forMs),
-      () => visit(this.#start(/* isLegacy */ true)),
+      () => visit(this.#start(/* isSilent */ true)),
       () => {
         const stranger = this.#start();
         stranger.broker.missesMessages = true;
-        this.#uncounted.add(stranger);
         return visit(stranger);
       },
       () => {
@@ -154,7 +129,8 @@ class LeaseSimulation {
       const forMs = 6_000 * random.fraction();
       const endFaults = Array.from({ length: this.#pick([1, 1, 2]) }, () => this.#injectFault(forMs));
       await clock.advance(forMs);
-      for (const end of endFaults) end();
+      // Two faults may replace the same method, so they end in reverse order.
+      for (const end of endFaults.reverse()) end();
       if (this.#candidates.size === 0) this.#start();
     }
     await clock.advance(20_000);

@@ -43,20 +43,16 @@ test.each(['singleton', 'shard'] as const)('a %s writes if its reads may be stal
   expect(await countWrites(5_000)).toBeGreaterThan(1);
 });
 
-test('a singleton renews with writes for as long as a process watches it without acknowledging heartbeats', async () => {
-  const { countWrites, open, server } = await startIdle('singleton');
-  const released = {
-    stream: 'KV_isochron-local-actors',
-    filter: '$KV.isochron-local-actors.auditor.state',
-    connection: {},
+test('a singleton renews with writes after a standby has joined or left, and then stops writing again', async () => {
+  const { countWrites, open } = await startIdle('singleton');
+  const expectWritesToEnd = async (): Promise<void> => {
+    expect(await countWrites(6_000)).toBeGreaterThan(1);
+    expect(await countWrites(5_000)).toBe(0);
   };
-  server.consumers.add(released);
-  expect(await countWrites(1_100)).toBeGreaterThan(0);
-  await open();
-  expect(await countWrites(10_000)).toBe(20);
-  server.consumers.delete(released);
-  await countWrites(6_000);
-  expect(await countWrites(5_000)).toBe(0);
+  const standby = await open();
+  await expectWritesToEnd();
+  void standby.close();
+  await expectWritesToEnd();
 });
 
 test('an idle singleton is released although a new process has just rewritten its claim', async () => {

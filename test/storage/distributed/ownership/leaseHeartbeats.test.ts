@@ -24,7 +24,6 @@ test('a late acknowledgement of an earlier round does not renew the lease', asyn
     leaseId: 'holder',
     subject: 'beat',
     timeoutMs: 500,
-    countCandidates: () => 2,
     onHeartbeat: () => {},
   });
   const rounds: string[] = [];
