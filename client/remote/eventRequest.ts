@@ -47,9 +47,8 @@ export class EventRequest {
         const result = await this.#attempt();
         // The actor's stored state is unreadable, so there is no way to tell whether it handled an earlier attempt.
         if (result.reason === 'unreadable' && this.#mayHaveArrived) return undefined;
-        if (result.outcome === 'unknown') this.#mayHaveArrived = true;
-        // Retry on `overflow`, with which release 0.5 reports overload. Any other outcome is final.
-        else if (result.reason !== 'overflow') return result;
+        if (result.outcome !== 'unknown') return result;
+        this.#mayHaveArrived = true;
       } catch (error) {
         failure = error;
         this.cause = error;

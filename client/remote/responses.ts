@@ -1,6 +1,6 @@
 /**
  * Distinguishes the responses of `httpHandler` from those of a proxy or a middleware. It uses the shape of the body,
- * because release 0.5 sends no marker, and a page on another origin could not read a custom header.
+ * because a page on another origin could not read a custom header.
  */
 import type { WireOutcome, WireView } from '../../protocol/keyed/messages.ts';
 

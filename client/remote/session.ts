@@ -1,7 +1,7 @@
 /**
  * A session connects a fixed list of subscriptions once, and ends when any of its streams does. It normally has one
- * shared stream. A subscription gets a stream of its own if the shared one is refused, which happens with a handler of
- * release 0.5, or if a middleware or `authorize` allows only GET requests.
+ * shared stream. A subscription gets a stream of its own if the shared one is refused, which happens if a
+ * middleware or `authorize` allows only GET requests.
  *
  * A subscription is *settled* once it has received its first state or an error.
  */

@@ -67,17 +67,17 @@ class KeyedDestination implements Destination {
   }
 
   /** Sends an event, and resolves with the state that it produced. @throws if the event was not handled */
-  async sendAndRead(event: AnyEventObject): Promise<MachineView | undefined> {
+  async sendAndRead(event: AnyEventObject): Promise<MachineView> {
     const { actors, token, key } = this.keyed;
     const result = await actors.postForReply(token, key, event);
-    const { outcome, view, isViewLost } = result;
+    const { outcome, view } = result;
     if (!isHandled(outcome)) {
       const reason = (decodeCallReply(result) as RequestError | undefined)?.code ?? outcome.reason;
       throw new UnitStateError(this.#id, `did not take the event${reason ? `: ${reason}` : ''}`);
     }
-    if (isViewLost === true)
+    if (view === undefined)
       throw new UnitStateError(this.#id, 'handled the event, but the resulting state was lost in a failover');
-    return view === undefined ? undefined : decodeView(view);
+    return decodeView(view);
   }
 
   /** Resolves with whether each event was handled, or with undefined for one that its outbox must retry. */

@@ -79,7 +79,7 @@ export const requestKeyedActor = async (
   const outcome = value === undefined ? summary : { ...summary, [isHandled ? 'reply' : 'error']: value };
   if (!isHandled && summary.outcome !== 'refused') return outcome as RequestOutcome;
   if (result.view !== undefined) return withView(outcome, () => decodeView(result.view));
-  const view = await readCurrentView(actor, isHandled, result);
+  const view = await readCurrentView(actor, isHandled);
   if (view !== undefined) return withView(outcome, () => view);
   return isHandled ? { outcome: 'unknown' } : (outcome as RequestOutcome);
 };
@@ -102,18 +102,15 @@ export const decodeCallReply = ({ reply }: CallResult): unknown =>
 /**
  * Reads the actor's current state for a retried request, because the state after the first attempt is no longer known.
  * Returns undefined if the read fails.
- * @param isRequired whether to ask the process that runs the actor if the storage does not yield a state
+ * @param isRequired whether to ask the process that runs the actor if the storage is unavailable
  */
 const readCurrentView = async (
   { actors, token, key }: KeyedActorTarget,
   isRequired: boolean,
-  { isViewLost }: CallResult,
 ): Promise<MachineView | undefined> => {
   try {
-    const view = await actors.reading.peek(token);
-    // If the actor has been deleted since, its owner must not be asked, because it would return the initial state. An earlier
-    // release sends no view even for a first attempt, so only its owner can supply one.
-    if (view !== undefined || !isRequired || isViewLost === true) return view;
+    // If the actor has been deleted since, its owner must not be asked, because it would return the initial state.
+    return await actors.reading.peek(token);
   } catch {
     // The stored state is unavailable. An optional view is omitted, and a required view is requested from the owner.
     if (!isRequired) return undefined;

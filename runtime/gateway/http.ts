@@ -170,7 +170,7 @@ class HttpHandler {
         view: readGrant && projectOutcomeView(actor, result, this.#system.internals.world.log, readGrant.audience),
       };
     });
-    // Clients of version 0.5 take any `outcome` as final, so a request that may be retried gets an error instead.
+    // Clients take any `outcome` as final, so a request that may be retried gets an error instead.
     if (result.reason === 'overflow')
       throw new IsochronError('OVERLOADED', 503, 'too many events are pending, so this one was not sent; retry it');
     const outcome = toWireOutcome(result, view);

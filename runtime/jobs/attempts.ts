@@ -13,9 +13,7 @@ import type { Store } from '../../storage/store.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { attemptingProcessesKey } from '../durable/record.ts';
 
-/**
- * The store key for the number of attempts after the first. Version 0.3 reads only this count, and not the process ids.
- */
+/** The store key for the number of attempts after the first. */
 const retryCountKey = 'tries';
 
 export class JobAttempts {
@@ -23,7 +21,7 @@ export class JobAttempts {
   readonly #liveness: Liveness;
   /** It is -1 until the first attempt. */
   #retryCount = -1;
-  /** The ids of the processes that attempted the job. Processes running version 0.3 are missing from the list. */
+  /** The ids of the processes that attempted the job. Version 0.3 did not store them. */
   #attemptedBy: readonly string[] = [];
 
   constructor(store: Store, liveness: Liveness) {

@@ -1,6 +1,6 @@
 /**
  * The states of a durable job, for queries, the CLI and the web UI. This statechart never runs: jobRun.ts implements it,
- * and stores the record that an XState actor would store, so that releases up to 0.7 can resume the job.
+ * and stores the record that an XState actor would store, which is the stored format of every release.
  */
 import { anyDefinition } from '../core/definition/define.ts';
 import { task } from '../core/definition/placeholder.ts';

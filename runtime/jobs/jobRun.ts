@@ -50,7 +50,7 @@ const runningTags: ReadonlySet<string> = new Set([runningTag]);
 /** The abort reason is shared, because capturing a stack trace for each job is slow. */
 const abortReason = new DOMException('the job was cancelled, or has moved to another process', 'AbortError');
 
-/** What is stored beside the state of a `working` job. Releases up to 0.7 drop it. */
+/** What is stored beside the state of a `working` job. Releases up to 0.7 did not store it. */
 type Submission = {
   readonly position: number;
   readonly atMs: number;
@@ -181,8 +181,7 @@ export class JobRun implements MachineRun, DrainableTasks {
   }
 
   /**
-   * A delay is stored as a timer, so that it is corrected for wrong clocks like any other. Its event has no effect in
-   * earlier releases.
+   * A delay is stored as a timer, so that it is corrected for wrong clocks like any other.
    * @throws RecordTooLargeError
    */
   #save(context: JobContext, delayMs = 0): void {

@@ -1,7 +1,6 @@
 /**
  * A carrier is a trace context as one string, for an event that is stored or forwarded. It is a W3C `traceparent`,
- * followed by a query string if there is a `tracestate` or `baggage`. Version 0.5 cannot parse a carrier with a query
- * string, and starts a new trace instead.
+ * followed by a query string if there is a `tracestate` or `baggage`.
  */
 import type { Tracing } from '../world/world.ts';
 

@@ -31,11 +31,11 @@ export interface Destination {
   /** Tells a waiting sender that its event's effect is stored, or that the event has become a dead letter. */
   settle?(event: AnyEventObject, outcome: EventOutcome): void;
   /**
-   * Sends an event and resolves with the state that it produced, if that is known. Only keyed actors and singletons
+   * Sends an event and resolves with the state that it produced. Only keyed actors and singletons
    * need this method, because their observers cannot tell which event produced a state.
    * @throws UnitStateError if the event was not handled
    */
-  sendAndRead?(event: AnyEventObject, signal: AbortSignal): Promise<MachineView | undefined>;
+  sendAndRead?(event: AnyEventObject, signal: AbortSignal): Promise<MachineView>;
   /**
    * Delivers events from a transactional outbox, in order. Resolves with whether each was handled; an event without a
    * result must be retried.

@@ -37,13 +37,12 @@ export const interruptAsOperator = async (
   const before = work && findRunningTask(work, request);
   const isDurable = request.key !== undefined || tree.destination(id).deadLetters !== undefined;
   const report = await (isDurable ? postToOwner(tree, world, request) : postToMailbox(tree, request));
-  if (report?.effect === 'unhandled')
-    throw new UnitStateError(id, `has no running task '${task}', or runs in a process with an earlier release`);
+  if (report?.effect === 'unhandled') throw new UnitStateError(id, `has no running task '${task}'`);
   if (report?.effect === 'failed' && report.reason !== 'away')
     throw new UnitStateError(id, `did not interrupt '${task}': ${reportText(report)}`);
   const after = before && (await readWork())?.find((item) => item.id === before.id);
   const hasCrashed = (after?.failedAttempts ?? 0) > (before?.failedAttempts ?? 0);
-  // A crash or a failover can lose the report. An earlier release may pass the request to a wildcard transition.
+  // A crash or a failover can lose the report.
   const isConfirmed = report === undefined ? hasCrashed || after?.state !== 'running' : report.reason === 'interrupted';
   if (!isConfirmed)
     throw new UnitStateError(id, `has not confirmed the interruption of '${task}', which may still happen`);

@@ -232,9 +232,9 @@ export const ask = <T>(
      * Looks for the reply in the state that the event produced, and then in the current state. The two differ if other
      * events were handled in between.
      */
-    const checkResult = async (view: MachineView | undefined): Promise<void> => {
+    const checkResult = async (view: MachineView): Promise<void> => {
       isReceived = true;
-      if (view !== undefined) checkView(event, view);
+      checkView(event, view);
       if (!wait.isSettled) checkView(event, await tree.look(id));
     };
     try {

@@ -1,6 +1,6 @@
 /**
- * Moves idempotency keys with their tasks. The keys are stored next to the state, by task path, where releases up to 0.5
- * expect them. While a state is migrated and matched, each task carries its own key.
+ * Moves idempotency keys with their tasks. The keys are stored next to the state, by task path. While a state is
+ * migrated and matched, each task carries its own key.
  */
 import type { PersistedState } from '../machine/persistedState.ts';
 import { collectChildren, mapDescendants } from '../state/storedTree.ts';

@@ -75,8 +75,6 @@ export interface CallResult extends EventResult {
   readonly outcome: EventOutcome;
   /** Whether the request's id was first used for another event. */
   readonly isReused?: boolean | undefined;
-  /** Whether `view` is missing because the actor's process no longer has the state that the event produced. */
-  readonly isViewLost?: boolean | undefined;
 }
 
 /** What the sender of a request receives besides the outcome. */

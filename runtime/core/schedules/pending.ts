@@ -5,7 +5,7 @@
  *
  * Format: the entry `actor.<id>.every` maps the event type of each fixed schedule to its `sinceMs`, and its field
  * `$patterns` holds the rest of each `PendingSchedule`. Releases up to 0.6 drop that field, and a schedule without it is
- * assumed to be unchanged. `actor.<id>.times` lists the computed schedules. Release 0.3 preserves that entry. A
+ * assumed to be unchanged. `actor.<id>.times` lists the computed schedules. A
  * schedule without a time zone is stored with the zone of its process, as `processTimeZone`.
  */
 import { isDeepStrictEqual } from 'node:util';

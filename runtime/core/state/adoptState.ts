@@ -1,7 +1,6 @@
 /**
  * Makes the state of a plain durable actor or a local singleton independent of the system's `name`. Its entries are
- * stored under its id, `<name>/<child name>`, so they move to the current name before it starts. Earlier releases
- * therefore still find them after a rollback.
+ * stored under its id, `<name>/<child name>`, so they move to the current name before it starts.
  *
  * Format: earlier releases could leave entries under several names. `holder.singleton.<child name>` then has the name
  * that is in use, and the entry `actor.<id>.chosen` keeps that name in use even while the actor has no state.

@@ -2,7 +2,7 @@
  * The result of a durable actor that has reached its final state, so that no later process runs the workflow again.
  *
  * Format: the entry `actor.<id>.done` of the store holds `{value, context, output, version, fields}`, encoded as
- * values.ts describes. Releases up to 0.4 ignore it.
+ * values.ts describes.
  */
 
 import type { Store } from '../../../storage/store.ts';

@@ -93,8 +93,7 @@ export class StateWriter {
     const rootPath: ActorPath = [];
     const isCatchingUp = hasTimerBacklog(this.#captured.delayed, ({ dueElapsedMs }) => dueElapsedMs <= elapsedMs);
     const pathOf = (actor: AnyActorRef) => (actor === this.#root ? rootPath : this.#childrenByActor.get(actor)?.path);
-    // Timers that the root or a direct child sends to itself go into that machine's `delayed` list, where releases up
-    // to 0.4 expect them.
+    // Timers that the root or a direct child sends to itself go into that machine's `delayed` list.
     const rootTimers: DelayedEvent[] = [];
     const selfTimers = new Map<string | undefined, DelayedEvent[]>([[undefined, rootTimers]]);
     const timers: NonNullable<PersistedState['timers']>[number][] = [];

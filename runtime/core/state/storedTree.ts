@@ -99,7 +99,7 @@ export const withTasksMarkedFailed = (
 ): PersistedState =>
   mapDescendants(state, (child) => {
     if (!isRunningTask(child) || !predicate(child)) return child;
-    // Drop the snapshot, so that releases up to 0.4, which ignore `hasFailed`, do not resume the task either.
+    // A failed task is not restarted, so it needs no snapshot.
     const { snapshot, ...rest } = child;
     const { input } = (snapshot ?? {}) as { readonly input?: unknown };
     return {

@@ -1,14 +1,14 @@
 /**
  * Converts the values in contexts and events to plain data for the store and the bus, and back.
  *
- * Format: plain data is unchanged, so releases up to 0.4 can read it. A `Date`, `Map`, `Set`, `Error` or `undefined`
+ * Format: plain data is unchanged. A `Date`, `Map`, `Set`, `Error` or `undefined`
  * list item becomes a *tagged object*, whose field `$isochron` names the type.
  *
- * An `undefined` field is not tagged, because releases up to 0.4 would mistake the tag for a value. Instead, a stored
+ * An `undefined` field is not tagged. Instead, a stored
  * state lists the paths of such fields in `$undefined`, and an event uses CBOR's own `undefined`.
  *
  * CBOR cannot preserve a `Buffer`, a negative zero or a lone surrogate. Each is wrapped in an object with the tag
- * `Object`. Its field `as` names the exact type, and `value` holds a plain approximation for release 0.5.
+ * `Object`. Its field `as` names the exact type, and `value` holds a plain approximation.
  */
 
 import { errorText } from '../../../protocol/errors.ts';
@@ -76,8 +76,8 @@ class Encoder {
   /** Collects the paths of `undefined` fields. Without it, they stay in the copy. */
   readonly #undefinedPaths: Path[] | undefined;
   /**
-   * Whether the current value is inside a type-tagged object, such as an encoded `Map`. Releases up to 0.4 cannot read
-   * those objects anyway, so `undefined` may be tagged there too.
+   * Whether the current value is inside a type-tagged object, such as an encoded `Map`. There, `undefined` is tagged
+   * too.
    */
   #isTagged = false;
 

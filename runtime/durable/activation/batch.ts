@@ -7,7 +7,6 @@ import type { Envelope, EventFailure } from '../../core/messaging/envelope.ts';
 import type { EventOrigin } from '../../core/messaging/recipient.ts';
 import type { Fences } from './deduplication.ts';
 import { isRequestSender, isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
-import { stripUnknownScopeMarker } from './requestScopes.ts';
 
 /**
  * The position of a request with an id among the batches of the process that sends it. Several such requests are in
@@ -27,11 +26,11 @@ export interface Batch {
   readonly sender: string;
   /** The batch's sequence number, which increases with each batch of the sender. A retry keeps its number. */
   readonly number: number;
-  /** The number of the first event among all events of the sender. Releases up to 0.3 omit it. */
+  /** The number of the first event among all events of the sender. */
   readonly first?: number | undefined;
   /** An empty batch creates a keyed actor. Releases up to 0.10 start its machine, and return no outcome. */
   readonly events: readonly AnyEventObject[];
-  /** Set for a request with an id. Releases up to 0.6 omit and ignore it. */
+  /** Set for a request with an id. */
   readonly sequence?: RequestSequence | undefined;
   /**
    * Whether this is a retry after a timeout. The first attempt may have crashed the receiver, so the events are treated
@@ -45,30 +44,23 @@ export interface Batch {
    * batch.
    */
   readonly origins?: readonly EventOrigin[] | undefined;
-  /** For outbox events, `mismatchedSignature` for each. Only releases 0.6 and 0.7 read it. */
-  readonly handlers?: readonly string[] | undefined;
   /** Set for an event in a singleton's inbox that did not come from an outbox. */
   readonly isPlainSend?: boolean | undefined;
-  /** Set for a resent dead letter. Releases up to 0.7 omit and ignore it. */
+  /** Set for a resent dead letter. */
   readonly resent?: ResentEvent | undefined;
   /** Earlier outbox events that will never be resent, so the receiver can drop their deduplication entries. */
   readonly settled?: readonly EventOrigin[] | undefined;
   /** The fencing tokens of the actors that sent the events. */
   readonly fences?: Fences | undefined;
-  /**
-   * Whether the sender wants an `EventResult` for each event. Releases up to 0.4 ignore this and the following fields.
-   */
+  /** Whether the sender wants an `EventResult` for each event. */
   readonly wantsResults?: boolean | undefined;
   /** For a request with an id, a checksum of its event, which detects reuse of the id for a different event. */
   readonly fingerprint?: number | undefined;
-  /**
-   * Identifies the caller, whose request ids are kept apart from others (requestScopes.ts). Release 0.5 omits and
-   * ignores it.
-   */
+  /** Identifies the caller, whose request ids are kept apart from others (requestScopes.ts). */
   readonly scope?: string | undefined;
   /** The machine's input, in case this batch creates the actor. */
   readonly input?: unknown;
-  /** Whether the sender wants to know what the batch's only event did. Releases up to 0.7 ignore this. */
+  /** Whether the sender wants to know what the batch's only event did. */
   readonly wantsReport?: boolean | undefined;
   /** Receives the result of each dispatch, with its report. Only the receiving process sets it. */
   readonly onDispatched?: ((result: DispatchResult) => void) | undefined;
@@ -76,17 +68,11 @@ export interface Batch {
   readonly traces?: readonly string[] | undefined;
 }
 
-/**
- * Releases 0.6 and 0.7 store an ignored outbox event only if its sender's signature of the machine differs from theirs.
- * No machine has this signature, so they store every such event.
- */
-export const mismatchedSignature = 'any';
-
 /** Returns an id that stays the same when the event is retried. */
 export const eventIdOf = ({ sender, number, first, origins }: Batch, index: number): string => {
   const origin = origins?.[index];
   if (origin !== undefined) return `${origin.from}.${origin.number}`;
-  return first === undefined ? `${sender}.${number}.${index}` : `${stripUnknownScopeMarker(sender)}-${first + index}`;
+  return first === undefined ? `${sender}.${number}.${index}` : `${sender}-${first + index}`;
 };
 
 /** Matches the event id of a request with an id, and captures its sender id. */

@@ -35,7 +35,7 @@ export const isStoredReason = (reason: DeadLetterReason): boolean => reasonsOfRe
 /** In a machine's `meta`, this says that an event for a finished actor is a harmless duplicate, as it is for a job. */
 export const lateEventsMeta = { dropsLateEvents: true } as const;
 
-export const dropsLateEvents = ({ config }: AnyStateMachine): boolean => config.meta === lateEventsMeta;
+const dropsLateEvents = ({ config }: AnyStateMachine): boolean => config.meta === lateEventsMeta;
 
 export interface Failure extends FailedEvent {
   /** Whether the machine may have ignored the event on purpose, so that no failure is counted or logged. */
@@ -43,7 +43,7 @@ export interface Failure extends FailedEvent {
 }
 
 /** Returns the dead letter of an outbox event that its receiver has ignored. */
-export const ignoredEventOf = ({ machine }: AnyDefinition, event: AnyEventObject, id: string): Failure => {
+const ignoredEventOf = ({ machine }: AnyDefinition, event: AnyEventObject, id: string): Failure => {
   const letter = { event, id, reason: 'invalid', eviction: 'first' } as const;
   if (hasEventType(machine, event.type))
     return { ...letter, error: 'the actor ignored this event, because no transition accepted it', isExpected: true };

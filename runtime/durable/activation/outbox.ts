@@ -5,7 +5,7 @@
  * *origin*: the sender id and sequence number (deduplication.ts).
  *
  * The outbox is an entry of the record, so it needs no second stream. Removing a delivered event takes a second write,
- * which only senders pay for. Release 0.3 preserves the entry but does not send its events. A paused
+ * which only senders pay for. A paused
  * former owner may send an event late, but its batch has a stale fencing token and is rejected.
  *
  * An event stays in the outbox until its receiver reports an outcome, however long that takes, and even if this version

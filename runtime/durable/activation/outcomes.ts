@@ -48,19 +48,13 @@ export const decodeOutcomes = ({ answer, why: reasons }: EncodedOutcomes): reado
 /** The first character of a sender id marks it as a request or as a resent dead letter. */
 const senderPrefixes = { request: '#', letter: '!' } as const;
 
-/**
- * Derives a unique sender id from the id of a request or a resent dead letter. Releases up to 0.3 deduplicate only by
- * sender, and can therefore recognise the retries of requests that they have handled.
- */
+/** Derives a unique sender id from the id of a request or a resent dead letter. */
 export const syntheticSenderId = (kind: keyof typeof senderPrefixes, id: string): string =>
   senderPrefixes[kind] + sha256Hex(`${kind}/${id}`).slice(0, 2 * hashBytes);
 
 export const isResentDeadLetter = (sender: string): boolean => sender[0] === senderPrefixes.letter;
 
-/**
- * Appended to the sender id when the dead letter of a timer or task is resent. Releases up to 0.5 parse only hex
- * digits, and ignore this suffix.
- */
+/** Appended to the sender id when the dead letter of a timer or task is resent. */
 const internalEventSuffix = '!!';
 
 /**

@@ -46,7 +46,7 @@ type CrashMark = {
 const digestOf = (event: AnyEventObject): string => toHex(sha256(encodeCbor(event))).slice(0, digestLength);
 
 /**
- * The crash marks of one actor. They are stored in an entry of its record, which releases up to 0.3 leave unchanged.
+ * The crash marks of one actor. They are stored in an entry of its record.
  */
 export class CrashMarks {
   readonly #store: Store;

@@ -8,8 +8,8 @@
  * A *request* is a single event with an id that its caller has chosen. Its sender id is derived from that id
  * (`isRequestSender`), and its outcome is kept in a separate request table. That table evicts old ids and is deleted
  * with the actor, so the request is also recorded here, under the process that sent it (`RequestSequence`). The
- * requests that a process sends together form a *group*, which is stored like one batch. Releases up to 0.6 do not name
- * the process, so each of their requests is recorded as a batch, under the request's own sender id.
+ * requests that a process sends together form a *group*, which is stored like one batch. Releases up to 0.6 did not name
+ * the process, so each of their requests was recorded as a batch, under the request's own sender id.
  */
 
 import { type EventOutcome, failed, isHandled } from '../../core/messaging/envelope.ts';
@@ -29,7 +29,7 @@ export type SenderStatus = 'remote' | 'pending' | 'done';
 const batchRepliesBytesMax = 4_000;
 /** An existing actor remembers this many recent senders regardless of their age. */
 const retainedSendersMin = 16;
-/** It remembers further senders for this long, because releases up to 0.6 may retry after the retry window. */
+/** It remembers further senders for this long, which leaves a wide margin beyond the retry window. */
 const senderLifetimeMs = 300_000;
 /** An entry is dropped after this time by the wall clock, even if no process has run long enough to prove its age. */
 const senderLifetimeMaxMs = 86_400_000;

@@ -2,9 +2,8 @@
  * A *scope* is a namespace for request ids. The application has one, anonymous remote callers share one, and each
  * identified caller has its own.
  *
- * The scope is sent and stored next to the hash of an id, instead of being part of that hash. Release 0.5 has no
- * scopes, so this lets a retry find its first attempt across an upgrade. A request whose scope is unknown matches every
- * scope.
+ * The scope is sent and stored next to the hash of an id, instead of being part of that hash. Releases up to 0.5 stored
+ * no scopes, and a request that they stored matches every scope.
  */
 import { sha256Hex } from '../../../protocol/crypto.ts';
 import { tagBytes } from './requests/requestRow.ts';
@@ -17,17 +16,14 @@ const callerPrefix = 'caller/';
 export const remoteScopeOf = (caller: string | undefined): string =>
   caller === undefined ? anonymousScope : callerPrefix + caller;
 
-export const callerOfScope = (scope: string | undefined): string | undefined =>
-  scope?.startsWith(callerPrefix) ? scope.slice(callerPrefix.length) : undefined;
+export const callerOfScope = (scope: string): string | undefined =>
+  scope.startsWith(callerPrefix) ? scope.slice(callerPrefix.length) : undefined;
 
-/** The request table stores a scope as a *tag*, which is its hash in hex. These two tags are reserved. */
-const unknownScopeTag = '00'.repeat(tagBytes);
+/** The request table stores a scope as a *tag*, which is its hash in hex. This tag is reserved. */
 const localScopeTag = 'ff'.repeat(tagBytes);
 
-/**
- * One of these characters is appended to a request's sender id. Unless the scope is unknown, the scope's hash follows.
- */
-const scopeMarkers = { unknown: '*', local: '+', anonymous: '~', identified: '@' } as const;
+/** One of these characters is appended to a request's sender id, followed by the scope's hash. */
+const scopeMarkers = { local: '+', anonymous: '~', identified: '@' } as const;
 const remoteSuffixPattern = new RegExp(`^[${scopeMarkers.anonymous}${scopeMarkers.identified}][0-9a-f]+$`);
 
 const markerOfScope = (scope: string): string => {
@@ -39,21 +35,11 @@ const markerOfScope = (scope: string): string => {
  * Appends the scope to a request's sender id. The hash also covers the actor, because actions derive their idempotency
  * keys from the sender id. If one request id is sent to many actors, each must still get different keys.
  */
-export const scopedSender = (sender: string, scope: string | undefined, actor: string): string => {
-  if (scope === undefined) return sender + scopeMarkers.unknown;
-  return sender + markerOfScope(scope) + sha256Hex(`${actor} ${scope}`).slice(0, 2 * tagBytes);
-};
-
-/**
- * Strips the marker of an unknown scope, so that a request from release 0.5 gets the same event id as in that release.
- */
-export const stripUnknownScopeMarker = (sender: string): string =>
-  sender.endsWith(scopeMarkers.unknown) ? sender.slice(0, -1) : sender;
+export const scopedSender = (sender: string, scope: string, actor: string): string =>
+  sender + markerOfScope(scope) + sha256Hex(`${actor} ${scope}`).slice(0, 2 * tagBytes);
 
 /** Extracts the caller's scope tag from `suffix`, which is the part of a sender id after the request id's hash. */
-export const parseScopeTag = (suffix: string): string => {
-  if (suffix === scopeMarkers.unknown) return unknownScopeTag;
-  return remoteSuffixPattern.test(suffix) ? suffix.slice(1) : localScopeTag;
-};
+export const parseScopeTag = (suffix: string): string =>
+  remoteSuffixPattern.test(suffix) ? suffix.slice(1) : localScopeTag;
 
 export const hasIdentifiedCaller = (sender: string): boolean => sender.includes(scopeMarkers.identified);

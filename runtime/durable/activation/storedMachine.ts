@@ -120,7 +120,7 @@ export class StoredMachine {
     return version;
   }
 
-  /** A job with a timer is delayed. Its state also lists its task, without which earlier releases would not run it. */
+  /** A job with a timer is delayed. Its state also lists its task. */
   #dueMsOf(state: PersistedState): number | undefined {
     return (this.#isJob ? state.delayed[0]?.dueMs : undefined) ?? earliestDueMs(state);
   }

@@ -6,11 +6,11 @@
  * format is the same for SQLite and NATS, so a backup of one can be restored into the other.
  *
  * Shard counts and the entries of `world.store` follow in an appendix. The trailer then has `continues: true`, and the
- * appendix ends with a trailer of its own. Releases up to 0.6 stop at the first trailer, and can restore the rest.
+ * appendix ends with a trailer of its own.
  *
  * The header has `checksum: 'sha512'`, and the last trailer has `sha512`: the hash of all lines before it, each ended by
  * LF. Either field marks the backup as one that has a checksum, so damage to one of them cannot disable the check.
- * Releases up to 0.9 neither write nor read these fields.
+ * Releases up to 0.9 did not write these fields.
  */
 import { createReadStream, existsSync } from 'node:fs';
 import { open, rename, rm } from 'node:fs/promises';

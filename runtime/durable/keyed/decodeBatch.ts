@@ -14,17 +14,16 @@ export const decodeBatch = (
   name: string,
   token: string,
 ): Pick<ReceivedBatch, 'sender' | 'events' | 'role'> => {
-  const { sender, wantsResults } = batch;
+  const { sender } = batch;
   const role = roleOf(batch);
   const scope = role.isStoredLetter ? localScope : batch.scope;
   const events =
     batch.events.length === 0 ? [creationEvent] : batch.events.map((event) => decodeValue(event) as AnyEventObject);
-  // Remote callers always ask for results, in every release. Any other batch has no caller to attach to its events.
-  if (wantsResults !== true && scope === undefined) return { sender, events, role };
+  // A batch without a scope has no caller to attach to its events.
+  if (scope === undefined) return { sender, events, role };
   return {
     role,
     sender: role.isRequest ? scopedSender(sender, scope, `${name}/${token}`) : sender,
-    // Overwriting the caller also removes a forged one, which a gateway of release 0.5 would have let through.
     events: scope === localScope ? events : events.map((event) => withCaller(event, callerOfScope(scope))),
   };
 };

@@ -57,7 +57,6 @@ import { encodeWithSizeLimit, isRemnant, recordBytesMax, waitingStatusText } fro
 import { BatchAttempts } from './batchAttempts.ts';
 import { creationEvent } from './firstEvent.ts';
 import { type Attempts, Forwarder } from './forwarder.ts';
-import { withDeadLettersForIgnoredEvents } from './ignoredEvents.ts';
 import { KeyedStop } from './keyedStop.ts';
 import { openKeyedStorage } from './keyedStorage.ts';
 import { LocalActors } from './localActors.ts';
@@ -70,6 +69,7 @@ import { StoredActorReader } from './queries/storedActorReader.ts';
 import { decodeView } from './remoteViews.ts';
 import { type DeliverBatch, KeyedRouter } from './router.ts';
 import { type BatchResult, forwardRequest, type Request } from './rpc.ts';
+import { withDeadLettersForUnsendableEvents } from './unsendableEvents.ts';
 import { Watchers } from './watchers.ts';
 
 /** The components that are created once the storage is open. */
@@ -156,7 +156,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     this.#outboxRouter = new KeyedRouter(
       randomId(random),
       clock,
-      withDeadLettersForIgnoredEvents(deliver, this),
+      withDeadLettersForUnsendableEvents(deliver, this),
       undelivered,
       { onUnsendable, budgetBytes },
     );
@@ -335,8 +335,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     let result: CallResult | undefined;
     const onResult = ({ outcomes, results, isReused }: BatchResult, index: number): void => {
       const { reply, view } = results?.[index] ?? {};
-      const isViewLost = results !== undefined && view === undefined;
-      result = { outcome: outcomes[index] ?? ignored, reply, view, isReused, isViewLost };
+      result = { outcome: outcomes[index] ?? ignored, reply, view, isReused };
     };
     const fingerprint = request === undefined ? undefined : fingerprintOf(encoded);
     const call = { input, scope, onResult, fingerprint, isCreation: event.type === creationEvent.type };

@@ -1,7 +1,7 @@
 /**
- * Migrates keyed actors that releases up to 0.5 stored under the wrong *token*, which is the escaped or hashed form of
- * a key. Those releases used a long key that starts with `==` as its own token, even if a subject cannot contain it.
- * Only a local store could hold such an actor. This migration moves it to the token that its key has now.
+ * Reads the local stores of releases up to 0.5, in which a keyed actor may be stored under the wrong *token*, which is
+ * the escaped or hashed form of a key. Those releases used a long key that starts with `==` as its own token, even if a
+ * subject cannot contain it. This migration moves such an actor to the token that its key has now.
  */
 
 import { deadLetterPrefix } from '../../../storage/embedded/deadLetterLog.ts';

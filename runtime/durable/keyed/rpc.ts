@@ -25,10 +25,7 @@ import type { Attempts, Forwarder } from './forwarder.ts';
 /** The result of the operation `handle`. */
 export interface BatchResult {
   readonly outcomes: readonly EventOutcome[];
-  /**
-   * For each event, the actor's own `reply` and the resulting state (`view`), if the batch has `wantsResults`. Releases
-   * up to 0.4 omit them.
-   */
+  /** For each event, the actor's own `reply` and the resulting state (`view`), if the batch has `wantsResults`. */
   readonly results?: readonly EventResult[] | undefined;
   /** Whether the request id was already used for a different event. If so, the outcome is that of the earlier event. */
   readonly isReused?: boolean | undefined;
@@ -43,10 +40,7 @@ interface Address {
 }
 export type BatchRequest = Address & Batch & { readonly do: 'handle' };
 export type ExpediteRequest = Address & { readonly do: 'expedite'; readonly depth: number };
-/**
- * `running` lists the running jobs of the token's owner. Releases up to 0.8 refuse it and `expedite`. `sender`
- * identifies one call of `forget`, and releases up to 0.6 omit and ignore it.
- */
+/** `running` lists the running jobs of the token's owner. `sender` identifies one call of `forget`. */
 export type Request =
   | BatchRequest
   | ExpediteRequest
@@ -81,10 +75,7 @@ const requestSchema = z.discriminatedUnion('do', [
   z.object({ do: z.enum(['look', 'forget', 'running']), ...addressFields, sender: z.string().optional() }),
 ]);
 
-/** The capabilities of the caller. Release 0.3 omits these fields. */
-interface CallerCapabilities {
-  /** Whether the caller understands the error responses `waits` and `startFailure`. */
-  readonly takesReasons?: boolean;
+interface Caller {
   /** The caller's process id, to which the server sends the acknowledgement of the commit. */
   readonly hearer?: string;
 }
@@ -93,7 +84,7 @@ type WireResponse =
   | {
       /** For `handle`, whether each event was handled. For `look`, the state. For `forget`, whether it existed. */
       readonly result: unknown;
-      /** The reasons for events that became dead letters, by event index. Release 0.3 omits it. */
+      /** The reasons for events that became dead letters, by event index. */
       readonly why?: EncodedOutcomes['why'];
       readonly results?: BatchResult['results'];
       readonly isReused?: BatchResult['isReused'];
@@ -130,6 +121,7 @@ export const forwardRequest = async (
   request: Request,
   attempts?: Attempts,
 ): Promise<unknown> => {
+  // Release 0.10 sends the responses `waits` and `startFailure` only to a caller that sets `takesReasons`.
   const data = encodePlain({ takesReasons: true, hearer: placement.processId, ...request });
   const response = decodeCborKeepingBigints(await forwarder.forward(request.token, data, attempts)) as WireResponse;
   if ('waits' in response) throw new UnreadableRecordError(id, response.waits, { isTemporary: true });
@@ -159,10 +151,10 @@ export const serveForwarded = async (
   // An empty message only checks whether this process is still connected.
   if (data.length === 0) return;
   const send = (response: WireResponse): void => respond(encodeWithinLimit(response));
-  let receivedRequest: (Request & CallerCapabilities) | undefined;
+  let receivedRequest: (Request & Caller) | undefined;
   let hasResponded = false;
   try {
-    receivedRequest = decodeCborKeepingBigints(data) as Request & CallerCapabilities;
+    receivedRequest = decodeCborKeepingBigints(data) as Request & Caller;
     const { hearer: processId } = receivedRequest;
     const waiter: WaiterFactory = (batchResult) => ({
       processId: processId ?? '',
@@ -213,12 +205,9 @@ const encodeWithinLimit = (response: WireResponse): Uint8Array => {
 };
 
 /** Returns the response for an error that the caller can act on, and undefined if the caller should simply retry. */
-const toErrorResponse = (receivedRequest: Request & CallerCapabilities, error: unknown): WireResponse | undefined => {
-  // A caller without `takesReasons` would mistake the next two responses for a result.
-  if (error instanceof UnreadableRecordError && receivedRequest.takesReasons === true)
-    return { waits: String(error.details.why) };
-  if (error instanceof MachineStartError && receivedRequest.do === 'look' && receivedRequest.takesReasons === true)
-    return { startFailure: error.why };
+const toErrorResponse = (receivedRequest: Request, error: unknown): WireResponse | undefined => {
+  if (error instanceof UnreadableRecordError) return { waits: String(error.details.why) };
+  if (error instanceof MachineStartError && receivedRequest.do === 'look') return { startFailure: error.why };
   if (error instanceof RecordTooLargeError && receivedRequest.do === 'handle' && receivedRequest.isDivisible === true)
     return { bytes: Number(error.details.bytes) };
   return error instanceof StaleFenceError ? { overtaken: error.fences } : undefined;

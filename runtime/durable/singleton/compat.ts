@@ -1,6 +1,6 @@
 /**
- * Converts between the record format that all durable actors use in memory, and the one in which releases since 0.3
- * store a singleton on NATS. It also parses the ids of the events in a singleton's inbox, which have the form
+ * Reads and writes the stored format of a singleton on NATS, which dates from release 0.3, and converts its record to
+ * the format that all durable actors use in memory. The ids of the events in a singleton's inbox have the form
  * `<sender>.<number>[.<signature>[.<restore generation>]]`. The sender and the number are an event's *origin*.
  */
 
@@ -34,6 +34,8 @@ export const parseOrigins = (id: string): readonly EventOrigin[] => {
   return number === undefined ? [] : [{ from, number: Number(number) }];
 };
 
+/** Only its presence matters, which tells an outbox event from a plain `send`. */
+export const outboxSignature = 'any';
 /** Stands for a missing signature if more parts follow. */
 const noSignature = '-';
 

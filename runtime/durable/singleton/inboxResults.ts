@@ -26,7 +26,7 @@ export interface ListedEvent {
   readonly seq: number;
   /** Why the event was not handled. */
   readonly reason?: string | undefined;
-  /** Set if the sender wants a report. Releases up to 0.7 set neither this nor `report`. */
+  /** Set if the sender wants a report. */
   readonly outcome?: CompactOutcome | undefined;
   readonly report?: EventReport | undefined;
 }

@@ -49,7 +49,6 @@ import { readFinalView } from '../../core/state/finished.ts';
 import type { StoredEntries } from '../../core/state/pendingWork.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import { hungAfterMsDefault } from '../../watchdog/activityBoard.ts';
-import { mismatchedSignature } from '../activation/batch.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { EmittedEventCursor, emittedEventsKeySuffix, missedEventsReason } from '../activation/emittedEvents.ts';
 import { HangWatchdog } from '../activation/hangWatch.ts';
@@ -64,6 +63,7 @@ import {
   formatOrigin,
   formatResent,
   inboxSender,
+  outboxSignature,
   singletonBytesMax,
   toActorRecord,
   toSingletonRecord,
@@ -430,7 +430,7 @@ export class SharedSingleton implements ChildHandle {
     if (result === undefined)
       return mayMove && this.#exitReason === undefined ? this.#moveToInbox(event, headers, onReport) : failed('away');
     onReport?.(result.report);
-    // Releases up to 0.7 report no outcome. They store a new dead letter if necessary, which replaces this one.
+    // An event that is not listed was handled.
     return expandOutcome(result.outcome ?? true);
   }
 
@@ -466,7 +466,7 @@ export class SharedSingleton implements ChildHandle {
   /** Appends an outbox event to the inbox. Resolves with whether it was stored, or undefined if it must be retried. */
   async receive({ event, origin, traceparent }: StoredEvent): Promise<boolean | undefined> {
     const settled = this.#takeSettledOrigins();
-    const id = `${formatOrigin(origin)}.${mismatchedSignature}`;
+    const id = `${formatOrigin(origin)}.${outboxSignature}`;
     const outcome = await this.#enqueue(event, {
       id,
       traceparent: traceparent ?? '',

@@ -31,7 +31,7 @@ test.each([
   ["a proxy's 404", 'handled', [foreign(404)]],
   ["a proxy's 200", 'handled', [Response.json({ outcome: 'ok' })]],
   ["a proxy's JSON error", 'handled', [Response.json({ error: { code: 'INTERNAL', message: '' } }, { status: 500 })]],
-  ['overload in either release', 'handled', [ours(503, 'OVERLOADED'), failed('overflow')]],
+  ['overload', 'handled', [ours(503, 'OVERLOADED')]],
   ['a crash', 'failed', [foreign(502), failed('crashed')]],
   ["the handler's 404", 'rejected', [ours(404, 'NOT_FOUND')]],
   ['a failure of authorize', 'rejected', [ours(500, 'INTERNAL')]],

@@ -1,10 +1,8 @@
 /** Request outcomes and stored dead letters, on SQLite and on NATS. */
 // @module-tag slow
 import { join } from 'node:path';
-import { connect as connectNats } from 'nats';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { decodeCbor, encodeCbor } from '../../../bus/codec.ts';
 import {
   action,
   createSystem,
@@ -198,45 +196,6 @@ describe.each(['SQLite', 'NATS'] as const)('on %s', (kind) => {
       }),
     });
   });
-});
-
-test('replies from an earlier release, which have no reasons, are understood', async () => {
-  const office = defineSupervisor({
-    name: tree.name,
-    strategy: tree.strategy,
-    children: [keyed({ ...flight, name: 'old' }, { runsHere: false })],
-  });
-  const system = await createSystem({ name: 'office', tree: office, namespace: '', nats: { servers: server.url } });
-  const old = await connectNats({ servers: server.url });
-  onTestFinished(async () => {
-    await system.stop();
-    await old.close();
-  });
-  const asked: unknown[] = [];
-  old.subscribe('iso.v1.local.keyed.old.ask.*', {
-    callback: (_, message) => {
-      const { sender, number, events } = decodeCbor(message.data) as {
-        sender: string;
-        number: number;
-        events?: Booking[];
-      };
-      // Such a release sends no view with the outcome, so the caller asks for the state.
-      if (events === undefined) {
-        message.respond(encodeCbor({ result: { status: 'active', value: 'open', context: { free: 99 }, tags: [] } }));
-        return;
-      }
-      asked.push([sender, number]);
-      // The first reply is lost.
-      if (asked.length > 1) message.respond(encodeCbor({ result: events.map(({ seats }) => seats > 0) }));
-    },
-  });
-  await old.flush();
-  const ref = system.actor({ ...flight, name: 'old' }, 'LH1');
-  expect(await ref.request({ type: 'book', seats: 1 }, { id: 'a', withinMs: 100 })).toEqual({ outcome: 'unknown' });
-  expect(await ref.request({ type: 'book', seats: 1 }, { id: 'a' })).toEqual({ outcome: 'handled' });
-  expect(await ref.request({ type: 'book', seats: 0 })).toEqual({ outcome: 'refused' });
-  // The sender and the number identify the second request as a retry.
-  expect(asked[1]).toEqual(asked[0]);
 });
 
 test('the CLI lists, resends and discards stored dead letters', async () => {

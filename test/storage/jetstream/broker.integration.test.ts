@@ -1,7 +1,7 @@
 /** Runs the broker contract and the actor storage contract on a real server. */
 // @module-tag nats
 import type { NatsConnection } from 'nats';
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { createClock } from '../../../index.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { createSharedActorStorage } from '../../../storage/distributed/actorStorage.ts';

@@ -1,7 +1,7 @@
 /**
  * A request table remembers the IDs and outcomes of an actor's recent requests, so that a retry has no second effect. A
  * large table is stored in separate pages (storedRequests.ts). This module moves it back into the actor's record, so
- * that a backup can be restored to any storage, and by release 0.5.
+ * that a backup can be restored to any storage.
  */
 import type { StoredItem } from '../../../../storage/actorStorage.ts';
 import { withoutNamespace } from '../../../../storage/distributed/layout.ts';

@@ -70,10 +70,7 @@ const lastParsedSender = {
   sender: '',
   hash: Buffer.alloc(hashBytes),
   tag: Buffer.alloc(tagBytes),
-  /**
-   * An alternative hash, stored if another caller has already used the same request id. Releases 0.4 and 0.5 need
-   * unique hashes. If the caller is unknown, this equals `hash`.
-   */
+  /** An alternative hash, stored if another caller has already used the same request id. */
   displacedHash: Buffer.alloc(hashBytes),
 };
 

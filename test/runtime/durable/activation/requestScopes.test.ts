@@ -1,12 +1,10 @@
 /** The scopes in the table of request ids, including tables that release 0.5 has written. */
 import { expect, test } from 'vitest';
-import { eventIdOf } from '../../../../runtime/durable/activation/batch.ts';
 import { expiredReply, syntheticSenderId } from '../../../../runtime/durable/activation/outcomes.ts';
 import { localScope, remoteScopeOf, scopedSender } from '../../../../runtime/durable/activation/requestScopes.ts';
 import { RequestTable } from '../../../../runtime/durable/activation/requests/requestTable.ts';
 
-const senderOf = (id: string, scope: string | undefined) =>
-  scopedSender(syntheticSenderId('request', id), scope, 'shop/a');
+const senderOf = (id: string, scope: string) => scopedSender(syntheticSenderId('request', id), scope, 'shop/a');
 const ann = remoteScopeOf('ann');
 const anonymous = remoteScopeOf(undefined);
 const reply = Uint8Array.of(1);
@@ -18,14 +16,6 @@ test('a request that release 0.5 stored matches every scope, but an identified c
   const senders = [localScope, anonymous, ann].map((scope) => senderOf('x', scope));
   expect(senders.map((sender) => table.outcomeOf(sender))).toEqual([true, true, true]);
   expect(senders.map((sender) => table.detailsOf(sender).reply)).toEqual([reply, reply, expiredReply]);
-});
-
-test('a retry through a process of release 0.5 finds a scoped request, and keeps its event id', () => {
-  const table = new RequestTable();
-  table.add(senderOf('x', ann), true);
-  const sender = senderOf('x', undefined);
-  expect(table.outcomeOf(sender)).toBe(true);
-  expect(eventIdOf({ sender, number: 1, first: 1, events: [] }, 0)).toBe(`${syntheticSenderId('request', 'x')}-1`);
 });
 
 test('scopes stay with their requests while the oldest are dropped', () => {

@@ -6,10 +6,12 @@ import {
   syntheticSenderId,
 } from '../../../../../runtime/durable/activation/outcomes.ts';
 import { localScope, remoteScopeOf, scopedSender } from '../../../../../runtime/durable/activation/requestScopes.ts';
+import { tagBytes } from '../../../../../runtime/durable/activation/requests/requestRow.ts';
 import { RequestTable } from '../../../../../runtime/durable/activation/requests/requestTable.ts';
 
-const senderOf = (id: string, scope: string | undefined) =>
-  scopedSender(syntheticSenderId('request', id), scope, 'shop/a');
+const senderOf = (id: string, scope: string) => scopedSender(syntheticSenderId('request', id), scope, 'shop/a');
+/** A row that release 0.5 has stored has a tag of zeros. */
+const unscoped = (id: string) => `${syntheticSenderId('request', id)}~${'00'.repeat(tagBytes)}`;
 const local = (id: string) => senderOf(id, localScope);
 const [ann, bob] = [remoteScopeOf('ann'), remoteScopeOf('bob')];
 const replyOf = (byte: number, length = 1) => new Uint8Array(length).fill(byte);
@@ -19,7 +21,8 @@ test.each([
   ['before', ['unscoped', 'scoped']],
 ])('an identified caller gets no reply from an unscoped row %s a scoped one', (_, ids) => {
   const table = new RequestTable();
-  for (const id of ids) table.add(senderOf(id, id === 'scoped' ? ann : undefined), true, { reply: replyOf(id.length) });
+  for (const id of ids)
+    table.add(id === 'scoped' ? senderOf(id, ann) : unscoped(id), true, { reply: replyOf(id.length) });
   expect(table.detailsOf(senderOf('unscoped', ann)).reply).toBe(expiredReply);
   expect(table.detailsOf(senderOf('scoped', ann)).reply).toEqual(replyOf('scoped'.length));
   expect(table.detailsOf(local('unscoped')).reply).toEqual(replyOf('unscoped'.length));
@@ -29,7 +32,6 @@ test('callers that use the same id each get their own outcome and reply', () => 
   const table = new RequestTable();
   table.add(senderOf('x', ann), true, { fingerprint: 1, reply: replyOf(1, 2) });
   expect([table.outcomeOf(senderOf('x', bob)), table.detailsOf(senderOf('x', bob))]).toStrictEqual([undefined, {}]);
-  expect(table.outcomeOf(senderOf('x', undefined))).toBe(true);
   table.add(senderOf('x', bob), false, { fingerprint: 2, reply: replyOf(2, 3) });
   table.add(local('x'), 'crashed', { fingerprint: 3 });
   const senders = [senderOf('x', ann), senderOf('x', bob), local('x')];
