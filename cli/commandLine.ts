@@ -20,7 +20,7 @@ import {
   collectOptions,
   findSubcommand,
   type OptionSpec,
-  subcommandWords,
+  subcommandNames,
   takesOnlySubcommands,
 } from './manifest/spec.ts';
 import type { ArgumentValue } from './manifest/values.ts';
@@ -28,6 +28,8 @@ import { type ManifestEntry, manifest } from './manifest.ts';
 import { checkDeclaredModes } from './modes.ts';
 import { Output, type OutputSink } from './output.ts';
 import { commandsMeaning } from './synonyms.ts';
+import { isService } from './systemd/isService.ts';
+import { upgradeUnitArguments } from './systemd/legacyUnits.ts';
 import { unknownOptionText } from './unknownOption.ts';
 
 interface ProcessEnvironment extends Pick<Context, 'env' | 'cwd' | 'stdin' | 'signal'> {
@@ -42,7 +44,8 @@ interface ProcessEnvironment extends Pick<Context, 'env' | 'cwd' | 'stdin' | 'si
 }
 
 /** Resolves with the exit code once all output has been written. */
-export const runCommandLine = async (argv: readonly string[], environment: ProcessEnvironment): Promise<ExitCode> => {
+export const runCommandLine = async (words: readonly string[], environment: ProcessEnvironment): Promise<ExitCode> => {
+  const argv = isService(environment) ? upgradeUnitArguments(words) : words;
   const { stdout, stderr, env, onOutput, program } = environment;
   const createOutput = (json: boolean, quiet: boolean): Output =>
     new Output({ stdout, stderr, json, quiet, env, program });
@@ -110,10 +113,7 @@ export const parseCommandLine = (argv: readonly string[]): Invocation => {
     .version(version, '-V, --version', 'print the version')
     .helpCommand(false)
     .showSuggestionAfterError()
-    .configureHelp({
-      formatHelp,
-      subcommandTerm: (command) => [command.name(), ...command.aliases()].join(', '),
-    })
+    .configureHelp({ formatHelp, subcommandTerm: (command) => command.name() })
     .exitOverride()
     .configureOutput({
       writeOut: (part) => {
@@ -130,7 +130,7 @@ export const parseCommandLine = (argv: readonly string[]): Invocation => {
     program.addCommand(command.copyInheritedSettings(program), { hidden: spec.hidden === true });
   }
   try {
-    program.parse([...moveStdinArgumentLast(expandListAlias(expandHelpCommand(argv)))], { from: 'user' });
+    program.parse([...moveStdinArgumentLast(expandHelpCommand(argv))], { from: 'user' });
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
     if (error.exitCode !== 0) throw new UsageError(commanderMessageText(error, program.args), { cause: error });
@@ -158,8 +158,7 @@ const expandHelpCommand = (argv: readonly string[]): readonly string[] => {
   const [first = '--help', ...names] = argv;
   if (first !== 'help') return [first, ...names];
   const [name] = names;
-  const isUnknown =
-    name !== undefined && !name.startsWith('-') && name !== 'list' && !manifest.some((spec) => spec.name === name);
+  const isUnknown = name !== undefined && !name.startsWith('-') && !manifest.some((spec) => spec.name === name);
   return isUnknown ? [name] : [...names, '--help'];
 };
 
@@ -186,18 +185,6 @@ const commanderMessageText = (
   return toSingleLine(message.replace(/^error: /, ''));
 };
 
-/** Expands `<command> list` for commands that print a list, and `list` itself to `ls`. */
-const expandListAlias = (argv: readonly string[]): readonly string[] => {
-  const takesValue = (word: string | undefined): boolean =>
-    globalOptions.some((option) => 'value' in option && word === `--${option.name}`);
-  const commandIndex = argv.findIndex((word, i) => !word.startsWith('-') && !takesValue(argv[i - 1]));
-  if (argv[commandIndex] === 'list') return argv.with(commandIndex, 'ls');
-  const replacement = manifest.find(({ name }) => name === argv[commandIndex])?.listAliasArgs;
-  return replacement !== undefined && argv[commandIndex + 1] === 'list'
-    ? argv.toSpliced(commandIndex + 1, 1, ...replacement)
-    : argv;
-};
-
 const buildCommand = (spec: ManifestEntry, onParsed: (call: ParsedCommand) => void): Command => {
   const { args = [] } = spec;
   const command = new Command(spec.name).summary(spec.summary).helpGroup(`${spec.group}:`);
@@ -218,18 +205,18 @@ const buildCommand = (spec: ManifestEntry, onParsed: (call: ParsedCommand) => vo
 };
 
 /**
- * Returns the name of the subcommand that `word` selects, resolving an alias.
+ * Returns the name of the subcommand that `word` selects.
  * @throws UsageError if the subcommand is missing or unknown, or if it does not accept one of the given options
  */
 const resolveSubcommand = (spec: CommandSpec, word: string | undefined, values: UntypedArguments): string => {
   const { name: command, subcommands = [] } = spec;
   const subcommand = findSubcommand(spec, word);
   if (subcommand === undefined) {
-    const expected = `expected one of ${subcommandWords(subcommands).join(', ')}`;
+    const expected = `expected one of ${subcommandNames(subcommands).join(', ')}`;
     const problem = word === undefined ? `missing required subcommand: ${expected}` : `${expected}, got '${word}'`;
     throw new UsageError(`${command}: ${problem}; see: isochron ${command} --help`);
   }
-  for (const { name } of spec.ignoresUnrelatedOptions === true ? [] : collectOptions(spec)) {
+  for (const { name } of collectOptions(spec)) {
     const acceptingSubcommands = subcommands.filter(({ options = [] }) =>
       options.some((option) => option.name === name),
     );
@@ -238,12 +225,6 @@ const resolveSubcommand = (spec: CommandSpec, word: string | undefined, values: 
     throw new UsageError(`--${name} applies to ${command} ${names}, not to ${command} ${word}`);
   }
   return subcommand.name;
-};
-
-/** Returns the option and a copy for each alias, because commander has no aliases for options. */
-const withAliases = (spec: OptionSpec): readonly OptionSpec[] => {
-  const { aliases = [], short: _short, ...sharedFields } = spec;
-  return [spec, ...aliases.map((name) => ({ ...sharedFields, name }))];
 };
 
 /**
@@ -255,15 +236,13 @@ const addOptions = (command: Command, specs: readonly OptionSpec[]): Record<stri
   for (const spec of specs) {
     const key = toCamelCase(spec.name);
     const oppositeName = spec.name.startsWith('no-') ? spec.name.slice('no-'.length) : `no-${spec.name}`;
-    for (const spelling of withAliases(spec)) {
-      command.addOption(new Option(optionFlags(spelling), spec.summary));
-      command.on(`option:${spelling.name}`, (text: string) => {
-        if (values[toCamelCase(oppositeName)] !== undefined)
-          throw new UsageError(`--${spec.name} contradicts --${oppositeName}; remove one of them`);
-        const value = spec.value === undefined || createValueParser(`--${spelling.name}`, spec.value)(text);
-        values[key] = combineValues(spec, values[key], value);
-      });
-    }
+    command.addOption(new Option(optionFlags(spec), spec.summary));
+    command.on(`option:${spec.name}`, (text: string) => {
+      if (values[toCamelCase(oppositeName)] !== undefined)
+        throw new UsageError(`--${spec.name} contradicts --${oppositeName}; remove one of them`);
+      const value = spec.value === undefined || createValueParser(`--${spec.name}`, spec.value)(text);
+      values[key] = combineValues(spec, values[key], value);
+    });
   }
   return values;
 };
@@ -277,8 +256,7 @@ const combineValues = (spec: OptionSpec, previous: ArgumentValue | undefined, va
   if (previous === undefined || previous === value) return value;
   if (spec.value?.kind === 'text' && spec.value.isCommaList === true) return `${previous},${value}`;
   // The values are not quoted, because a URL may contain a password.
-  const names = withAliases(spec).map(({ name }) => `--${name}`);
-  throw new UsageError(`${names.join(' or ')} takes one value, but was repeated with a different one`);
+  throw new UsageError(`--${spec.name} takes one value, but was repeated with a different one`);
 };
 
 // ── Run ─────────────────────────────────────────────────────────────────────
@@ -315,8 +293,8 @@ const executeCommand = async (
   };
   const run = async (): Promise<ExitCode> => {
     const { name } = spec;
-    if (scopes[name].ignoresServer && globals.nats !== undefined)
-      output.warn(`--nats does not apply to ${name}, and is ignored`);
+    if (scopes[name].refusesServer && globals.nats !== undefined)
+      throw new UsageError(`--nats does not apply to ${name}`);
     const target =
       scopes[name].targets === 'none'
         ? undefined

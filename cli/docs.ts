@@ -1,7 +1,7 @@
 /** Generates docs/cli.md from the manifest. */
 
 import { exitCodes } from './exitCodes.ts';
-import { argumentText, optionFlags, optionSummary } from './help.ts';
+import { argumentText, optionFlags } from './help.ts';
 import { globalOptions } from './manifest/globalOptions.ts';
 import { commandGroups } from './manifest/groups.ts';
 import { scopeText } from './manifest/scopes.ts';
@@ -28,7 +28,7 @@ const escapeProse = (text: string): string => text.replaceAll('<', '\\<');
 
 const optionRow = (option: OptionSpec): string => {
   const defaultNote = option.default === undefined ? '' : ` (default: ${option.default})`;
-  return `| \`${escapeCell(optionFlags(option))}\` | ${escapeCell(optionSummary(option))}${defaultNote} |`;
+  return `| \`${escapeCell(optionFlags(option))}\` | ${escapeCell(option.summary)}${defaultNote} |`;
 };
 
 const usageText = (path: string, { args = [], options = [] }: HelpTopic): string =>
@@ -61,8 +61,7 @@ const commandSection = (spec: ManifestEntry): readonly string[] => [
     : topicLines(usageText(spec.name, spec), spec)),
   ...(spec.subcommands ?? []).flatMap((subcommand) => {
     const path = `${spec.name} ${subcommand.name}`;
-    const alias = subcommand.alias === undefined ? [] : [`Alias: \`${spec.name} ${subcommand.alias}\`.`, ''];
-    return [`#### ${path}`, '', ...topicLines(usageText(path, subcommand), subcommand), ...alias];
+    return [`#### ${path}`, '', ...topicLines(usageText(path, subcommand), subcommand)];
   }),
 ];
 
@@ -98,11 +97,11 @@ export const renderCliReference = (): string =>
     '',
     'This page is generated from the same declarations as `--help` and shell completion (`npm run docs`).',
     '',
-    'Results go to stdout and messages to stderr. If the reader closes the pipe, as `head` does, a command still finishes its work and returns its usual exit code. Streams such as `logs` and `tail` end with exit 0 instead. Commands that print a list also accept the word `list`, as in `isochron servers list`. Flags override environment variables (`ISOCHRON_DIR`, `ISOCHRON_NATS`, `NATS_URL`, `ISOCHRON_LOG_LEVEL`, `ISOCHRON_HARDWARE`), which override configuration files ([configuration](configuration.md)).',
+    'Results go to stdout and messages to stderr. If the reader closes the pipe, as `head` does, a command still finishes its work and returns its usual exit code. Streams such as `logs` and `tail` end with exit 0 instead. Flags override environment variables (`ISOCHRON_DIR`, `ISOCHRON_NATS`, `NATS_URL`, `ISOCHRON_LOG_LEVEL`, `ISOCHRON_HARDWARE`), which override configuration files ([configuration](configuration.md)).',
     '',
     'A command that needs confirmation asks whenever stdin is a terminal, even if its output is redirected. Without a terminal it proceeds, unless the next line of stdin is `n` or `no` and arrives within half a second (on Linux, within a minute if another command is piped directly into this one). Scripts should pass `--yes`, which leaves stdin unread. Commands that can expose or destroy a secret or stored data require it.',
     '',
-    'If an option has no effect in combination with the others, the command prints a warning. It exits 2 instead if ignoring the option would do something that you have ruled out, as with `--dry-run` on a subcommand that has no preview.',
+    'A command exits 2 if one of its options has no effect in combination with the others, as with `--dry-run` on a subcommand that has no preview.',
     '',
     "Control characters in names are printed as `\\u001b`, and in suggested commands as `$'\\033'`, which bash and zsh understand. An IPv4 address with a part such as `010` is rejected, because some programs read that part as octal.",
     '',

@@ -53,7 +53,7 @@ const buildHelpCommand = (name: string, { args = [], description, options = [] }
   const command = new Command(name).description(description).helpCommand(false).helpOption(false);
   for (const spec of args) command.addArgument(new Argument(argumentText(spec), spec.summary));
   for (const spec of options) {
-    const option = new Option(optionFlags(spec), optionSummary(spec));
+    const option = new Option(optionFlags(spec), spec.summary);
     command.addOption(spec.default === undefined ? option : option.default(spec.default, spec.default));
   }
   return command.usage(['[options]', ...args.map(argumentText)].join(' '));
@@ -65,10 +65,8 @@ const commandHelp = (spec: CommandSpec): Command => {
   const command = takesOnlySubcommands(spec)
     ? buildHelpCommand(spec.name, { ...spec, args: [] }).usage('<subcommand> [options]')
     : buildHelpCommand(spec.name, { ...spec, options });
-  for (const { name, alias, summary } of spec.subcommands ?? []) {
-    const entry = new Command(name).summary(summary).helpGroup('Subcommands:');
-    command.addCommand(alias === undefined ? entry : entry.alias(alias));
-  }
+  for (const { name, summary } of spec.subcommands ?? [])
+    command.addCommand(new Command(name).summary(summary).helpGroup('Subcommands:'));
   return command;
 };
 
@@ -81,9 +79,6 @@ export const argumentText = ({ name, required, variadic }: ArgumentSpec): string
 /** Formats an option as `-d, --detach` or `--for <time>`. */
 export const optionFlags = ({ name, short, value }: OptionSpec): string =>
   `${short === undefined ? '' : `-${short}, `}--${name}${value === undefined ? '' : ` <${valuePlaceholder(value)}>`}`;
-
-export const optionSummary = ({ summary, aliases }: OptionSpec): string =>
-  aliases === undefined ? summary : `${summary}; also ${aliases.map((alias) => `--${alias}`).join(', ')}`;
 
 const valuePlaceholder = (value: ValueSpec): string => {
   switch (value.kind) {

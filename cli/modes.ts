@@ -1,8 +1,4 @@
-/**
- * Decides what happens to an option that the chosen mode of its command does not use. No option is dropped silently.
- * The combination is refused if the command would otherwise do something that the user has ruled out. Any other unused
- * option causes a warning, because scripts written for earlier releases may pass it.
- */
+/** Refuses an option that the chosen mode of its command does not use, so that no option is dropped silently. */
 import { UsageError } from '../cluster/errors.ts';
 import { type Arguments, isGiven, toCamelCase, type UntypedArguments } from './arguments.ts';
 import type { Context } from './context.ts';
@@ -11,91 +7,73 @@ import { type CommandName, specOf } from './manifest.ts';
 
 type OptionKey<Name extends CommandName> = keyof Arguments<Name> & string;
 
-export interface Mode<Key extends string> {
-  /** Completes "--option has no effect", as in `with --list`. */
+interface Mode<Key extends string> {
+  /** Completes "--option cannot be used", as in `with --list`. */
   readonly text: string;
-  readonly ignores?: readonly Key[];
-  /** The reason for each refusal, which follows "because". */
-  readonly refuses?: { readonly [K in Key]?: string };
+  readonly refuses: readonly Key[];
 }
 
 interface DeclaredMode<Name extends CommandName> extends Mode<OptionKey<Name>> {
   readonly isActive: (args: Arguments<Name>, context: Context) => boolean;
 }
 
-const separateSteps = 'they are separate changes; run them one after the other';
-
 /** The modes that the command line and the target determine. A handler passes any other mode to `checkMode`. */
 const declaredModes: { readonly [Name in CommandName]?: readonly DeclaredMode<Name>[] } = {
-  backup: [
-    {
-      text: 'with --from',
-      isActive: ({ from }) => from !== undefined,
-      refuses: { forDeputies: 'a backup of actors is not encrypted' },
-    },
-  ],
+  backup: [{ text: 'with --from', isActive: ({ from }) => from !== undefined, refuses: ['forDeputies'] }],
   capture: [
     {
       text: 'with --keys',
       isActive: ({ keys }) => keys,
-      ignores: ['plot', 'csv', 'csi', 'npz', 'mat', 'out', 'phase', 'scaled', 'sender', 'only', 'frames'],
+      refuses: ['plot', 'csv', 'csi', 'npz', 'mat', 'out', 'phase', 'scaled', 'sender', 'only', 'frames'],
     },
   ],
-  conflicts: [{ text: 'without conflicts resolve', isActive: ({ action }) => action !== 'resolve', ignores: ['take'] }],
   'dead-letters': [
     {
       text: 'with --resend or --discard',
       isActive: (args) => (args.resend ?? args.discard) !== undefined,
-      ignores: ['limit'],
+      refuses: ['limit'],
     },
   ],
   delivery: [
-    { text: 'with --cancel', isActive: ({ cancel }) => cancel, ignores: ['threshold', 'to', 'adminKey'] },
-    { text: 'without --server', isActive: ({ server }) => server.length === 0, ignores: ['ca'] },
+    { text: 'with --cancel', isActive: ({ cancel }) => cancel, refuses: ['threshold', 'to', 'adminKey'] },
+    { text: 'without --server', isActive: ({ server }) => server.length === 0, refuses: ['ca'] },
     {
       text: 'without --key or --output',
       isActive: ({ key, output }) => (key ?? output) === undefined,
-      ignores: ['replace'],
+      refuses: ['replace'],
     },
   ],
   doctor: [
-    { text: 'without --bootstrap', isActive: ({ bootstrap }) => bootstrap === undefined, ignores: ['dnsServer'] },
+    { text: 'without --bootstrap', isActive: ({ bootstrap }) => bootstrap === undefined, refuses: ['dnsServer'] },
     {
       text: "unless doctor checks an application's NATS server",
       isActive: (_args, { target }) => target?.kind !== 'nats',
-      ignores: ['monitor'],
+      refuses: ['monitor'],
     },
   ],
-  epoch: [
-    {
-      text: 'with --config',
-      isActive: ({ config }) => config,
-      refuses: { check: 'the command would exit 0 without comparing the nodes' },
-    },
-  ],
+  epoch: [{ text: 'with --config', isActive: ({ config }) => config, refuses: ['check'] }],
   export: [
     {
       text: 'unless the output is SVG',
       isActive: ({ mermaid }, { output }) => mermaid || output.json,
-      ignores: ['theme'],
+      refuses: ['theme'],
     },
   ],
-  init: [{ text: 'with --nats', isActive: (_args, { globals }) => globals.nats !== undefined, ignores: ['network'] }],
-  logs: [{ text: 'with --lines', isActive: ({ lines }) => lines !== undefined, ignores: ['tail'] }],
+  init: [{ text: 'with --nats', isActive: (_args, { globals }) => globals.nats !== undefined, refuses: ['network'] }],
   ps: [
-    { text: 'with --keyed', isActive: ({ keyed }) => keyed !== undefined, ignores: ['all', 'watch'] },
+    { text: 'with --keyed', isActive: ({ keyed }) => keyed !== undefined, refuses: ['all', 'watch'] },
     {
       text: 'without --keyed',
       isActive: ({ keyed }) => keyed === undefined,
-      ignores: ['state', 'status', 'abandoned', 'where', 'search'],
+      refuses: ['state', 'status', 'abandoned', 'where', 'search'],
     },
   ],
-  replay: [{ text: 'without --verify', isActive: ({ verify }) => !verify, ignores: ['actors'] }],
+  replay: [{ text: 'without --verify', isActive: ({ verify }) => !verify, refuses: ['actors'] }],
   sim: [
     {
       text: 'with --list',
       isActive: ({ list }) => list,
-      ignores: [
+      refuses: [
         'scenario',
         'actors',
         'seed',
@@ -116,39 +94,23 @@ const declaredModes: { readonly [Name in CommandName]?: readonly DeclaredMode<Na
     {
       text: 'unless status shows a whole application on a NATS server',
       isActive: ({ id }, { target }) => id !== undefined || target?.kind !== 'nats',
-      ignores: ['monitor'],
+      refuses: ['monitor'],
     },
   ],
-  upgrade: [
-    {
-      text: 'with --own-servers',
-      isActive: ({ ownServers }) => ownServers,
-      refuses: { oneServer: 'each undoes the other', certificates: separateSteps },
-    },
-    { text: 'with --one-server', isActive: ({ oneServer }) => oneServer, refuses: { certificates: separateSteps } },
-  ],
+  upgrade: [{ text: 'with --own-servers', isActive: ({ ownServers }) => ownServers, refuses: ['certificates'] }],
 };
 
-/**
- * Warns about the given options that a mode ignores.
- * @throws UsageError for one that it refuses
- */
+/** @throws UsageError for the first given option that the mode does not use */
 export const checkMode = <Name extends CommandName>(
-  { output }: Pick<Context, 'output'>,
   name: Name,
   args: Arguments<Name>,
-  { text, ignores = [], refuses = {} }: Mode<OptionKey<Name>>,
+  { text, refuses }: Mode<OptionKey<Name>>,
 ): void => {
-  const reasons = new Map<string, string | undefined>(Object.entries(refuses));
-  const unusedKeys = new Set<string>([...ignores, ...reasons.keys()]);
-  const unusedOptions = collectOptions(specOf(name)).filter(
-    (option) => unusedKeys.has(toCamelCase(option.name)) && isGiven(option, args as UntypedArguments),
+  const refusedKeys = new Set<string>(refuses);
+  const unusedOption = collectOptions(specOf(name)).find(
+    (option) => refusedKeys.has(toCamelCase(option.name)) && isGiven(option, args as UntypedArguments),
   );
-  for (const option of unusedOptions) {
-    const reason = reasons.get(toCamelCase(option.name));
-    if (reason !== undefined) throw new UsageError(`--${option.name} cannot be combined ${text}, because ${reason}`);
-  }
-  for (const option of unusedOptions) output.warn(`--${option.name} has no effect ${text}`);
+  if (unusedOption !== undefined) throw new UsageError(`--${unusedOption.name} cannot be used ${text}`);
 };
 
 /** Applies `checkMode` to the declared modes of a command line. @throws UsageError */
@@ -159,5 +121,5 @@ export const checkDeclaredModes = <Name extends CommandName>(
 ): void => {
   const typedArgs = args as Arguments<Name>;
   const modes: readonly DeclaredMode<Name>[] = declaredModes[name] ?? [];
-  for (const mode of modes) if (mode.isActive(typedArgs, context)) checkMode(context, name, typedArgs, mode);
+  for (const mode of modes) if (mode.isActive(typedArgs, context)) checkMode(name, typedArgs, mode);
 };

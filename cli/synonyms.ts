@@ -1,6 +1,6 @@
 /** Suggests commands by meaning, for the words that other tools use. Commander suggests only by spelling. */
 import { ownValue } from '../protocol/ownValue.ts';
-import { subcommandWords } from './manifest/spec.ts';
+import { subcommandNames } from './manifest/spec.ts';
 import { manifest } from './manifest.ts';
 
 /** Maps a command line to the words that a user might try instead. */
@@ -34,7 +34,7 @@ export const synonymsByCommand: Readonly<Record<string, string>> = {
   export: 'diagram graph chart draw',
   sim: 'simulate simulation chaos',
   tour: 'demo tutorial',
-  ls: 'clusters',
+  ls: 'clusters list',
 };
 
 const commandBySynonym = Object.fromEntries(
@@ -47,6 +47,6 @@ export const commandsMeaning = (unknownCommand: string): readonly string[] => {
   const synonym = ownValue(commandBySynonym, word);
   if (synonym !== undefined) return [synonym];
   return manifest.flatMap(({ name, subcommands = [] }) =>
-    subcommandWords(subcommands).includes(word) ? [`${name} ${word}`] : [],
+    subcommandNames(subcommands).includes(word) ? [`${name} ${word}`] : [],
   );
 };

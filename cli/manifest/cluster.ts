@@ -215,7 +215,6 @@ export const clusterCommands = [
     options: [
       {
         name: 'system-pubkey',
-        aliases: ['system-key'],
         summary: "the cluster's public system key (systemKey in any isochron.json); required",
         value: text('key'),
       },

@@ -26,7 +26,6 @@ const sharesArgument = {
 const outputOption = (summary: string) =>
   ({
     name: 'output',
-    aliases: ['out'],
     short: 'o',
     summary,
     value: text('file', 'file'),
@@ -40,7 +39,6 @@ const clientFilterOption = {
 const splitOptions = [
   {
     name: 'threshold',
-    aliases: ['needed'],
     summary: 'number of shares required to recover the secret',
     value: integerInRange(sharesMin, sharesMax),
   },
@@ -183,7 +181,6 @@ const subcommands = [
       ...holderOptions,
       {
         name: 'system-key',
-        aliases: ['system-pubkey'],
         summary: "the cluster's public system key, for an older key file that does not contain it",
         value: text('key'),
       },
@@ -208,7 +205,6 @@ const subcommands = [
   },
   {
     name: 'status',
-    alias: 'list',
     summary: 'list deliveries',
     description:
       'Lists deliveries, newest first, counts the usable shares, and warns if a secret needs a reshare. Given a delivery id, it also shows the history of that delivery.',
@@ -301,6 +297,6 @@ export const deliveryCommand = {
   args: [actionArgument(subcommands), { name: 'operands', summary: 'a holder, id or files', variadic: true }],
   examples: {
     'isochron delivery create secret.bin --threshold 2 --to alice,bob,carol': 'split a secret among three holders',
-    'isochron delivery list': 'see which shares have been delivered',
+    'isochron delivery status': 'see which shares have been delivered',
   },
 } as const satisfies CommandSpec;

@@ -7,7 +7,7 @@ import {
   type CommandSpec,
   type OptionSpec,
   type SubcommandSpec,
-  subcommandWords,
+  subcommandNames,
 } from './spec.ts';
 import { integerInRange, retentionPeriod, text } from './values.ts';
 
@@ -27,7 +27,6 @@ const pathsArgument = {
 const replicaNameOption = (summary: string) =>
   ({
     name: 'region',
-    aliases: ['replica'],
     summary,
     value: text('name'),
   }) as const satisfies OptionSpec;
@@ -152,7 +151,6 @@ const replicateSubcommands = [
   },
   {
     name: 'people',
-    alias: 'list',
     summary: 'list the replicas of a sync group',
     description: 'Lists each replica with its access rights and whether it is running.',
     json: '{share, isOwnServer, mayInvite, people}',
@@ -276,7 +274,7 @@ export const folderCommands = [
         name: 'folder',
         summary: 'the folder to sync, or a subcommand (write ./status for a folder named status)',
         required: true,
-        value: { ...text('folder', 'directory'), words: subcommandWords(replicateSubcommands) },
+        value: { ...text('folder', 'directory'), words: subcommandNames(replicateSubcommands) },
       },
       { name: 'paths', summary: 'the arguments of the subcommand', value: text('path', 'file'), variadic: true },
     ],
@@ -294,7 +292,6 @@ export const folderCommands = [
     description:
       "A conflict occurs when two replicas change the same file before either has received the other's change.",
     subcommands: conflictsSubcommands,
-    ignoresUnrelatedOptions: true,
     args: [actionArgument(conflictsSubcommands), { name: 'path', summary: 'a file or synced folder' }],
     examples: { 'isochron conflicts list ~/work': 'find files that were changed concurrently' },
   },

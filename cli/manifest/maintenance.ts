@@ -32,7 +32,6 @@ export const maintenanceCommands = [
         summary: 'with --certificates, support only copies of ca.pem that have missed at most this many CA changes',
         value: integerInRange(0, caLinksMax),
       },
-      { name: 'one-server', summary: 'switch back to a single nats-server, before downgrading to version 0.1' },
     ],
     examples: {
       'isochron upgrade --dir site': 'upgrade the cluster in site/',
@@ -189,7 +188,6 @@ export const maintenanceCommands = [
     options: [
       {
         name: 'needed',
-        aliases: ['threshold'],
         summary: 'number of deputies required to use the key',
         value: integerInRange(sharesMin, sharesMax),
         default: '2',

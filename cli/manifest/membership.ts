@@ -19,7 +19,6 @@ const signingOptions = [adminKeyOption, deputyOption];
 const membershipSubcommands = [
   {
     name: 'show',
-    alias: 'list',
     summary: 'list the members',
     description: 'Lists the members with their roles and keys, and shows when the administrator authorisation expires.',
     json: '{cluster, seq, members, …}',
@@ -190,7 +189,6 @@ const matSubcommands = [
     options: [
       {
         name: 'threshold',
-        aliases: ['needed'],
         summary: 'number of validators required to sign a token (default: unchanged)',
         value: integerInRange(1, validatorsMax),
       },
@@ -214,7 +212,7 @@ export const membershipCommands = [
       { name: 'more', summary: 'further devices to add', variadic: true },
     ],
     examples: {
-      'isochron membership list': 'list the members',
+      'isochron membership show': 'list the members',
       'isochron membership add device-2 --role device': 'add a device',
     },
   },

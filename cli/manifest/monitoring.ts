@@ -24,7 +24,6 @@ const validatorArgument = { name: 'validator', summary: 'a validator (default: a
 const ledgerSubcommands = [
   {
     name: 'status',
-    alias: 'list',
     summary: 'list the validators and their sync status',
     description:
       'Shows the latest block of each validator, how far behind it is, whether it votes, and its sync progress.',
@@ -83,7 +82,6 @@ export const monitoringCommands = [
       'Shows one row per node: status, restarts, election state (epoch state for a device), uptime, pid, queued messages, memory and CPU time. With --watch, the CPU column shows the current use, where 100% is one core. A node that is running but not responding has the status silent. For an application, it shows one row per process.\n\nWith --keyed, it lists stored actors with their states. In a pipe, it prints only the keys, unless you add --json.',
     json: '{cluster, units: [{id, role, activity, status, restarts, uptimeMs, pid, mailbox, lastExit, usage, …}]}; with --keyed, {actor, keys, actors: [{key, value, status, abandoned?, fields, atMs}]}',
     args: [subtreeArgument],
-    listAliasArgs: [],
     options: [
       { name: 'all', short: 'a', summary: 'show all processes and actors' },
       { name: 'watch', short: 'w', summary: 'refresh every second, or less often for a device on a slow link' },
@@ -131,7 +129,6 @@ export const monitoringCommands = [
     description:
       'Shows the version, uptime, clients and routes of each server. It needs the cluster directory with its keys. Exits 1 if a server or route is missing, and 3 if no server is running.',
     json: '{cluster, servers: [{name, url, running, version, uptimeMs, clients, routes}], problems, silence}; silence explains why clients and routes are null',
-    listAliasArgs: [],
     examples: { 'isochron servers': 'check that all servers are running and connected' },
   },
   {
@@ -219,7 +216,6 @@ export const monitoringCommands = [
     options: [
       {
         name: 'limit',
-        aliases: ['count', 'lines'],
         short: 'n',
         summary: 'maximum number of dead letters per node and per durable child',
         value: integerInRange(1, deadLettersMax),
@@ -290,12 +286,10 @@ export const monitoringCommands = [
       },
       {
         name: 'lines',
-        aliases: ['count', 'limit'],
         short: 'n',
         summary: `number of lines to show (default: ${logLinesDefault}, or all with --since)`,
         value: integerInRange(0, linesMax),
       },
-      { name: 'tail', summary: 'alias of --lines', value: integerInRange(0, linesMax) },
       {
         name: 'level',
         summary: 'minimum log level',
@@ -318,7 +312,6 @@ export const monitoringCommands = [
     options: [
       {
         name: 'count',
-        aliases: ['limit', 'lines'],
         short: 'n',
         summary: 'exit after this many messages',
         value: integerInRange(1, linesMax),
@@ -356,7 +349,6 @@ export const monitoringCommands = [
       },
       {
         name: 'output',
-        aliases: ['out'],
         short: 'o',
         summary: 'write to this file (default: stdout)',
         value: text('file', 'file'),

@@ -9,7 +9,7 @@ export interface Scope {
   /** Whether the command succeeds if no cluster is running. */
   readonly isClusterOptional?: true;
   /** Whether `--nats` could be mistaken for selecting what the command lists or starts. */
-  readonly ignoresServer?: true;
+  readonly refusesServer?: true;
   /** What to do instead, for an application. */
   readonly advice?: string;
 }
@@ -47,7 +47,7 @@ export const scopes: Readonly<Record<CommandName, Scope>> = {
     ...cluster,
     advice: 'it writes its own log, by default to stderr; to follow an actor, run: isochron tail ID',
   },
-  ls: { ...none, ignoresServer: true },
+  ls: { ...none, refusesServer: true },
   mat: cluster,
   membership: cluster,
   migrate: none,
@@ -69,9 +69,9 @@ export const scopes: Readonly<Record<CommandName, Scope>> = {
   stop: all,
   tail: all,
   top: all,
-  tour: { ...none, ignoresServer: true },
+  tour: { ...none, refusesServer: true },
   tree: all,
-  up: { ...none, ignoresServer: true },
+  up: { ...none, refusesServer: true },
   update: none,
   upgrade: { ...cluster, advice: 'to move its stored actors to the current layout, see: isochron migrate --help' },
   version: none,

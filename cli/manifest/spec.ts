@@ -20,10 +20,6 @@ export interface HelpTopic {
 export interface CommandSpec extends HelpTopic {
   /** The subcommands, one of which is selected by the first argument. */
   readonly subcommands?: readonly SubcommandSpec[];
-  /** Accepts options that belong to another subcommand, for compatibility with scripts written for 0.1 to 0.4. */
-  readonly ignoresUnrelatedOptions?: true;
-  /** Makes `<command> list` an alias: the parser replaces `list` with these arguments. */
-  readonly listAliasArgs?: readonly string[];
   /** Set for long-running commands such as `up`, which exit 0 after a signal. Other commands exit 130. */
   readonly runsUntilSignal?: true;
   /** Omits the command from help and docs. */
@@ -32,7 +28,6 @@ export interface CommandSpec extends HelpTopic {
 
 /** A subcommand such as `mat grant`. Its `args` are only displayed; the parent's `args` do the parsing. */
 export interface SubcommandSpec extends HelpTopic {
-  readonly alias?: string;
   readonly examples: Readonly<Record<string, string>>;
 }
 
@@ -50,8 +45,6 @@ export interface ArgumentSpec {
 export interface OptionSpec {
   /** The kebab-case name without leading dashes. Its key in `Arguments` is the camelCase form. */
   readonly name: string;
-  /** Alternative names of the option, so that the spelling that another command uses also works here. */
-  readonly aliases?: readonly string[];
   /** One letter, without the dash. */
   readonly short?: string;
   readonly summary: string;
@@ -64,11 +57,10 @@ export interface OptionSpec {
 }
 
 export const findSubcommand = ({ subcommands }: CommandSpec, word: string | undefined): SubcommandSpec | undefined =>
-  word === undefined ? undefined : subcommands?.find(({ name, alias }) => word === name || word === alias);
+  subcommands?.find(({ name }) => name === word);
 
-/** Returns the names and aliases of the subcommands. */
-export const subcommandWords = (subcommands: readonly SubcommandSpec[]): readonly string[] =>
-  subcommands.flatMap(({ name, alias }) => (alias === undefined ? [name] : [name, alias]));
+export const subcommandNames = (subcommands: readonly SubcommandSpec[]): readonly string[] =>
+  subcommands.map(({ name }) => name);
 
 /** Declares the first argument of a command that consists only of subcommands. */
 export const actionArgument = <Subcommand extends SubcommandSpec>(subcommands: readonly Subcommand[]) =>
@@ -76,8 +68,7 @@ export const actionArgument = <Subcommand extends SubcommandSpec>(subcommands: r
     name: 'action',
     summary: 'the subcommand',
     required: true,
-    // The type omits the aliases, because the parser replaces an alias with the name.
-    value: choice<Subcommand['name']>(...subcommandWords(subcommands)),
+    value: choice<Subcommand['name']>(...subcommandNames(subcommands)),
   }) as const;
 
 export const takesOnlySubcommands = ({ args }: CommandSpec): boolean => args?.[0]?.name === 'action';

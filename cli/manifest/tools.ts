@@ -50,7 +50,6 @@ export const toolCommands = [
     summary: 'show the effective parameters and their sources',
     description:
       'Prints the value, source and description of every cluster parameter. The source is default (the field preset), preset (where lab differs), unsigned (the nodes use another value until isochron membership renew), computed (derived from other parameters) or isochron.json. Without a cluster, it prints a preset.',
-    listAliasArgs: [],
     options: [{ ...presetOption, summary: 'print this preset instead of the cluster parameters' }],
     examples: {
       'isochron config --dir lab': 'show the parameters of lab/',
@@ -62,7 +61,6 @@ export const toolCommands = [
     summary: 'list key files and their public keys',
     description:
       'Lists every key file in a cluster directory with its public key and file mode. It never prints private keys. Exits 1 if other users can read a key file.',
-    listAliasArgs: [],
     examples: { 'isochron keys --dir lab': 'list the keys in lab/' },
   },
   {
@@ -123,7 +121,6 @@ export const toolCommands = [
       { name: 'mat', summary: 'write all frames as one MATLAB array', value: fileValue },
       {
         name: 'out',
-        aliases: ['output'],
         summary: 'write amplitudes averaged over six-frame windows, as CBOR',
         value: fileValue,
       },
@@ -164,7 +161,6 @@ export const toolCommands = [
     options: [
       {
         name: 'out',
-        aliases: ['output'],
         short: 'o',
         summary: 'the recording to write',
         value: text('file', 'file'),
@@ -201,7 +197,6 @@ export const toolCommands = [
     description:
       'Runs the production actors in a deterministic simulation with virtual clocks and a virtual network, so hours take seconds. It does not use a real cluster. Without --scenario, the faults are generated from the seed.\n\nIf an invariant is violated, it exits 1 and prints the seed, the shortest failing scenario that it found, and the command that reproduces it. An invalid scenario exits 2. Ctrl-C prints the results so far and exits 130. See docs/simulation.md for how to write scenarios.',
     json: '{run: {seed, scenario, virtualMs, entries, elections, epoch, traceHash, violations, shortest?, again}} for each run in seed order, then {summary: {runs, failed, firstSeed, virtualMs, realMs, speed, elections, violations}}',
-    listAliasArgs: ['--list'],
     options: [
       {
         name: 'scenario',
@@ -244,7 +239,6 @@ export const toolCommands = [
       },
       {
         name: 'out',
-        aliases: ['output'],
         summary: 'write the shortest failing scenario to this file, for use with --scenario',
         value: fileValue,
       },

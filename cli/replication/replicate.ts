@@ -1,6 +1,5 @@
 /** `isochron replicate` keeps a folder in sync with its other replicas, and dispatches the subcommands. */
 
-import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { shellQuote } from '../../cluster/commandText.ts';
 import { UsageError } from '../../cluster/errors.ts';
@@ -14,6 +13,8 @@ import { collectOptions, findSubcommand } from '../manifest/spec.ts';
 import { specOf } from '../manifest.ts';
 import { checkMode } from '../modes.ts';
 import { formatCount } from '../render/text.ts';
+import { isService } from '../systemd/isService.ts';
+import { isIgnoredInUnit } from '../systemd/legacyUnits.ts';
 import { statusLines } from './statusText.ts';
 import { joinGroup, syncFolder } from './sync.ts';
 import { listVersions, restorePaths } from './versions.ts';
@@ -23,7 +24,7 @@ export const run = async (context: Context, args: Arguments<'replicate'>): Promi
   const folder = resolve(context.cwd, firstArgument);
   const [extraArgument] = args.paths;
   const subcommand = subcommands.get(firstArgument);
-  const isFolder = extraArgument === undefined && shadowsSubcommand(firstArgument, folder, args);
+  const isFolder = extraArgument === undefined && shadowsSubcommand(firstArgument, folder);
   if (subcommand !== undefined && !isFolder) {
     checkForeignOptions(context, args, firstArgument);
     return subcommand(context, args);
@@ -36,22 +37,6 @@ export const run = async (context: Context, args: Arguments<'replicate'>): Promi
 
 type OptionKey = keyof Arguments<'replicate'>;
 
-const noDryRun = { dryRun: 'that command has no preview and would make the change' };
-const noSelection = { only: 'each replica chooses its own subfolders when it syncs' };
-const noReadOnly = { readOnly: 'the invitation decides that; see: isochron replicate invite --help' };
-
-/** The options that limit what a command does. A subcommand that lacks one would do more than the user has asked for. */
-const refusedOptions: Readonly<Record<string, { readonly [Key in OptionKey]?: string }>> = {
-  '<folder>': noReadOnly,
-  join: noReadOnly,
-  serve: { ...noDryRun, ...noSelection, ...noReadOnly },
-  invite: { ...noDryRun, ...noSelection, encrypt: 'encryption is chosen when a sync group is created' },
-  remove: noDryRun,
-  'rotate-key': noDryRun,
-  restore: { only: 'its arguments select what is restored' },
-  'allow-deletions': { ...noDryRun, only: 'it confirms all pending deletions' },
-};
-
 /**
  * Checks the options that belong to other subcommands. The parser accepts them, because the first argument may be a
  * folder.
@@ -61,23 +46,22 @@ const checkForeignOptions = (context: Context, args: Arguments<'replicate'>, wor
   const spec = specOf('replicate');
   const subcommand = findSubcommand(spec, word);
   const { options = [] } = subcommand ?? spec;
-  const foreignOptions = collectOptions(spec).filter(({ name }) => options.every((option) => option.name !== name));
-  const name = subcommand?.name ?? '<folder>';
-  checkMode(context, 'replicate', args, {
-    text: `with replicate ${name}`,
-    ignores: foreignOptions.map((option) => toCamelCase(option.name) as OptionKey),
-    refuses: refusedOptions[name] ?? {},
+  const foreignNames = collectOptions(spec)
+    .map(({ name }) => name)
+    .filter((name) => options.every((option) => option.name !== name));
+  const isUnit = subcommand === undefined && isService(context);
+  checkMode('replicate', args, {
+    text: `with replicate ${subcommand?.name ?? '<folder>'}`,
+    refuses: foreignNames.filter((name) => !(isUnit && isIgnoredInUnit(name))).map(toCamelCase) as OptionKey[],
   });
 };
 
 /**
  * Returns whether the first argument is a folder that happens to have a subcommand's name. Such folders must keep
- * working, because they may predate the subcommand: release 0.1 had only `status`, and release 0.4 had no `list`.
+ * working, because they may predate the subcommand: release 0.1 had only `status`.
  */
-const shadowsSubcommand = (firstArgument: string, folder: string, args: Arguments<'replicate'>): boolean =>
-  firstArgument === 'list'
-    ? existsSync(folder) || args.region !== undefined
-    : firstArgument !== 'status' && isReplicated(folder);
+const shadowsSubcommand = (firstArgument: string, folder: string): boolean =>
+  firstArgument !== 'status' && isReplicated(folder);
 
 /** Returns whether the folder is not synced yet and no option specifies a replica name, cluster or server. */
 const isUnconfiguredFolder = ({ env, globals }: Context, args: Arguments<'replicate'>, folder: string): boolean =>
@@ -138,7 +122,6 @@ const subcommands: ReadonlyMap<string, typeof run> = new Map(
     invite,
     join: joinGroup,
     people: listReplicas,
-    list: listReplicas,
     remove,
     'rotate-key': rotateKey,
     versions: listVersions,

@@ -31,7 +31,8 @@ import type { Context } from '../context.ts';
 import type { ExitCode } from '../exitCodes.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { bytesText } from '../render/text.ts';
-import { connectionArguments, isService, outputArguments } from '../systemd/serviceCommand.ts';
+import { isService } from '../systemd/isService.ts';
+import { connectionArguments, outputArguments } from '../systemd/serviceCommand.ts';
 import { UserService } from '../systemd/userService.ts';
 import { waitForAbort } from '../terminal.ts';
 import { dateMinuteText } from '../times.ts';
@@ -79,9 +80,12 @@ const findFreePort = async (): Promise<number> => {
 };
 
 /** These options could be mistaken for the server's directory, address and certificates. */
-const warnAboutGlobalOptions = ({ cwd, globals, output }: Context, dir: string): void => {
-  for (const word of connectionArguments({ cwd, globals }).filter((argument) => argument.startsWith('--')))
-    output.warn(`${word} has no effect with replicate serve, which keeps its own settings in ${dir}`);
+const refuseGlobalOptions = (context: Context, dir: string): void => {
+  const options = connectionArguments(context).filter((word) => word.startsWith('--'));
+  if (options.length > 0)
+    throw new UsageError(
+      `${options.join(', ')} cannot be used with replicate serve, which keeps its own settings in ${dir}`,
+    );
 };
 
 export const serve = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode> => {
@@ -90,7 +94,7 @@ export const serve = async (context: Context, args: Arguments<'replicate'>): Pro
   const service = args.systemd ? new UserService(context, { kind: 'server', directory: dir }) : undefined;
   const syncGroup = args.share ?? service?.installedValueOf('share') ?? defaultHostedGroup(context, dir, args.encrypt);
   checkNameOption('share', syncGroup);
-  warnAboutGlobalOptions(context, dir);
+  refuseGlobalOptions(context, dir);
   const checkDirectory = (): void => {
     if (!isHostDirectory(dir)) checkServerDirectory(dir);
     else if (args.encrypt) checkCanEncrypt(readHostFile(dir), syncGroup);

@@ -94,10 +94,9 @@ const sync = async (
 ): Promise<ExitCode | undefined> => {
   const { clock, cwd } = context;
   if (args.dryRun)
-    checkMode(context, 'replicate', args, {
+    checkMode('replicate', args, {
       text: 'with --dry-run',
-      ignores: ['systemd', 'keep', 'maxBytes', 'healthPort'],
-      refuses: { only: 'it changes the saved folder settings' },
+      refuses: ['systemd', 'keep', 'maxBytes', 'healthPort', 'only'],
     });
   const strategy = await loadConflictStrategy(args.strategy, cwd);
   const prepared = await prepare(strategy);

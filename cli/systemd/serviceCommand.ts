@@ -2,24 +2,12 @@
  * Makes a command independent of the shell in which it was typed. A service has neither that shell's environment nor its
  * working directory, and it outlives the installed version of Node.js.
  */
-import { existsSync, fstatSync, realpathSync } from 'node:fs';
+import { existsSync, realpathSync } from 'node:fs';
 import { basename, delimiter, dirname, isAbsolute, join, resolve } from 'node:path';
 import { credentialEnvVars } from '../../cluster/serverLogin.ts';
 import type { Context } from '../context.ts';
 import { loginArguments } from '../loginOptions.ts';
-
-/** Set in the unit, so that a command can tell that nobody is reading its output. */
-const serviceEnvVar = 'ISOCHRON_SERVICE';
-const stdoutFd = 1;
-
-/**
- * Also recognises a unit that somebody else wrote. systemd puts the device and inode of the journal's stream in
- * `JOURNAL_STREAM`, which a desktop's terminal inherits although its output goes elsewhere.
- */
-export const isService = ({ env }: Pick<Context, 'env'>): boolean => {
-  const { dev, ino } = fstatSync(stdoutFd, { bigint: true });
-  return env[serviceEnvVar] === '1' || env.JOURNAL_STREAM === `${dev}:${ino}`;
-};
+import { serviceEnvVar } from './isService.ts';
 
 /** Variables that the command may need. */
 const forwardedEnvNames = [

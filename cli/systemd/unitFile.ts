@@ -1,6 +1,8 @@
 /** Writes the systemd unit of a command, and reads the command back from a unit of this or an earlier release. */
+
 import { cliMainFile } from '../../cluster/commandText.ts';
 import { plain, splitLines } from '../../protocol/text.ts';
+import { upgradeUnitArguments } from './legacyUnits.ts';
 
 /** Characters that must be escaped in a unit file. systemd discards a line that contains a Unicode noncharacter. */
 const unprintablePattern = /[\p{Cc}\p{Noncharacter_Code_Point}]/gu;
@@ -77,5 +79,6 @@ export const parseUnitFile = (text: string): ParsedUnit | undefined => {
   const [, script, ...words] = command[0] === launcher ? command.slice(1) : command;
   if (script?.endsWith('/cli/main.js') !== true) return undefined;
   const variableNames = lines.flatMap((line) => /^Environment="?(\w+)=/.exec(line)?.[1] ?? []);
-  return { words, variableNames, workingDirectory: setting('WorkingDirectory')?.replaceAll('%%', '%') };
+  const workingDirectory = setting('WorkingDirectory')?.replaceAll('%%', '%');
+  return { words: upgradeUnitArguments(words), variableNames, workingDirectory };
 };

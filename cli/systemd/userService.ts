@@ -54,9 +54,7 @@ const unitNameOf = ({ kind, directory }: ServiceSubject): string => {
 
 const withoutOptions = (words: readonly string[]): readonly string[] => {
   const options: readonly OptionSpec[] = [...globalOptions, ...collectOptions(specOf('replicate'))];
-  const flagsWithValue = options.flatMap(({ name, aliases = [], value }) =>
-    value === undefined ? [] : [name, ...aliases].map((spelling) => `--${spelling}`),
-  );
+  const flagsWithValue = options.flatMap(({ name, value }) => (value === undefined ? [] : [`--${name}`]));
   return words.filter((word, index) => !word.startsWith('--') && !flagsWithValue.includes(words[index - 1] ?? ''));
 };
 

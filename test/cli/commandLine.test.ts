@@ -151,36 +151,13 @@ describe('a subcommand', () => {
   });
 
   it('is listed in the help of its command', () => {
-    expect(textOf('membership', '--help')).toMatch(/Subcommands:\n +show, list +list the members\n/);
+    expect(textOf('membership', '--help')).toMatch(/Subcommands:\n +show +list the members\n/);
   });
 
   it('is suggested when it is missing or unknown', () => {
     expect(errorOf('mat').message).toContain('missing required subcommand: expected one of grant, list');
     expect(errorOf('mat', 'grnt').message).toMatch(/expected one of grant, .*got 'grnt'/);
   });
-
-  it('of conflicts or replicate still accepts the options of the other subcommands', () => {
-    expect(callOf('conflicts', 'list', '--take', 'eu').args.action).toBe('list');
-    expect(callOf('replicate', 'status', '--once').args.folder).toBe('status');
-  });
-});
-
-it.each([
-  ['list', 'ls'],
-  ['--dir list ps list -a', '--dir list ps -a'],
-  ['servers list', 'servers'],
-  ['keys list', 'keys'],
-  ['config list', 'config'],
-  ['sim list', 'sim --list'],
-  ['membership list', 'membership show'],
-  ['delivery list --all', 'delivery status --all'],
-  ['ledger list', 'ledger status'],
-])('%s is the same as %s', (line, canonical) => {
-  const summaryOf = (text: string) => {
-    const { spec, args } = callOf(...text.split(' '));
-    return [spec.name, args.action, args.all, args.list, parse(...text.split(' ')).globals.dir];
-  };
-  expect(summaryOf(line)).toEqual(summaryOf(canonical));
 });
 
 describe('the manifest', () => {
@@ -252,8 +229,8 @@ describe('a repeated option', () => {
     return { text: ['north', 'south'], duration: ['1h', '2h'], size: ['1MB', '2MB'] }[value.kind];
   };
 
-  const spellingsOf = ({ name, aliases = [], short }: OptionSpec): readonly string[] => [
-    ...[name, ...aliases].map((word) => `--${word}`),
+  const spellingsOf = ({ name, short }: OptionSpec): readonly string[] => [
+    `--${name}`,
     ...(short === undefined ? [] : [`-${short}`]),
   ];
 
@@ -320,16 +297,9 @@ describe('a repeated option', () => {
   });
 });
 
-describe('an option alias', () => {
-  it.each(['--limit', '--count', '--lines', '-n'])('%s overrides the default', (flag) => {
-    expect(callOf('dead-letters', flag, '3').args.limit).toBe(3);
-  });
-
-  it('never has the name of another option of its command', () => {
-    for (const spec of manifest) {
-      const options: readonly OptionSpec[] = [...globalOptions, ...collectOptions(spec)];
-      const names = options.flatMap(({ name, aliases = [] }) => [name, ...aliases]);
-      expect(names, spec.name).toEqual([...new Set(names)]);
-    }
-  });
+it('no option of a command has the name of a global option', () => {
+  for (const spec of manifest) {
+    const names = [...globalOptions, ...collectOptions(spec)].map(({ name }) => name);
+    expect(names, spec.name).toEqual([...new Set(names)]);
+  }
 });

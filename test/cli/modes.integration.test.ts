@@ -125,12 +125,12 @@ describe('a service', () => {
       expect([code, stderr, systemd.units()]).toEqual([2, expect.stringContaining('--encrypt'), []]);
       return;
     }
-    expect(code, stderr).toBe(0);
     // A server connects to nothing.
     if (form.name === 'replicate serve' && !form.options.includes(option) && !/json|quiet/.test(option.name)) {
-      expect(stderr).toContain(`--${option.name} has no effect`);
+      expect([code, stderr]).toEqual([2, expect.stringContaining(`--${option.name}`)]);
       return;
     }
+    expect(code, stderr).toBe(0);
     const checkSaved = (form.name === 'replicate serve' ? savedInServer : savedInFolder)[option.name];
     if (checkSaved !== undefined) await checkSaved(work);
     else expect(systemd.units().map(({ words }) => optionValue(option, words))).toEqual([optionValue(option, argv)]);
@@ -271,20 +271,24 @@ test('a dry run creates no sync group on the server', async () => {
   expect(serverFiles).not.toContain('unborn');
 });
 
-test('an option that a mode does not use is a warning, unless ignoring it would do harm', async () => {
-  expect(await sharedCli.call('sim', '--list', '--seed', '3')).toMatchObject({
-    code: 0,
-    stderr: 'isochron: --seed has no effect with --list\n',
-  });
-  for (const line of [
-    'backup file --from shop.db --for-deputies',
-    'replicate remove office --region us --dry-run',
-    'replicate office --read-only',
-    'replicate invite office --only docs',
-    'upgrade --own-servers --one-server',
-  ])
-    expect(await sharedCli.call(...line.split(' ')), line).toMatchObject({
-      code: 2,
-      stderr: expect.stringMatching(/cannot be combined with .*, because /),
-    });
+test.each([
+  'sim --list --seed 3',
+  'backup file --from shop.db --for-deputies',
+  'replicate remove office --region us --dry-run',
+  'replicate office --read-only',
+  'replicate office --at 1h',
+  'replicate invite office --only docs',
+  'upgrade --own-servers --certificates',
+])('%s is refused, because it has an option that its mode does not use', async (line) => {
+  const { code, stderr } = await sharedCli.call(...line.split(' '));
+  expect([code, stderr]).toEqual([2, expect.stringMatching(/--[\w-]+ cannot be used with /)]);
+});
+
+test('the arguments of a unit that release 0.9 wrote work only in a service', async () => {
+  const words = ['replicate', folderOf('old-unit'), '--replica', 'old', '--share', 'old', '--nats', server.url];
+  const service = sharedCli.with({ env: { ISOCHRON_SERVICE: '1' } });
+  expect((await sharedCli.call(...words, '--once')).stderr).toContain("unknown option '--replica'");
+  expect((await service.call(...words, '--once', '--read-only')).code).toBe(2);
+  expect((await service.call(...words, '--once', '--at', '1h')).code).toBe(0);
+  expect(readReplicaConfig(folderOf('old-unit')).region).toBe('old');
 });

@@ -267,7 +267,6 @@ describe.each(['nats', 'local', 'cluster'] as const)('the target %s', (kind) => 
       expect((await call(kind, `send Order ${line}`)).code).toBe(3);
     expectWorks(await call(kind, 'send Order pay --key A-1 --data {"ref":1}'));
     expect(expectWorks(await call(kind, 'ps --keyed Order'))).toBe('A-1\n');
-    expect(expectWorks(await call(kind, 'ps --keyed Order --all'))).toBe('A-1\n');
     const terminal = cliOf(kind).with({ columns: 80 });
     expect(expectWorks(await terminal.call(...argvOf(kind, 'ps --keyed Order')))).toMatch(
       /STATE.*\nA-1 +paid +active /,
@@ -343,8 +342,11 @@ describe('a selection that is not followed', () => {
     expect((await base.with({ env }).call('ps')).stderr).toContain(`no local application is running; using ${target}`);
   });
 
-  test('--nats causes a warning for a command without a target', async () => {
-    expect((await call('nats', 'ls')).stderr).toContain('--nats does not apply to ls');
+  test('--nats is refused by a command that lists only local targets', async () => {
+    expect(await call('nats', 'ls')).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('--nats does not apply to ls'),
+    });
   });
 
   test("in a node's directory, a command prints the command line that works", async () => {

@@ -141,8 +141,7 @@ test('send --dry-run says that it cannot preview an event for a key', { tags: 's
     stderr: expect.stringContaining('--dry-run does not support keyed actors'),
   });
   expect(await cli.call('send', 'local/till', 'pay', '--key', 'A-17', '--dry-run')).toMatchObject({
-    code: 0,
-    stdout: expect.stringContaining("would move local/till to 'paid'"),
-    stderr: expect.stringContaining('--key is ignored'),
+    code: 2,
+    stderr: expect.stringContaining('--key cannot be used with --dry-run'),
   });
 });

@@ -1,7 +1,7 @@
 /**
  * Combines each option of each command with every other one, against a real cluster. Any option may select a mode, so
  * the modes come from the manifest too. In each mode, a command must read every option that it accepts, or else name it
- * in a warning or an error. modes.integration.test.ts checks that options also reach the process that runs in the end.
+ * in an error. modes.integration.test.ts checks that options also reach the process that runs in the end.
  *
  * A command is stopped as soon as it has read all of its options, and its questions are answered with no.
  */

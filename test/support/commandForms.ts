@@ -13,7 +13,6 @@ export interface CommandForm {
 }
 
 export const commandForms: readonly CommandForm[] = manifest.flatMap((spec) => {
-  const isStrict = takesOnlySubcommands(spec) && spec.ignoresUnrelatedOptions !== true;
   const topics = [
     ...(takesOnlySubcommands(spec) ? [] : [spec]),
     ...(spec.subcommands ?? []).map((subcommand) => ({ ...subcommand, name: `${spec.name} ${subcommand.name}` })),
@@ -21,7 +20,7 @@ export const commandForms: readonly CommandForm[] = manifest.flatMap((spec) => {
   return topics.map(({ name, options = [] }) => ({
     name,
     options,
-    acceptedOptions: isStrict ? options : collectOptions(spec),
+    acceptedOptions: takesOnlySubcommands(spec) ? options : collectOptions(spec),
   }));
 });
 

@@ -45,7 +45,7 @@ export const run = async (context: Context, args: Arguments<'send'>): Promise<Ex
   const { id } = address;
   if (address.isBare) throw await notAnActorError(connection, id);
   if (args.dryRun) {
-    if (key !== undefined) await rejectKeyedDryRun(context, connection, address);
+    if (key !== undefined) await rejectKeyedDryRun(connection, address);
     return preview(context, connection, address, event);
   }
   const mayAsk = key !== undefined && context.stdin.isTTY === true && !context.globals.yes;
@@ -87,18 +87,17 @@ const notAnActorError = async (connection: Connection, id: string): Promise<Usag
 };
 
 /**
- * Rejects `--dry-run` for keyed actors, which `actor.preview` does not support. For any other actor, it only warns that
- * `--key` is ignored.
- * @throws UsageError for a keyed actor
+ * Rejects `--dry-run` for keyed actors, which `actor.preview` does not support. Any other actor has no keys.
+ * @throws UsageError if the actor exists
  */
-const rejectKeyedDryRun = async ({ output }: Context, connection: Connection, address: ActorAddress): Promise<void> => {
+const rejectKeyedDryRun = async (connection: Connection, address: ActorAddress): Promise<void> => {
   const tree = await requestForActor(connection, address, 'supervisor.tree', {});
   const actor = findInTree(tree, address.id);
   if (actor?.hasKeys)
     throw new UsageError(
       '--dry-run does not support keyed actors, and nothing was sent; to see the current state, use isochron inspect with --key',
     );
-  if (actor !== undefined) output.warn('--key is ignored with --dry-run');
+  if (actor !== undefined) throw new UsageError('--key cannot be used with --dry-run');
 };
 
 /** Shows what the event would do. Any event can be previewed, even one that is not operable. */

@@ -52,7 +52,7 @@ export const run = async (context: Context, args: Arguments<'logs'>): Promise<Ex
     if (texts.length > 0) await output.writeAndFlush(`${texts.join('\n')}\n`);
     return lines.length;
   };
-  const linesMax = args.lines ?? args.tail ?? (sinceMs === undefined ? logLinesDefault : undefined);
+  const linesMax = args.lines ?? (sinceMs === undefined ? logLinesDefault : undefined);
   const shownCount =
     linesMax === undefined
       ? await printInBatches(context, reader, printLines)

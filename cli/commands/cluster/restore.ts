@@ -55,9 +55,9 @@ export const restore = async (context: Context, args: Arguments<'restore'>): Pro
     return withJetStreamAdvice('the restore has not finished', restoreActors(context, file, args));
   const archive = await openBackup(file, () => askPassphrase(context, basename(file)));
   if (args.shards !== undefined) throw shardsMisusedError();
-  checkMode(context, 'restore', args, {
+  checkMode('restore', args, {
     text: 'on the backup of a cluster directory',
-    ignores: ['replace', 'deleteExtra', 'acceptLoss', 'namespace', 'maxBytes'],
+    refuses: ['replace', 'deleteExtra', 'acceptLoss', 'namespace', 'maxBytes'],
   });
   const dir = resolve(cwd, args.to ?? basename(archive.dir));
   const files = restoreBackup(file, archive, dir);
@@ -118,7 +118,7 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
   if (namespace !== undefined && !/^[\w-]{1,32}$/.test(namespace))
     throw new UsageError('--namespace must be at most 32 letters, digits or - _');
   if (!isServerUrl(storeLocation))
-    checkMode(context, 'restore', args, { text: 'on a database file', ignores: ['namespace', 'maxBytes'] });
+    checkMode('restore', args, { text: 'on a database file', refuses: ['namespace', 'maxBytes'] });
   const actors = await restoreItems(() => readInNamespace(items, namespace), {
     location: storeLocation,
     login: server,

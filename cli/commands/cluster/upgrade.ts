@@ -19,11 +19,7 @@ import type { SignedMembership } from '../../../cluster/files/nextMembership.ts'
 import { readText } from '../../../cluster/files/read.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { linksOf } from '../../../cluster/files/servers/certificateFiles.ts';
-import {
-  countMissingServers,
-  migrateToServerPerValidator,
-  revertToSingleServer,
-} from '../../../cluster/files/servers/serverLayout.ts';
+import { countMissingServers, migrateToServerPerValidator } from '../../../cluster/files/servers/serverLayout.ts';
 import { thresholdAdvice } from '../../../cluster/files/tokenKey.ts';
 import { writeFilesAtomic } from '../../../cluster/files/write.ts';
 import { commandFor, findCluster } from '../../../cluster/findCluster.ts';
@@ -55,10 +51,10 @@ interface OutdatedReport {
 const emptyOutdatedReport: OutdatedReport = { forbidden: [], earlier: [], unsynced: false };
 
 export const run = async (context: Context, args: Arguments<'upgrade'>): Promise<ExitCode> => {
-  if (args.check && (args.ownServers || args.oneServer || args.certificates))
-    throw new UsageError('--check changes nothing, so omit it to use --own-servers, --one-server or --certificates');
+  if (args.check && (args.ownServers || args.certificates))
+    throw new UsageError('--check changes nothing, so omit it to use --own-servers or --certificates');
   if (args.keepLinks !== undefined && !args.certificates) throw new UsageError('--keep-links needs --certificates');
-  if (args.ownServers || args.oneServer) return changeServerLayout(context, args.ownServers);
+  if (args.ownServers) return changeServerLayout(context);
   if (args.certificates) return renewCertificates(context, args.keepLinks);
   const membership = await openMembership(context);
   const { connection, files } = membership;
@@ -296,44 +292,34 @@ const renewCertificates = async (context: Context, keptLinks: number | undefined
 
 // ── Switching between one server and a server per validator ─────────────────
 
-const changeServerLayout = async (context: Context, usesServerPerValidator: boolean): Promise<ExitCode> => {
+const changeServerLayout = async (context: Context): Promise<ExitCode> => {
   const { env, globals, output, random } = context;
   const { dir, record } = findCluster({ ...context, globals: { ...globals, nats: undefined } });
   const files = readClusterFiles(dir);
   const { snapshot } = readClusterMembership(files);
-  const question = usesServerPerValidator
-    ? 'Give each validator a nats-server?'
-    : 'Switch to one nats-server for all nodes?';
-  if (!(await confirm(context, `${question} The cluster will be unavailable while it restarts.`))) {
+  const question = 'Give each validator a nats-server? The cluster will be unavailable while it restarts.';
+  if (!(await confirm(context, question))) {
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
   const urls = splitServerUrls(globals.nats ?? (env.ISOCHRON_NATS || ''));
-  const nodes = usesServerPerValidator
-    ? await migrateToServerPerValidator(files, snapshot, urls.length === 0 ? undefined : urls, random)
-    : revertToSingleServer(files, snapshot);
+  const nodes = await migrateToServerPerValidator(files, snapshot, urls.length === 0 ? undefined : urls, random);
   const isLocal = isLoopback(hostAndPort(readClusterFiles(dir).config.nats.url).host);
   const nextSteps = isLocal
     ? restartInstructions(context, dir, { isRunning: record !== undefined })
-    : copyInstructions(dir, nodes, usesServerPerValidator);
+    : copyInstructions(dir, nodes);
   output.result({ cluster: files.config.cluster, nodes, next: nextSteps }, () =>
     ['The files are ready. Next:', ...nextSteps.map((line) => `  ${line}`)].join('\n'),
   );
   return exitCodes.ok;
 };
 
-const copyInstructions = (
-  dir: string,
-  nodes: readonly string[],
-  usesServerPerValidator: boolean,
-): readonly string[] => [
+const copyInstructions = (dir: string, nodes: readonly string[]): readonly string[] => [
   ...nodes.map(
     (name) =>
       `copy the files in ${clusterPaths(dir).node(name)}/ into ${name}'s directory on its machine; keep the other files there, which hold its data`,
   ),
-  usesServerPerValidator
-    ? "open ports 4222, 5222 and 6222 on the validators' machines, or the ports derived from their URLs"
-    : `start nats-server -c ${clusterPaths(dir).natsConf} on the first validator's machine`,
+  "open ports 4222, 5222 and 6222 on the validators' machines, or the ports derived from their URLs",
   'then restart all nodes, validators first; the cluster is unavailable until a majority is back',
-  ...(usesServerPerValidator ? ['then stop the old shared nats-server'] : []),
+  'then stop the old shared nats-server',
 ];

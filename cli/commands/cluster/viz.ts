@@ -32,7 +32,7 @@ export const run = async (context: Context, args: Arguments<'viz'>): Promise<Exi
   const { port, input } = args;
   const role = args.operator ? 'operator' : 'viewer';
   if (file !== undefined && statSync(resolve(context.cwd, file), { throwIfNoEntry: false })?.isDirectory()) {
-    checkMode(context, 'viz', args, { text: 'on synced folders', ignores: ['name', 'input'] });
+    checkMode('viz', args, { text: 'on synced folders', refuses: ['name', 'input'] });
     return printAndWait(context, await serveFolders(context, { paths: [file, ...otherPaths], role, port }));
   }
   if (otherPaths.length > 0) throw new UsageError('viz accepts either one machine file or several synced folders');

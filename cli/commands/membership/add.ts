@@ -88,7 +88,7 @@ export const add = async (context: Context, args: AddArguments): Promise<ExitCod
   const membership = await openMembership(context);
   const admin = loadAdministrator(context, args, membership);
   if (args.server !== undefined && (isJoinRequest(first) || args.role === 'device'))
-    context.output.warn('--server has no effect, because only validators run a nats-server');
+    throw new UsageError('--server applies only when you add a validator');
   if (args.threshold !== undefined && args.role !== 'validator')
     throw new UsageError('--threshold applies only when you add a validator');
   const change =

@@ -1,22 +1,19 @@
-/**
- * Migrates a cluster from one shared NATS server to one server per validator, the layout that `init` creates, and back.
- */
-import { existsSync, readdirSync, rmSync } from 'node:fs';
+/** Migrates a cluster from one shared NATS server to one server per validator, the layout that `init` creates. */
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { isLoopback } from '../../../bus/nats/servers.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
 import type { Random } from '../../../runtime/world/world.ts';
-import { FileError, UsageError } from '../../errors.ts';
+import { UsageError } from '../../errors.ts';
 import { findFreePorts, portsPerServer, serversMax } from '../../host/servers/ports.ts';
 import { type ClusterFiles, clusterPaths, readNkey } from '../clusterFiles.ts';
 import { type ClusterConfigJson, type NodeConfigJson, nodeConfigSchema } from '../configSchema.ts';
-import { prepareSingleServerFiles } from '../membershipFiles.ts';
 import { nodePaths, tlsFiles } from '../nodeFiles.ts';
 import { readTextIfExists, readValidatedJson } from '../read.ts';
 import { jsonText, type PendingFile, readableFile, writeFilesAtomic } from '../write.ts';
 import { defaultWebsocketPort, hostAndPort, withOwnServerFirst } from './addresses.ts';
 import { createCertificates, findClusterCa, foreignCaError } from './certificateFiles.ts';
-import { initialValidatorNames, prepareServerFile, type ServerJson, serverFilePath } from './serverFile.ts';
+import { initialValidatorNames, prepareServerFile, type ServerJson } from './serverFile.ts';
 import { createServerFiles, type PlannedServer, planServer } from './serverPlan.ts';
 
 interface Server extends PlannedServer {
@@ -155,44 +152,6 @@ const readPublicKeys = ({ dir }: ClusterFiles): ServerJson['logins'] => {
   const readPublicKey = (name: 'host' | 'operator' | 'viewer'): string =>
     readNkey(clusterPaths(dir).key(name)).publicKey;
   return { host: readPublicKey('host'), operator: readPublicKey('operator'), viewer: readPublicKey('viewer') };
-};
-
-/**
- * Reverts to one shared server at the first server's address, the only layout that release 0.1 supports.
- * @returns the nodes whose files changed
- * @throws UsageError; FileError
- */
-export const revertToSingleServer = (files: ClusterFiles, snapshot: Snapshot): readonly string[] => {
-  const { config, dir } = files;
-  const { servers: urls, ...nats } = config.nats;
-  if (urls === undefined) throw new UsageError('this cluster already has one nats-server for all nodes');
-  const { node, natsConf } = clusterPaths(dir);
-  const [firstValidator = ''] = initialValidatorNames(1);
-  const hasTls = nats.url.startsWith('tls://');
-  const firstValidatorFile = (name: 'certFile' | 'keyFile'): string => `nodes/${firstValidator}/${tlsFiles[name]}`;
-  const tls = {
-    caFile: tlsFiles.caFile,
-    certFile: firstValidatorFile('certFile'),
-    keyFile: firstValidatorFile('keyFile'),
-  };
-  const newNatsConfig = { ...nats, ...(hasTls ? { tls } : {}) };
-  const changedNodes = listNodeNames(dir);
-  const serverConfigFiles = prepareSingleServerFiles(
-    { ...files, config: { ...config, nats: newNatsConfig } },
-    snapshot,
-    'restart',
-  );
-  if (serverConfigFiles.length === 0)
-    throw new FileError(natsConf, '', "expected this file and the cluster's keys in the same directory");
-  writeFilesAtomic(dir, [
-    ...changedNodes.map((name) =>
-      prepareNodeConfigUpdate(dir, name, { url: nats.url, ...(hasTls ? { tls: { caFile: tlsFiles.caFile } } : {}) }),
-    ),
-    ...serverConfigFiles,
-    prepareClusterConfigUpdate(files, newNatsConfig),
-  ]);
-  for (const name of changedNodes) rmSync(serverFilePath(node(name)), { force: true });
-  return changedNodes;
 };
 
 const listNodeNames = (dir: string): readonly string[] => {

@@ -91,7 +91,7 @@ const checkClaim = async (
   await operator.destroy(victim);
   if (tolerance.failures.storage) await meters.check();
   if (tolerance.failures.tokens) await checkTokens(operator);
-  if (tolerance.failures.deliveries) await operator.insist('delivery list');
+  if (tolerance.failures.deliveries) await operator.insist('delivery status');
   await operator.perform({ text: '', action: 'replace', name: victim.name, flags: new Map() });
   await operator.settle();
 };

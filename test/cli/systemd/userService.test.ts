@@ -12,7 +12,8 @@ import {
 } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
-import { isService, serviceCommandOf } from '../../../cli/systemd/serviceCommand.ts';
+import { isService } from '../../../cli/systemd/isService.ts';
+import { serviceCommandOf } from '../../../cli/systemd/serviceCommand.ts';
 import { readHostFile } from '../../../replication/host/hostFile.ts';
 import { type Cli, createCli } from '../../support/cli.ts';
 import { reservePort } from '../../support/servers/ports.ts';
@@ -51,7 +52,7 @@ test('installing a folder again names the options and variables that its service
 });
 
 test.each([
-  ['isochron-files-laptop', '"--nats" "nats://127.0.0.1:1" "replicate" "--region" "laptop" "my 100%% $$work"', []],
+  ['isochron-files-laptop', '"--nats" "nats://127.0.0.1:1" "replicate" "--replica" "laptop" "my 100%% $$work"', []],
   ['isochron-server', '"replicate" "serve" "my 100%% $$work" "--share" "files"', ['serve']],
 ])('the unit %s of release 0.9 is updated for its own directory only', async (name, words, subcommand) => {
   const file = join(systemd.unitDir, `${name}.service`);

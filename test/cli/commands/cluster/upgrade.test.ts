@@ -45,7 +45,7 @@ it('adds the sync setting to the nats.conf of release 0.6, which a membership ch
   expect(currentText).toContain('sync_interval: always');
 });
 
-it.each(['ownServers', 'oneServer', 'certificates'])('--check does not carry out the option %s', async (option) => {
+it.each(['ownServers', 'certificates'])('--check does not carry out the option %s', async (option) => {
   const { context, release } = commandContext({ globals: { dir: temporaryDirectory() } });
   onTestFinished(release);
   const args = argumentsOf('upgrade', { check: true, [option]: true });

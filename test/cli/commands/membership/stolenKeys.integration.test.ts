@@ -216,7 +216,7 @@ const rows: readonly (readonly [key: string, remedy: string, steal: () => Promis
   ],
   [
     "A holder's key",
-    'isochron delivery register alice --replace',
+    'isochron delivery register alice --key <line> --replace',
     async () => {
       for (const name of ['alice', 'bob']) await registerHolder(name, `${name}.key`);
       writeFileSync(path('secret'), 'the code is 4711');

@@ -1,7 +1,7 @@
 /** Tests the limits of replacing the CA: missing keys, other CAs, lost changes and long chains. */
 // @module-tag slow
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, rmSync } from 'node:fs';
+import { appendFileSync, rmSync, writeFileSync } from 'node:fs';
 import { expect, test, vi } from 'vitest';
 import { directoryChecks } from '../../../../cli/doctor/directory.ts';
 import { readNodeFiles } from '../../../../cluster/files/nodeFiles.ts';
@@ -85,7 +85,9 @@ test('another CA issues nothing, blocks no revocation, and is never overwritten'
   for (const line of [replaceSecond, 'replace validator-1', 'move validator-1 192.0.2.9', 'upgrade --certificates'])
     expect((await run(line)).stderr, line).toContain('cannot issue certificates from another CA');
   expect(await change('membership hand-over')).toContain('cannot replace the CA');
-  expect((await run('upgrade --one-server')).code).toBe(0);
+  // Without `servers`, the cluster has one shared server.
+  const config = JSON.parse(read('site/isochron.json'));
+  writeFileSync(path('site/isochron.json'), JSON.stringify({ ...config, nats: { url: config.nats.url } }));
   const migration = await run('upgrade --own-servers --nats tls://a.example.com:4222,tls://b.example.com:4222');
   expect(migration.stderr).toContain('move this file away');
   expect(read('site/ca.pem')).toBe(foreign);

@@ -7,11 +7,7 @@ import { clusterPaths, readClusterFiles, readClusterMembership } from '../../../
 import { prepareSingleServerFiles } from '../../../../cluster/files/membershipFiles.ts';
 import { nodePaths } from '../../../../cluster/files/nodeFiles.ts';
 import { loadCluster } from '../../../../cluster/files/readCluster.ts';
-import {
-  countMissingServers,
-  migrateToServerPerValidator,
-  revertToSingleServer,
-} from '../../../../cluster/files/servers/serverLayout.ts';
+import { countMissingServers, migrateToServerPerValidator } from '../../../../cluster/files/servers/serverLayout.ts';
 import { makeDirectory } from '../../../../cluster/files/write.ts';
 import { planServers } from '../../../../cluster/host/servers/clusterServers.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
@@ -30,7 +26,6 @@ beforeEach(() => {
   cpSync(released, dir, { recursive: true });
 });
 
-const jsonIn = (file: string): unknown => JSON.parse(readFileSync(file, 'utf8'));
 const opened = () => {
   const files = readClusterFiles(dir);
   return { files, snapshot: readClusterMembership(files).snapshot };
@@ -54,9 +49,7 @@ test('a running 0.1 server can reload the current permissions', () => {
   expect(websocketOf(draft?.content)).toBe(websocketOf(before));
 });
 
-test('each validator gets its own server, and rolling back restores the files that 0.1 reads', async () => {
-  const configs = [clusterPaths(dir).config, nodePaths(clusterPaths(dir).node('validator-2')).config];
-  const before = configs.map(jsonIn);
+test('each validator gets its own server', async () => {
   expect(countMissingServers(opened().files, opened().snapshot)).toBe(2);
   expect(await migrateToServerPerValidator(opened().files, opened().snapshot, undefined, random)).toHaveLength(3);
   const plans = planServers(await loadCluster(dir));
@@ -64,10 +57,6 @@ test('each validator gets its own server, and rolling back restores the files th
   expect(plans[0]?.url).toBe('nats://127.0.0.1:4222');
   expect(plans.map(({ config }) => config.routes?.others.length)).toEqual([1, 1]);
   expect(countMissingServers(opened().files, opened().snapshot)).toBe(0);
-
-  revertToSingleServer(opened().files, opened().snapshot);
-  expect(configs.map(jsonIn)).toEqual(before);
-  expect(planServers(await loadCluster(dir))).toHaveLength(1);
 });
 
 test('remote servers get certificates for their host names', async () => {
