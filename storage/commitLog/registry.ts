@@ -58,7 +58,9 @@ export const checkServerVersion = ({ fencesSubjects }: Broker, name: string): vo
   if (!fencesSubjects) throw new LayoutUnavailableError(name, `${oldServerText}. Upgrade the servers`);
 };
 
-const migrateCommand = (name: string): string => `isochron migrate <server> --namespace '${namespaceOf(name)}'`;
+/** The CLI accepts no empty option value, so the default namespace is migrated together with all others. */
+const migrateCommand = (name: string): string =>
+  `isochron migrate <server>${namespaceOf(name) && ` --namespace '${namespaceOf(name)}'`}`;
 
 const laterVersionText = 'it was written by a later version of Isochron';
 

@@ -56,13 +56,17 @@ test('a namespace of 0.5 works, and survives a killed change of its shard count'
   expect(await run(mainFile)).toContain('sums 3\n');
 });
 
-test.each(['9d92149d', 'd92f3cd'])('a namespace of %s survives a killed migration', async (commit) => {
+// Version 0.3 has neither histories nor stored dead letters.
+test.each([
+  { commit: '9d92149d', kinds: ['record', 'past', 'letter'], records: counters + 2 },
+  { commit: 'd92f3cd', kinds: ['record'], records: counters },
+])('a namespace of $commit survives a killed migration', async ({ commit, kinds, records }) => {
   const { cli, server, connection, streams, run, backup } = await setUp();
   const old = buildRelease(commit);
   expect(await run(old)).toContain('sums 1\n');
-  expect(await run(mainFile)).toContain("isochron migrate <server> --namespace ''");
+  expect(await run(mainFile)).toContain('run: isochron migrate <server>\n');
   const before = await backup(buildRelease('8c5221d4d'));
-  for (const kind of ['record', 'past', 'letter']) expect(before.join()).toContain(`"kind":"${kind}"`);
+  for (const kind of kinds) expect(before.join()).toContain(`"kind":"${kind}"`);
 
   const copies = connection.subscribe('iso.v1.local.store.*.counter.*.of.*', { max: counters / 2 });
   const migration = cli.start(['migrate', server.url]);
@@ -71,10 +75,10 @@ test.each(['9d92149d', 'd92f3cd'])('a namespace of %s survives a killed migratio
   await migration.ended;
   expect(await run(mainFile)).toContain('Run `isochron migrate` again');
 
-  const { stdout } = await cli.run('migrate', server.url, '--namespace', '', '--json');
-  expect(JSON.parse(stdout)).toMatchObject({ migrated: [{ actor: 'counter', records: counters + 2 }] });
+  const { stdout } = await cli.run('migrate', server.url, '--json');
+  expect(JSON.parse(stdout)).toMatchObject({ migrated: [{ actor: 'counter', records }] });
   expect(await backup()).toEqual(before);
-  expect(await streams.names().next()).toHaveLength(7);
+  expect(await streams.names().next()).not.toContainEqual(expect.stringMatching(/-(keyed|past)-/));
   expect(await run(mainFile)).toContain('sums 2\n');
   expect((await cli.run('migrate', server.url)).stdout).toBe('There is nothing to migrate.\n');
 });
