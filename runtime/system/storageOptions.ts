@@ -1,5 +1,6 @@
 /** Refuses durable children whose `store` or `namespace` is missing, often because an environment variable is not set. */
 import type { SharedDefinition } from '../../storage/distributed/formerNamespaces.ts';
+import { legacyServiceSignature } from '../durable/keyed/compat.ts';
 import { withBroker } from '../durable/openStorage.ts';
 import { DefinitionError } from '../options/definitionError.ts';
 import { type ChildDefinition, childNameOf, leafChildrenOf } from '../supervisor/tree.ts';
@@ -16,7 +17,7 @@ export const sharedDefinitionsOf = (subtree: ChildDefinition): readonly SharedDe
     const { isSingleton, hasKeys, keyedActor } = child.definition;
     const name = childNameOf(child);
     if (isSingleton) return [{ kind: 'singleton', name }];
-    return hasKeys ? [{ kind: 'keyed', name, machine: keyedActor?.machine }] : [];
+    return hasKeys ? [{ kind: 'keyed', name, words: keyedActor && legacyServiceSignature(keyedActor.machine) }] : [];
   });
 
 /** @throws DefinitionError if a child of the subtree would lose its state when the process exits */

@@ -9,17 +9,12 @@ import { fromUtf8 } from '../../protocol/bytes.ts';
 import { undefinedIfMissing } from '../broker.ts';
 import { type Bucket, escapeKeyPart } from './bucket.ts';
 
-interface StateTree {
-  readonly states: Readonly<Record<string, StateTree>>;
-}
-type MachineNames = StateTree & { readonly events: readonly string[] };
-
 /** A definition whose data is on the broker. Durable jobs are stored as keyed actors. */
 export interface SharedDefinition {
   readonly kind: 'keyed' | 'singleton';
   readonly name: string;
-  /** Release 0.4 told trees with the same name apart by the state and event names of their machines. */
-  readonly machine?: MachineNames | undefined;
+  /** The machine's state and event names, by which version 0.4 told trees with the same name apart. */
+  readonly words?: readonly string[] | undefined;
 }
 
 const registrationsSchema = z.array(
@@ -54,17 +49,8 @@ export interface FormerUse {
   readonly others: readonly string[];
 }
 
-const stateWordsOf = ({ states }: StateTree): readonly string[] =>
-  Object.entries(states).flatMap(([name, state]) => [`#${name}`, ...stateWordsOf(state)]);
-
-/** Whether a registration lists more than half of a machine's state and event names. */
-const isSimilar = (machine: MachineNames, registeredWords: readonly string[]): boolean => {
-  const words = [...new Set([...stateWordsOf(machine), ...machine.events])];
-  return 2 * words.filter((word) => registeredWords.includes(word)).length > words.length;
-};
-
 export const findFormerUse = async (bucket: Bucket, tree: string, definition: SharedDefinition): Promise<FormerUse> => {
-  const { kind, name, machine } = definition;
+  const { kind, name, words = [] } = definition;
   if (kind === 'singleton') {
     const owner = (await readText(bucket, singletonOwnerKey(name)))?.slice(1);
     const wasShared = owner === '' || (owner !== undefined && (await findAssignedTrees(bucket, owner)).length > 0);
@@ -74,7 +60,7 @@ export const findFormerUse = async (bucket: Bucket, tree: string, definition: Sh
   const listed = registrations.filter(({ trees }) => trees.includes(tree));
   const owned = listed.filter(({ owner }) => !owner || owner === tree);
   const own =
-    owned.find(({ words }) => machine !== undefined && isSimilar(machine, words)) ??
+    owned.find((entry) => 2 * words.filter((word) => entry.words.includes(word)).length > words.length) ??
     owned.find(({ owner }) => owner) ??
     listed[0];
   return {

@@ -9,6 +9,7 @@ import { retry } from '../../../storage/retry.ts';
 import type { RuntimeWorld } from '../../core/runtimeWorld.ts';
 import { eventTimeoutMs } from '../activation/retryBudget.ts';
 import { hasBroker, type StorageMonitor, withBroker } from '../openStorage.ts';
+import { legacyServiceSignature } from './compat.ts';
 import { migrateLegacyTokens } from './legacyTokens.ts';
 import type { KeyedSettings } from './options.ts';
 
@@ -64,10 +65,11 @@ const resolveName = async (broker: Broker, { definition }: KeyedSettings, world:
   const { name, machine } = definition;
   if (service === undefined) return name;
   const { resolveStoredName } = await import('../../../storage/distributed/namespaces.ts');
+  const words = legacyServiceSignature(machine);
   return resolveStoredName(
     { broker, clock, cluster: bus.cluster },
     service,
-    { kind: 'keyed', name, machine },
+    { kind: 'keyed', name, words },
     world.store,
   );
 };
