@@ -47,7 +47,7 @@ const startSite = async (cli: Cli, actors: string) => {
 };
 
 test("the commands for stored actors find a cluster's application, and repair it after a loss", {
-  tags: 'nats-2.10',
+  tags: 'nats-2-10',
 }, async () => {
   const cli = createCli();
   const { url, isCounting } = await startSite(cli, fieldActors);

@@ -5,7 +5,7 @@ import { type FieldMachine, FieldSite } from '../support/cluster/fieldSite.ts';
 import { until } from '../support/until.ts';
 
 test('a site survives a power cut with cold clocks, a full disk, a broken link and a lost disk', {
-  tags: ['network-namespaces', 'loop-devices', 'nats-2.10'],
+  tags: ['network-namespaces', 'loop-devices', 'nats-2-10'],
   timeout: 600_000,
 }, async () => {
   const site = await FieldSite.start(3);

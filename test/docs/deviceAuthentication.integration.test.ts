@@ -79,7 +79,7 @@ test('a session lasts through ten epochs and a killed leader, and ends on revoca
 });
 
 test('actors use keys, tokens, RPC and shared keyed actors from every isolation mode', {
-  tags: 'nats-2.10',
+  tags: 'nats-2-10',
 }, async () => {
   const { waitForState } = await startCluster(join(root, 'test/support/cluster/applicationActors.mjs'));
   for (const isolation of ['inline', 'thread', 'process'])

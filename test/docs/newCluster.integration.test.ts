@@ -1,5 +1,5 @@
 /** Follows "Move to a new cluster" in docs/disasters.md from one real cluster to another. */
-// @module-tag nats-2.10
+// @module-tag nats-2-10
 // @module-tag slow
 import { readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -9,7 +9,7 @@
  * `BANK_RATE` sets the operations per second, and `BANK_FAULTS` is a pattern that selects faults by name. `BANK_TRACE=1`
  * also prints the logs of the processes and every failed attempt.
  */
-// @module-tag nats-2.10
+// @module-tag nats-2-10
 import { expect, onTestFinished, test } from 'vitest';
 import { createClock } from '../../index.ts';
 import { delay } from '../../timing/waiting.ts';

@@ -27,7 +27,7 @@ const expected = {
 };
 
 test('a store with one stream per shard migrates completely', {
-  tags: ['git-history', 'nats-2.9', 'nats-2.10'],
+  tags: ['git-history', 'nats-2-9', 'nats-2-10'],
 }, async () => {
   const cli = createCli();
   const release = buildRelease('8c5221d4d');

@@ -2,7 +2,7 @@
  * Breaks each route between three real servers in turn, while one process on each server sends requests. All
  * requests must succeed before the route returns.
  */
-// @module-tag nats-2.10
+// @module-tag nats-2-10
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { startService } from '../support/durable/journalServices.ts';

@@ -11,7 +11,7 @@ const seed = Number(process.env.ISOCHRON_SEED ?? 1);
 const cutCount = Number(process.env.ISOCHRON_RUNS ?? scaled(6));
 
 test(`${cutCount} power cuts change no key that was handed out (seed ${seed})`, {
-  tags: ['network-namespaces', 'loop-devices', 'nats-2.10'],
+  tags: ['network-namespaces', 'loop-devices', 'nats-2-10'],
 }, async () => {
   const random = createSeededRandom(seed);
   // A sole validator has no nats-server of its own, so the site has a second one that stays off during the cuts.

@@ -11,7 +11,7 @@ const cutCount = Number(process.env.ISOCHRON_RUNS ?? scaled(3));
 test.each([2, 3])(
   `${cutCount} power cuts of one node or all, with %i validators (seed ${seed})`,
   {
-    tags: ['network-namespaces', 'loop-devices', 'nats-2.10'],
+    tags: ['network-namespaces', 'loop-devices', 'nats-2-10'],
   },
   async (validators) => {
     const random = createSeededRandom(seed + validators);

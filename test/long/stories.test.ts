@@ -9,7 +9,7 @@ import { scaled } from './scale.ts';
 const firstSeed = Number(process.env.ISOCHRON_SEED ?? 1);
 const seeds = Array.from({ length: scaled(2) }, (_, index) => firstSeed + index);
 
-describe('no data is lost', { tags: ['network-namespaces', 'nats-2.10'] }, () => {
+describe('no data is lost', { tags: ['network-namespaces', 'nats-2-10'] }, () => {
   test.each([
     '2: add validator-3; add validator-4; add validator-5; remove validator-1; remove validator-2',
     '2: revoke validator-1; reboot; add validator-1',

@@ -15,7 +15,7 @@ const users = Object.entries(readers).map(([user, subjects]) =>
 );
 const config = `authorization { users: [{ user: app, password: app }, ${users}] }\nno_auth_user: app`;
 
-test('read-only users back up the actors on three servers', { tags: 'nats-2.10' }, async () => {
+test('read-only users back up the actors on three servers', { tags: 'nats-2-10' }, async () => {
   const cluster = await partitionedCluster(temporaryDirectory(), config);
   onTestFinished(cluster.close);
   await Promise.all(cluster.servers.map((server) => server.start()));

@@ -127,7 +127,7 @@ test('a deletion that the server refuses is an error, and a missing message is n
   await expect(streams.deleteMessage('locked', 1).catch(ignoreMissing)).rejects.toThrow('not permitted');
 });
 
-test('keyed actors that know one URL of a cluster get three replicas', { tags: 'nats-2.10' }, async () => {
+test('keyed actors that know one URL of a cluster get three replicas', { tags: 'nats-2-10' }, async () => {
   const [servers] = await startCluster();
   expect(await runOnce({ servers }, keyed(billing, { historyMs: 3_600_000 }), 'A')).toEqual([]);
   expect(await countsAt(servers)).toEqual([3]);

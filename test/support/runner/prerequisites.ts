@@ -78,7 +78,7 @@ const probes: Readonly<Record<string, Probe>> = {
     hasCommit(previousRelease.commit)
       ? undefined
       : `this checkout lacks the Git history with release ${previousRelease.version}; use a full clone`,
-  'nats-2.9': () =>
+  'nats-2-9': () =>
     oldNatsServer !== '' && readNatsServerVersion(oldNatsServer)?.startsWith('2.9.')
       ? undefined
       : "OLD_NATS_SERVER_BIN does not name a nats-server 2.9, such as Debian 12's",
@@ -127,7 +127,7 @@ export const prerequisiteTags = async (options: { mayDownloadServer: boolean }):
   const noServerReason = await whyNoNatsServer(options.mayDownloadServer);
   return [
     tagFor('nats', noServerReason),
-    tagFor('nats-2.10', noServerReason ?? whyNoCommitLogInCluster()),
+    tagFor('nats-2-10', noServerReason ?? whyNoCommitLogInCluster()),
     ...Object.entries(probes).map(([name, probe]) => tagFor(name, probe())),
   ];
 };

@@ -97,7 +97,7 @@ test('a batch that is too large for one message is split', async () => {
   await office.stop();
 });
 
-test('a process starts with more servers than the one that created the streams', { tags: 'nats-2.10' }, async () => {
+test('a process starts with more servers than the one that created the streams', { tags: 'nats-2-10' }, async () => {
   const servers = await startRouted(temporaryDirectory());
   const urls = servers.map(({ url }) => url);
   const one = await until('the servers have found each other', () => open('small', urls[0]));
