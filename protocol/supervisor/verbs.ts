@@ -558,7 +558,7 @@ export const supervisorMethods = {
       order: z
         .enum(['oldest', 'newest'])
         .optional()
-        .describe('Sorts by the time of the last handled event. Default: sorted by key.'),
+        .describe('Sorts by the time of the last change. Default: sorted by key.'),
       limit: z.int().min(1).max(keysPerReplyMax).optional().describe(`Default: ${keysPerReplyDefault}.`),
       state: z
         .string()

@@ -110,6 +110,8 @@ export interface KeyedRecord {
   readonly done?: FinalState | undefined;
   /** A counter that increases with each stored state. Releases up to 0.4 drop it. */
   readonly version?: number | undefined;
+  /** When the actor last handled an event or changed its state, in Unix milliseconds. Releases up to 0.10 drop it. */
+  readonly atMs?: number | undefined;
   /**
    * Marks a *remnant*: a record without an actor, which holds only undelivered events and the entries that detect
    * retries. `erases` says that its key must be erased from disk when it is deleted. Releases up to 0.6 drop this field.
@@ -174,6 +176,7 @@ const recordSchema = z.object({
   entries: z.record(z.string(), z.instanceof(Uint8Array)),
   senders: z.record(z.string(), handledBatchSchema),
   version: z.number().optional(),
+  atMs: z.number().optional(),
   remnant: z.object({ erases: z.boolean() }).optional(),
   clock: z.tuple([z.string(), z.number()]).optional(),
   done: z
@@ -239,9 +242,10 @@ export const encodeRecord = (
   limit = recordBytesMax,
   clock?: WriterClock,
 ): Uint8Array => {
-  const { key, entries, senders, version, done, remnant } = record;
+  const { key, entries, senders, version, atMs, done, remnant } = record;
   const stored: Partial<Record<keyof KeyedRecord, unknown>> = { key, entries, senders };
   if (version !== undefined) stored.version = version;
+  if (atMs !== undefined) stored.atMs = atMs;
   if (done !== undefined) stored.done = done;
   if (remnant !== undefined) stored.remnant = remnant;
   if (clock !== undefined) stored.clock = clock;

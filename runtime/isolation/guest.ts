@@ -193,6 +193,8 @@ class Guest {
       get admissionMs() {
         return getAdmissionMs();
       },
+      // The host holds the resulting messages.
+      afterCommit: (announce) => announce(),
       acceptDispatch: () => outbox.flush(),
       discardDispatch: () => {
         for (const { call: callId } of outbox.discard()) this.#calls.settle(callId, { value: false });

@@ -487,8 +487,10 @@ export class IsolatedChild implements ChildHandle {
         reportFailedEvent(hooks, message.envelope, message.failure);
         break;
       case 'state':
-        this.#onStateChanged(message.state);
-        if (message.step !== undefined) hooks.recorded?.(message.step);
+        this.#afterCommit(() => this.#onStateChanged(message));
+        break;
+      case 'fact':
+        this.#afterCommit(() => this.#hostWorld.handle(message));
         break;
       // This is the last good state, from which a restart may resume.
       case 'kept':
@@ -560,10 +562,18 @@ export class IsolatedChild implements ChildHandle {
     else acknowledge(sent);
   }
 
-  #onStateChanged(state: string): void {
-    if (state === this.#state) return;
+  #afterCommit(announce: () => void, survivesRollback = false): void {
+    const { transaction } = this.#options;
+    if (transaction === undefined) announce();
+    else transaction.afterCommit(announce, survivesRollback);
+  }
+
+  #onStateChanged({ state, step }: Extract<MessageToHost, { readonly type: 'state' }>): void {
+    const { hooks } = this.#options;
+    const isChanged = state !== this.#state;
     this.#state = state;
-    this.#options.hooks.changed?.(state);
+    if (isChanged) hooks.changed?.(state);
+    if (step !== undefined) hooks.recorded?.(step);
   }
 
   #notifyObserver({
@@ -638,7 +648,8 @@ export class IsolatedChild implements ChildHandle {
   #disconnect(): void {
     this.#options.hooks.ending?.();
     this.#hostWorld.close();
-    for (const { fact } of factsPublishedBy(this.definition)) this.#options.world.facts.orphan(fact);
+    for (const { fact } of factsPublishedBy(this.definition))
+      this.#afterCommit(() => this.#options.world.facts.orphan(fact), /* survivesRollback */ true);
   }
 
   /** Kills the guest. A responsive thread first gets time to reap its subprocesses. */

@@ -103,11 +103,12 @@ export class JobClient {
     return isHandled(outcome);
   }
 
-  /** Cancels and deletes the job. Returns false if it did not exist. */
+  /** Cancels and deletes the job. Returns false if neither it nor a dead letter, which outlives `keepMs`, existed. */
   async forget(): Promise<boolean> {
     const { actors, token, key } = this.#job;
     await this.cancel();
-    return actors.forget(token, key);
+    const { total: letterCount } = await actors.letters.list(token, { limit: 0 });
+    return (await actors.forget(token, key)) || letterCount > 0;
   }
 
   /** Waits for this process's own submission first, which could otherwise create the job after it was found missing. */

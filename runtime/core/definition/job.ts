@@ -137,8 +137,8 @@ export interface Pool<Input, Output> {
   /** Cancels a durable job. Returns false if it has already ended or does not exist. */
   cancel(id: string): Promise<boolean>;
   /**
-   * Cancels a durable job if it is running, and deletes it with its result, which frees its id. Returns false if it
-   * does not exist.
+   * Cancels a durable job if it is running, and deletes it with its result and its dead letters, which frees its id.
+   * Returns false if there was nothing to delete.
    * @throws TypeError in an action of a keyed actor or a singleton
    */
   forget(id: string): Promise<boolean>;

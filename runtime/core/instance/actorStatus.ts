@@ -12,11 +12,13 @@ import type { ChildHooks } from '../child/child.ts';
 import { type AnyDefinition, factsPublishedBy, type PublishedFact } from '../definition/define.ts';
 import type { MachineView } from '../machine/view.ts';
 import type { FactBoard } from '../messaging/facts.ts';
+import type { Announcements } from './announcements.ts';
 
 export class ActorStatus {
   readonly #world: Pick<World, 'clock'> & { readonly facts: FactBoard };
   readonly #log: Log;
   readonly #hooks: ChildHooks;
+  readonly #announcements: Announcements | undefined;
   readonly #publishedFacts: readonly PublishedFact[];
   #stateValue: unknown;
   #state = '';
@@ -31,10 +33,12 @@ export class ActorStatus {
     world: Pick<World, 'clock'> & { readonly facts: FactBoard },
     log: Log,
     hooks: ChildHooks,
+    announcements: Announcements | undefined,
   ) {
     this.#world = world;
     this.#log = log;
     this.#hooks = hooks;
+    this.#announcements = announcements;
     this.#publishedFacts = factsPublishedBy(definition);
     this.#actorIdSlot = board.allocateString(id);
   }
@@ -65,7 +69,7 @@ export class ActorStatus {
     const { clock, facts } = this.#world;
     for (const { fact, of: deriveValue } of this.#publishedFacts) {
       const value = deriveValue(snapshot);
-      if (value !== undefined) facts.state(fact, value);
+      if (value !== undefined) this.#announce(() => facts.state(fact, value));
     }
     if (snapshot.value === this.#stateValue) return;
     this.#stateValue = snapshot.value;
@@ -75,8 +79,15 @@ export class ActorStatus {
     this.#state = state;
     this.#stateSlot = board.intern(state);
     this.#stateEnteredAtMs = clock.elapsed();
-    this.#hooks.changed?.(state);
-    this.#hooks.transitioned?.(state, event, snapshot);
+    this.#announce(() => {
+      this.#hooks.changed?.(state);
+      this.#hooks.transitioned?.(state, event, snapshot);
+    });
+  }
+
+  #announce(announce: () => void): void {
+    if (this.#announcements === undefined) announce();
+    else this.#announcements.afterCommit(announce);
   }
 
   /** Replaces each value that this actor has published with its fallback for a stopped publisher (`Fact.orphaned`). */

@@ -56,6 +56,7 @@ import { UnrestorableError } from '../state/restore.ts';
 import type { StateSaver } from '../state/stateSaver.ts';
 import { findTaskSlots, type TaskSlots } from '../state/taskSlots.ts';
 import { ActorStatus } from './actorStatus.ts';
+import { Announcements } from './announcements.ts';
 import { runAttributedTo } from './attribution.ts';
 import { DeferredEvents } from './deferredEvents.ts';
 import { Deliveries, type DeliveryHost } from './deliveries.ts';
@@ -108,6 +109,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   readonly environment: InstanceEnvironment;
   readonly hooks: ChildHooks;
   readonly #status: ActorStatus;
+  /** Undefined unless the actor is durable. A keyed actor needs none, because others see only its committed record. */
+  readonly #announcements: Announcements | undefined;
   readonly #stateSaver: StateSaver | undefined;
   readonly #deliveries: Deliveries;
   #phase: InstancePhase = 'running';
@@ -146,7 +149,9 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.#stateSaver = createSaver(this, this.environment, hooks, options);
     const deferred = DeferredEvents.open(definition, this.#stateSaver?.durable, transaction !== undefined);
     this.#deliveries = new Deliveries(this, deferred);
-    this.#status = new ActorStatus(definition, id, world, log, hooks);
+    if (definition.durable !== undefined && transaction?.kind !== 'keyed')
+      this.#announcements = new Announcements(transaction, (error) => this.crash(error));
+    this.#status = new ActorStatus(definition, id, world, log, hooks, this.#announcements);
     this.#observer = world.observerOf(id);
     try {
       const savedState = this.#stateSaver?.loadInitialState(options.restore);
@@ -210,6 +215,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   #restartMachine(getState: () => StateToRestore | undefined): void {
     this.#phase = 'stopping';
     this.environment.transaction?.discardDispatch();
+    this.#announcements?.discard();
     this.#parts.engine.existingTasks?.holdUncommitted();
     this.#parts.scope.close();
     this.#parts.engine.stop();
@@ -634,8 +640,15 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   observe(...observation: Parameters<Observer>): void {
     const [event, , , isEmitted] = observation;
     if (isEmitted === true) this.environment.keyed?.emit(event);
+    const observer = this.#observer;
+    if (observer === undefined) return;
+    if (this.#announcements === undefined) this.#notify(observer, observation);
+    else this.#announcements.afterSave(() => this.#notify(observer, observation));
+  }
+
+  #notify(observer: Observer, observation: Parameters<Observer>): void {
     try {
-      this.#observer?.(...observation);
+      observer(...observation);
     } catch (error) {
       // A failing observer must not harm the actor.
       this.#observer = undefined;
@@ -709,6 +722,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       this.crash(error);
       return;
     }
+    this.#announcements?.onSaved();
     this.#finish('ended', { type: 'normal' });
   }
 
@@ -770,8 +784,11 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     const { engine } = this.#parts;
     this.environment.world.holders?.ends(this.#dispatchStartMs, this.id, this.#status.state, engine.currentEvent);
     if (this.#stateSaver !== undefined && this.#isHealthy) this.#save(this.#stateSaver);
+    // A singleton's announcements join its next commit. A plain actor's listeners may start another dispatch at once.
+    if (this.#isHealthy && this.#isSingleton) this.#announcements?.onSaved();
     if (this.#isHealthy) this.environment.transaction?.acceptDispatch();
     engine.endDispatch();
+    if (this.#isHealthy) this.#announcements?.onSaved();
     this.#replayDeferred();
   }
 
@@ -811,7 +828,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     const pendingWork = this.#parts.scope.close();
     this.#observer = undefined;
     this.#parts.engine.stop();
-    this.#status.publishExitFacts();
+    if (this.#announcements === undefined) this.#status.publishExitFacts();
+    else this.#announcements.onExit(() => this.#status.publishExitFacts());
     return pendingWork;
   }
 

@@ -31,6 +31,11 @@ interface DispatchBoundary extends Admission {
 
 export interface SingletonTransaction extends DispatchBoundary {
   readonly kind: 'singleton';
+  /**
+   * Calls `announce` once everything up to now is committed, in the order of these calls.
+   * @param survivesRollback whether to call it even if that commit never happens
+   */
+  afterCommit(announce: () => void, survivesRollback?: boolean): void;
 }
 
 export interface KeyedTransaction extends DispatchBoundary {

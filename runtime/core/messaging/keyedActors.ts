@@ -164,7 +164,7 @@ export interface KeysQuery {
   readonly where?: Readonly<Record<string, unknown>> | undefined;
   /** Text that the key must contain, ignoring case. */
   readonly search?: string | undefined;
-  /** Sorts by the time of the last event. By default, actors are sorted by key. */
+  /** Sorts by the time of the last change. By default, actors are sorted by key. */
   readonly order?: 'oldest' | 'newest' | undefined;
   /** The `next` of the previous page. Without `order`, it can also be the key after which the page starts. */
   readonly after?: string | undefined;
@@ -186,7 +186,7 @@ export interface KeyedActorSummary {
   readonly abandoned?: true;
   /** The context fields that are listed in `durable.index`. */
   readonly fields: Readonly<Record<string, unknown>>;
-  /** When the actor last received an external event, in Unix milliseconds. */
+  /** When the actor last handled an event or changed its state, in Unix milliseconds. */
   readonly atMs?: number | undefined;
 }
 

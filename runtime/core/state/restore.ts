@@ -91,7 +91,7 @@ export interface RestoreOptions<Context = MachineContext, Input = unknown> {
   readonly backoff?: TaskBackoff;
   /**
    * How many idempotent tasks of each name may run at once in one process, for all actors of this definition. Further
-   * tasks wait in order. By default there is no limit.
+   * tasks wait, in no guaranteed order. By default there is no limit.
    */
   readonly concurrency?: number;
   /**

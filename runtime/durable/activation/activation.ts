@@ -332,7 +332,8 @@ export class Activation<R extends Runner> {
             await wait;
           const pendingWrite = this.#beginCommit(runner, round);
           if (pendingWrite instanceof Promise) await pendingWrite;
-          if (pendingWrite !== false) runner.record.onCommitted();
+          const historyWrite = pendingWrite === false ? undefined : runner.record.onCommitted();
+          if (historyWrite !== undefined) await historyWrite;
           const { firstAttempt } = runner.record.letters;
           if (firstAttempt !== undefined) await firstAttempt;
           for (const operation of round) settleOperation(operation);
@@ -367,9 +368,9 @@ export class Activation<R extends Runner> {
     else runner.record.flush();
   }
 
-  /** Waits while the activation is paused, and until the dead letters that do not fit into the record are stored. */
+  /** Waits while the activation is paused, and until what does not fit into the record is stored elsewhere. */
   #whenCommittable({ record }: R): Awaitable<void> {
-    return this.#whenActive() ?? record.letters.whenCommittable;
+    return this.#whenActive() ?? record.whenCommittable();
   }
 
   /** Runs the operations that share a commit, in order. Their callers get the results only after that commit. */
@@ -414,9 +415,9 @@ export class Activation<R extends Runner> {
     try {
       return this.#options.write(pending, details);
     } catch (error) {
-      // If the record is too large, drop its history steps and write it again. The state takes priority over the
+      // If the record is too large, omit its history steps and write it again. The state takes priority over the
       // history.
-      if (!(error instanceof RecordTooLargeError) || record.history?.discardSteps() !== true) throw error;
+      if (!(error instanceof RecordTooLargeError) || record.history?.omitSteps() !== true) throw error;
       return this.#options.write(Object.assign(pending, { record: record.snapshot() }), details);
     }
   }

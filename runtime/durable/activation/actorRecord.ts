@@ -17,6 +17,7 @@ import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import { deferredEventsSuffix } from '../../core/state/durable.ts';
 import type { KeyedRecord, RecordSnapshot } from '../record.ts';
 import { ActorStore, recordKeyOf } from './actorStore.ts';
+import type { Awaitable } from './awaitable.ts';
 import type { Batch, ReceivedBatch } from './batch.ts';
 import { DeduplicationTable } from './deduplication.ts';
 import { EmittedEventLog, emittedEventsKeySuffix } from './emittedEvents.ts';
@@ -54,6 +55,8 @@ export interface RecordOptions {
   readonly settledOriginsMax?: number | undefined;
   /** Whether the record is stored even if no event has been handled, and is committed after every batch. */
   readonly isPermanent?: boolean;
+  /** What a singleton shows to others. Each commit releases the part that it covers. */
+  readonly observations?: { prepareRelease(): () => void };
   /** Opens the actor's history from its stored entry. Undefined if the definition keeps no history. */
   readonly openHistory?: ((stored: StoreValue | undefined) => ActorHistory) | undefined;
 }
@@ -101,6 +104,8 @@ export class ActorRecord {
   unreadableReason: string | undefined;
   /** A counter that increases whenever a keyed actor saves a new state. */
   version: number;
+  /** Whether the actor has handled an event or changed its state since the last commit began. Restoring it does neither. */
+  hasProgressed = false;
   readonly #options: RecordOptions;
   /**
    * Points to the newest record for this key, and is shared with successors. The outbox outlives a deleted actor, and
@@ -109,6 +114,7 @@ export class ActorRecord {
   readonly #current: { record: ActorRecord };
   #emittedLog: EmittedEventLog | undefined;
   #finalState: KeyedRecord['done'];
+  #progressedAtMs: number | undefined;
   #deduplicationTable: DeduplicationTable | undefined;
   #isChanged = false;
   #isStored: boolean;
@@ -118,6 +124,7 @@ export class ActorRecord {
   #hasEvidence: boolean;
   /** The size of the deduplication tables and the emitted events at the last commit. */
   #tableBytes = 0;
+  #releaseObservations: (() => void) | undefined;
 
   /** @param predecessor the record of a deleted actor, whose outbox and deduplication tables live on */
   constructor(options: RecordOptions, stored: KeyedRecord | undefined, predecessor?: ActorRecord) {
@@ -126,6 +133,7 @@ export class ActorRecord {
     this.#isStored = stored !== undefined;
     this.key = stored?.key ?? options.key;
     this.#finalState = stored?.done;
+    this.#progressedAtMs = stored?.atMs;
     this.version = predecessor?.version ?? stored?.version ?? 0;
     this.#current = predecessor === undefined ? { record: this } : predecessor.#current;
     this.#current.record = this;
@@ -305,6 +313,7 @@ export class ActorRecord {
     else this.batches.cacheRequestResults(sender, results);
     if (this.#options.isPermanent || outcomes.some(isHandled)) {
       this.exists = true;
+      this.hasProgressed = true;
       this.#isChanged = true;
     }
     if (!role.isRequest) return;
@@ -349,12 +358,20 @@ export class ActorRecord {
     return successor;
   }
 
+  /** Waits until the dead letters and history steps that do not fit into the record are stored elsewhere. */
+  whenCommittable(): Awaitable<void> {
+    return this.letters.whenCommittable ?? (this.exists ? this.history?.whenCommittable(this.store) : undefined);
+  }
+
   /** Begins a commit: later changes belong to the next one. It returns undefined if there is nothing to write. */
   beginCommit(): PendingRecord<RecordSnapshot> | undefined {
     const { outbox, history } = this;
     this.#isChanged = false;
+    if (this.hasProgressed) this.#progressedAtMs = this.#options.ownership.clock.now();
+    this.hasProgressed = false;
     this.letters.beginCommit();
     outbox.beginCommit();
+    this.#releaseObservations = this.#options.observations?.prepareRelease();
     if (history !== undefined) history.isChanged = false;
     const wasStored = this.#isStored;
     const erases = this.#erasesOldVersions;
@@ -374,11 +391,24 @@ export class ActorRecord {
     return { record: this.exists ? this.snapshot() : this.#snapshotOfRemnant(), erases, pages };
   }
 
-  /** Completes a commit, and releases the outbox events and dead letters that it made durable. */
-  onCommitted(): void {
+  /**
+   * Completes a commit. Its effects have this order, and only the first can precede the write or outlive its failure:
+   *
+   * 1. Actions run and tasks start, during the dispatches. History steps that exceed the record go to segments, where
+   *    readers ignore them until the record counts them.
+   * 2. The record is written: the state, outbox, dead letters, emitted events, deduplication entries and newest steps.
+   * 3. Readers of the store see it: `peek`, `keys`, `history`, the listeners of a keyed actor or of a singleton on NATS,
+   *    and a remote sender to which the server acknowledges the write.
+   * 4. This method releases a singleton's facts, its state in the tree and its local listeners.
+   * 5. This method starts to deliver the outbox, and to move dead letters to their queue and steps to a segment.
+   * 6. After the first attempt to move the dead letters, the activation settles the round: senders get their results,
+   *    `snapshot` returns, and tasks get their idempotency keys. It first awaits the returned promise, if any.
+   */
+  onCommitted(): Promise<void> | undefined {
+    this.#releaseObservations?.();
     this.outbox.onCommitted();
     this.letters.onCommitted();
-    void this.history?.onCommitted();
+    return this.history?.onCommitted();
   }
 
   /** Delivers the committed outbox events and dead letters. */
@@ -404,7 +434,8 @@ export class ActorRecord {
     addEntry(historySuffix, this.history?.serialize());
     this.requests.serialize(addEntry);
     addEntry(emittedEventsKeySuffix, this.#emittedLog?.serialize());
-    return { key: this.key, entries, senders: this.batches.senders, done: this.#finalState, version: this.version };
+    const { key, version, batches } = this;
+    return { key, entries, senders: batches.senders, done: this.#finalState, version, atMs: this.#progressedAtMs };
   }
 
   #snapshotOfRemnant(): RecordSnapshot {

@@ -6,6 +6,9 @@
  * at a time then move to a segment in the `HistoryLog`. A step holds only the context fields that changed. The first
  * step of a segment holds all fields, because earlier segments may have expired.
  *
+ * The steps of a burst that the record cannot hold go to segments before their commit. If that commit never happens,
+ * the record does not count those steps, and the next ones reuse their numbers and replace them.
+ *
  * Segments are encrypted with a key that is in the record (crypto-shredding). Deleting the record therefore makes them
  * unreadable, even on replicas and in backups.
  */
@@ -40,6 +43,9 @@ export interface HistoryOptions {
   readonly segments: HistoryLog;
   readonly clock: Pick<Clock, 'now'>;
   readonly random: Pick<Random, 'bytes'>;
+  /** The size limit of a record, which applies to a segment too. */
+  readonly recordBytesMax: number;
+  readonly onFailure: (error: unknown) => void;
 }
 
 /** The suffix of the record entry that holds the newest steps. */
@@ -52,8 +58,10 @@ const segmentStepsMax = 20;
 const segmentBytesMax = 16_384;
 /** A read that has not found all its steps asks for this many times as many segments. */
 const readGrowthFactor = 4;
-/** While segments cannot be written, the oldest steps beyond this size are discarded. */
+/** The record holds the newest steps up to this size. While only segments fail, half of it is kept. */
 const backlogBytesMax = 200_000;
+/** Tasks and timers can add steps during each write of segments, so a commit waits for only this many writes. */
+const writesPerCommitMax = 3;
 /** Larger events and contexts are truncated. Live observers have the same limits (observers.ts). */
 const eventBytesMax = 16_384;
 const contextBytesMax = 65_536;
@@ -105,7 +113,7 @@ export class ActorHistory {
   readonly #encryptionKey: Uint8Array;
   #nextStepNumber: number;
   /** The encoded steps that have not moved to a segment yet. */
-  #steps: readonly Uint8Array[];
+  #steps: Uint8Array[];
   /** The transitions of the current dispatch, which may still fail. */
   #pendingTransitions: {
     readonly event: AnyEventObject;
@@ -114,7 +122,14 @@ export class ActorHistory {
   }[] = [];
   /** The context of the last step. It is undefined before the first step of a segment. */
   #lastContext: Fields | undefined;
-  #isWritingSegment = false;
+  #segmentWrite: Promise<void> | undefined;
+  #writesSinceCommit = 0;
+  /** Whether the last write of segments has failed. Commits then stop waiting for them, because the state has priority. */
+  #isFailing = false;
+  /** Whether the last serialised record has left out steps that are not in a segment either. */
+  #lacksSteps = false;
+  /** How many bytes of steps the next commit may hold. */
+  #recordBytesMax = backlogBytesMax;
 
   /**
    * @param token the actor's escaped key, under which its segments are stored
@@ -130,7 +145,9 @@ export class ActorHistory {
   }
 
   serialize(): SerializedHistory {
-    return { key: this.#encryptionKey, next: this.#nextStepNumber, steps: this.#steps };
+    const steps = newestWithin(this.#steps, this.#recordBytesMax);
+    this.#lacksSteps = steps.length < this.#steps.length;
+    return { key: this.#encryptionKey, next: this.#nextStepNumber, steps };
   }
 
   /** Records the initial state, unless the actor already has a history. */
@@ -160,33 +177,60 @@ export class ActorHistory {
     if (event !== undefined) this.#addStep({ ...this.#copyEvent(event), taken: [], error });
   }
 
-  /**
-   * Called after each commit. It writes a segment if one is due, and the next commit omits those steps from the record.
-   */
-  async onCommitted(): Promise<void> {
-    const segmentSteps = this.#steps;
-    if (this.#isWritingSegment || !hasEnoughStepsForSegment(segmentSteps)) return;
-    const { segments, random } = this.#options;
-    this.#isWritingSegment = true;
-    this.#lastContext = undefined;
-    try {
-      const nonce = random.bytes(nonceBytes);
-      const ciphertext = aesGcmSeal(this.#encryptionKey, nonce, encodeCbor(segmentSteps), emptyAssociatedData);
-      await segments.add(this.#token, concatBytes(nonce, ciphertext));
-      this.#steps = this.#steps.filter((step) => !segmentSteps.includes(step));
-    } catch {
-      // The steps stay in the record, and the next commit retries.
-    } finally {
-      this.#isWritingSegment = false;
-    }
+  /** Moves the steps to segments if the record cannot hold them. Call it again until it returns undefined. */
+  whenCommittable(record: { hasSpace(bytes: number): boolean }): Promise<void> | undefined {
+    const bytes = totalBytes(this.#steps);
+    const fits = bytes === 0 || (bytes <= backlogBytesMax && record.hasSpace(bytes));
+    if (fits || this.#writesSinceCommit++ >= writesPerCommitMax || this.#isFailing) return undefined;
+    // The commit may fail for the same reason, so nothing is discarded yet.
+    return this.#segmentWrite ?? this.#writeSegments(Number.POSITIVE_INFINITY);
   }
 
-  /** Discards the steps in the record to free space for the state. Returns false if there were none. */
-  discardSteps(): boolean {
-    const hadSteps = this.#steps.length > 0;
-    this.#steps = [];
+  /**
+   * Called after each commit. It writes a segment if one is due, and the next commit omits those steps from the record.
+   * Returns a promise if the record lacks some of its steps, so that their senders wait for that write.
+   */
+  onCommitted(): Promise<void> | undefined {
+    this.#writesSinceCommit = 0;
+    this.#recordBytesMax = backlogBytesMax;
+    const write = () => this.#writeSegments(backlogBytesMax / 2);
+    if (this.#lacksSteps) return this.#segmentWrite?.then(write) ?? write();
+    if (this.#segmentWrite === undefined && hasEnoughStepsForSegment(this.#steps)) void write();
+    return undefined;
+  }
+
+  /** @param keptBytesMax how many bytes of steps stay for the next attempt if this one fails */
+  #writeSegments(keptBytesMax: number): Promise<void> {
+    const { segments, random, recordBytesMax, onFailure } = this.#options;
+    const steps = [...this.#steps];
+    const add = (group: readonly Uint8Array[]): Promise<void> => {
+      const nonce = random.bytes(nonceBytes);
+      const ciphertext = aesGcmSeal(this.#encryptionKey, nonce, encodeCbor(group), emptyAssociatedData);
+      return segments.add(this.#token, concatBytes(nonce, ciphertext));
+    };
     this.#lastContext = undefined;
-    return hadSteps;
+    this.#segmentWrite = Promise.all(splitBySize(steps, Math.min(backlogBytesMax, recordBytesMax / 2)).map(add))
+      .then(
+        () => {
+          this.#steps.splice(0, steps.length);
+          this.#isFailing = false;
+        },
+        (error: unknown) => {
+          this.#steps.splice(0, steps.length - newestWithin(steps, keptBytesMax).length);
+          this.#isFailing = true;
+          onFailure(error);
+        },
+      )
+      .finally(() => {
+        this.#segmentWrite = undefined;
+      });
+    return this.#segmentWrite;
+  }
+
+  /** Leaves the steps out of the current commit to free space for the state. Returns false if there are none. */
+  omitSteps(): boolean {
+    this.#recordBytesMax = 0;
+    return this.#steps.length > 0;
   }
 
   deleteSegments(): void {
@@ -222,8 +266,7 @@ export class ActorHistory {
       ...(view && this.#diffState(view)),
     };
     const exact = { ...(exactEvent && { exactEvent }), ...(exactFields && { exactFields }) };
-    this.#steps = [...this.#steps, encodeCbor({ ...JSON.parse(JSON.stringify(jsonFields)), ...exact })];
-    while (totalBytes(this.#steps) > backlogBytesMax && this.#steps.length > 1) this.#steps = this.#steps.slice(1);
+    this.#steps.push(encodeCbor({ ...JSON.parse(JSON.stringify(jsonFields)), ...exact }));
     this.isChanged = true;
   }
 
@@ -303,6 +346,30 @@ const hasEnoughStepsForSegment = (steps: readonly Uint8Array[]): boolean =>
 const identitySanitizer: SanitizeHistory = (value) => value;
 const totalBytes = (steps: readonly Uint8Array[]): number => steps.reduce((sum, { length }) => sum + length, 0);
 
+const newestWithin = (steps: readonly Uint8Array[], bytesMax: number): readonly Uint8Array[] => {
+  let bytes = 0;
+  const lastOmittedIndex = steps.findLastIndex(({ length }) => {
+    bytes += length;
+    return bytes > bytesMax;
+  });
+  return steps.slice(lastOmittedIndex + 1);
+};
+
+/** Splits the steps into groups of at most this size. A larger step gets a group of its own. */
+const splitBySize = (steps: readonly Uint8Array[], bytesMax: number): readonly Uint8Array[][] => {
+  const groups: Uint8Array[][] = [];
+  let freeBytes = 0;
+  for (const step of steps) {
+    if (step.length > freeBytes) {
+      groups.push([]);
+      freeBytes = bytesMax;
+    }
+    groups.at(-1)?.push(step);
+    freeBytes -= step.length;
+  }
+  return groups;
+};
+
 /**
  * Returns the last `limit` retained steps before a step number, oldest first. It reads segments from the newest
  * backwards, until it has those steps and the full context on which they build.
@@ -328,8 +395,11 @@ export const readSteps = async (
     );
     const baseNumber = findBaseNumber(stepsByNumber, firstNumber, lastNumber);
     if (baseNumber === undefined && segments.length >= count) continue;
-    const steps = [...stepsByNumber.values()].filter(({ number }) => number >= (baseNumber ?? 0) && number < before);
-    return applyStepDeltas(steps.sort((a, b) => a.number - b.number)).slice(Math.max(0, steps.length - limit));
+    const steps = [...stepsByNumber.values()].filter(
+      ({ number }) => number >= (baseNumber ?? 0) && number <= lastNumber,
+    );
+    const fullSteps = applyStepDeltas(steps.sort((a, b) => a.number - b.number));
+    return fullSteps.slice(Math.max(0, fullSteps.length - limit));
   }
 };
 
@@ -344,11 +414,14 @@ const findBaseNumber = (
   return undefined;
 };
 
+/** Omits each change whose preceding context is lost, because it would show a context that never existed. */
 const applyStepDeltas = (steps: readonly Step[]): readonly HistoryStep[] => {
-  let previous: HistoryStep | undefined;
-  return steps.map((step) => {
-    previous = applyStepDelta(previous, step);
-    return previous;
+  let base: HistoryStep | undefined;
+  return steps.flatMap((step) => {
+    if (base?.number !== step.number - 1) base = undefined;
+    if (base === undefined && step.isWhole !== true) return step.state === undefined ? applyStepDelta(base, step) : [];
+    base = applyStepDelta(base, step);
+    return base;
   });
 };
 
@@ -383,7 +456,7 @@ const applyStepDelta = (previous: HistoryStep | undefined, step: Step): HistoryS
     tags: [...tags],
     status,
     context,
-    ...(isCut && { cut: true as const }),
+    ...((isCut || (!isWhole && previousSnapshot?.cut)) && { cut: true as const }),
     ...(error && { error }),
   };
   const type = event === undefined ? '@xstate.actor' : '@xstate.snapshot';

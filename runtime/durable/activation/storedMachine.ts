@@ -64,6 +64,8 @@ export class StoredMachine {
   readonly store: StagingStore;
   /** The place in the backlog of a durable job that has been started. It is stored instead of the due time 0. */
   queuePosition: number | undefined;
+  /** Set while the machine saves the state that it was restored from, which is not a change. */
+  isRestoring = false;
   readonly #record: ActorRecord;
   readonly #definition: AnyDefinition;
   readonly #id: string;
@@ -129,6 +131,7 @@ export class StoredMachine {
   finish(done: ActorRecord['finalState']): void {
     this.#adjustForClockJump();
     this.#record.finalState = done;
+    this.#record.hasProgressed = true;
   }
 
   /** Makes a final state expire according to the current `keepMs`. */
@@ -231,6 +234,7 @@ export class StoredMachine {
     this.#serializedContext = serializedContext;
     this.#isOutdated = false;
     this.#record.version++;
+    if (!this.isRestoring) this.#record.hasProgressed = true;
     this.#stateDueMs = dueMs;
   }
 

@@ -413,7 +413,9 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
       if (instance instanceof Instance && mayStart?.(instance) === false) return;
       const version = record.version;
       const restoredState = record.store.encodedState;
+      this.stored.isRestoring = restoredState !== undefined && instance instanceof Instance;
       instance.start();
+      this.stored.isRestoring = false;
       // A restored machine saves its state again. Undo the version increment if that state is unchanged.
       if (
         restoredState !== undefined &&
@@ -543,6 +545,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
 
   /** Adds the history steps and the outgoing events of a successful dispatch to the next commit. */
   acceptDispatch(): void {
+    this.stored.isRestoring = false;
     if (this.#isTentative) return;
     this.record.history?.recordSuccess();
     this.record.acceptDispatch();

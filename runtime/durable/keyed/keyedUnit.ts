@@ -53,10 +53,11 @@ import { getTimeSlices } from '../activation/timeSlices.ts';
 import { WaitMonitor } from '../activation/waitMonitor.ts';
 import { createChangePublisher, serveKeyed } from '../external/nats.ts';
 import { hasBroker, StorageMonitor } from '../openStorage.ts';
-import { encodeWithSizeLimit, isRemnant, recordBytesMax, waitingStatusText } from '../record.ts';
+import { encodeWithSizeLimit, isRemnant, recordBytesMax, recordLimitOf, waitingStatusText } from '../record.ts';
 import { BatchAttempts } from './batchAttempts.ts';
 import { creationEvent } from './firstEvent.ts';
 import { type Attempts, Forwarder } from './forwarder.ts';
+import type { KeyedHost } from './keyedActor.ts';
 import { KeyedStop } from './keyedStop.ts';
 import { openKeyedStorage } from './keyedStorage.ts';
 import { LocalActors } from './localActors.ts';
@@ -179,14 +180,13 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   /** Joins the processes that share the storage, and creates the components that depend on it. */
   async #join(storage: ActorStorage, storageId: string): Promise<OpenResources> {
     const { world, reach: router } = this.#context;
-    const { definition, historyMs, sanitize, runsHere, subject } = this.#settings;
+    const { definition, historyMs, runsHere, subject } = this.#settings;
     const deadLetters = new DeadLetterStore(storage.deadLetters, world, definition.name);
     const senderSweep = new SenderSweep(world, this.id);
     this.#cleanups.push(
       () => deadLetters.close(),
       () => senderSweep.close(),
     );
-    const history = { definition, sanitize, random: world.random, segments: storage.history };
     const actors = new LocalActors(
       {
         settings: this.#settings,
@@ -202,10 +202,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
         waits: this.#waitMonitor,
         timeSlices: getTimeSlices(world.clock),
         hangWatch: this.#hangWatch,
-        openHistory:
-          historyMs === undefined
-            ? undefined
-            : (token, { clock }, stored) => new ActorHistory({ ...history, clock }, token, stored),
+        openHistory: historyMs === undefined ? undefined : this.#createHistoryOpener(storage),
         reportUndelivered: ({ event, reason, stack, isStored }, key) =>
           reportFailedEvent(this.#hooks, externalEnvelope(event), { reason, stack, key, isStored }),
         onChanged: subject === undefined ? undefined : createChangePublisher(this, subject, world),
@@ -244,6 +241,17 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
         this.#jobOwnersOf(placement),
       ),
     };
+  }
+
+  #createHistoryOpener({ history: segments }: ActorStorage): KeyedHost['openHistory'] {
+    const { world } = this.#context;
+    const { definition, sanitize } = this.#settings;
+    const fields = { unit: this.id, operation: 'history', reason: 'segments' };
+    const onFailure = (error: unknown) =>
+      this.#failureLog.warn('storage_failed', { ...fields, error: errorText(error) });
+    const options = { definition, sanitize, segments, onFailure, random: world.random };
+    return (token, { clock }, stored) =>
+      new ActorHistory({ ...options, clock, recordBytesMax: recordLimitOf(world) }, token, stored);
   }
 
   #jobOwnersOf(placement: Placement): JobOwners | undefined {

@@ -1,19 +1,18 @@
-/** Delays what a singleton's observers see until the dispatch that caused it is committed. */
-import type { AnyEventObject } from 'xstate';
+/**
+ * Delays each *observation* of a singleton until the dispatch that caused it is committed: the calls to its observers,
+ * its facts, and the state that the tree and the flight recorder show.
+ */
 import type { Clock } from '../../../timing/clock.ts';
-import type { Observer } from '../../core/runtimeWorld.ts';
 
 export interface HeldObservationsOptions {
   readonly clock: Clock;
   /** Resolves once everything up to now is committed, and rejects if it never will be. */
   readonly whenCommitted: () => Promise<unknown>;
-  /** Returns the event that is being dispatched, as its sender passed it. */
-  readonly currentEvent: () => AnyEventObject | undefined;
 }
 
 export class HeldObservations {
   readonly #options: HeldObservationsOptions;
-  readonly #held: (() => void)[] = [];
+  readonly #held: { readonly announce: () => void; readonly survivesRollback: boolean }[] = [];
   /** The number of observations that have left `#held`. */
   #removedCount = 0;
   #isCheckScheduled = false;
@@ -22,14 +21,9 @@ export class HeldObservations {
     this.#options = options;
   }
 
-  /** Returns an observer that passes each observation on after its commit. */
-  wrap(observer: Observer | undefined): Observer | undefined {
-    if (observer === undefined) return undefined;
-    return (event, view, taken, isEmitted) => {
-      const sentEvent = this.#options.currentEvent();
-      this.#held.push(() => observer(event, view, taken, isEmitted, sentEvent));
-      this.#scheduleCheck();
-    };
+  add(announce: () => void, survivesRollback = false): void {
+    this.#held.push({ announce, survivesRollback });
+    this.#scheduleCheck();
   }
 
   /** Call this when a commit begins. The result releases the observations that this commit covers. */
@@ -39,14 +33,15 @@ export class HeldObservations {
       // A listener may cause further observations, and even their release, so each is removed before it is passed on.
       while (this.#removedCount < end) {
         this.#removedCount++;
-        this.#held.shift()?.();
+        this.#held.shift()?.announce();
       }
     };
   }
 
   /** Drops the observations of dispatches that have been undone. */
   discard(): void {
-    this.#removedCount += this.#held.splice(0).length;
+    this.#removedCount += this.#held.length;
+    for (const { announce, survivesRollback } of this.#held.splice(0)) if (survivesRollback) announce();
   }
 
   /** A dispatch that changes nothing causes no commit, so its observations need a release of their own. */

@@ -34,6 +34,7 @@ import {
 import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import type { Observer } from '../../core/runtimeWorld.ts';
 import { adoptState } from '../../core/state/adoptState.ts';
+import { IsolatedChild } from '../../isolation/isolatedUnit.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import type { PendingRecord } from '../activation/actorRecord.ts';
 import { type Awaitable, andThen } from '../activation/awaitable.ts';
@@ -43,7 +44,6 @@ import { restoredSenderPrefix } from '../activation/deduplication.ts';
 import { StorageMonitor } from '../openStorage.ts';
 import { RecordTooLargeError } from '../record.ts';
 import { readCommittedState } from './committedView.ts';
-import { HeldObservations } from './heldObservations.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 
 /**
@@ -71,8 +71,6 @@ export class LocalSingleton implements ChildHandle {
    * acknowledgement and will never resend it, so its deduplication entry can be dropped.
    */
   #receivedOrigins: readonly StoredEvent['origin'][] = [];
-  /** Undefined for a store without a commit queue, which commits before any other code can run. */
-  readonly #observations: HeldObservations | undefined;
   /** `queued` means that a write is waiting for a shared commit, and `failing` that it is being retried. */
   #writePhase: 'idle' | 'queued' | 'failing' = 'idle';
   #isKilled = false;
@@ -106,13 +104,6 @@ export class LocalSingleton implements ChildHandle {
       post: (_token, _key, event, { sender = this.#sender, resent, onReport } = {}) =>
         this.#handle({ sender, number: 1, events: [event], resent }, onReport).catch(() => failed('away')),
     };
-    this.#observations =
-      store.commitQueue &&
-      new HeldObservations({
-        clock,
-        whenCommitted: () => this.#actor.activation.whenCommitted(),
-        currentEvent: () => this.#actor.currentEvent,
-      });
     this.#actor = new SingletonActor({
       ...settings,
       ownership,
@@ -154,16 +145,18 @@ export class LocalSingleton implements ChildHandle {
   /** Returns the status that `isochron tree` shows, including anything for which events have been waiting long. */
   view(): ChildView {
     const { isolation } = this.#settings.limits;
-    const view = this.machine?.view() ?? { state: 'starting', mailbox: 0, isolation, pid: null };
-    return { ...view, state: this.#actor.waits.describe(view.state) };
+    const view = this.machine?.view() ?? { mailbox: 0, isolation, pid: null };
+    return { ...view, state: this.#actor.waits.describe(this.#actor.state) };
   }
 
   /** Returns the committed state. Unless the store is failing, it first waits for the events delivered so far. */
   look(): MachineView | Promise<MachineView> {
     if (this.#writePhase === 'failing') return this.#readStoredView();
     return andThen(this.#waitForUncommitted(), () => {
-      const isAhead = this.#writePhase !== 'idle' || (this.#observations !== undefined && this.#actor.record.isChanged);
-      if (!isAhead) return this.#readMachineView();
+      // A thread or process can run ahead before it replies.
+      const mayBeAhead =
+        this.#writePhase !== 'idle' || this.#actor.record.isChanged || this.machine instanceof IsolatedChild;
+      if (!mayBeAhead) return this.#readMachineView();
       // The machine may run ahead again as soon as this commit has ended, so the view is taken inside the next round.
       return this.#actor.activation.execute(() => this.#readMachineView()).catch(() => this.#readStoredView());
     });
@@ -201,7 +194,11 @@ export class LocalSingleton implements ChildHandle {
   }
 
   #holdUntilCommitted(observer: Observer | undefined): Observer | undefined {
-    return this.#observations === undefined ? observer : this.#observations.wrap(observer);
+    if (observer === undefined) return undefined;
+    return (event, view, taken, isEmitted) => {
+      const sentEvent = this.#actor.currentEvent;
+      this.#actor.afterCommit(() => observer(event, view, taken, isEmitted, sentEvent));
+    };
   }
 
   /** The number of events that are waiting for a commit or another thread. The mailbox uses it for backpressure. */
@@ -297,11 +294,8 @@ export class LocalSingleton implements ChildHandle {
   #write({ record }: PendingRecord): Awaitable<void> {
     const entries = record?.entries ?? {};
     const oversizedEntry = Object.values(entries).find(({ length }) => length > valueBytesMax + checksumBytes);
-    if (oversizedEntry !== undefined) {
-      this.#observations?.discard();
+    if (oversizedEntry !== undefined)
       throw new RecordTooLargeError(singletonNameOf(this.id), oversizedEntry.length, valueBytesMax);
-    }
-    const release = this.#observations?.prepareRelease();
     const write: QueuedWrite = (outcome) => {
       // The next incarnation may already have read the record.
       if (this.#isKilled) throw new UnitStateError(this.id, 'was killed before its state was stored');
@@ -309,7 +303,6 @@ export class LocalSingleton implements ChildHandle {
     };
     return andThen(this.#writeUntilStored(write), () => {
       this.#writePhase = 'idle';
-      release?.();
     });
   }
 

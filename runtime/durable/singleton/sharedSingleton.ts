@@ -221,7 +221,7 @@ export class SharedSingleton implements ChildHandle {
 
   /** Returns the status that `isochron tree` shows: the machine's state, or the process in which it runs. */
   view(): ChildView {
-    const state = this.#isRunning ? (this.#actor?.machine?.view().state ?? 'starting') : this.#describeHolder();
+    const state = this.#isRunning ? (this.#actor?.state ?? 'starting') : this.#describeHolder();
     return {
       state: this.#actor?.waits.describe(state) ?? state,
       mailbox: 0,

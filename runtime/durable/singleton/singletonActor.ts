@@ -40,6 +40,7 @@ import { StoredMachine } from '../activation/storedMachine.ts';
 import { getTimeSlices } from '../activation/timeSlices.ts';
 import { WaitMonitor } from '../activation/waitMonitor.ts';
 import { type KeyedRecord, RecordTooLargeError, toKeyedRecord } from '../record.ts';
+import { HeldObservations } from './heldObservations.ts';
 import { isProcessDeath, type MachineOwner, SingletonMachine } from './singletonMachine.ts';
 
 export interface SingletonSettings {
@@ -98,6 +99,10 @@ export class SingletonActor implements MachineOwner {
   readonly #ownership: Ownership;
   readonly #ended = deferred<ExitReason | undefined>();
   readonly #restarts = new Restarts();
+  readonly #observations: HeldObservations;
+  #committedState: string | undefined;
+  /** Whether the machine is still in the state that this activation has loaded. */
+  #isInLoadedState = true;
   #runner: SingletonMachine;
   #mayFollowDeath: boolean;
   /** How many threads or processes of an isolated machine have died. */
@@ -143,6 +148,10 @@ export class SingletonActor implements MachineOwner {
       onDelayed: (error) => world.log.warn('actor_not_stored', { unit: id, reason: errorText(error) }),
       load: () => this.#load(),
     });
+    this.#observations = new HeldObservations({
+      clock: world.clock,
+      whenCommitted: () => this.activation.whenCommitted(),
+    });
     this.#runner = this.#createRunner();
   }
 
@@ -150,7 +159,7 @@ export class SingletonActor implements MachineOwner {
     const { read, bytesMax, entryBytesMax, settledOriginsMax } = this.#options;
     const options = this.activation.recordOptions(singletonNameOf(this.id));
     const record = new ActorRecord(
-      { ...options, bytesMax, entryBytesMax, settledOriginsMax, isPermanent: true },
+      { ...options, bytesMax, entryBytesMax, settledOriginsMax, isPermanent: true, observations: this.#observations },
       read(),
     );
     return new SingletonMachine(this, record, new Timeout(this.#ownership.clock));
@@ -159,6 +168,7 @@ export class SingletonActor implements MachineOwner {
   /** The activation loads the record a second time if a commit was too large, and has then discarded the runner. */
   #load(): SingletonMachine {
     if (!this.#runner.isDiscarded) return this.#runner;
+    this.#observations.discard();
     this.#runner = this.#createRunner();
     if (this.#isStopping) this.#stopMachine();
     else this.start();
@@ -177,6 +187,11 @@ export class SingletonActor implements MachineOwner {
   /** The event that is being dispatched, as its sender passed it. */
   get currentEvent(): AnyEventObject | undefined {
     return this.#runner.currentDispatch?.event;
+  }
+
+  /** The last committed state, as text. */
+  get state(): string {
+    return this.#committedState ?? (this.#hasStarted ? '' : 'starting');
   }
 
   get acceptsEvents(): boolean {
@@ -276,7 +291,19 @@ export class SingletonActor implements MachineOwner {
     this.#runner.storeEmitted(event);
   }
 
+  /** The loaded state needs no commit, and the children that start next may read its facts. */
+  afterCommit(announce: () => void, survivesRollback?: boolean): void {
+    if (this.#isInLoadedState) announce();
+    else this.#observations.add(announce, survivesRollback);
+  }
+
+  onStateCommitted(state: string): void {
+    this.#committedState = state;
+    this.hooks.changed?.(state);
+  }
+
   onMachineStarted(): void {
+    this.#isInLoadedState = false;
     const isRestart = this.#hasStarted;
     this.#hasStarted = true;
     if (isRestart) this.hooks.restarted?.();
@@ -284,6 +311,7 @@ export class SingletonActor implements MachineOwner {
   }
 
   onDispatched(result?: DispatchResult): void {
+    this.#isInLoadedState = false;
     if (result !== undefined) this.lastOutcome = result.outcome;
     if (isHandled(result?.outcome)) this.#restarts.reset();
     this.#drain?.recheck();
@@ -363,6 +391,7 @@ export class SingletonActor implements MachineOwner {
 
   #end(reason: ExitReason | undefined): void {
     this.#stopAcceptingEvents();
+    this.#observations.discard();
     this.#ended.resolve(reason);
   }
 
@@ -379,7 +408,10 @@ export class SingletonActor implements MachineOwner {
       await delay(this.#ownership.clock, outboxPollMs);
     const wasAborted = activation.hasEnded;
     await activation.drain();
-    if (!wasAborted) this.#end(reason);
+    if (wasAborted) return;
+    // A final dispatch that has changed nothing has had no commit to release its observations.
+    this.#observations.prepareRelease()();
+    this.#end(reason);
   }
 }
 

@@ -39,6 +39,8 @@ export interface MachineOwner extends Admission {
   createMachine(runner: SingletonMachine): ChildHandle;
   /** Returns the recovery of the due work, if a process has died and that work may be to blame. */
   planRecovery(runner: SingletonMachine): Recovery<SingletonMachine> | undefined;
+  afterCommit: SingletonTransaction['afterCommit'];
+  onStateCommitted(state: string): void;
   onMachineStarted(): void;
   onDispatched(result?: DispatchResult): void;
   /** Returns the delay before the machine restarts, or undefined if the singleton exits instead. */
@@ -237,6 +239,10 @@ export class SingletonMachine implements Runner, SingletonTransaction, ChildHook
     return this.#owner.activation.whenCommitted();
   }
 
+  afterCommit(announce: () => void, survivesRollback?: boolean): void {
+    this.#owner.afterCommit(announce, survivesRollback);
+  }
+
   hasSpaceForDeadLetter(): boolean {
     return !this.record.letters.isFull;
   }
@@ -258,9 +264,9 @@ export class SingletonMachine implements Runner, SingletonTransaction, ChildHook
     this.#owner.onMachineStarted();
   }
 
-  /** This hook and the next two pass the machine's state changes on to the supervisor. */
+  /** This hook and the next two pass the machine's committed state changes on to the supervisor. */
   changed(state: string): void {
-    this.#owner.hooks.changed?.(state);
+    this.#owner.onStateCommitted(state);
   }
 
   transitioned(...step: Parameters<Required<ChildHooks>['transitioned']>): void {

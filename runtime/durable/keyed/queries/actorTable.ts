@@ -16,7 +16,7 @@ export type Order = 'key' | 'oldest' | 'newest';
 /** A place in an order. It stays valid when the actor that was there changes or is deleted. */
 export interface Position {
   readonly key: string;
-  /** The time of the last event, or 0 if there was none. The order by key ignores it. */
+  /** The time of the last change, or 0 if there was none. The order by key ignores it. */
   readonly atMs: number;
 }
 

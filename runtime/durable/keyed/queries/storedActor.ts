@@ -31,7 +31,7 @@ import { decodeRecord, type KeyedRecord } from '../../record.ts';
 export interface StoredActor extends VisibleState {
   readonly key: string;
   readonly status: 'active' | 'done';
-  /** When the actor last received an external event, in Unix milliseconds. */
+  /** When the actor last handled an event or changed its state, in Unix milliseconds. */
   readonly atMs: number | undefined;
 }
 
@@ -116,7 +116,7 @@ export const toStoredActor = (
 ): StoredActor | undefined => {
   const { key, senders } = record;
   const times = Object.values(senders).map(({ atMs }) => atMs);
-  const atMs = times.length === 0 ? undefined : Math.max(...times);
+  const atMs = record.atMs ?? (times.length === 0 ? undefined : Math.max(...times));
   if (done !== undefined) return { ...done, context: withoutFields(done.context, computed), key, status: 'done', atMs };
   return (
     running && { key, status: 'active', value: running.value, context: withoutFields(running.context, computed), atMs }
@@ -171,7 +171,7 @@ export const createListReader = (
     if (entry === undefined || state === undefined) throw new Error('the stored state is damaged');
     // Only an escaped or hashed token contains `=`. Any other token is the key itself.
     const key = token.includes('=') ? String(record.field('key')?.decode()) : token;
-    const atMs = lastEventTimeMs(record);
+    const atMs = lastChangeTimeMs(record);
     const fields: Record<string, unknown> = {};
     const value = state.field('value')?.decode();
     const status = done === undefined ? 'active' : 'done';
@@ -274,7 +274,10 @@ const decodeContextField = (state: CborItem, field: string, stored: unknown): un
   return decodeState({ context: { [field]: stored }, [undefinedField]: paths }).context[field];
 };
 
-const lastEventTimeMs = (record: CborItem): number | undefined => {
+/** A record that release 0.10 or earlier has written has only the times of its senders' last events. */
+const lastChangeTimeMs = (record: CborItem): number | undefined => {
+  const changedMs = record.field('atMs');
+  if (changedMs !== undefined) return Number(changedMs.decode());
   let lastMs: number | undefined;
   for (const sender of record.field('senders')?.values() ?? [])
     lastMs = Math.max(lastMs ?? 0, Number(sender.field('atMs')?.decode()));
