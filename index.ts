@@ -12,7 +12,6 @@
 
 export type { BusRequest } from './bus/bus.ts';
 export { IsochronError } from './protocol/errors.ts';
-export type { FeatureKeys } from './protocol/identity/featureKeys.ts';
 export type { EngineKeys, EngineLink, KeyEngine } from './protocol/identity/keyEngine.ts';
 export type { HistoryStep, TreeNode } from './protocol/supervisor/verbs.ts';
 export { isIsolated } from './runtime/base/builtModule.ts';
@@ -71,8 +70,6 @@ export {
   UnitNotFoundError,
   UnitStateError,
 } from './runtime/core/errors.ts';
-export type { Finding } from './runtime/core/evolution/findings.ts';
-export { matchStoredState, type StateMatch } from './runtime/core/evolution/matchStored.ts';
 export { now } from './runtime/core/instance/attribution.ts';
 export { type FromJobOptions, fromJob } from './runtime/core/machine/fromJob.ts';
 export type { PersistedState } from './runtime/core/machine/persistedState.ts';
@@ -83,7 +80,7 @@ export type { DeadLettersPage, DeadLettersQuery, StoredDeadLetter } from './runt
 export type { DeadLetterReason, RecentDeadLetters } from './runtime/core/messaging/deadLetters.ts';
 export { type Fact, fact } from './runtime/core/messaging/facts.ts';
 export type { HistoryQuery, KeyedActorSummary, KeysPage, KeysQuery } from './runtime/core/messaging/keyedActors.ts';
-export { defaultMailbox, type MailboxOptions, type SendResult } from './runtime/core/messaging/mailbox.ts';
+export type { MailboxOptions, SendResult } from './runtime/core/messaging/mailbox.ts';
 export type { DeadLetterNotice, EndedNotice, Notice, StartedNotice } from './runtime/core/messaging/notices.ts';
 export type { Recipient } from './runtime/core/messaging/recipient.ts';
 export type { ActorRuntimeInfo, HandlerBinding, HandlerBuilder, Schema } from './runtime/core/messaging/userVerbs.ts';
@@ -98,7 +95,6 @@ export {
   say,
 } from './runtime/core/messaging/userVerbs.ts';
 export type { ScheduleTime, TimesIn } from './runtime/core/schedules/declared.ts';
-export { timesOf } from './runtime/core/schedules.ts';
 export type { DurableOptions, RestoreOptions } from './runtime/core/state/restore.ts';
 export { checkStore } from './runtime/durable/admin/checkStore.ts';
 export type { CheckResult, IncompatibleActors, StoreCheck } from './runtime/durable/admin/checkStored.ts';
@@ -134,7 +130,7 @@ export type { NodeLog } from './runtime/observability/log/log.ts';
 export { createLog } from './runtime/observability/log/log.ts';
 export { createMetrics } from './runtime/observability/metrics/metrics.ts';
 export { type MetricTable, runtimeMetrics } from './runtime/observability/metrics/metricsTable.ts';
-export { type Backoff, defaultBackoff } from './runtime/options/backoff.ts';
+export type { Backoff } from './runtime/options/backoff.ts';
 export { DefinitionError } from './runtime/options/definitionError.ts';
 export type { Overflow } from './runtime/options/overflow.ts';
 export { CommandRefusedError } from './runtime/supervisor/commandRefusedError.ts';
@@ -156,6 +152,6 @@ export { createSystem } from './runtime/system/createSystem.ts';
 export type { CreateSystemOptions } from './runtime/system/createSystemOptions.ts';
 export { createVirtualWorld, type VirtualWorld, type VirtualWorldOptions } from './runtime/system/libraryWorld.ts';
 export type { Counter, Histogram, Log, MetricFamily, Metrics, Sample, World } from './runtime/world/world.ts';
-export type { Store, StoreEntry, StoreValue, Tables } from './storage/store.ts';
+export type { Store, StoreEntry, StoreValue } from './storage/store.ts';
 export type { Clock, Timer } from './timing/clock.ts';
 export { DeadlineError, deadline, delay, every } from './timing/waiting.ts';

@@ -49,10 +49,8 @@ export {
   type Block,
   type BlockHeader,
   blockHash,
-  decodeBlock,
   encodeBlock,
   encodeBlocks,
-  encodeHeader,
   noStateRoot,
   originOf,
 } from './protocol/ledger/block.ts';
@@ -62,9 +60,7 @@ export {
   type Certificate,
   type CommitProof,
   certify,
-  decodeProven,
   encodeProven,
-  findProofFault,
   type LedgerValidator,
   type ProvenHeader,
   ValidatorSet,
@@ -73,20 +69,8 @@ export {
 } from './protocol/ledger/certificate.ts';
 export type { StrategyName, SyncConfig, SyncConfigInput } from './protocol/ledger/config.ts';
 export type { Piece } from './protocol/ledger/state.ts';
-export {
-  decodeDelta,
-  encodeDelta,
-  KeyValueState,
-  type StateChunk,
-  type StateDelta,
-} from './protocol/ledger/state.ts';
-export {
-  headersMax,
-  questionSchema,
-  replyBytesMax,
-  type SyncPeerReply,
-  type SyncPeerRequest,
-} from './protocol/ledger/verbs.ts';
+export { encodeDelta, KeyValueState, type StateChunk, type StateDelta } from './protocol/ledger/state.ts';
+export { questionSchema, type SyncPeerReply, type SyncPeerRequest } from './protocol/ledger/verbs.ts';
 export { rawDeflate } from './runtime/rawDeflate.ts';
 export {
   assertSyncConsistency,

@@ -29,7 +29,7 @@ import { withServerFailover } from './serverFailover.ts';
 import { askService } from './service.ts';
 import { openTokenVerifier, type TokenVerifier } from './tokenVerifier.ts';
 
-export { type ClientCredentials, readLogin };
+export type { ClientCredentials };
 
 export interface ClientOptions {
   /**

@@ -6,7 +6,7 @@ export type { FeatureBits } from '../protocol/identity/featureKeys.ts';
 export type { FeatureConfig } from '../protocol/messages.ts';
 export type { Role } from '../protocol/roles.ts';
 export type { ServiceReply } from '../protocol/service/methods.ts';
-export { pilotTimes, selectSubcarriers } from '../protocol/time/featureConfig.ts';
+export { selectSubcarriers } from '../protocol/time/featureConfig.ts';
 export type { EpochReply } from '../protocol/time/verbs.ts';
 export type { MatReason } from '../protocol/tokens/mats.ts';
 export * from './client.ts';

@@ -5,8 +5,6 @@
 
 export type { BusRequest } from '../bus/bus.ts';
 export { IsochronError } from '../protocol/errors.ts';
-export type { FeatureKeys } from '../protocol/identity/featureKeys.ts';
-export type { Tables } from '../storage/store.ts';
 export { deadline, delay, every } from '../timing/waiting.ts';
 export { isIsolated } from './base/builtModule.ts';
 export type {

@@ -250,19 +250,3 @@ export const parseScenario = (input: unknown): Scenario => {
   }
   return parsed.data;
 };
-
-/** Returns the faults delayed by `delayMs`. */
-export const later = (faults: readonly Fault[], delayMs: number): readonly Fault[] =>
-  faults.map((fault) => ({ ...fault, atMs: fault.atMs + delayMs }));
-
-/** Repeats the faults `times` times, at intervals of `intervalMs`. */
-export const repeat = (faults: readonly Fault[], intervalMs: number, times: number): readonly Fault[] =>
-  Array.from({ length: times }, (_, i) => later(faults, i * intervalMs)).flat();
-
-/** Combines scenarios. The result has the settings of the first one and the concurrent faults of all. */
-export const together = (first: Scenario, ...otherScenarios: readonly Scenario[]): Scenario => ({
-  ...first,
-  name: [first, ...otherScenarios].map(({ name }) => name).join(' + '),
-  durationMs: Math.max(first.durationMs, ...otherScenarios.map(({ durationMs }) => durationMs)),
-  faults: [first, ...otherScenarios].flatMap(({ faults }) => faults),
-});

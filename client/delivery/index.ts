@@ -11,11 +11,18 @@ export type {
 } from '../../protocol/delivery/verbs.ts';
 export { IsochronError } from '../../protocol/errors.ts';
 export type { VerbReply } from '../../protocol/verbs.ts';
-export * from './client.ts';
+export {
+  DeliveryClient,
+  type DeliveryClientOptions,
+  type DeliveryLogLevel,
+  type ReceivedShare,
+  ServerUntrustedError,
+  SystemKeyUnknownError,
+} from './client.ts';
 export type { Reshared } from './dealer.ts';
 export { Dealer, type DealerOptions, type HolderKey, type SharedSecret } from './dealer.ts';
 export { overGrpc, overRest, pinOf, type ServerTrust } from './httpTransports.ts';
-export * from './key.ts';
+export { type DeliveryKey, DeliveryKeyError, keyFromText } from './key.ts';
 export * from './mock.ts';
 export { type OpenedDealer, openDealer } from './openDealer.ts';
 export { type DeliveryTransport, type RetryOptions, ServerUnreachableError, TlsError } from './transport.ts';

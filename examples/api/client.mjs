@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { askService, connectClient, pilotTimes, readLogin, selectSubcarriers } from 'isochron/client';
+import { askService, connectClient, selectSubcarriers } from 'isochron/client';
 
 const [, , directory] = process.argv;
 
@@ -16,12 +16,8 @@ const token = await client.issueToken(await client.deriveKeys({ epoch }));
 assert.deepEqual(await client.verifyToken(token), { valid: true, reason: 'ok' });
 await client.close();
 
-// ── readLogin
-assert.equal(readLogin(join(directory, 'nodes/device-1')).role, 'device');
-
 // ── askService
 const config = await askService(join(directory, 'nodes/validator-1'), 'get_feature_config', {});
 
-// ── selectSubcarriers, pilotTimes
+// ── selectSubcarriers
 assert.equal(selectSubcarriers(config, 256).length, 64);
-assert.ok(pilotTimes(config.pilotPlan, 1_000, 100).length > 1);

@@ -4,24 +4,18 @@
  *   node examples/api/delivery.mjs <directory of a running cluster>
  */
 import assert from 'node:assert/strict';
-import { createECDH } from 'node:crypto';
 import { rootCertificates } from 'node:tls';
 import {
   combineShares,
   DeliveryClient,
-  isLockedKey,
   keyFromText,
-  keyToText,
   MockDeliveryServer,
   openDealer,
   overGrpc,
   overRest,
   pinOf,
-  publicKeyFromLine,
-  publicKeyToLine,
   shareFromText,
   shareToText,
-  withSystemKey,
 } from 'isochron/delivery';
 
 // ── combineShares
@@ -36,28 +30,16 @@ assert.deepEqual(await combineShares(shares), secret);
 const line = shareToText(shares[0]);
 assert.deepEqual(shareFromText(line), shares[0]);
 
-// ── keyToText, keyFromText, isLockedKey
-const key = { clientId: 'alice', cluster: 'lab', secret: new Uint8Array(32).fill(7), validators: [] };
-const text = keyToText(key);
-assert.equal(isLockedKey(text), false);
-assert.deepEqual(keyFromText(text).secret, key.secret);
+// ── keyFromText
+// `isochron delivery key` writes this text to a holder's key file.
+const key = keyFromText(JSON.stringify({ client_id: 'alice', cluster: 'lab', secret_key: '07'.repeat(32) }));
+assert.equal(key.clientId, 'alice');
 
 // ── overRest, overGrpc
 const client = new DeliveryClient({ key, transport: overRest('http://127.0.0.1:7410') });
 const grpcClient = new DeliveryClient({ key, transport: overGrpc('grpc://127.0.0.1:7411') });
 await client.close();
 await grpcClient.close();
-
-// ── withSystemKey
-// The holder will trust only administrators who are authorised by this system key.
-const systemKey = 'UDVEU3DD4KOFECV66VIHWEZOYX4ZKR3WV27L464SIIPOU2IUI3JCYSJF';
-assert.equal(keyFromText(withSystemKey(text, systemKey)).systemKey, systemKey);
-
-// ── publicKeyToLine, publicKeyFromLine
-const pair = createECDH('secp256k1');
-pair.setPrivateKey(key.secret);
-const publicKey = new Uint8Array(pair.getPublicKey(undefined, 'compressed'));
-assert.deepEqual(publicKeyFromLine(publicKeyToLine(publicKey)), publicKey);
 
 // ── pinOf
 const pins = [pinOf(rootCertificates[0])]; // in practice, use your server's certificate

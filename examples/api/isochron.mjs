@@ -33,7 +33,6 @@ import {
   httpHandler,
   jobs,
   keyed,
-  matchStoredState,
   noticesOf,
   now,
   program,
@@ -43,7 +42,6 @@ import {
   singleton,
   supervisor,
   task,
-  timesOf,
   transfer,
   withCaller,
 } from 'isochron';
@@ -195,19 +193,10 @@ const quote = defineActor({
 await house.startChild('house', actor(quote));
 await house.actor(quote).waitFor(({ value }) => value === 'ready');
 
-// ── timesOf, now
-const rent = defineActor({
-  name: 'rent',
-  machine: setup({ delays: { notice: ({ context }) => context.endMs - now() } }).createMachine({
-    context: { payDay: '2027-03-31', endMs: Date.UTC(2027, 11, 31) },
-    initial: 'running',
-    states: { running: { after: { notice: 'over' }, on: { remind: {} } }, over: {} },
-  }),
-  durable: { version: 1 },
-  every: { remind: ({ context }) => ({ at: `${context.payDay}T09:00`, timeZone: 'Europe/Berlin' }) },
-});
-const running = { value: 'running', context: { payDay: '2027-03-31' } };
-assert.deepEqual(timesOf(rent, running, 0), [{ type: 'remind', atMs: Date.UTC(2027, 2, 31, 7) }]);
+// ── now
+// A guard that reads the actor's clock, which is virtual in a test.
+const isOverdue = ({ context }) => context.dueMs < now();
+assert.equal(isOverdue({ context: { dueMs: 0 } }), true);
 
 // ── keyed
 const meter = defineActor({
@@ -220,10 +209,6 @@ const meter = defineActor({
 });
 await house.startChild('house', keyed(meter, { project: ({ context: { sum } }) => ({ context: { sum } }) }));
 assert.equal(await house.actor(meter, 'Hill Road 7').send({ type: 'read', kWh: 3 }), true);
-
-// ── matchStoredState
-const storedState = { value: {}, context: {}, history: {}, delayed: [], invoked: [] };
-assert.deepEqual(matchStoredState(meter, { version: 1, state: storedState }).state?.context, { sum: 0 });
 
 // ── checkStore
 const meterFolder = mkdtempSync(join(tmpdir(), 'meters-'));

@@ -9,15 +9,10 @@ import {
   createBlockchainWithGaps,
   createSyncManager,
   createTestSyncManager,
-  decodeBlock,
-  decodeDelta,
-  decodeProven,
   encodeBlock,
   encodeBlocks,
   encodeDelta,
-  encodeHeader,
   encodeProven,
-  findProofFault,
   honest,
   KeyValueMachine,
   liar,
@@ -37,37 +32,32 @@ const manager = await createSyncManager({
   state: (store) => new KeyValueMachine(store), // optional: without it, payloads are stored but not executed
 });
 await manager.startSync();
-const block = manager.block(100);
+const [previous, block] = [manager.block(99), manager.block(100)];
 
 // ── assertSyncConsistency
 assertSyncConsistency(manager, 100);
 await manager.close();
 
-// ── encodeBlock, decodeBlock
-assert.deepEqual(decodeBlock(encodeBlock(block)), block);
-
-// ── blockHash, encodeHeader
-assert.deepEqual(blockHash(block.header), blockHash(encodeHeader(block.header)));
+// ── blockHash
+assert.deepEqual(blockHash(previous.header), block.header.parent);
 
 // ── originOf
 const [first] = createBlockchainWithGaps([1]);
 assert.deepEqual(first.header.parent, originOf('test'));
 
-// ── encodeBlocks
+// ── encodeBlock, encodeBlocks
 // A reply from a node with its own block storage. Each block includes the signatures that finalise it.
 const reply = { bytes: encodeBlocks([encodeBlock(block)]) };
 assert.ok(reply.bytes.length > 164);
 
-// ── encodeDelta, decodeDelta
+// ── encodeDelta
 const delta = new Map([['order.7', new Uint8Array([1])]]);
-assert.deepEqual(decodeDelta(encodeDelta(delta)), delta);
+const payload = encodeDelta(delta); // the payload of a block for `KeyValueMachine`
+assert.ok(payload.length > 8);
 
-// ── encodeProven, decodeProven, findProofFault
-const proven = decodeProven(encodeProven(chain.proven()));
-assert.equal(
-  findProofFault('orders', proven, (set) => chain.sets.lookup(set)),
-  undefined,
-);
+// ── encodeProven
+const proof = encodeProven(chain.proven()); // the `proof` for `noteNewBlock`
+assert.ok(proof.length > 164);
 
 // ── certify, votedBytes
 const ballot = chain.certificate(block.header, 'prepare');

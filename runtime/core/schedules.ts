@@ -10,10 +10,8 @@ import type { Store } from '../../storage/store.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import type { World } from '../world/world.ts';
-import { now } from './instance/attribution.ts';
-import { type EventSchedules, resolveSchedules, type ScheduleState, type TimesFor } from './schedules/declared.ts';
+import type { EventSchedules, ScheduleState } from './schedules/declared.ts';
 import { deriveSchedules } from './schedules/derive.ts';
-import { nextOccurrenceAfter } from './schedules/occurrences.ts';
 import {
   adjustAllToClock,
   afterSending,
@@ -31,23 +29,6 @@ import type { DurableState } from './state/durable.ts';
 /** The wall clock is checked at least this often, because timers stop while the computer is suspended. */
 const checkIntervalMs = 60_000;
 const pausedCheckIntervalMs = 100;
-
-/**
- * Returns the next occurrence of each scheduled event of an actor in this state, earliest first. For example,
- * `timesOf(booking, await system.actor(booking, 'b-17').snapshot())` returns
- * `[{ type: 'remind', atMs: 1774800000000 }]`.
- */
-export const timesOf = <State extends ScheduleState>(
-  definition: { readonly every?: TimesFor<State> },
-  state: NoInfer<State>,
-  afterMs: number = now(),
-): readonly { readonly type: string; readonly atMs: number }[] =>
-  Object.entries((definition.every ?? {}) as EventSchedules)
-    .flatMap(([type, time = '']) =>
-      resolveSchedules(time, state).map((zonedTime) => ({ type, atMs: nextOccurrenceAfter(zonedTime, afterMs) ?? 0 })),
-    )
-    .filter(({ atMs }) => atMs > 0)
-    .sort((a, b) => a.atMs - b.atMs);
 
 interface ScheduleOwner {
   readonly definition: { readonly name: string };

@@ -20,7 +20,10 @@ export interface ChildOptions {
    * 5 000 for other children.
    */
   readonly shutdown?: Shutdown;
-  /** The exponential backoff between restarts. Omitted fields come from `defaultBackoff`. */
+  /**
+   * The exponential backoff between restarts. Omitted fields come from the default,
+   * `{ minMs: 20, maxMs: 5_000, jitter: 0.2, resetAfterMs: 10_000 }`.
+   */
   readonly backoff?: Partial<Backoff>;
   /**
    * Whether the child's exit may shut down its supervisor (see `autoShutdown`). Not allowed for permanent or dynamic

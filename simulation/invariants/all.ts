@@ -23,18 +23,6 @@ import {
 import { keysExpire, revokedStaysRevoked, tokensExpire } from './tokens.ts';
 import { idleDevicesAreCheap } from './traffic.ts';
 
-export * from './actors.ts';
-export * from './field.ts';
-export * from './invariant.ts';
-export { keysAgree } from './keys.ts';
-export * from './leaders.ts';
-export * from './liveness.ts';
-export * from './secrecy.ts';
-export * from './theft.ts';
-export * from './time.ts';
-export * from './tokens.ts';
-export * from './traffic.ts';
-
 /** The built-in invariants, which a simulation checks by default. */
 export const invariants: readonly Invariant[] = [
   oneHeadATerm,

@@ -52,7 +52,7 @@ export interface Watcher {
   handled?(handled: HandledEvent): void;
   /** Called for every sent message, with the delay of each delivered copy. */
   heard?: MessageListener;
-  /** The periodic check, which is called every five seconds of virtual time (`lookEveryMs`). */
+  /** The periodic check, which is called every five seconds of virtual time. */
   look?(): void;
   /** Called when the last fault has ended, in scenarios that set `liveness`. */
   healed?(): void;

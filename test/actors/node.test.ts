@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { leaderFact } from '../../actors/facts.ts';
-import { runScenario, soak } from '../../simulation/index.ts';
+import { runScenario } from '../../simulation/index.ts';
+import { soak } from '../../simulation/scenarios.ts';
 import { startSimulatedCluster } from '../support/cluster/tokens.ts';
 
 const seed = Number(process.env.ISOCHRON_SEED ?? 20_261_121);

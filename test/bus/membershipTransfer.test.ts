@@ -6,7 +6,7 @@ import { MemoryHub } from '../../bus/memory.ts';
 import { type VerbRequest, verbs } from '../../protocol/verbs.ts';
 import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
 import { createSeededRandom } from '../../runtime/world/random.ts';
-import { perfectNetwork, VirtualNetwork } from '../../simulation/index.ts';
+import { perfectNetwork, VirtualNetwork } from '../../simulation/network.ts';
 
 const size = 60_000;
 const envelopeOf = (digit: string) => ({ payload: digit.repeat(size) });

@@ -2,7 +2,8 @@
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { natsConfig } from '../../bus/nats/serverConfig.ts';
-import { connectClient, readLogin } from '../../client/index.ts';
+import { connectClient } from '../../client/index.ts';
+import { readLogin } from '../../client/login.ts';
 import { clusterPaths, readNkey } from '../../cluster/files/clusterFiles.ts';
 import { startNatsServer } from '../../cluster/host/servers/natsServer.ts';
 import { createClock } from '../../index.ts';

@@ -20,7 +20,7 @@ const libraryProtocol = [
 const releasedProtocol = [
   // The names that `receives` accepts.
   'topics',
-  // The exported types `FeatureKeys` and `KeyEngine`.
+  // The exported type `KeyEngine`.
   ...['identity/featureKeys', 'identity/keyEngine'],
 ];
 

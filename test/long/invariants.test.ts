@@ -3,15 +3,10 @@
  */
 import { availableParallelism } from 'node:os';
 import { expect, onTestFinished, test } from 'vitest';
-import {
-  drawScenario,
-  type Fault,
-  nodesOf,
-  parseScenario,
-  runScenario,
-  type Scenario,
-  SimulationPool,
-} from '../../simulation/index.ts';
+import { drawScenario } from '../../simulation/fuzz.ts';
+import { type Fault, parseScenario, runScenario, type Scenario } from '../../simulation/index.ts';
+import { SimulationPool } from '../../simulation/pool.ts';
+import { nodesOf } from '../../simulation/scenario.ts';
 import { runWithApplication } from '../support/cluster/simulatedApplication.ts';
 import { scaled } from './scale.ts';
 

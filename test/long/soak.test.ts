@@ -1,6 +1,7 @@
 /** Simulates hours on a bad network. */
 import { expect, test } from 'vitest';
-import { runScenario, soak } from '../../simulation/index.ts';
+import { runScenario } from '../../simulation/index.ts';
+import { soak } from '../../simulation/scenarios.ts';
 import { scaled } from './scale.ts';
 
 const seed = Number(process.env.ISOCHRON_SEED ?? 20_261_121);

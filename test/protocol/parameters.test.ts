@@ -10,7 +10,8 @@ import { createClock } from '../../index.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { type ParameterError, parametersSchema, parseParameters } from '../../protocol/parameters.ts';
 import { createSeededRandom } from '../../runtime/world/random.ts';
-import { SimulatedCluster, Watch } from '../../simulation/index.ts';
+import { SimulatedCluster } from '../../simulation/index.ts';
+import { Watch } from '../../simulation/watch.ts';
 import { createMemoryStore } from '../../storage/memory/store.ts';
 import { ask, grant, startSimulatedCluster, verdict } from '../support/cluster/tokens.ts';
 

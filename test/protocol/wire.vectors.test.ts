@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { publicKeyToLine } from '../../client/delivery/index.ts';
+import { publicKeyToLine } from '../../client/delivery/key.ts';
 import { concatBytes, fromBase64, fromHex, toHex, utf8 } from '../../protocol/bytes.ts';
 import { createKeyAgreement, createSigner, ed25519Public, sha256 } from '../../protocol/crypto.ts';
 import { nodeCurve, openCurve } from '../../protocol/delivery/curve.ts';

@@ -1,7 +1,8 @@
 // @module-tag slow
 /** The faults of a field site in the simulator, on a cluster that carries an application. */
 import { expect, test } from 'vitest';
-import { nodesOf, parseScenario, runScenario } from '../../simulation/index.ts';
+import { parseScenario, runScenario } from '../../simulation/index.ts';
+import { nodesOf } from '../../simulation/scenario.ts';
 import { runWithApplication } from '../support/cluster/simulatedApplication.ts';
 
 const scenarioWith = (validators: number, fault: object) =>

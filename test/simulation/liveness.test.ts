@@ -3,15 +3,15 @@
 import { expect, test } from 'vitest';
 import type { LedgerStatus } from '../../protocol/ledger/verbs.ts';
 import {
-  livenessInvariants,
   parseScenario,
-  protocolSteps,
   runScenario,
   type ScenarioInput,
   SimulatedCluster,
   type TraceEntry,
-  Watch,
 } from '../../simulation/index.ts';
+import { livenessInvariants } from '../../simulation/invariants/liveness.ts';
+import { protocolSteps } from '../../simulation/steps.ts';
+import { Watch } from '../../simulation/watch.ts';
 import { ask } from '../support/cluster/tokens.ts';
 
 type Faults = NonNullable<ScenarioInput['faults']>;

@@ -1,6 +1,7 @@
 // @module-tag slow
 import { expect, it, onTestFinished } from 'vitest';
-import { parseScenario, SimulationPool } from '../../simulation/index.ts';
+import { parseScenario } from '../../simulation/index.ts';
+import { SimulationPool } from '../../simulation/pool.ts';
 
 it.each([
   ['crashed', "await new Promise(() => setImmediate(() => { throw new Error('uncaught'); }));", 'uncaught'],

@@ -5,18 +5,17 @@ import { clockFact, leaderFact } from '../../actors/facts.ts';
 import { epoch } from '../../actors/time/epoch.ts';
 import type { AnyDefinition } from '../../index.ts';
 import { anyDefinition } from '../../runtime/core/definition/define.ts';
+import { drawScenario, shrink } from '../../simulation/fuzz.ts';
 import {
-  drawScenario,
   type Fault,
-  Faults,
   parseScenario,
   runScenario,
   type Scenario,
   SimulatedCluster,
-  shrink,
   type TraceEntry,
-  Watch,
 } from '../../simulation/index.ts';
+import { Faults } from '../../simulation/run.ts';
+import { Watch } from '../../simulation/watch.ts';
 
 const seed = Number(process.env.ISOCHRON_SEED ?? 20_261_121);
 const minuteMs = 60_000;

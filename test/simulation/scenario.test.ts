@@ -1,16 +1,9 @@
 /** Tests that each built-in scenario runs, satisfies all invariants, and behaves as its description says. */
 // @module-tag slow
 import { describe, expect, it } from 'vitest';
-import {
-  drawScenario,
-  namedScenarios,
-  parseScenario,
-  type RunResult,
-  runScenario,
-  ScenarioError,
-  scenarioNamed,
-  type TraceEntry,
-} from '../../simulation/index.ts';
+import { drawScenario } from '../../simulation/fuzz.ts';
+import { parseScenario, type RunResult, runScenario, ScenarioError, type TraceEntry } from '../../simulation/index.ts';
+import { namedScenarios, scenarioNamed } from '../../simulation/scenarios.ts';
 
 const minuteMs = 60_000;
 

@@ -4,17 +4,16 @@ import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { openTrace } from '../../cli/sim/loadedTrace.ts';
+import { type RunResult, runScenario } from '../../simulation/index.ts';
+import { scenarioNamed } from '../../simulation/scenarios.ts';
 import {
-  type RunResult,
-  runScenario,
-  scenarioNamed,
   TraceDamagedError,
   type TraceLine,
   TraceReader,
   type TraceRecord,
   TraceTruncatedError,
   TraceWriter,
-} from '../../simulation/index.ts';
+} from '../../simulation/traceFile.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 
 const scenario = scenarioNamed('flapping', { durationMs: 180_000 });

@@ -17,8 +17,7 @@ export interface ScheduleState {
 }
 
 /** An actor's schedules by event type. Each is a fixed time, or a function that computes times from the state. */
-export type TimesFor<State> = Readonly<Record<string, ScheduleTime | TimesIn<State> | undefined>>;
-export type EventSchedules = TimesFor<ScheduleState>;
+export type EventSchedules = Readonly<Record<string, ScheduleTime | TimesIn<ScheduleState> | undefined>>;
 
 /** The maximum number of schedules for one event type. It is limited because every activation evaluates all of them. */
 const schedulesPerEventMax = 100;

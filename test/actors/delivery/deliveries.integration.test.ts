@@ -17,10 +17,10 @@ import {
   type DeliveryKey,
   type DeliveryTransport,
   keyFromText,
-  keyToText,
   overGrpc,
   overRest,
 } from '../../../client/delivery/index.ts';
+import { keyToText } from '../../../client/delivery/key.ts';
 import { createBusTransport } from '../../../client/delivery/transport.ts';
 import { fromBase64, toBase64 } from '../../../protocol/bytes.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';

@@ -3,14 +3,8 @@
  */
 import { expect, test } from 'vitest';
 import { RequestVerifier } from '../../../actors/delivery/signers.ts';
-import {
-  type DeliveryKey,
-  type DeliveryTransport,
-  keyFromText,
-  keyToText,
-  publicKeyFromLine,
-  publicKeyToLine,
-} from '../../../client/delivery/index.ts';
+import { type DeliveryKey, type DeliveryTransport, keyFromText } from '../../../client/delivery/index.ts';
+import { keyToText, publicKeyFromLine, publicKeyToLine } from '../../../client/delivery/key.ts';
 import { toBase64, toHex, utf8 } from '../../../protocol/bytes.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
 import { type Share, ShareError, secretBytesMax } from '../../../protocol/delivery/limits.ts';

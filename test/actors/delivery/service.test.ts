@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { handlers, runMaintenance } from '../../../actors/delivery/service.ts';
-import { publicKeyFromLine } from '../../../client/delivery/index.ts';
+import { publicKeyFromLine } from '../../../client/delivery/key.ts';
 import { utf8 } from '../../../protocol/bytes.ts';
 import { deliveryMethods } from '../../../protocol/delivery/verbs.ts';
 import { createCli } from '../../support/cli.ts';

@@ -11,7 +11,8 @@ import { x25519Agree, x25519Public } from '../../../protocol/crypto.ts';
 import { deriveFeatureKeys, pseudonymOf } from '../../../protocol/identity/featureKeys.ts';
 import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
 import type { Verb } from '../../../protocol/verbs.ts';
-import { drawScenario, runScenario, type SimulatedCluster, type SimulationOptions } from '../../../simulation/index.ts';
+import { drawScenario } from '../../../simulation/fuzz.ts';
+import { runScenario, type SimulatedCluster, type SimulationOptions } from '../../../simulation/index.ts';
 import { openSimulatedReply, replyKey, withReplyKey } from '../../support/cluster/replyKey.ts';
 import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 

@@ -2,7 +2,8 @@
 import { expect, test } from 'vitest';
 import { clockFact, leaderFact } from '../../../actors/facts.ts';
 import { labParameters } from '../../../protocol/parameters.ts';
-import { SimulatedCluster, type Violation, Watch } from '../../../simulation/index.ts';
+import { SimulatedCluster, type Violation } from '../../../simulation/index.ts';
+import { Watch } from '../../../simulation/watch.ts';
 
 const first = Number(process.env.ISOCHRON_SEED ?? 1);
 const count = 5;

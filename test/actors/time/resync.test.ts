@@ -15,13 +15,9 @@ import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import type { LogFields } from '../../../runtime/world/world.ts';
-import {
-  refusedReplays,
-  runScenario,
-  SimulatedCluster,
-  scenarioNamed,
-  soonResynchronized,
-} from '../../../simulation/index.ts';
+import { runScenario, SimulatedCluster } from '../../../simulation/index.ts';
+import { refusedReplays, soonResynchronized } from '../../../simulation/invariants/time.ts';
+import { scenarioNamed } from '../../../simulation/scenarios.ts';
 import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const nodeName = 'device-1';

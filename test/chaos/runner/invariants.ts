@@ -11,14 +11,10 @@ import { type Beacon, type CoordinatorMessage, type Heartbeat, rankOf } from '..
 import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { decodeMessage, verifyMessage } from '../../../protocol/wire.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import {
-  boundedMailboxes,
-  epochsNeverGoBack,
-  followersAgree,
-  oneHeadATerm,
-  termsPersist,
-} from '../../../simulation/invariants/all.ts';
+import { boundedMailboxes } from '../../../simulation/invariants/actors.ts';
 import type { OutsideView, Watcher } from '../../../simulation/invariants/invariant.ts';
+import { oneHeadATerm } from '../../../simulation/invariants/leaders.ts';
+import { epochsNeverGoBack, followersAgree, termsPersist } from '../../../simulation/invariants/time.ts';
 import type { FaultEvent } from './faults.ts';
 
 /** What can be observed of a cluster of processes. */

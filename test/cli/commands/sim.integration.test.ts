@@ -3,7 +3,8 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { parseScenario, runScenario, type TraceEntry, TraceWriter } from '../../../simulation/index.ts';
+import { parseScenario, runScenario, type TraceEntry } from '../../../simulation/index.ts';
+import { TraceWriter } from '../../../simulation/traceFile.ts';
 import { type Cli, createCli, linesOf } from '../../support/cli.ts';
 
 let cli: Cli;

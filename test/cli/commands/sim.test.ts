@@ -20,16 +20,10 @@ import {
   summaryToJson,
 } from '../../../cli/sim/results.ts';
 import { formatSimulationTime, parseSimulationTime } from '../../../cli/times.ts';
-import {
-  drawScenario,
-  namedScenarios,
-  parseScenario,
-  type RunResult,
-  runScenario,
-  scenarioNamed,
-  type TraceEntry,
-  TraceWriter,
-} from '../../../simulation/index.ts';
+import { drawScenario } from '../../../simulation/fuzz.ts';
+import { parseScenario, type RunResult, runScenario, type TraceEntry } from '../../../simulation/index.ts';
+import { namedScenarios, scenarioNamed } from '../../../simulation/scenarios.ts';
+import { TraceWriter } from '../../../simulation/traceFile.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { argumentsOf, commandContext } from '../../support/commandContext.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';

@@ -12,7 +12,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { readLogin } from '../../../client/client.ts';
+import { readLogin } from '../../../client/login.ts';
 import { FileError, TargetNotEmptyError } from '../../../cluster/errors.ts';
 import { clusterPaths } from '../../../cluster/files/clusterFiles.ts';
 import { listKeyFiles } from '../../../cluster/files/keyFiles.ts';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { Bus } from '../../../bus/bus.ts';
 import { connectNats } from '../../../bus/nats/transport.ts';
-import { readLogin } from '../../../client/client.ts';
+import { readLogin } from '../../../client/login.ts';
 import { readNkey } from '../../../cluster/files/clusterFiles.ts';
 import { deriveSystemAccountKey } from '../../../cluster/files/servers/serverFile.ts';
 import { probeServerInfo } from '../../../cluster/host/servers/serverInfo.ts';

@@ -1,23 +1,16 @@
 /** Votes, certificates and proofs survive their encoding, with more validators than fit in one byte of the bitmap. */
 import { beforeEach, expect, test, vi } from 'vitest';
-import {
-  blockHash,
-  certify,
-  decodeProven,
-  encodeHeader,
-  encodeProven,
-  findProofFault,
-  TestChain,
-  ValidatorSet,
-  votedBytes,
-} from '../../../ledger.ts';
+import { blockHash, certify, encodeProven, TestChain, ValidatorSet, votedBytes } from '../../../ledger.ts';
 import { concatBytes, fromUtf8 } from '../../../protocol/bytes.ts';
 import { createSigner } from '../../../protocol/crypto.ts';
+import { encodeHeader } from '../../../protocol/ledger/block.ts';
 import {
+  decodeProven,
   decodeSetChanges,
   encodeCertificate,
   encodeSetChanges,
   findCertificateFault,
+  findProofFault,
   isVoteValid,
   type RecoveryLookup,
   readCertificate,

@@ -12,8 +12,8 @@ import {
   keyed,
   now,
   singleton,
-  timesOf,
 } from '../../../index.ts';
+import { nextOccurrenceAfter } from '../../../runtime/core/schedules/occurrences.ts';
 import { wasHandled } from '../../support/durable/sends.ts';
 
 const hourMs = 3_600_000;
@@ -134,7 +134,6 @@ test.each([
   };
   await tell({ type: 'book', day: '2026-01-04' }, 1);
   await tell({ type: 'book', day: '2026-01-05' }, 1);
-  expect(timesOf(visit, await look(), startMs)).toEqual([{ type: 'remind', atMs: Date.UTC(2026, 0, 4, 17) }]);
   await tell({ type: 'book', day: '2026-01-05', timeZone: 'America/New_York' }, 2);
   expect((await look()).context.reminders).toEqual(['2026-01-04T23:00, 0 h late']);
 
@@ -154,13 +153,14 @@ test.each([
 });
 
 test('a local time that daylight saving skips fires within the next hour, and an ambiguous one at its first occurrence', () => {
-  const timesIn = (timeZone: string, ...times: readonly string[]) => {
-    const every = { report: () => times.map((at) => ({ at, timeZone })) };
-    return timesOf({ every }, { value: '', context: {} }, Date.UTC(2026, 2, 28, 12)).map(({ atMs }) =>
-      new Date(atMs).toISOString().slice(0, 16),
+  const timesIn = (timeZone: string, ...times: readonly string[]) =>
+    times.map((at) =>
+      new Date(nextOccurrenceAfter({ at, timeZone }, Date.UTC(2026, 2, 28, 12))!).toISOString().slice(0, 16),
     );
-  };
-  expect(timesIn('Europe/Berlin', '30 2 * * *', '2026-03-29T02:30')).toEqual(['2026-03-29T01:00', '2026-03-29T01:30']);
+  expect(timesIn('Europe/Berlin', '30 2 * * *', '2026-03-29T02:30').sort()).toEqual([
+    '2026-03-29T01:00',
+    '2026-03-29T01:30',
+  ]);
   expect(timesIn('Europe/Berlin', '30 2 25 10 *', '2026-10-25T02:30')).toEqual(Array(2).fill('2026-10-25T00:30'));
   expect(timesIn('Africa/Cairo', '0 0 24 4 *', '2026-04-24T00:00')).toEqual(Array(2).fill('2026-04-23T22:00'));
 });
@@ -256,6 +256,5 @@ test('an invalid schedule is rejected when the actor is defined', () => {
 test('a date without a time means midnight in its time zone', () => {
   const every = { report: { at: '2026-01-05', timeZone: 'Europe/Berlin' } };
   expect(() => defineActor({ name: 'clerk', machine, durable: { version: 1 }, every })).not.toThrow();
-  const times = timesOf({ every }, { value: '', context: {} }, startMs);
-  expect(times).toEqual([{ type: 'report', atMs: Date.UTC(2026, 0, 4, 23) }]);
+  expect(nextOccurrenceAfter(every.report, startMs)).toBe(Date.UTC(2026, 0, 4, 23));
 });

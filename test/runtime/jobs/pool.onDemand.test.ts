@@ -1,18 +1,11 @@
 /** Workers that start on demand. They are inline here, so that random loads can run in virtual time. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import {
-  createSystem,
-  createVirtualWorld,
-  defaultBackoff,
-  defaultMailbox,
-  defineJob,
-  delay,
-  type JobDefinition,
-  program,
-} from '../../../index.ts';
+import { createSystem, createVirtualWorld, defineJob, delay, type JobDefinition, program } from '../../../index.ts';
 import type { ProgramContext } from '../../../runtime/core/child/child.ts';
+import { defaultMailbox } from '../../../runtime/core/messaging/mailbox.ts';
 import { JobPool } from '../../../runtime/jobs/pool.ts';
+import { defaultBackoff } from '../../../runtime/options/backoff.ts';
 
 const workers = 4;
 

@@ -2,7 +2,9 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { keyring } from '../../../actors/identity/keyring.ts';
-import { keysAgree, SimulatedCluster, Watch } from '../../../simulation/index.ts';
+import { SimulatedCluster } from '../../../simulation/index.ts';
+import { keysAgree } from '../../../simulation/invariants/keys.ts';
+import { Watch } from '../../../simulation/watch.ts';
 
 const start = async (source?: string) => {
   const cluster = await SimulatedCluster.create({ seed: 1, preset: 'field', radio: () => source });

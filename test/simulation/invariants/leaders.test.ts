@@ -1,7 +1,9 @@
 /** Tests that the recovery invariant distinguishes a series of lost messages from a node that does not recover. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { everyoneIsBack, parseScenario, SimulatedCluster, settleMs, Watch } from '../../../simulation/index.ts';
+import { parseScenario, SimulatedCluster } from '../../../simulation/index.ts';
+import { everyoneIsBack } from '../../../simulation/invariants/leaders.ts';
+import { settleMs, Watch } from '../../../simulation/watch.ts';
 
 test.each([
   { loss: 0.01, holdoverMs: 30_000, expected: [] },

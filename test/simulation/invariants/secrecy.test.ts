@@ -15,10 +15,16 @@ import { toHex } from '../../../protocol/bytes.ts';
 import * as crypto from '../../../protocol/crypto.ts';
 import * as redact from '../../../runtime/observability/log/redact.ts';
 import type { UncheckedLog } from '../../../runtime/world/world.ts';
-import * as simulation from '../../../simulation/index.ts';
-
-const { keysAgree, laterKeysStaySecret, noClearSecrets, noSilentDowngrade, pastKeysStaySecret, secretsAreErased } =
-  simulation;
+import { type Invariant, parseScenario, runScenario, SimulatedCluster } from '../../../simulation/index.ts';
+import { keysAgree } from '../../../simulation/invariants/keys.ts';
+import {
+  laterKeysStaySecret,
+  noClearSecrets,
+  noSilentDowngrade,
+  pastKeysStaySecret,
+  secretsAreErased,
+} from '../../../simulation/invariants/secrecy.ts';
+import { Watch } from '../../../simulation/watch.ts';
 
 afterEach(() => void vi.restoreAllMocks());
 
@@ -48,10 +54,10 @@ const session = defineActor({
   }),
 });
 
-const run = async (watched: readonly simulation.Invariant[], changes: object = {}) => {
-  const scenario = simulation.parseScenario({ devices: 2, durationMs: 125_000, ...changes });
+const run = async (watched: readonly Invariant[], changes: object = {}) => {
+  const scenario = parseScenario({ devices: 2, durationMs: 125_000, ...changes });
   const actors = ({ name }: { readonly name: string }) => (name === 'device-1' ? [actor(session)] : []);
-  const { violations } = await simulation.runScenario(scenario, { watched, actors });
+  const { violations } = await runScenario(scenario, { watched, actors });
   return violations.map(({ what }) => what).join('\n');
 };
 
@@ -63,8 +69,8 @@ test('a correct cluster passes', async () => {
 });
 
 test('keys from a radio channel have a secret nonce too', async () => {
-  const cluster = await simulation.SimulatedCluster.create({ seed: 1, preset: 'lab', radio: () => 'sim:' });
-  const watch = new simulation.Watch(cluster, { watched: [noClearSecrets, pastKeysStaySecret] });
+  const cluster = await SimulatedCluster.create({ seed: 1, preset: 'lab', radio: () => 'sim:' });
+  const watch = new Watch(cluster, { watched: [noClearSecrets, pastKeysStaySecret] });
   watch.startAll();
   await cluster.clock.advance(31_000);
   watch.end();
@@ -109,7 +115,7 @@ const admitOldForm = () =>
     .spyOn(keyExchange, 'admitRecipient')
     .mockImplementation((member, { replyKey = toHex(member.kexKey) }) => ({ member, replyKey }));
 
-test.each<[string, simulation.Invariant, () => unknown, RegExp]>([
+test.each<[string, Invariant, () => unknown, RegExp]>([
   ['past keys: erasure', pastKeysStaySecret, keepSecrets, /its disk reveals/],
   ['past keys: encryption', pastKeysStaySecret, storeInClear, /its disk reveals/],
   ['past keys: one-time keys', pastKeysStaySecret, ignoreReplyKeys, /long-term key of device-1 opened/],

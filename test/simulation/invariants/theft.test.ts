@@ -3,7 +3,8 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Keyring } from '../../../actors/identity/keyring.ts';
 import { Revocations } from '../../../protocol/tokens/mats.ts';
-import { parseScenario, revocationEndsTheft, runScenario, SimulatedCluster } from '../../../simulation/index.ts';
+import { parseScenario, runScenario, SimulatedCluster } from '../../../simulation/index.ts';
+import { revocationEndsTheft } from '../../../simulation/invariants/theft.ts';
 
 const steal = async (node: string): Promise<string> => {
   const faults = [{ type: 'theft', node, atMs: 32_000, forMs: 2_000 }];

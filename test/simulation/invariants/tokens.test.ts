@@ -2,8 +2,8 @@
 // @module-tag slow
 import { describe, expect, test, vi } from 'vitest';
 import type { AnyDefinition } from '../../../index.ts';
-import { parseScenario, revokedStaysRevoked, runScenario, SimulatedCluster } from '../../../simulation/index.ts';
-import { tokensExpire } from '../../../simulation/invariants/all.ts';
+import { parseScenario, runScenario, SimulatedCluster } from '../../../simulation/index.ts';
+import { revokedStaysRevoked, tokensExpire } from '../../../simulation/invariants/tokens.ts';
 
 const scenario = parseScenario({ name: 'quiet', preset: 'lab', durationMs: 120_000 });
 const promises = async (replace?: (definition: AnyDefinition) => AnyDefinition): Promise<readonly string[]> => {

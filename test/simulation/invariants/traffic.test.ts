@@ -3,13 +3,8 @@
 import { expect, test } from 'vitest';
 import { currentKeysFact } from '../../../actors/facts.ts';
 import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
-import {
-  idleDevicesAreCheap,
-  parseScenario,
-  runScenario,
-  SimulatedCluster,
-  type SimulationOptions,
-} from '../../../simulation/index.ts';
+import { parseScenario, runScenario, SimulatedCluster, type SimulationOptions } from '../../../simulation/index.ts';
+import { idleDevicesAreCheap } from '../../../simulation/invariants/traffic.ts';
 import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const idleBytes = async (options: Partial<SimulationOptions>): Promise<number> => {

@@ -6,13 +6,8 @@ import { assign, createMachine, setup } from 'xstate';
 import { natsConfig } from '../../../bus/nats/serverConfig.ts';
 import { actor, defineActor, keyed, task } from '../../../index.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
-import {
-  type Invariant,
-  invariants,
-  livenessInvariants,
-  runScenario,
-  type Scenario,
-} from '../../../simulation/index.ts';
+import { type Invariant, invariants, runScenario, type Scenario } from '../../../simulation/index.ts';
+import { livenessInvariants } from '../../../simulation/invariants/liveness.ts';
 import { MemoryBroker } from '../broker/broker.ts';
 import { MemoryBrokerServer } from '../broker/brokerServer.ts';
 

@@ -1,7 +1,7 @@
 /** Helpers for checking which servers are JetStream peers in a cluster. */
 import type { NatsConnection } from 'nats';
 import { onTestFinished } from 'vitest';
-import { readLogin } from '../../../client/client.ts';
+import { readLogin } from '../../../client/login.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
 import { findPeers, peerIdOf } from '../../../storage/jetstream/peers.ts';
 import { until } from '../until.ts';

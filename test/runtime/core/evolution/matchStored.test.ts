@@ -1,9 +1,9 @@
 /** Changes to a machine either continue correctly or leave the stored state for a rollback. */
 import { describe, expect, test } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, fromPromise, raise, sendTo, setup, spawnChild } from 'xstate';
-import { type ActorWorld, defineActor, matchStoredState, type PersistedState, task } from '../../../../index.ts';
+import { type ActorWorld, defineActor, type PersistedState, task } from '../../../../index.ts';
 import { fieldsSignatureOf } from '../../../../runtime/core/evolution/initialContext.ts';
-import { matchFinalState } from '../../../../runtime/core/evolution/matchStored.ts';
+import { matchFinalState, matchStoredState } from '../../../../runtime/core/evolution/matchStored.ts';
 import { signatureOf } from '../../../../runtime/core/evolution/signature.ts';
 import { kinds, restartable } from '../../../support/durable/restarts.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';

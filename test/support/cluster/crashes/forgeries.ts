@@ -5,7 +5,7 @@ import { type Certificate, decodeProven, encodeProven, votedBytes } from '../../
 import type { Beacon } from '../../../../protocol/messages.ts';
 import { nkeySigner } from '../../../../protocol/nkeys.ts';
 import { signMessage } from '../../../../protocol/wire.ts';
-import type { EndFault } from '../../../../simulation/index.ts';
+import type { EndFault } from '../../../../simulation/network.ts';
 import { follower, leader, type Stage } from './stage.ts';
 
 /** Broadcasts the leader's next beacon with a configuration that does not match its digest. */

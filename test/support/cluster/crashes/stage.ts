@@ -8,16 +8,15 @@ import type { Verb } from '../../../../protocol/verbs.ts';
 import type { NodeClock } from '../../../../runtime/clock/virtualClock.ts';
 import { anyDefinition } from '../../../../runtime/core/definition/define.ts';
 import {
-  endOf,
-  Faults,
-  faultSchema,
   invariants,
-  livenessInvariants,
   type ScenarioInput,
   SimulatedCluster,
   type SimulationOptions,
-  Watch,
 } from '../../../../simulation/index.ts';
+import { livenessInvariants } from '../../../../simulation/invariants/liveness.ts';
+import { Faults } from '../../../../simulation/run.ts';
+import { endOf, faultSchema } from '../../../../simulation/scenario.ts';
+import { Watch } from '../../../../simulation/watch.ts';
 import { NodeTables } from '../../../../storage/sqlite/tables.ts';
 import { TestRadio } from '../../hardware/radio.ts';
 import { ask } from '../tokens.ts';
