@@ -66,11 +66,13 @@ test.each([previousRelease, { version: '0.6.0', commit: '5da0d597e' }])(
       running.set(name, spawn(process.execPath, [main, 'node', nodeDir], { cwd: cli.root, stdio: 'ignore' }));
     };
 
+    // This version's commands work only with the previous release.
+    let operator = isRolling ? cli : cli.with({ main: old });
     let count = 0;
     const expectCounts = async (): Promise<void> => {
       for (const target of targets)
         await until(`${target.join(' ')} to have the count ${count}`, async () => {
-          const { stdout, stderr } = await cli.run('inspect', ...target, '--dir', dir, '--json');
+          const { stdout, stderr } = await operator.run('inspect', ...target, '--dir', dir, '--json');
           expect(stdout === '' ? stderr : JSON.parse(stdout).snapshot).toMatchObject({
             value: 'open',
             context: { count },
@@ -80,7 +82,7 @@ test.each([previousRelease, { version: '0.6.0', commit: '5da0d597e' }])(
     };
     const addToEach = async (): Promise<void> => {
       for (const [id = '', ...key] of targets)
-        expect(await cli.run('send', id, 'add', ...key, '--dir', dir), id).toMatchObject({ code: 0 });
+        expect(await operator.run('send', id, 'add', ...key, '--dir', dir), id).toMatchObject({ code: 0 });
       count += 1;
       await expectCounts();
     };
@@ -96,13 +98,14 @@ test.each([previousRelease, { version: '0.6.0', commit: '5da0d597e' }])(
     try {
       for (const name of names) start(old, name);
       await until('the application to run', async () => {
-        const { stdout } = await cli.run('status', '--dir', dir, '--json');
+        const { stdout } = await operator.run('status', '--dir', dir, '--json');
         return JSON.parse(stdout).synchronized === names.length || undefined;
       });
       await addToEach();
       if (isRolling) await restartEach(mainFile);
       else {
         await Promise.all(names.map((name) => stop(name, 'SIGTERM')));
+        operator = cli;
         for (const name of names) start(mainFile, name);
         await expectCounts();
         await addToEach();
