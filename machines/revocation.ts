@@ -15,18 +15,14 @@ export type RevocationInput = {
   readonly freeEntries: number;
   /** The validators that did not list their tokens. */
   readonly unreachable: readonly string[];
-  /** Whether any validator may run version 0.5 or earlier, which rejects tokens only by their ID. */
-  readonly hasOlderValidator: boolean;
 };
 
 export type RevocationOutcome =
   | { readonly type: 'complete' }
   | { readonly type: 'refused' }
-  | { readonly type: 'incomplete'; readonly validators: readonly string[]; readonly reason: string };
+  | { readonly type: 'incomplete'; readonly validators: readonly string[] };
 
 export type RevocationContext = RevocationInput & { readonly outcome: RevocationOutcome };
-
-type MissedValidators = { readonly validators: readonly string[]; readonly reason: string };
 
 const revocation = setup({
   types: {
@@ -36,29 +32,16 @@ const revocation = setup({
   },
   actors: {
     storeRevocation: task<null>(),
-    /** Lists the validators that have recently restarted, and may therefore have lost the IDs of valid tokens. */
-    findRestartedValidators: task<readonly string[]>(),
   },
   actions: {
     refuse: assign({ outcome: { type: 'refused' } }),
-    recordMissed: assign((_, missed: MissedValidators) => ({ outcome: { type: 'incomplete', ...missed } as const })),
+    recordMissed: assign({ outcome: ({ context }) => ({ type: 'incomplete', validators: context.unreachable }) }),
   },
   guards: {
     isListFull: ({ context }) => context.newEntries > context.freeEntries,
-    /**
-     * An unreachable validator may know another pseudonym of the device. It may also know token IDs, which validators
-     * up to 0.5 need in order to reject the tokens.
-     */
-    lacksValidatorReply: ({ context: { hasOlderValidator, scope, unreachable } }) =>
-      unreachable.length > 0 && (scope === 'device' || hasOlderValidator),
-    isUpgradeInProgress: ({ context }) => context.hasOlderValidator,
-    mayHaveLostTokenIds: (_, { validators }: Pick<MissedValidators, 'validators'>) => validators.length > 0,
+    /** An unreachable validator may know another pseudonym of the device. */
+    lacksValidatorReply: ({ context: { scope, unreachable } }) => unreachable.length > 0 && scope === 'device',
   },
-});
-
-const restartedValidators = ({ event }: { event: { readonly output: readonly string[] } }): MissedValidators => ({
-  validators: event.output,
-  reason: 'may have restarted and not all validators are upgraded',
 });
 
 export const revocationMachine = revocation.createMachine({
@@ -79,31 +62,7 @@ export const revocationMachine = revocation.createMachine({
         id: 'storage',
         src: 'storeRevocation',
         onDone: [
-          {
-            guard: 'lacksValidatorReply',
-            target: 'incomplete',
-            actions: {
-              type: 'recordMissed',
-              params: ({ context }) => ({ validators: context.unreachable, reason: 'did not reply' }),
-            },
-          },
-          { guard: 'isUpgradeInProgress', target: 'checkingUptimes' },
-          { target: 'complete' },
-        ],
-      },
-    },
-    checkingUptimes: {
-      description:
-        'Validators on version 0.5 or earlier reject tokens only by their ID. Checks that no validator has lost token IDs in a restart.',
-      invoke: {
-        id: 'uptimes',
-        src: 'findRestartedValidators',
-        onDone: [
-          {
-            guard: { type: 'mayHaveLostTokenIds', params: restartedValidators },
-            target: 'incomplete',
-            actions: { type: 'recordMissed', params: restartedValidators },
-          },
+          { guard: 'lacksValidatorReply', target: 'incomplete', actions: 'recordMissed' },
           { target: 'complete' },
         ],
       },

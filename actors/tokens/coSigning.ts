@@ -54,7 +54,8 @@ const toRefusal = (error: unknown): IsochronError => {
 
 /**
  * Signs the acceptable tokens of a request: its first token, and any further ones in `more`. The reply has a signature
- * share (`part`) or a refusal for each. If the request has only one token, a refusal is an error reply.
+ * share (`part`) or a refusal for each. Version 0.10 omits `more` for a single token, and expects a refusal as an
+ * error reply.
  */
 export const createSignatureShares = async (
   world: NodeActorWorld,

@@ -1,8 +1,7 @@
 /**
  * Has several validators sign a batch of admission tokens together, with FROST threshold signatures (RFC 9591 §5). The
  * validator that received the requests collects single-use nonce commitments in advance, has each chosen co-signer
- * check and sign the tokens, and adds its own signature shares (`part`). Co-signers up to version 0.6 get one request
- * per token.
+ * check and sign the tokens, and adds its own signature shares (`part`).
  */
 import { askVerb } from '../../bus/askVerb.ts';
 import type { ChosenSigner, CommitmentPool, RoundResult, SigningRound } from '../../machines/mat.ts';
@@ -15,17 +14,11 @@ import { encodeUnsigned } from '../../protocol/wire.ts';
 import { deferred } from '../../timing/promises.ts';
 import { delay } from '../../timing/waiting.ts';
 import { membersFact } from '../facts.ts';
-import { perIncarnation } from '../perIncarnation.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { otherValidators } from './issuedTokens.ts';
 import { prepareOwnCommitments, signWithOwnShare } from './signerOperations.ts';
 import { commitmentFromJson, commitmentToJson, newToken, pendingTokens } from './signing.ts';
 
-/**
- * Number of commitments requested from a validator that is not known to sign in batches. It limits a round to what
- * version 0.6, which takes up to 18 ms for a signature share, can sign within the timeout.
- */
-const commitmentsPerOlderSigner = 8;
 /** How long to wait for the remaining validators once enough have provided commitments. */
 const stragglerWaitMs = 100;
 /** Timeout for the signature shares of one validator. */
@@ -35,9 +28,6 @@ const signerTimeoutMs = 1_500;
  * reply in time.
  */
 const commitmentsTimeoutMs = 3_000;
-
-/** The validators whose last commitments came from a version that signs in batches. */
-const batchSigners = perIncarnation(() => new Set<string>());
 
 const reportExclusion = (
   { log, metrics }: NodeActorWorld,
@@ -57,12 +47,9 @@ export const collectCommitments = async (world: NodeActorWorld, signal: AbortSig
   const { bus, clock, identity } = world;
   const keyShare = readShareHeader(identity.groupShare() ?? new Uint8Array());
   // The work for a token grows with the number of signers, so larger groups sign smaller batches.
-  const batchSize = Math.ceil(tokensPerBatchMax / Math.max(1, keyShare.threshold - 1));
+  const count = Math.ceil(tokensPerBatchMax / Math.max(1, keyShare.threshold - 1));
   const requestCommitments = async (name: string): Promise<readonly Commitment[]> => {
-    const count = batchSigners(world).has(name) ? batchSize : Math.min(batchSize, commitmentsPerOlderSigner);
     const reply = await askVerb(bus, name, 'signer.prepare', { count }, { timeoutMs: commitmentsTimeoutMs });
-    if (reply.batches) batchSigners(world).add(name);
-    else batchSigners(world).delete(name);
     if (reply.groupKey !== toHex(keyShare.groupKey)) return [];
     return reply.commitments
       .slice(0, count)
@@ -114,19 +101,19 @@ const draftTokens = async (world: NodeActorWorld, { requestIds, signers }: Signi
 
 /** Returns a co-signer's signature share for each token, or undefined where it did not provide one. */
 const requestParts = async (world: NodeActorWorld, name: string, drafts: readonly Draft[]) => {
-  const requests = drafts.map(({ request }) => request);
-  const batches = batchSigners(world).has(name) ? [requests] : requests.map((request) => [request]);
-  const send = async ([first, ...more]: readonly SignRequest[]) => {
-    if (first === undefined) return [];
-    const request = more.length === 0 ? first : { ...first, more };
-    const batch = [first, ...more];
-    const parts = await askVerb(world.bus, name, 'signer.sign', request, { timeoutMs: signerTimeoutMs }).then(
-      (reply) => ('parts' in reply ? reply.parts : [reply.part]),
-      (error: unknown) => batch.map(() => ({ refused: String(error) })),
-    );
-    return batch.map((_, position) => parts[position] ?? { refused: 'the reply has no signature share' });
-  };
-  const parts = (await Promise.all(batches.map(send))).flat();
+  const [first, ...more] = drafts.map(({ request }) => request);
+  if (first === undefined) return [];
+  const replies = await askVerb(
+    world.bus,
+    name,
+    'signer.sign',
+    { ...first, more },
+    { timeoutMs: signerTimeoutMs },
+  ).then(
+    (reply) => ('parts' in reply ? reply.parts : [reply.part]),
+    (error: unknown) => drafts.map(() => ({ refused: String(error) })),
+  );
+  const parts = drafts.map((_, position) => replies[position] ?? { refused: 'the reply has no signature share' });
   const refusal = parts.find((part) => typeof part === 'object');
   if (refusal !== undefined) reportExclusion(world, 'silent', name, refusal.refused);
   return parts.map((part) => (typeof part === 'string' ? fromHex(part) : undefined));

@@ -21,7 +21,7 @@ import { type VerifiedMessage, verifyBusMessage } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { confirmRevocations, recordMatch } from './confirmations.ts';
-import { consumeNewTokensFlag, fetchTokens, listTokens, otherValidators } from './issuedTokens.ts';
+import { consumeNewTokensFlag, fetchTokensFrom, listTokens, otherValidators } from './issuedTokens.ts';
 import { encodeRevocationMessages, gossipHeader } from './revocationMessages.ts';
 import { recordDigest, selectRevocations } from './revocationRepair.ts';
 import { revocations } from './revocations.ts';
@@ -125,8 +125,6 @@ const gossipEffects = (world: NodeActorWorld): EffectsOf<typeof gossipMachine> =
     const isLargeCluster = peers.length + 1 >= largeClusterValidatorsMin;
     return pickRandom(world, peers, isLargeCluster ? Math.max(fanout, largeClusterFanout) : fanout);
   };
-  // Cleared once a NATS server with outdated permissions denies `mat.list`, because every retry would be logged.
-  let mayListTokens = true;
   return {
     sendDigests: (_input, signal) => {
       const shouldSendInRound = createRoundFilter(world);
@@ -143,7 +141,8 @@ const gossipEffects = (world: NodeActorWorld): EffectsOf<typeof gossipMachine> =
     },
     sendDigestReply: ({ to }) => {
       sendDigest(world, to, 'gossip.known');
-      if (mayListTokens) void fetchTokens(world, [to]).then((isAllowed) => (mayListTokens &&= isAllowed));
+      // If the validator does not reply, its next digest repeats the request.
+      void fetchTokensFrom(world, to).catch(() => undefined);
     },
     sendRevocations: ({ to, epoch }) => {
       const entries = selectRevocations(world, to, epoch).map(([matId, tokenEpoch]) => ({

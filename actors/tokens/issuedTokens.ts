@@ -4,14 +4,12 @@
  * device only by a pseudonym, which changes in every epoch, so the index adds the device's name where it is known.
  *
  * Validators fetch the tokens without their signatures. If each pushed its full tokens to the others, every validator
- * would hold credentials that admit a device. Polling also needs no new radio message, and version 0.1 simply
- * replies that it does not know the method. Trade-off: the others learn of a token up to `gossipIntervalMs` late, and
- * the record is lost if the issuer dies before that. `mat list` therefore polls all validators first, and revocation
- * does not rely on this index alone (`revoke.ts`).
+ * would hold credentials that admit a device. Polling also needs no new radio message. Trade-off: the others
+ * learn of a token up to `gossipIntervalMs` late, and the record is lost if the issuer dies before that. `mat list`
+ * therefore polls all validators first, and revocation does not rely on this index alone (`revoke.ts`).
  */
 
 import { askVerb } from '../../bus/askVerb.ts';
-import { BusDeniedError } from '../../bus/errors.ts';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
 import { type IssuedToken, tokensPerReplyMax } from '../../protocol/tokens/verbs.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
@@ -71,8 +69,6 @@ class IssuedTokens {
   #lastSequence: number;
   /** The sequence number up to which each validator's tokens have been fetched. */
   readonly peerCursors = new Map<string, number>();
-  /** The validators whose latest reply came from a version after 0.5. */
-  readonly upgradedPeers = new Set<string>();
   /** Whether this validator has issued tokens that it has not announced yet. */
   hasNewTokens = false;
 
@@ -214,18 +210,9 @@ export const countIndexedTokens = (world: TokenWorld): number => issuedTokens.of
 
 // ── Tokens of all validators ──
 
-/**
- * Fetches new tokens from the given validators, skipping those that do not reply. Returns false if the server denies
- * the request.
- */
-export const fetchTokens = async (world: NodeActorWorld, validators: readonly string[]): Promise<boolean> => {
-  const outcomes = await Promise.allSettled(validators.map((name) => fetchTokensFrom(world, name)));
-  return !outcomes.some((outcome) => outcome.status === 'rejected' && outcome.reason instanceof BusDeniedError);
-};
-
 /** Fetches a validator's new tokens, and returns the pseudonyms in its reply. */
-const fetchTokensFrom = async (world: NodeActorWorld, name: string, deviceMac?: string) => {
-  const { peerCursors, upgradedPeers } = issuedTokens.of(world);
+export const fetchTokensFrom = async (world: NodeActorWorld, name: string, deviceMac?: string) => {
+  const { peerCursors } = issuedTokens.of(world);
   const options = { timeoutMs: peerTimeoutMs(world) };
   for (let pageCount = 1; ; pageCount++) {
     const reply = await askVerb(
@@ -237,8 +224,6 @@ const fetchTokensFrom = async (world: NodeActorWorld, name: string, deviceMac?: 
     );
     for (const { revoked: _, ...token } of reply.tokens) recordToken(world, token);
     peerCursors.set(name, reply.last);
-    if (reply.pseudonyms === undefined) upgradedPeers.delete(name);
-    else upgradedPeers.add(name);
     if (!reply.more || pageCount === pagesMax) return reply.pseudonyms;
   }
 };
@@ -247,29 +232,10 @@ const fetchTokensFrom = async (world: NodeActorWorld, name: string, deviceMac?: 
 export const pollValidators = async (world: NodeActorWorld, deviceMac?: string) => {
   const names = otherValidators(world);
   const outcomes = await Promise.allSettled(names.map((name) => fetchTokensFrom(world, name, deviceMac)));
-  const replies = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
   return {
-    pseudonyms: replies.flatMap((pseudonyms) => pseudonyms ?? []),
+    pseudonyms: outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? outcome.value : [])),
     unreachable: names.filter((_, index) => outcomes[index]?.status === 'rejected'),
-    /** Whether any validator may run version 0.5 or earlier. */
-    hasOlderValidator: names.some((name) => !issuedTokens.of(world).upgradedPeers.has(name)),
   };
-};
-
-/**
- * Checks whether a validator may have restarted within the last token lifetime. A validator's token sequence numbers
- * start at the Unix time at which it created its index, so a high sequence number suggests a recent start.
- */
-export const mayHaveRestartedRecently = async (world: NodeActorWorld, name: string): Promise<boolean> => {
-  const afterSequence = Math.floor(world.clock.now()) - world.config.parameters.matTtlMs;
-  const { last: lastSequence } = await askVerb(
-    world.bus,
-    name,
-    'mat.list',
-    { after: afterSequence },
-    { timeoutMs: peerTimeoutMs(world) },
-  );
-  return lastSequence >= afterSequence;
 };
 
 export const otherValidators = ({ facts, identity }: NodeActorWorld): readonly string[] =>

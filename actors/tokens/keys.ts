@@ -34,7 +34,7 @@ export interface KeyLookup {
   readonly epoch?: number | undefined;
   /** The pseudonym in hex. */
   readonly devicePseudonym: string;
-  /** The device's MAC in hex. Validators up to version 0.5 require it and the epoch. */
+  /** The device's MAC in hex. */
   readonly deviceMac?: string | undefined;
 }
 
@@ -139,7 +139,7 @@ export type KeyReplyWorld = Pick<NodeActorWorld, 'config' | 'facts' | 'identity'
  * @throws KEYS_OUTDATED
  */
 const assertNotRevoked = (world: KeyReplyWorld, reply: KeyDescription): void => {
-  const { deviceKey, deviceMac, pseudonym, revocationVersion = 0 } = reply;
+  const { deviceKey, deviceMac, pseudonym, revocationVersion } = reply;
   const knownKey = findDeviceKey(world, deviceMac) ?? deviceKey;
   const isCurrent =
     revocationVersion >= (world.facts.get(membersFact)?.revocationVersion ?? 0) &&

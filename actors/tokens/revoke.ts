@@ -12,7 +12,6 @@
  * `gossip` receives the requests, because an operator who has stopped `mat` must still be able to revoke tokens.
  */
 
-import { askVerb } from '../../bus/askVerb.ts';
 import type { BusRequest } from '../../bus/bus.ts';
 import { type MatEvent, zeroTokenCounts } from '../../machines/mat.ts';
 import { type RevocationInput, type RevocationOutcome, revocationMachine } from '../../machines/revocation.ts';
@@ -26,15 +25,8 @@ import { audit } from '../../runtime/observability/audit.ts';
 import { clusterNow, currentEpoch, NotSynchronizedError } from '../facts.ts';
 import { keyring } from '../identity/keyring.ts';
 import type { NodeActorWorld } from '../world.ts';
-import {
-  deviceName,
-  isKnownValidToken,
-  mayHaveRestartedRecently,
-  otherValidators,
-  pollValidators,
-  validTokensOf,
-} from './issuedTokens.ts';
-import { peerTimeoutMs, resolveDeviceMac } from './keys.ts';
+import { deviceName, isKnownValidToken, pollValidators, validTokensOf } from './issuedTokens.ts';
+import { resolveDeviceMac } from './keys.ts';
 import { announceRevocations, publishRevokedTokens } from './revocationMessages.ts';
 import { revocations } from './revocations.ts';
 
@@ -54,7 +46,7 @@ interface RevocationRequest {
   readonly matIds: readonly string[];
   /** IDs of the revocation entries that each cover all tokens issued to one pseudonym so far. */
   readonly cutoffIds: readonly string[];
-  readonly coverage: Pick<RevocationInput, 'scope' | 'unreachable' | 'hasOlderValidator'>;
+  readonly coverage: Pick<RevocationInput, 'scope' | 'unreachable'>;
 }
 
 const countUnrevoked = (world: NodeActorWorld, ids: readonly string[]): number =>
@@ -72,11 +64,7 @@ const runRevocation = (world: NodeActorWorld, revocation: RevocationRequest): Pr
     storeAndBroadcast(world, revocation);
     return null;
   });
-  const findRestarted = fromPromise<readonly string[], undefined>(() => findRestartedValidators(world));
-  const actors = {
-    storeRevocation: brandPlaceholder('task', storeRevocation),
-    findRestartedValidators: brandPlaceholder('task', findRestarted),
-  };
+  const actors = { storeRevocation: brandPlaceholder('task', storeRevocation) };
   const run = createActor(revocationMachine.provide({ actors }), { input });
   return new Promise((resolve, reject) => {
     run.subscribe({ complete: () => resolve(run.getSnapshot().context.outcome), error: reject });
@@ -97,8 +85,8 @@ const submitRevocation = async (world: NodeActorWorld, revocation: RevocationReq
     const message = `the limit of ${revocationsMax} revocations has been reached; retry after older revocations expire, which they do only once the ledger has recorded them`;
     throw new IsochronError('REVOCATIONS_FULL', 507, message, { details: { limit: revocationsMax } });
   }
-  const { reason, validators } = outcome;
-  const message = `the known tokens of ${subject} are revoked, but others may still be valid, because ${validators.join(', ')} ${reason}; repeat the command later, or wait ${world.config.parameters.matTtlMs / 1_000} s for them to expire`;
+  const { validators } = outcome;
+  const message = `the known tokens of ${subject} are revoked, but others may still be valid, because ${validators.join(', ')} did not reply; repeat the command later, or wait ${world.config.parameters.matTtlMs / 1_000} s for them to expire`;
   throw new IsochronError('REVOCATION_INCOMPLETE', 409, message, { details: { validators, matIds } });
 };
 
@@ -117,8 +105,7 @@ export const revokeTokens = async (
 };
 
 const revokeById = async (world: NodeActorWorld, matId: string): Promise<VerbReply<'mat.revoke'>> => {
-  // All Isochron versions support revocation by token ID, so the other validators need not be polled first.
-  const coverage = { scope: 'token', unreachable: [], hasOlderValidator: false } as const;
+  const coverage = { scope: 'token', unreachable: [] } as const;
   const isNew = await submitRevocation(world, { subject: matId, matIds: [matId], cutoffIds: [], coverage });
   if (!isNew) return { revoked: false, already: true };
   return (await isValidToken(world, matId)) ? { revoked: true } : { revoked: false, already: false };
@@ -137,36 +124,12 @@ const findOwnerTokens = async (
   if (devicePseudonym !== undefined) pseudonyms.add(devicePseudonym);
   for (const token of validTokensOf(world, { devices: name === undefined ? [] : [name] }))
     pseudonyms.add(token.devicePseudonym);
-  const { unreachable, hasOlderValidator } = poll;
   return {
     subject: device ?? devicePseudonym ?? '',
     matIds: validTokensOf(world, { pseudonyms: [...pseudonyms] }).map(({ matId }) => matId),
     cutoffIds: [...pseudonyms].map((pseudonym) => cutoffId(fromHex(pseudonym), cutoffMs)),
-    coverage: { scope: device === undefined ? 'pseudonym' : 'device', unreachable, hasOlderValidator },
+    coverage: { scope: device === undefined ? 'pseudonym' : 'device', unreachable: poll.unreachable },
   };
-};
-
-/**
- * Returns the validators that restarted recently, and may therefore have forgotten the IDs of valid tokens. Validators
- * on version 0.5 or earlier need those IDs, because they cannot reject tokens by pseudonym.
- */
-const findRestartedValidators = async (world: NodeActorWorld): Promise<readonly string[]> => {
-  const { bus, clock, config, identity } = world;
-  const { matTtlMs } = config.parameters;
-  const hasRestartedRecently = async (name: string): Promise<boolean> => {
-    if (name === identity.name) return clock.elapsed() - config.startedAtMs <= matTtlMs;
-    return askVerb(bus, name, 'health.get', {}, { timeoutMs: peerTimeoutMs(world) }).then(
-      ({ uptimeMs }) => uptimeMs <= matTtlMs,
-      // Versions before 0.5 do not report their uptime to other validators, so infer it from their token index.
-      () => mayHaveRestartedRecently(world, name),
-    );
-  };
-  const names = [identity.name, ...otherValidators(world)];
-  const outcomes = await Promise.allSettled(names.map(hasRestartedRecently));
-  return names.filter((_, index) => {
-    const outcome = outcomes[index];
-    return outcome?.status !== 'fulfilled' || outcome.value;
-  });
 };
 
 /** @throws NotSynchronizedError, StoreError */

@@ -161,8 +161,6 @@ const revoke: Handler<'mat'> = async (context, args) => {
     matIds,
     cutoffs: cutoffCount,
   } = await askVerb(bus, validator, 'mat.revoke', request, signingRequestOptions);
-  // Validators on 0.1 and 0.2 omit `already`, and use `revoked: false` to mean that the token was already
-  // revoked.
   const noChangeReason = wasAlreadyRevoked === false ? unknownTokenText : 'was already revoked';
   const state = revoked ? 'is revoked' : noChangeReason;
   const tokenIds = target.matId === undefined ? (matIds ?? []) : [target.matId];

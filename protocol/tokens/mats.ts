@@ -159,7 +159,7 @@ const computeCutoffPrefix = (pseudonym: Uint8Array): string =>
 
 /**
  * Returns the ID, in hex, of a *cutoff*: an entry that revokes all tokens issued to a pseudonym before a cluster time.
- * It has the size of a token ID, so validators up to version 0.5 store and spread it, although they do not enforce it.
+ * It has the size of a token ID, so it is stored and spread like one.
  */
 export const cutoffId = (pseudonym: Uint8Array, beforeMs: number): string =>
   computeCutoffPrefix(pseudonym) + Math.floor(beforeMs).toString(16).padStart(cutoffTimeDigits, '0');

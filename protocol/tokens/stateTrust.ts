@@ -50,7 +50,7 @@ export const verifyStateReply = (
   members: Members | null | undefined,
   reply: VerifierStateReply,
 ): VerifierStateReply => {
-  const { groupKeys, revocationVersion = 0, signature } = reply;
+  const { groupKeys, revocationVersion, signature } = reply;
   const validator = members?.byName(reply.validator);
   if (!members || validator?.role !== 'validator') throw untrustedReplyError(reply, 'it is not a validator');
   if (groupKeys.length > 0 && groupKeys[0] !== toHex(members.groupKey ?? new Uint8Array()))

@@ -149,12 +149,7 @@ export const tokenMethods = {
       tokens: z.array(issuedTokenSchema.extend({ revoked: z.boolean() })).max(tokensPerReplyMax),
       last: z.int().min(0),
       more: z.boolean().describe('Whether more tokens follow `last`.'),
-      pseudonyms: z
-        .array(hex(12))
-        .optional()
-        .describe(
-          'The known pseudonyms of the device in `pseudonymsOf`. Absent in replies from version 0.5 or earlier.',
-        ),
+      pseudonyms: z.array(hex(12)).describe('The known pseudonyms of the device in `pseudonymsOf`.'),
       unreachable: z
         .array(nodeName)
         .optional()
@@ -177,16 +172,12 @@ export const tokenMethods = {
       already: z
         .boolean()
         .optional()
-        .describe(
-          'When `revoked` is false, indicates whether the token had already been revoked. Absent in replies from older versions.',
-        ),
+        .describe('For a `matId` with `revoked: false`, whether the token had already been revoked.'),
       matIds: z.array(hex(16)).optional().describe('IDs of the tokens issued to the device or pseudonym.'),
       cutoffs: z
         .int()
         .optional()
-        .describe(
-          'Number of pseudonyms whose earlier tokens are all revoked, even those missing from `matIds`. Absent up to version 0.5.',
-        ),
+        .describe('Number of pseudonyms whose earlier tokens are all revoked, even those missing from `matIds`.'),
     }),
     askedBy: ['validator', ...operatorRoles],
     answeredBy: ['validator'],
@@ -205,7 +196,7 @@ export const tokenMethods = {
       batches: z
         .literal(true)
         .optional()
-        .describe('Whether `signer.sign` accepts `more` on this validator. Absent up to version 0.6.'),
+        .describe('Tells a validator of version 0.10 that `signer.sign` accepts `more`.'),
     }),
     ...validatorMethodOptions,
   },

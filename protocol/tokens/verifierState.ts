@@ -66,22 +66,16 @@ export const verifierStateMethod = {
     revocationsHash: hex(32),
     revocations: z.array(z.object({ matId: hex(16), epoch: epochSchema })).max(revocationsPerReplyMax),
     more: z.boolean().describe('Whether more revocations follow.'),
-    cursor: cursorSchema
-      .optional()
-      .describe('The state of the revocations that this reply completes. Absent up to version 0.6.'),
+    cursor: cursorSchema.describe('The state of the revocations that this reply completes.'),
     unconfirmedMs: z
       .number()
       .min(0)
       .nullable()
-      .optional()
       .describe(
-        "The time since this validator's revocations matched those of a majority, or null if they have not since it started. Absent up to version 0.6.",
+        "The time since this validator's revocations matched those of a majority, or null if they have not since it started.",
       ),
-    membership: hex(32).optional().describe("The hash of this validator's membership. Absent up to version 0.6."),
-    revocationVersion: z
-      .int()
-      .optional()
-      .describe('Grows with every revocation in that membership. Absent up to version 0.6.'),
+    membership: hex(32).optional().describe("The hash of this validator's membership."),
+    revocationVersion: z.int().describe('Grows with every revocation in that membership.'),
     signature: hex(64).optional().describe("The validator's signature (docs/wire.md), if the request has a `nonce`."),
   }),
   ...publicQueryOptions,
@@ -193,7 +187,7 @@ export class VerifierStateReplica {
     const { cursor, request, revocationsHash, validator } = reply;
     const hasOmittedEntries = request.revocationsHash === revocationsHash;
     const holdsList = (): boolean => toHex(revocations.hash(epochAt(reply.nowMs, reply))) === revocationsHash;
-    if (cursor === undefined || (hasOmittedEntries && !holdsList())) return;
+    if (hasOmittedEntries && !holdsList()) return;
     this.#cursors.delete(validator);
     this.#cursors.set(validator, cursor);
     for (const name of [...this.#cursors.keys()].slice(0, -cursorsMax)) this.#cursors.delete(name);
@@ -270,8 +264,7 @@ export class VerifierStateReplica {
   }
 
   #confirmedAgeMs(timedReply: TimedReply): number {
-    const { unconfirmedMs = 0 } = timedReply.reply;
-    return this.#replyAgeMs(timedReply) + (unconfirmedMs ?? Number.POSITIVE_INFINITY);
+    return this.#replyAgeMs(timedReply) + (timedReply.reply.unconfirmedMs ?? Number.POSITIVE_INFINITY);
   }
 
   #replyAgeMs({ sentAtMs, sentAtWallMs }: TimedReply): number {

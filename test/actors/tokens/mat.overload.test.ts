@@ -1,12 +1,6 @@
 /** Tests bursts of token requests. A slow network stands in for the signing time, which takes no virtual time. */
 // @module-tag slow
-
 import { expect, test } from 'vitest';
-import { prepareCommitments } from '../../../actors/tokens/coSigning.ts';
-import { mat } from '../../../actors/tokens/mat.ts';
-import type { NodeActorWorld } from '../../../actors/world.ts';
-import type { BusRequest } from '../../../bus/bus.ts';
-import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import type { SimulationOptions } from '../../../simulation/index.ts';
 import { claimOf, installKeys, keysOf, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
@@ -42,25 +36,6 @@ test('a large burst takes less than one signing request per eight tokens', async
   const { count, messages } = await burst('validator-1', 144, 5_000);
   expect(count('signed')).toBe(144);
   expect(messages).toBeLessThan(144 / 8);
-});
-
-test('co-signers that know no batches get one request per token, and at most eight at a time', async () => {
-  const requested: number[] = [];
-  const withoutBatches = anyDefinition({
-    ...mat,
-    answers: (world) => ({
-      ...mat.answers!(world),
-      'signer.prepare': async (_: unknown, { payload }: BusRequest) => {
-        const { count } = payload as { count: number };
-        requested.push(count);
-        return { ...(await prepareCommitments(world as NodeActorWorld, count)), batches: undefined };
-      },
-    }),
-  } satisfies typeof mat);
-  const replace: SimulationOptions['replace'] = (definition) =>
-    definition.name === 'mat' ? withoutBatches : definition;
-  const { count, rounds } = await burst('validator-1', 40, 5_000, { replace });
-  expect([count('signed'), rounds, Math.max(...requested)]).toEqual([40, 40, 8]);
 });
 
 test('a validator refuses requests that it cannot sign in time, and drops those that have timed out', async () => {

@@ -8,7 +8,6 @@ import { fromBase64, toHex } from '../../../protocol/bytes.ts';
 import { cutoffId, Revocations } from '../../../protocol/tokens/mats.ts';
 import type { TokenReply } from '../../../protocol/tokens/verbs.ts';
 import { localApiOf } from '../../../simulation/invariants/keys.ts';
-import { treeOf } from '../../support/cluster/clusterViews.ts';
 import { requestRevocation } from '../../support/cluster/revocation.ts';
 import { filled, macOf, startMs, TestNode } from '../../support/cluster/testNode.ts';
 import { ask, settled, startSimulatedCluster, verdict } from '../../support/cluster/tokens.ts';
@@ -53,46 +52,10 @@ test('a revocation and a listing name the validator that did not reply', async (
   });
 });
 
-test.each([
-  [5_000, { code: 'REVOCATION_INCOMPLETE' }],
-  [5_001, { matIds: [] }],
-])('beside older validators that started %i ms ago, the result is %o', async (uptimeMs, expected) => {
+test('revoking a pseudonym is complete while a validator is down', async () => {
   const node = new TestNode();
-  await node.clock.advance(5_001);
-  for (const bus of peers.map((name) => node.connect(name))) {
-    bus.answer('mat.list', () => emptyList);
-    bus.answer('health.get', () => ({ ...treeOf(bus.node), uptimeMs }));
-  }
-  expect(await revoke(node).catch((error: unknown) => error)).toMatchObject(expected);
-});
-
-test.each([
-  [4_000, { code: 'REVOCATION_INCOMPLETE' }],
-  [6_000, { matIds: [] }],
-])('beside validators without health.get that started %i ms ago, the result is %o', async (uptimeMs, expected) => {
-  const node = new TestNode();
-  await node.clock.advance(6_000);
-  const firstNumber = node.clock.now() - uptimeMs;
-  for (const name of peers)
-    node.connect(name).answer('mat.list', ({ payload }) => {
-      const { after } = payload as { after: number };
-      return { ...emptyList, last: after > firstNumber ? 0 : after };
-    });
-  expect(await revoke(node).catch((error: unknown) => error)).toMatchObject(expected);
-});
-
-test.each([
-  ['an older', emptyList, { code: 'REVOCATION_INCOMPLETE' }],
-  ['an upgraded', { ...emptyList, pseudonyms: [] }, { matIds: [] }],
-])('revoking a pseudonym while %s validator is down', async (_, list, expected) => {
-  const node = new TestNode();
-  const { request } = node.load(gossip);
   node.connect('validator-1').answer('mat.list', () => ({ ...emptyList, pseudonyms: [] }));
-  const stopAnswering = node.connect('validator-3').answer('mat.list', () => list);
-  await request('operator', 'mat.list', { fresh: true });
-  stopAnswering();
-  const reply = requestRevocation(node, { devicePseudonym: '01'.repeat(12) });
-  expect(await reply.catch((error: unknown) => error)).toMatchObject(expected);
+  expect(await requestRevocation(node, { devicePseudonym: '01'.repeat(12) })).toMatchObject({ cutoffs: 1 });
 });
 
 test('the latest cutoff of a pseudonym applies until it expires', () => {

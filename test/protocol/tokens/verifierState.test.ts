@@ -209,7 +209,6 @@ describe('fetching', () => {
   test.each<[string, Page, number]>([
     ['lists new entries', { ...signed, ...listOf(2) }, 2],
     ['omits a list that this copy holds', { ...signed, ...listOf(1), revocations: [] }, 2],
-    ['has no cursor', { ...signed, ...listOf(2), cursor: undefined }, 1],
     [
       'has an entry that cannot be merged yet',
       { ...signed, ...listOf(2), revocations: [...listOf(2).revocations, { matId: idOf(3), epoch: 99 }] },
