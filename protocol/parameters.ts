@@ -131,9 +131,7 @@ export const parametersSchema = z.strictObject({
   onlyMeasuredKeys: z
     .boolean()
     .optional()
-    .describe(
-      'Refuse keys that do not depend on a channel measurement, and tokens for such keys. Set it only after every node has been upgraded from version 0.5 or earlier.',
-    ),
+    .describe('Refuse keys that do not depend on a channel measurement, and tokens for such keys.'),
   pilotPlan: pilotPlanSchema,
   ledger: ledgerParametersSchema,
   onlySealedSecrets: z

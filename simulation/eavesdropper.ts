@@ -22,7 +22,6 @@ export interface Derivation {
   /** The MAC address and the pseudonym are in hex. */
   readonly deviceMac: string;
   readonly pseudonym: string;
-  readonly validatorMac: string;
   /** The virtual time of the first derivation. */
   readonly atMs: number;
   /** Set if a caller gave up forward secrecy, by choosing an enrolled device's nonce. */
@@ -49,8 +48,6 @@ export interface EavesdropperListener {
   sawInClear?(leak: Leak, node: string): void;
   /** Called if the recorded messages and the long-term keys reveal a set of keys. */
   recovered?(leak: Leak): void;
-  /** Called for each reply or batch with keys that are not sealed for a reply key. */
-  sawOldForm?(sender: string, receiver: string): void;
 }
 
 const keyRequestPattern = /\.keys\.(?:get|derive|confirm|replicate)$/;
@@ -85,8 +82,6 @@ export class Eavesdropper {
   readonly #writtenEntries = new Map<Uint8Array, { readonly node: string; readonly name: string }>();
   /** The keys that were written in the clear, and the node that wrote them. */
   readonly #writtenInClear = new Map<Derivation, string>();
-  /** The keys that were derived last. */
-  latestKeys: Derivation | undefined;
 
   /** Returns the cluster's attacker, which the invariants of a run share. */
   static of(cluster: SimulatedCluster): Eavesdropper {
@@ -134,11 +129,9 @@ export class Eavesdropper {
     if (this.#byPseudonym.has(pseudonym)) return;
     const nonce = toHex(context.nonce);
     const deviceMac = toHex(context.deviceMac);
-    const validatorMac = toHex(context.validatorMac);
     const earlierKeys = this.#byNonce.get(nonce);
     const isExempt = this.#sentNonces.get(nonce) === true || earlierKeys?.isExempt === true;
-    const keys = { epoch, deviceMac, pseudonym, validatorMac, atMs: this.#cluster.clock.elapsed(), isExempt };
-    this.latestKeys = keys;
+    const keys = { epoch, deviceMac, pseudonym, atMs: this.#cluster.clock.elapsed(), isExempt };
     setBounded(this.#byPseudonym, pseudonym, keys);
     // A validator derives again from a nonce to compare measurements. The nonce still belongs to the first keys.
     if (earlierKeys === undefined) setBounded(this.#byNonce, nonce, keys);
@@ -186,9 +179,8 @@ export class Eavesdropper {
     this.#tryToOpen(from, to, { descriptions: [reply as KeyDescription], replyKey, sealed });
   }
 
-  /** Tries the receiver's long-term key. A message without a reply key has the old form. */
+  /** Tries the receiver's long-term key. It cannot open a message that was sealed for another reply key. */
   #tryToOpen(from: string, to: string, { descriptions, replyKey, sealed }: SealedMessage): void {
-    if (replyKey === undefined) for (const listener of this.#listeners) listener.sawOldForm?.(from, to);
     const { nodes } = this.#cluster;
     if (!nodes.includes(from) || !nodes.includes(to)) return;
     const { kex } = this.#cluster.member(to);

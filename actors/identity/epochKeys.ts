@@ -68,7 +68,7 @@ const offsets = {
   digest: 135,
 };
 const recordBytes = 167;
-/** Maximum number of superseded key sets per device. Devices on version 0.5 or earlier add two at every restart. */
+/** Maximum number of superseded key sets per device. */
 const supersededKeysMax = 8;
 /** Initial capacity of a shard in records. It is small because most clusters have few devices. */
 const initialCapacity = 8;

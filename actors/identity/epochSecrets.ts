@@ -4,7 +4,7 @@
  * (cryptographic erasure).
  *
  * Stored format: a record is the epoch as a u32, the 32-byte secret, and the first 8 bytes of the SHA-256 of both. A
- * free record is all zeros. Versions up to 0.7 ignore the records.
+ * free record is all zeros.
  */
 import { concatBytes, u32Bytes } from '../../protocol/bytes.ts';
 import { equalBytes, sha256 } from '../../protocol/crypto.ts';

@@ -9,7 +9,6 @@ import { KeyAgreementError } from '../../protocol/cryptoTypes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { EnrolRequest } from '../../protocol/identity/verbs.ts';
 import type { Member } from '../../protocol/membership/types.ts';
-import type { VerbReply } from '../../protocol/verbs.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import { clusterNow, membersFact } from '../facts.ts';
 import type { NodeActorWorld, NodeIdentity } from '../world.ts';
@@ -95,19 +94,3 @@ export const toEnrolledDevice = (
     throw new IsochronError(cause.code, cause.status, message, { cause, details: { deviceMac } });
   }
 };
-
-/** Replies to `keys.fleet`. Keys are derived on request, so the epoch duration does not limit the fleet. */
-export const describeFleet = (world: DeviceWorld & Pick<NodeActorWorld, 'config'>): VerbReply<'keys.fleet'> => ({
-  devices: countDevices(world),
-  devicesMax: Number.MAX_SAFE_INTEGER,
-  epochDurationMs: world.config.parameters.epochDurationMs,
-  epochDurationMsMin: 0,
-});
-
-const formatSeconds = (ms: number): string => `${Math.ceil(ms / 1_000)} s`;
-
-/** Describes the problem if epochs are too short for the fleet, which only a validator up to version 0.6 reports. */
-export const describeCapacityProblem = (fleet: VerbReply<'keys.fleet'>): string | undefined =>
-  fleet.devices <= fleet.devicesMax
-    ? undefined
-    : `${formatSeconds(fleet.epochDurationMs)} epochs allow key derivation for only ${fleet.devicesMax} devices; ${fleet.devices} devices need epochs of ${formatSeconds(fleet.epochDurationMsMin)} (init --epoch-duration), or upgraded validators`;

@@ -1,12 +1,7 @@
 /** Both ends of a key request on a node (`protocol/identity/keyTransport.ts`). */
 import { toHex } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import {
-  OldFormRefusedError,
-  type OpenedKeyReply,
-  requestKeys,
-  sealSecrets,
-} from '../../protocol/identity/keyTransport.ts';
+import { type OpenedKeyReply, requestKeys, sealSecrets } from '../../protocol/identity/keyTransport.ts';
 import type { SealRecipient } from '../../protocol/identity/seal.ts';
 import type { GetRequest, KeyDescription, KeyMaterialReply } from '../../protocol/identity/verbs.ts';
 import type { Member } from '../../protocol/membership/types.ts';
@@ -58,18 +53,6 @@ export interface KeyRecipient {
   readonly replyKey: string | undefined;
   readonly member: Member;
 }
-
-/**
- * Returns the recipient of a key request, before any keys are derived for it.
- * @throws OldFormRefusedError
- */
-export const admitRecipient = (
-  member: Member,
-  { announce, replyKey }: Pick<GetRequest, 'announce' | 'replyKey'>,
-): KeyRecipient => {
-  if (replyKey === undefined && !announce) throw new OldFormRefusedError(member.name);
-  return { member, replyKey: announce ? undefined : replyKey };
-};
 
 /** Returns the fields of a reply that carry the keys. */
 export const sealForRecipient = (

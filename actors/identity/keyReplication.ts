@@ -8,7 +8,7 @@ import { askVerb } from '../../bus/askVerb.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { createKeyAgreement } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import { OldFormRefusedError, openSecrets, sealSecrets } from '../../protocol/identity/keyTransport.ts';
+import { openSecrets, sealSecrets } from '../../protocol/identity/keyTransport.ts';
 import type { SealRecipient } from '../../protocol/identity/seal.ts';
 import { type KeyDescription, keysPerBatchMax } from '../../protocol/identity/verbs.ts';
 import type { Member } from '../../protocol/membership/types.ts';
@@ -51,7 +51,7 @@ export const describeKeys = (world: NodeActorWorld, keys: KeyMaterial): KeyDescr
     pseudonym: toHex(keys.pseudonym),
     digest: toHex(keys.digest),
     channel: keys.channel,
-    revocationVersion: members?.revocationVersion,
+    revocationVersion: members?.revocationVersion ?? 0,
     deviceKey: findDeviceKey(world, deviceMac),
   };
 };
@@ -124,7 +124,7 @@ const currentBatchKey = (world: NodeActorWorld): SealRecipient => {
 
 /**
  * Caches a batch from another validator, except for the keys that a revocation contradicts.
- * @throws DecryptionError, OldFormRefusedError
+ * @throws DecryptionError
  */
 export const receiveKeyBatch = (
   world: NodeActorWorld,
@@ -133,7 +133,6 @@ export const receiveKeyBatch = (
 ): VerbReply<'keys.replicate'> => {
   const batchKey = currentBatchKey(world);
   const wantedKey = toHex(batchKey.publicKey);
-  if (sealed !== undefined && replyKey === undefined) throw new OldFormRefusedError(sender.name);
   if (sealed === undefined || replyKey !== wantedKey) return { accepted: 0, replyKey: wantedKey };
   const secrets = openSecrets(batchKey, sealed, { linkSecret: linkSecret(world, sender), descriptions });
   let accepted = 0;

@@ -24,8 +24,8 @@ import { confirmAgreedBits, handleAgree } from '../radio/links.ts';
 import { checkNonceReplay } from '../signedMessages.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { findEnrolled, isRemoved } from './enrolled.ts';
-import { describeFleet, toEnrolledDevice } from './fleet.ts';
-import { admitRecipient, type KeyRecipient, sealForRecipient } from './keyExchange.ts';
+import { toEnrolledDevice } from './fleet.ts';
+import { type KeyRecipient, sealForRecipient } from './keyExchange.ts';
 import { describeKeys, receiveKeyBatch, replicateKeys } from './keyReplication.ts';
 import { type KeyMaterial, keyring } from './keyring.ts';
 import { assertAgreementAllowed, assertChannelAllowed, awaitAgreement, needsNewKeys } from './keyUse.ts';
@@ -187,7 +187,7 @@ const serveCurrentKeys = async (
     assertChannelAllowed(world, keys);
     return { ...buildKeyReply(world, keys, recipient), ...measurementField(payload, { ...keys, measurement }) };
   }
-  await awaitAgreement(world, request, recipient.member);
+  await awaitAgreement(world, payload);
   // The host may have been suspended for several epochs while it was waiting.
   assertEpochTolerated(world, payload.epoch);
   if (verb === 'keys.derive') deriveIfNeeded(world, request, bits);
@@ -266,18 +266,16 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
     return receiveKeyBatch(world, sender, payload);
   },
 
-  'keys.fleet': () => describeFleet(world),
-
   'keys.get': ({ context }, request) => {
-    const recipient = admitRecipient(authorize(world, context.epoch, request), request.payload);
-    const { announce: _, pseudonym, ...selector } = request.payload;
+    const { announce, pseudonym, replyKey, ...selector } = request.payload;
+    const recipient = { member: authorize(world, context.epoch, request), replyKey: announce ? undefined : replyKey };
     if (pseudonym !== undefined) return serveKeysByPseudonym(world, pseudonym, selector, recipient);
     // Without a pseudonym, the schema requires the device and the epoch.
     return serveCurrentKeys(world, 'keys.get', { ...request, payload: selector as KeyRequest }, recipient);
   },
 
   'keys.derive': ({ context }, request) => {
-    const recipient = admitRecipient(authorize(world, context.epoch, request), request.payload);
+    const recipient = { member: authorize(world, context.epoch, request), replyKey: request.payload.replyKey };
     return serveCurrentKeys(world, 'keys.derive', request, recipient);
   },
 
@@ -291,7 +289,7 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
 
   /** The second request of a key agreement, which derives new keys from the agreed bits. */
   'keys.confirm': ({ context }, request) => {
-    const recipient = admitRecipient(authorizeDevice(world, context.epoch, request), request.payload);
+    const recipient = { member: authorizeDevice(world, context.epoch, request), replyKey: request.payload.replyKey };
     const { epoch, deviceMac } = request.payload;
     assertAgreementAllowed(world, request.payload);
     const { bits, entropy } = confirmAgreedBits(world, request.payload);
@@ -301,7 +299,7 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
       nonce: callerNonce(world, request.payload),
       features: { ...bits, channel: 'sampler' },
     });
-    // Devices on version 0.5 or earlier omit `prefetch` and give keys to applications at once, so mark the keys in use.
+    // A device that omits `prefetch` uses the keys at once.
     if (!request.payload.prefetch) keyring.of(world).keysForEpoch(epoch).markInUse(deviceMac);
     world.metrics.count('keys_agreed_total');
     const reply = buildKeyReply(world, requireOwnKeys(world, { epoch, deviceMac }), recipient);

@@ -4,7 +4,7 @@
  *
  * Stored format: the entry `epochKeys.<epoch>.<index>` holds a shard of records (`epochKeys.ts`), and
  * `epochKeys.<epoch>.seed` the epoch's seed (`seededKeys.ts`). Each is a random 12-byte nonce, followed by the
- * AES-256-GCM ciphertext, whose associated data is the entry's name. Versions up to 0.7 ignore these entries.
+ * AES-256-GCM ciphertext, whose associated data is the entry's name.
  */
 import { concatBytes, utf8 } from '../../protocol/bytes.ts';
 import { aesGcmOpen, aesGcmSeal } from '../../protocol/crypto.ts';

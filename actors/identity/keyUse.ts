@@ -9,10 +9,8 @@
  * have agreed on (`features`) replace even `test` keys that are in use, because both ends send them. A request with
  * `prefetch` comes from the device's node rather than an application, and does not put the keys in use.
  */
-import type { BusRequest } from '../../bus/bus.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { type DeriveRequest, hasMeasurement, type KeyRequest } from '../../protocol/identity/verbs.ts';
-import type { Member } from '../../protocol/membership/types.ts';
 import { pollUntil } from '../../timing/waiting.ts';
 import { clockFact, clusterNow, keyValidityPeriod } from '../facts.ts';
 import { links } from '../radio/links.ts';
@@ -54,8 +52,8 @@ export const needsNewKeys = (world: NodeActorWorld, request: DeriveRequest): boo
 };
 
 /**
- * Rejects a key agreement that would replace keys that an application is using. Devices on version 0.5 or earlier are
- * exempt. They omit the `prefetch` flag, so their keys always count as in use and could never be replaced.
+ * Rejects a key agreement that would replace keys that an application is using. A device that omits `prefetch` is
+ * exempt, because its keys always count as in use and could never be replaced.
  * @throws KEYS_IN_USE
  */
 export const assertAgreementAllowed = (world: NodeActorWorld, request: DeriveRequest): void => {
@@ -89,16 +87,9 @@ const isAgreementExpected = (world: NodeActorWorld, request: KeyRequest): boolea
  * Delays an application's key request until the key agreement at the start of the epoch has finished. Otherwise, an
  * early request would always get the placeholder (`test`) keys, which include no radio measurement.
  */
-export const awaitAgreement = async (
-  world: NodeActorWorld,
-  { any: isAnycast, payload }: BusRequest<DeriveRequest>,
-  sender: Member,
-): Promise<void> => {
-  // A device on version 0.5 or earlier fetches its keys first, and only then starts the key agreement. Its request,
-  // which is sent directly and has a nonce, must therefore not wait for the agreement.
-  const isLegacyDevice = sender.role === 'device' && isAnycast === undefined && payload.nonce !== undefined;
-  if (payload.prefetch || isLegacyDevice || hasMeasurement(payload)) return;
-  await pollUntil(world.clock, () => !isAgreementExpected(world, payload), {
+export const awaitAgreement = async (world: NodeActorWorld, request: DeriveRequest): Promise<void> => {
+  if (request.prefetch || hasMeasurement(request)) return;
+  await pollUntil(world.clock, () => !isAgreementExpected(world, request), {
     intervalMs: agreementPollMs,
     timeoutMs: agreementWaitMs,
   });

@@ -55,7 +55,7 @@ const lockOut = (world: LockOutWorld, devices: readonly FormerDevice[]): void =>
   const entries = [
     ...keys.map(({ epoch, pseudonym }) => ({ id: banId(pseudonym), epoch })),
     ...tokens.map(({ devicePseudonym, epoch }) => ({ id: banId(fromHex(devicePseudonym)), epoch })),
-    // Applications (`nodeFacts.revocations`) and validators up to version 0.5 recognise only token IDs.
+    // Applications (`nodeFacts.revocations`) recognise only token IDs.
     ...tokens.map(({ epoch, matId }) => ({ id: matId, epoch })),
   ];
   const newTokenIds = tokens.map(({ matId }) => matId).filter((id) => !revocations.of(world).inMemory.has(id));

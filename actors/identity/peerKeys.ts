@@ -81,8 +81,8 @@ const askLeader = async (
       const reply = await askForKeys(world, request, (sent) => askVerb(bus, leader, verb, sent, options));
       return cacheKeys(world, reply);
     } catch (error) {
-      // Rethrow errors that are not retryable, except `DEVICE_UNKNOWN`. A leader on version 0.2 or earlier returns that
-      // code even if the device is enrolled with another validator.
+      // Rethrow errors that are not retryable, except `DEVICE_UNKNOWN`. The leader also returns that code if it
+      // cannot reach the validator with which the device has just been enrolled.
       if (error instanceof IsochronError && !isRetryable(error) && error.code !== 'DEVICE_UNKNOWN') throw error;
       const leaderMayBeBusy = error instanceof AskTimeoutError && facts.get(clockFact)?.synchronized === true;
       if (canUseCachedKeys || !leaderMayBeBusy) break;

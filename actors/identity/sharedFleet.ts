@@ -69,8 +69,8 @@ const comparisonIntervalMs = 30_000;
 /** Retry delay after a validator did not reply. It may be the only one that knows of a removal. */
 const unreachableRetryMs = 2_000;
 /**
- * Maximum delay between comparisons that make no progress. This happens if the server denies the request, or if a
- * device has two different keys and neither is newer.
+ * Maximum delay between comparisons that make no progress. This happens if a device has two different keys and neither
+ * is newer.
  */
 const stalledRetryMs = 600_000;
 const compareTimeoutMs = 5_000;
@@ -84,7 +84,7 @@ interface NextComparison {
   readonly stalls: number;
 }
 
-type ComparisonOutcome = 'compared' | 'stalled' | 'unreachable' | 'denied';
+type ComparisonOutcome = 'compared' | 'stalled' | 'unreachable';
 
 /**
  * Returns the delay until the next comparison. Until then, this validator may serve a device that the other has
@@ -92,8 +92,6 @@ type ComparisonOutcome = 'compared' | 'stalled' | 'unreachable' | 'denied';
  */
 const comparisonDelayMs = (outcome: ComparisonOutcome, stalls: number): number => {
   if (outcome === 'unreachable') return unreachableRetryMs;
-  // A NATS server with outdated permissions denies this request every time, so retry rarely to keep the log short.
-  if (outcome === 'denied') return stalledRetryMs;
   return Math.min(stalledRetryMs, comparisonIntervalMs * 2 ** Math.max(0, stalls - 1));
 };
 
@@ -135,7 +133,6 @@ const syncFleetWith = async (world: NodeActorWorld, name: string, signal: AbortS
   } catch (error) {
     if (signal.aborted) return 'unreachable';
     if (!(error instanceof IsochronError)) throw error;
-    if (error.code === 'BUS_DENIED') return 'denied';
     return error.status >= 500 ? 'unreachable' : 'compared';
   }
 };

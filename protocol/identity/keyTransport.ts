@@ -2,8 +2,6 @@
  * Sends device keys with forward secrecy (docs/wire.md). The keys and their nonce are sealed with HPKE for a reply key
  * that exists only in the receiver's memory, so a recording stays closed when either end is stolen later. The link
  * secret, which is the long-term secret of the two ends, supplies HPKE's pre-shared key and so authenticates both.
- *
- * In the *old form* of versions up to 0.7, keys were sealed for the receiver's long-term key. Both ends refuse it.
  */
 import { concatBytes, fromBase64, fromHex, lengthPrefixed, toBase64, toHex, u32Bytes, utf8 } from '../bytes.ts';
 import { createKeyAgreement, hmacSha256 } from '../crypto.ts';
@@ -66,14 +64,6 @@ export const openSecrets = (replyKey: SealRecipient, sealed: string, binding: Ke
   );
 };
 
-/** An exchange in the old form was refused. */
-export class OldFormRefusedError extends IsochronError {
-  constructor(peer: string) {
-    const message = `${peer} tried to exchange device keys without forward secrecy; upgrade it, or add replyKey to its requests`;
-    super('FORWARD_SECRECY_REQUIRED', 409, message, { details: { peer } });
-  }
-}
-
 /** The receiving end of a key request. */
 export interface KeyRequester {
   readonly random: RandomBytes;
@@ -93,8 +83,8 @@ const assertAnswers = (request: KeySelector, reply: KeyMaterialReply): void => {
 };
 
 /**
- * Sends a key request with a new reply key, and opens the reply. The request is never repeated without a reply key.
- * @throws DecryptionError, OldFormRefusedError, REPLY_INVALID, and the errors of `send` and of the requester
+ * Sends a key request with a new reply key, and opens the reply.
+ * @throws DecryptionError, REPLY_INVALID, and the errors of `send` and of the requester
  */
 export const requestKeys = async <Request extends KeySelector>(
   { linkSecretWith, random }: KeyRequester,
@@ -104,7 +94,7 @@ export const requestKeys = async <Request extends KeySelector>(
   const replyKey = createKeyAgreement(random(32));
   const reply = await send({ ...request, replyKey: toHex(replyKey.publicKey) });
   assertAnswers(request, reply);
-  if (reply.sealerKey === undefined) throw new OldFormRefusedError('a validator');
+  if (reply.sealerKey === undefined) throw new IsochronError('REPLY_INVALID', 502, 'the reply has no sealerKey');
   const binding = { linkSecret: await linkSecretWith(reply.sealerKey), descriptions: [reply] };
   const [secrets] = openSecrets(replyKey, reply.sealed, binding) as [KeySecrets];
   return { ...reply, secrets };

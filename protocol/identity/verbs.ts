@@ -25,11 +25,8 @@ import { subcarriersMax } from '../time/featureConfig.ts';
 /** Maximum size of the channel bits in a request, in bytes: 16 antenna pairs with 512 subcarriers each. */
 const featureBytesMax = 1_024;
 
-const replyKeySchema = hex(32)
-  .optional()
-  .describe(
-    'A new X25519 public key, for which the reply is sealed. Except in an announcement, a request without it fails with `FORWARD_SECRECY_REQUIRED` (docs/wire.md).',
-  );
+const replyKeyText = 'A new X25519 public key, for which the reply is sealed (docs/wire.md).';
+const replyKeySchema = hex(32).describe(replyKeyText);
 
 const keyRequestSchema = z.object({
   deviceMac: hex(6).describe("The device's MAC address: 6 bytes, lower-case hex."),
@@ -40,7 +37,6 @@ const keyRequestSchema = z.object({
     .describe(
       "Set by validators to query only the receiver's local keys. By default, the receiver may query other validators.",
     ),
-  replyKey: replyKeySchema,
 });
 export type KeyRequest = z.infer<typeof keyRequestSchema>;
 
@@ -66,8 +62,13 @@ const getRequestSchema = keyRequestSchema
       .literal(true)
       .optional()
       .describe('Set by nodes that only want the receiver to fetch the keys. The reply then contains none.'),
+    replyKey: replyKeySchema.optional().describe(`${replyKeyText} Required without \`announce\`.`),
   })
-  .superRefine(requireKeySelector);
+  .superRefine(requireKeySelector)
+  .refine(({ announce, replyKey }) => announce || replyKey !== undefined, {
+    path: ['replyKey'],
+    message: 'expected a new X25519 public key',
+  });
 export type GetRequest = z.infer<typeof getRequestSchema>;
 
 const prefetchSchema = z
@@ -110,8 +111,7 @@ export type DeriveRequest = z.infer<typeof deriveRequestSchema>;
 
 /**
  * Enrolling a device with this public key removes it. The key is the SHA-256 of `isochron/removed-device/v1`, so no
- * private key is known for it. Validators up to version 0.6 replicate it like any other key, and thereby also lock the
- * device out from the next epoch on.
+ * private key is known for it.
  */
 export const removedDeviceKey = '7868b53893766fa3d482bc40367fec46fc6ef0b37464774c8aa41733a624fbb1';
 
@@ -146,17 +146,14 @@ export const keyMaterialReplySchema = z.object({
     .enum(['used', 'ignored', 'unknown'])
     .optional()
     .describe(
-      "Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no measurement.",
+      "Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the validator that derived them is unreachable. Absent if the request had no measurement.",
     ),
   revocationVersion: z
     .int()
-    .optional()
     .describe(
-      'Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them. Absent up to version 0.6.',
+      'Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.',
     ),
-  deviceKey: hex(32)
-    .optional()
-    .describe("The device's public X25519 key, if the sender knows it. Absent up to version 0.6."),
+  deviceKey: hex(32).optional().describe("The device's public X25519 key, if the sender knows it."),
   sealerKey: hex(32).optional().describe('The `kex_key` of the validator that sealed the reply.'),
   sealed: base64.describe("K, Ks and the nonce, sealed for the request's `replyKey` (docs/wire.md)."),
 });
@@ -195,7 +192,7 @@ export const hasMeasurement = ({ features, featureVector }: Measurement): boolea
 
 /**
  * Returns a reply's `measurement` field, which tells whether the keys used the request's measurement. If the field is
- * missing, as in cached keys and replies from versions up to 0.5, it is inferred from `channel`.
+ * missing, as in cached keys, it is inferred from `channel`.
  */
 export const measurementField = (
   request: Measurement,
@@ -212,7 +209,7 @@ const homeValidatorMethodOptions = { askedBy: ['device'], answeredBy: ['validato
 export const identityMethods = {
   'keys.derive': {
     summary: "Returns a device's keys for an epoch, deriving them if they do not exist.",
-    request: deriveRequestSchema,
+    request: deriveRequestSchema.extend({ replyKey: replyKeySchema }),
     reply: keyReplyFormsSchema,
     ...memberMethodOptions,
     repeats: true,
@@ -249,10 +246,7 @@ export const identityMethods = {
     request: enrolRequestSchema,
     reply: z.object({
       enrolled: z.int(),
-      unknown: z
-        .array(hex(6))
-        .optional()
-        .describe('If the request removes devices, those that were not enrolled. Absent up to version 0.6.'),
+      unknown: z.array(hex(6)).optional().describe('If the request removes devices, those that were not enrolled.'),
     }),
     askedBy: operatorRoles,
     answeredBy: ['validator'],
@@ -282,24 +276,6 @@ export const identityMethods = {
       next: z.int().nullable().describe('The partition to continue from, or null on the last page.'),
     }),
     askedBy: ['validator'],
-    answeredBy: ['validator'],
-    any: false,
-    reads: true,
-  },
-  'keys.fleet': {
-    summary: 'Returns the number of devices that this validator derives keys for.',
-    request: z.object({}),
-    reply: z.object({
-      devices: z.int(),
-      devicesMax: z
-        .int()
-        .describe(
-          'The fleet size that the epoch duration allows. Since version 0.7 there is no limit, and this is 2^53 − 1.',
-        ),
-      epochDurationMs: z.number(),
-      epochDurationMsMin: z.number().describe('The epoch duration that the fleet needs. It is 0 since version 0.7.'),
-    }),
-    askedBy: operatorRoles,
     answeredBy: ['validator'],
     any: false,
     reads: true,

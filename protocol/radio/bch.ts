@@ -17,8 +17,6 @@
  * would overstate it, because masks are public and a static room yields the same bits every time.
  *
  * Subcarriers are numbered by device antenna and then by validator antenna, independently of the antenna counts.
- * Version 0.1 used another order, so a multi-antenna device paired with a 0.1 node keeps using keys from the link
- * secret alone. Single-antenna devices are compatible.
  *
  * Trade-off: a link far below 10 dB often fails to agree and keeps using keys from the link secret alone. The first
  * agreement waits for about seven windows, because an estimate from fewer is meaningless. Anyone who has the link

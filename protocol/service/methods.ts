@@ -42,12 +42,14 @@ const issueTokenRequestSchema = z
   })
   .describe('A reply that contains keys can be passed back unchanged.');
 
-const keysReplySchema = keyMaterialReplySchema.omit({ sealed: true, sealerKey: true, planDigest: true }).extend({
-  ...mapKeySecrets(({ bytes, description }) => hex(bytes).describe(description)),
-  channel: keyMaterialReplySchema.shape.channel.describe(
-    'Source of the channel bits. The `test` source is not secret.',
-  ),
-});
+const keysReplySchema = keyMaterialReplySchema
+  .omit({ sealed: true, sealerKey: true, planDigest: true, revocationVersion: true })
+  .extend({
+    ...mapKeySecrets(({ bytes, description }) => hex(bytes).describe(description)),
+    channel: keyMaterialReplySchema.shape.channel.describe(
+      'Source of the channel bits. The `test` source is not secret.',
+    ),
+  });
 export type ServiceKeys = z.infer<typeof keysReplySchema>;
 
 export const serviceMethods = {

@@ -4,13 +4,7 @@ import { devicesAreServed, timeIsNeverReused } from './field.ts';
 import type { Invariant } from './invariant.ts';
 import { keysAgree } from './keys.ts';
 import { everyoneIsBack, oneHeadASide, oneHeadATerm } from './leaders.ts';
-import {
-  laterKeysStaySecret,
-  noClearSecrets,
-  noSilentDowngrade,
-  pastKeysStaySecret,
-  secretsAreErased,
-} from './secrecy.ts';
+import { laterKeysStaySecret, noClearSecrets, pastKeysStaySecret, secretsAreErased } from './secrecy.ts';
 import { revocationEndsTheft } from './theft.ts';
 import {
   acceptedBeacons,
@@ -48,7 +42,6 @@ export const invariants: readonly Invariant[] = [
   pastKeysStaySecret,
   laterKeysStaySecret,
   noClearSecrets,
-  noSilentDowngrade,
   secretsAreErased,
   idleDevicesAreCheap,
 ];

@@ -1,12 +1,11 @@
 /**
- * The invariants of forward secrecy for device keys (docs/security.md). `eavesdropper.ts` is the attacker. The sixth
+ * The invariants of forward secrecy for device keys (docs/security.md). `eavesdropper.ts` is the attacker. The last
  * guarantee, that keys still agree after key files are restored, is `keysAgree` under a `keyRestore` fault.
  */
 import { clockFact } from '../../actors/facts.ts';
 import { readEpochSecrets } from '../../actors/identity/epochSecrets.ts';
 import { nodeActors } from '../../actors/nodeChildren.ts';
-import { toHex, utf8 } from '../../protocol/bytes.ts';
-import { ignoreIsochronError } from '../../protocol/errors.ts';
+import { utf8 } from '../../protocol/bytes.ts';
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';
 import { toLogField, withoutSecrets } from '../../runtime/observability/log/redact.ts';
 import { toBoundedPlainData } from '../../runtime/observability/plain.ts';
@@ -114,34 +113,6 @@ export const noClearSecrets: Invariant = {
         if (builtInActors.has(actor) && !keyActors.has(actor)) return;
         const { value } = toBoundedPlainData({ context, event }, inspectedBytesMax);
         search(JSON.stringify(value), `the inspection of ${actor}`, node);
-      },
-    };
-  },
-};
-
-/** Number of periodic checks between two requests in the old form. */
-const checksPerOldFormRequest = 24;
-
-/** All simulated nodes have the current version, so this invariant also plays a client of an earlier one. */
-export const noSilentDowngrade: Invariant = {
-  promise: 'keys are never sent without forward secrecy, even if the receiver asks for that',
-  watch: ({ cluster, traitors }, reportViolation) => {
-    const eavesdropper = Eavesdropper.of(cluster);
-    const nodeWithMac = (mac: string | undefined) =>
-      cluster.nodes.find((node) => toHex(cluster.member(node).mac) === mac);
-    let checkCount = 0;
-    eavesdropper.listen({
-      sawOldForm: (sender, receiver) => {
-        if (!traitors.has(sender)) reportViolation(`it sent keys to ${receiver} in the old form`, sender);
-      },
-    });
-    return {
-      look: () => {
-        const { deviceMac, pseudonym, validatorMac } = eavesdropper.latestKeys ?? {};
-        const device = nodeWithMac(deviceMac);
-        const validator = nodeWithMac(validatorMac);
-        if (++checkCount % checksPerOldFormRequest !== 0 || device === undefined || validator === undefined) return;
-        void cluster.ask(validator, 'keys.get', { pseudonym, own: true }, device).catch(ignoreIsochronError);
       },
     };
   },

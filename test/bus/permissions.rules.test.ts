@@ -74,7 +74,6 @@ const policy: [callers: readonly Role[], methods: Verb[]][] = [
       'actor.resend',
       'actor.discard',
       'keys.enrol',
-      'keys.fleet',
       'mat.grant',
       'delivery.keys',
       'delivery.deposit',

@@ -2,7 +2,6 @@
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { describe, expect, it, test } from 'vitest';
-import { describeCapacityProblem } from '../../actors/identity/fleet.ts';
 import { run as config } from '../../cli/commands/cluster/config.ts';
 import { run as init } from '../../cli/commands/cluster/init.ts';
 import { run as delivery } from '../../cli/commands/delivery.ts';
@@ -94,12 +93,6 @@ describe('a fleet file', () => {
   ])('with %s is rejected with the line number', (_what, text, line) =>
     expect(() => read(text)).toThrow(`fleet: line ${line}: expected a MAC`),
   );
-});
-
-test('a fleet that is too large for its epochs gets a warning with the required epoch length', () => {
-  const fleet = { devices: 100_000, devicesMax: 25_000, epochDurationMs: 5_000, epochDurationMsMin: 19_500 };
-  expect(describeCapacityProblem(fleet)).toMatch(/5 s epochs .* 25000 devices; 100000 devices need epochs of 20 s/);
-  expect(describeCapacityProblem({ ...fleet, devices: 25_000 })).toBeUndefined();
 });
 
 const prompt = async (typed: string | undefined, options: CommandOptions = {}) => {

@@ -100,8 +100,6 @@ test.each(versions)('all versions get equal keys from a leader on %s', { timeout
       expect([new Set(member).size, new Set(enrolled).size], combination).toEqual([1, 1]);
     }
   }
-  const { stdout } = await site.cli.run('status', '--dir', site.dir);
-  expect(stdout).not.toContain('without forward secrecy');
 });
 
 test.each(['0.6', '0.7'] as const)(

@@ -1,11 +1,9 @@
 /** `isochron enrol <file>` enrols a fleet of devices with every validator. */
 
-import { describeCapacityProblem } from '../../../actors/identity/fleet.ts';
-import { askVerb, type RequestSender } from '../../../bus/askVerb.ts';
+import { askVerb } from '../../../bus/askVerb.ts';
 import { callerName, connectOperator, type OperatorConnection, validatorNames } from '../../../cluster/connect.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { enrolDevicesMax } from '../../../protocol/identity/verbs.ts';
-import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodeOf, exitCodes } from '../../exitCodes.ts';
@@ -40,7 +38,6 @@ export const run = async (context: Context, args: Arguments<'enrol'>): Promise<E
         ? 'no devices were enrolled'
         : `${formatCount(enrolledCount, 'device')} enrolled with ${successfulValidators.join(', ')}`,
   );
-  await warnIfEpochTooShort(context, connection, successfulValidators);
   const unreachableValidators = validators.filter((_, i) => isTransientError(outcomes[i]?.error));
   if (unreachableValidators.length > 0)
     output.message(
@@ -90,29 +87,3 @@ const isTransientError = (error: IsochronError | undefined): boolean => {
 
 /** The timeout for one batch, which allows the validator to compute and store a secret for each device. */
 const batchRequestOptions = { timeoutMs: 10_000 };
-
-// ── Checking the epoch length ───────────────────────────────────────────────
-
-/**
- * Warns if an epoch is too short for the fleet. The devices stay enrolled, because the epoch length can be increased.
- */
-const warnIfEpochTooShort = async ({ output }: Context, { bus }: OperatorConnection, validators: readonly string[]) => {
-  for (const [i, fleet] of (await fetchFleetStats(bus, validators)).entries()) {
-    const problem = fleet && describeCapacityProblem(fleet);
-    if (problem !== undefined) output.warn(`${validators[i]}: ${problem}`);
-  }
-};
-
-const fleetStatsRequestOptions = { timeoutMs: 1_500 };
-
-/**
- * Returns each validator's fleet statistics. The entry is undefined for a validator that does not respond or runs
- * release 0.1.
- */
-const fetchFleetStats = (
-  bus: RequestSender,
-  validators: readonly string[],
-): Promise<readonly (VerbReply<'keys.fleet'> | undefined)[]> =>
-  Promise.all(
-    validators.map((name) => askVerb(bus, name, 'keys.fleet', {}, fleetStatsRequestOptions).catch(() => undefined)),
-  );

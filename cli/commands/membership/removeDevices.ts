@@ -16,8 +16,6 @@ interface RemovalOutcome {
   readonly validator: string;
   /** The devices that were not enrolled with this validator. */
   readonly unknown: ReadonlySet<string>;
-  /** Whether the validator runs version 0.6 or earlier. */
-  readonly isOutdated: boolean;
   readonly error?: IsochronError;
 }
 
@@ -27,7 +25,7 @@ const removeFromValidator = async (
   validator: string,
   macs: readonly string[],
 ): Promise<RemovalOutcome> => {
-  const outcome = { validator, unknown: new Set<string>(), isOutdated: false };
+  const outcome = { validator, unknown: new Set<string>() };
   try {
     for (let start = 0; start < macs.length; start += enrolDevicesMax) {
       const devices = macs
@@ -41,7 +39,6 @@ const removeFromValidator = async (
         batchRequestOptions,
       );
       for (const mac of unknown ?? []) outcome.unknown.add(mac);
-      outcome.isOutdated = unknown === undefined;
     }
     return outcome;
   } catch (error) {
@@ -71,11 +68,8 @@ export const removeDevices = async (context: Context, operand: string): Promise<
   const refused = macs.filter((mac) => isConfirmed && confirmations.every(({ unknown }) => unknown.has(mac)));
   for (const mac of refused) output.warn(`${macWithColons(mac)} is not enrolled`);
   const remedy = isConfirmed ? 'it serves them until it has caught up with the others' : 'run the command again';
-  for (const { error, isOutdated, validator } of outcomes) {
+  for (const { error, validator } of outcomes)
     if (error !== undefined) output.warn(`${validator} has not removed the devices (${error.message}); ${remedy}`);
-    else if (isOutdated)
-      output.warn(`${validator}: an earlier release keeps accepting their current keys until they expire; upgrade it`);
-  }
   const removedCount = isConfirmed ? macs.length - refused.length : 0;
   output.result({ devices: removedCount, validators, failed, refused }, () =>
     removedCount === 0

@@ -1,4 +1,4 @@
-/** Tests that keys are sealed for one-time keys, and that the old form is refused. */
+/** Tests that keys are sealed for one-time keys, and that a request must have such a key. */
 
 import { describe, expect, test } from 'vitest';
 import { deriveDeviceKeys } from '../../../actors/identity/deviceKeys.ts';
@@ -9,7 +9,7 @@ import { keyring } from '../../../actors/identity/keyring.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import { x25519Public } from '../../../protocol/crypto.ts';
 import { DecryptionError } from '../../../protocol/cryptoTypes.ts';
-import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
+import { identityMethods, type KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
 import { getMemberByName } from '../../../protocol/membership/successor.ts';
 import { openReply } from '../../support/cluster/keyExchange.ts';
 import { replyKey } from '../../support/cluster/replyKey.ts';
@@ -91,7 +91,7 @@ describe('nonces', () => {
   });
 });
 
-test('the reply to an announcement has no keys, and is not in the old form', async () => {
+test('the reply to an announcement has no keys', async () => {
   const node = new TestNode();
   const { pseudonym } = await load(node).request('device-1', 'keys.derive', { ...wanted, replyKey });
   const reply = await load(node).request('device-1', 'keys.get', {
@@ -103,17 +103,15 @@ test('the reply to an announcement has no keys, and is not in the old form', asy
   expect(reply.sealed).toBe('');
 });
 
-describe('the old form', () => {
-  const refusalOf = (peer: string) => ({ code: 'FORWARD_SECRECY_REQUIRED', details: { peer } });
-
-  test.each(['keys.get', 'keys.derive', 'keys.confirm'] as const)('of %s is refused', async (verb) => {
-    const node = new TestNode();
-    const reply = load(node).request('device-1', verb, { ...wanted, replyKey: undefined });
-    await expect(reply).rejects.toMatchObject(refusalOf('device-1'));
-    expect(keyring.of(node.world).epochs()).toEqual([]);
+describe('an exchange without a reply key', () => {
+  test.each(['keys.get', 'keys.derive', 'keys.confirm'] as const)('is an invalid %s request', (verb) => {
+    const invalidFields = (request: object) =>
+      identityMethods[verb].request.safeParse(request).error?.issues.map(({ path }) => path[0]) ?? [];
+    expect(invalidFields(wanted)).toContain('replyKey');
+    expect(invalidFields({ ...wanted, replyKey })).not.toContain('replyKey');
   });
 
-  test('of a reply is refused', async () => {
+  test('is refused by the requester', async () => {
     const device = new TestNode('device-1');
     const { sealerKey: _, ...reply } = await load().request('device-1', 'keys.derive', wanted);
     device.connect('validator-2').answer('keys.derive', () => ({ ...reply, nonce: '01'.repeat(16) }));
@@ -122,12 +120,10 @@ describe('the old form', () => {
     expect(keyring.of(device.world).epochs()).toEqual([]);
   });
 
-  test('of a batch is refused', async () => {
+  test('delivers no batch', async () => {
     const node = new TestNode('validator-1');
     const keys = { ...keysOf(10), deviceMac: macOf('device-1'), validatorMac: macOf('validator-2') };
     const batch = { keys: [describeKeys(node.world, keys)], sealed: 'AAAA' };
-    await expect(load(node).request('validator-2', 'keys.replicate', batch)).rejects.toMatchObject(
-      refusalOf('validator-2'),
-    );
+    expect(await load(node).request('validator-2', 'keys.replicate', batch)).toMatchObject({ accepted: 0 });
   });
 });

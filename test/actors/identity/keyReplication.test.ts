@@ -98,10 +98,10 @@ test.each<[string, KeyMaterial, Partial<KeyDescription>]>([
   expect(keyring.of(receiver.world).find(keys.epoch, keys.pseudonym)).toBeUndefined();
 });
 
-test('after a revocation, an entry that does not say which revocations its sender knows is dropped', async () => {
+test('after a revocation, an entry from a sender that has missed it is dropped', async () => {
   const receiver = new TestNode('validator-1');
   receiver.facts.state(membersFact, new Members({ ...firstSnapshot, ...withRevokedMember(firstSnapshot, 'device-2') }));
-  const reply = sendBatch(receiver, 'validator-2', [keysFor(1), keysFor(2)], { revocationVersion: undefined });
+  const reply = sendBatch(receiver, 'validator-2', [keysFor(1), keysFor(2)], { revocationVersion: 0 });
   expect(await reply).toEqual({ accepted: 1 });
 });
 

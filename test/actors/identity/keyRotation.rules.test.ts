@@ -17,7 +17,6 @@ import { toHex } from '../../../protocol/bytes.ts';
 import { x25519Public } from '../../../protocol/crypto.ts';
 import { DecryptionError } from '../../../protocol/cryptoTypes.ts';
 import { sealSecrets } from '../../../protocol/identity/keyTransport.ts';
-import type { DeriveRequest } from '../../../protocol/identity/verbs.ts';
 import { getMemberByName, withoutMember, withUpdatedMember } from '../../../protocol/membership/successor.ts';
 import type { Verb } from '../../../protocol/verbs.ts';
 import { linkSecretOf, openReply } from '../../support/cluster/keyExchange.ts';
@@ -120,7 +119,9 @@ test.each(['validator', 'digest', 'featureKey', 'sessionKey', 'nonce'] as const)
     const binding = { linkSecret: linkSecretOf('validator-2', 'device-1'), descriptions: [reply] };
     device.connect('validator-2').answer('keys.derive', ({ payload }) => ({
       ...reply,
-      sealed: sealSecrets((payload as DeriveRequest).replyKey!, [secrets], binding, (length) => filled(length, 1)),
+      sealed: sealSecrets((payload as { replyKey: string }).replyKey, [secrets], binding, (length) =>
+        filled(length, 1),
+      ),
     }));
     await expect(
       settled(device, deriveDeviceKeys(device.world, { epoch: 10, home: 'validator-2' }, signal)),

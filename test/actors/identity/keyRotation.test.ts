@@ -298,8 +298,6 @@ test('devices enrolled by public key derive the same keys from their private key
   const [secret, deviceMac] = [new Uint8Array(32).fill(9), '060000000001'];
   const enrolled = { devices: [{ deviceMac, kexKey: toHex(x25519Public(secret)) }] };
   expect(await ask(cluster, 'operator', 'validator-1', 'keys.enrol', enrolled)).toEqual({ enrolled: 1 });
-  const fleet = await ask(cluster, 'operator', 'validator-1', 'keys.fleet', {});
-  expect(fleet).toMatchObject({ devices: cluster.nodes.filter((name) => name.startsWith('device')).length + 1 });
   await cluster.clock.advance(epochMs);
   const epoch = cluster.epochNow('validator-1');
   const reply = await ask(cluster, 'validator-2', 'validator-1', 'keys.get', { deviceMac, epoch });

@@ -164,7 +164,7 @@ test('a validator keeps comparing its fleet with one that was behind', { tags: '
   expect(isRemovedOn(cluster, 'validator-1')).toBe(true);
 });
 
-/** Makes validators unable to compare their fleets, like those of an older version. */
+/** Makes validators unable to compare their fleets. */
 const withoutComparison: SimulationOptions['replace'] = (definition) => {
   if (definition.name !== 'keyRotation') return definition;
   return anyDefinition({

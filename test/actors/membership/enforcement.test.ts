@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { currentKeysFact } from '../../../actors/facts.ts';
+import { countDevices } from '../../../actors/identity/fleet.ts';
 import { keyRotation } from '../../../actors/identity/keyRotation.ts';
 import { keyring } from '../../../actors/identity/keyring.ts';
 import { enforceRevocations } from '../../../actors/membership/enforcement.ts';
@@ -271,7 +272,7 @@ describe('an enrolled device', () => {
     expect(await enrol(node, removedDeviceKey)).toMatchObject({ unknown: [] });
     expect(await enrol(node, removedDeviceKey)).toMatchObject({ unknown: [deviceMac] });
     await expect(admit(node, deviceMac)).rejects.toMatchObject({ code: 'DEVICE_UNKNOWN' });
-    expect(await keyActor(node).request('operator', 'keys.fleet', {})).toMatchObject({ devices: 2 });
+    expect(countDevices(node.world)).toBe(2);
     for (const peer of ['validator-1', 'validator-3'])
       node.connect(peer).answer('keys.enrolled', () => ({ devices: [], next: null }));
     await enrol(node, toHex(otherKexKey));

@@ -20,7 +20,6 @@ import { keysAgree } from '../../../simulation/invariants/keys.ts';
 import {
   laterKeysStaySecret,
   noClearSecrets,
-  noSilentDowngrade,
   pastKeysStaySecret,
   secretsAreErased,
 } from '../../../simulation/invariants/secrecy.ts';
@@ -62,7 +61,7 @@ const run = async (watched: readonly Invariant[], changes: object = {}) => {
 };
 
 test('a correct cluster passes', async () => {
-  const watched = [laterKeysStaySecret, noClearSecrets, noSilentDowngrade, pastKeysStaySecret, secretsAreErased];
+  const watched = [laterKeysStaySecret, noClearSecrets, pastKeysStaySecret, secretsAreErased];
   expect(await run(watched, { faults: [{ type: 'theft', node: 'validator-2', atMs: 100_000, forMs: 1_000 }] })).toBe(
     '',
   );
@@ -110,11 +109,6 @@ const shareNonces = () => {
   });
 };
 
-const admitOldForm = () =>
-  vi
-    .spyOn(keyExchange, 'admitRecipient')
-    .mockImplementation((member, { replyKey = toHex(member.kexKey) }) => ({ member, replyKey }));
-
 test.each<[string, Invariant, () => unknown, RegExp]>([
   ['past keys: erasure', pastKeysStaySecret, keepSecrets, /its disk reveals/],
   ['past keys: encryption', pastKeysStaySecret, storeInClear, /its disk reveals/],
@@ -136,8 +130,6 @@ test.each<[string, Invariant, () => unknown, RegExp]>([
     () => vi.spyOn(redact, 'isSecretField').mockReturnValue(false),
     /inspection/,
   ],
-  ['downgrade: the reply key', noSilentDowngrade, ignoreReplyKeys, /in the old form/],
-  ['downgrade: the refusal', noSilentDowngrade, admitOldForm, /in the old form/],
   ['erasure', secretsAreErased, keepSecrets, /it has the secret of epoch 0/],
 ])('a missing measure is detected (%s)', async (_, invariant, removeMeasure, expected) => {
   removeMeasure();

@@ -8,6 +8,10 @@ import type { SimulatedCluster } from '../../../simulation/index.ts';
 export const oneTimeKey = createKeyAgreement(new Uint8Array(32).fill(0x51));
 export const replyKey = toHex(oneTimeKey.publicKey);
 
+export type WithOptionalReplyKey<Request> = Request extends { readonly replyKey: string }
+  ? Omit<Request, 'replyKey'> & { readonly replyKey?: string }
+  : Request;
+
 /** Adds the reply key to a key request, unless the request has that field. */
 export const withReplyKey = <Request>(verb: string, request: Request): Request =>
   /^keys\.(get|derive|confirm)$/.test(verb) ? { replyKey, ...request } : request;

@@ -44,7 +44,7 @@ import { silentLog } from '../../../runtime/observability/log/log.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { createMemoryStore, type MemoryStore } from '../../../storage/memory/store.ts';
-import { withReplyKey } from './replyKey.ts';
+import { type WithOptionalReplyKey, withReplyKey } from './replyKey.ts';
 import { settled } from './tokens.ts';
 
 const genesisMs = Date.UTC(2026, 0, 1);
@@ -255,7 +255,11 @@ export class TestNode {
       },
       /** Handles a request from the bus. Unlike `request`, it does not advance the clock. */
       handle: (request: Parameters<Handler>[1]) => handlers[request.verb as Verb](snapshot, request, { stateMs: 0 }),
-      request: <V extends Verb>(from: string, verb: V, payload: GivenRequest<V>): Promise<VerbReply<V>> => {
+      request: <V extends Verb>(
+        from: string,
+        verb: V,
+        payload: WithOptionalReplyKey<GivenRequest<V>>,
+      ): Promise<VerbReply<V>> => {
         const request = { from, verb, payload: withReplyKey(verb, payload), format: 'json' } as const;
         const handle = async () => handlers[verb](snapshot, request, { stateMs: 0 });
         return settled<VerbReply<V>>(this, handle());
