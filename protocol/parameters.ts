@@ -137,7 +137,7 @@ export const parametersSchema = z.strictObject({
   onlySealedSecrets: z
     .boolean()
     .describe(
-      'Accept only secrets that the client has sealed, and only for holder keys signed by an administrator. A signed change takes effect without a restart.',
+      'Accept secrets only for holder keys signed by an administrator. A signed change takes effect without a restart.',
     ),
   storeMemoryMb: storeMbSchema(
     'Limit for in-memory JetStream storage on each NATS server, in MB. The memory is not reserved in advance.',

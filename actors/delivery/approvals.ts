@@ -62,7 +62,7 @@ export class ApprovalVerifier {
     }
     this.#usedSignatures.add(signature);
     if (this.#usedSignatures.size === usedSignaturesMax) this.#renewChallenge();
-    // Version 0.3 clients omit the administrator's authorisation if the membership already contains it.
+    // A client may omit the administrator's authorisation if the membership already contains it.
     const proof = admin_proof ?? findAdminProof(this.#world, peerId);
     const adminProof = proof === undefined ? null : JSON.stringify(proof);
     return {

@@ -114,7 +114,6 @@ export const deliveries = defineNodeActor({
   // These are the RPC handlers. The primary sends `delivery.follow` to make this validator catch up with the log.
   answers: (world): AnswersOf<Machine> => ({
     'delivery.register': instrumentedHandler(world, 'delivery.register'),
-    'delivery.create': instrumentedHandler(world, 'delivery.create'),
     'delivery.keys': instrumentedHandler(world, 'delivery.keys'),
     'delivery.deposit': instrumentedHandler(world, 'delivery.deposit'),
     'delivery.request': instrumentedHandler(world, 'delivery.request'),

@@ -52,14 +52,14 @@ export const putSealMetadata = (
 };
 
 interface SecretProvenance {
-  /** The manifest exactly as it was signed. It is empty if a validator split the secret itself. */
+  /** The manifest exactly as it was signed. */
   readonly manifest: string;
   /** The user who shared the secret. */
   readonly by: string | undefined;
 }
 
 /** Stores a secret whose shares are sealed for its holders. Call it inside `tables.write`. */
-export const storeSplitSecret = (
+const storeSplitSecret = (
   server: ServerContext,
   splitSecret: Omit<DealtSecret, 'shares'>,
   { by: operator, manifest }: SecretProvenance,
@@ -78,7 +78,7 @@ export const storeSplitSecret = (
 };
 
 /** Reports a new secret to the log and metrics. Call it after the transaction has committed. */
-export const reportSecretShared = (
+const reportSecretShared = (
   server: ServerContext,
   backupId: string,
   threshold: number,

@@ -67,19 +67,19 @@ export const openServerContext = async (world: NodeActorWorld, tables: Tables): 
   return { world, tables, records, keys, requestVerifier, approvals, curve, now };
 };
 
-/** Whether the signed membership forbids unsealed secrets and unsigned holder keys. */
+/** Whether the signed membership forbids unsigned holder keys. */
 export const requiresSealing = ({ world }: ServerContext): boolean =>
   requiresSealedSecrets(world.facts.get(membersFact)?.settings);
 
 /**
- * Validates a list of recipients, and returns those whose keys no administrator has signed.
+ * Validates a list of recipients.
  * @throws ShareError, DeliveryError if a name is repeated or unknown or, with `requireApproval`, if any key is unsigned
  */
 export const validateRecipients = (
   server: ServerContext,
   recipients: readonly string[],
   { requireApproval }: { readonly requireApproval: boolean },
-): readonly string[] => {
+): void => {
   const duplicateName = recipients.find((name, index) => recipients.indexOf(name) < index);
   if (duplicateName !== undefined) throw new ShareError('to', `client '${duplicateName}' is listed twice`);
   const clients = recipients.map((name) => server.records.findClient(name));
@@ -96,7 +96,6 @@ export const validateRecipients = (
     const reason = `no administrator has signed the key of ${names}; register them again on the machine that has keys/admin.nk`;
     throw new DeliveryError('APPROVAL_NEEDED', reason, { clients: unapprovedNames });
   }
-  return unapprovedNames;
 };
 
 /** Rejects two clients with the same key, because its owner could decrypt both shares. */

@@ -17,7 +17,7 @@ import { refreshLiveDeliveries } from './liveProgress.ts';
 import { countOverdueProofs, requestProofs, toListEntry } from './proofs.ts';
 import { advanceReshares, contribute, handleReshare } from './resharing.ts';
 import { reportDelivery, type ServerContext, stateTimeoutMs, transitionDelivery } from './serverContext.ts';
-import { createBackup, handleConfirmation, handleStatusQuery, sendShare, sendShares } from './shareTransfer.ts';
+import { handleConfirmation, handleStatusQuery, sendShare, sendShares } from './shareTransfer.ts';
 import { backUpIfDue, restoreDeliveries } from './storage/backups.ts';
 import {
   type Delivery,
@@ -39,7 +39,6 @@ export const handlers: {
   ) => GivenReply<V> | Promise<GivenReply<V>>;
 } = {
   'delivery.register': registerClient,
-  'delivery.create': createBackup,
   'delivery.keys': listClientKeys,
   'delivery.deposit': handleDeposit,
   'delivery.request': sendShare,

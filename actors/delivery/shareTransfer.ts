@@ -8,17 +8,11 @@
  */
 import { fromBase64, toBase64 } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
-import { dealSecret, isValidProof } from '../../protocol/delivery/dealing.ts';
+import { isValidProof } from '../../protocol/delivery/dealing.ts';
 import { verifyShareEvidence } from '../../protocol/delivery/holderSet.ts';
 import { DeliveryError, sealAlgorithm } from '../../protocol/delivery/limits.ts';
 import { commitmentAt, isSubShareBundle } from '../../protocol/delivery/reshare.ts';
-import {
-  backupHpkeInfo,
-  confirmationProof,
-  replySigningInput,
-  type ShareContext,
-  sealShare,
-} from '../../protocol/delivery/seal.ts';
+import { confirmationProof, replySigningInput, type ShareContext, sealShare } from '../../protocol/delivery/seal.ts';
 import type {
   BatchReply,
   BatchRequest,
@@ -29,17 +23,7 @@ import type {
   ShareRequest,
   StatusQuery,
 } from '../../protocol/delivery/verbs.ts';
-import { openSealed } from '../../protocol/identity/seal.ts';
-import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
-import { membersFact } from '../facts.ts';
-import {
-  readSealedShare,
-  readSealMetadata,
-  reportSecretShared,
-  type SealMetadata,
-  storeSplitSecret,
-  systemKeyFields,
-} from './deposits.ts';
+import { readSealedShare, readSealMetadata, type SealMetadata, systemKeyFields } from './deposits.ts';
 import { recordProof } from './proofs.ts';
 import {
   advanceReshares,
@@ -51,57 +35,11 @@ import {
 import {
   assertNotSignedByFormerAdmin,
   reportDelivery,
-  requiresSealing,
   type ServerContext,
   transitionDelivery,
-  validateRecipients,
 } from './serverContext.ts';
 import { runCommand } from './storage/commands.ts';
 import { type Delivery, type RegisteredClient, toDeliveryRecord } from './storage/records.ts';
-
-/**
- * Splits a secret for a 0.2 or 0.3 client, which sends the secret itself. Each share is sealed for its holder
- * immediately, so this node stores nothing that it can decrypt. However, the node does see the secret.
- * @throws DecryptionError, ShareError, DeliveryError
- */
-export const createBackup = async (
-  server: ServerContext,
-  {
-    threshold,
-    to: holderNames,
-    secret,
-    approved: requireApproval = false,
-    by: operator,
-  }: VerbRequest<'delivery.create'>,
-): Promise<VerbReply<'delivery.create'>> => {
-  const { now, records, tables, world } = server;
-  if (requiresSealing(server)) {
-    const reason = 'this cluster accepts only client-sealed secrets (onlySealedSecrets); use a newer client';
-    throw new DeliveryError('APPROVAL_NEEDED', reason);
-  }
-  const unapprovedNames = validateRecipients(server, holderNames, { requireApproval });
-  const recipients = holderNames.flatMap((name) => records.findClient(name) ?? []);
-  const plaintext = decryptSecret(server, fromBase64(secret));
-  const random = (length: number): Uint8Array => world.random.bytes(length);
-  const options = { systemKey: world.config.systemKey, now: now(), random };
-  const splitSecret = await dealSecret(plaintext, threshold, recipients, options).finally(() => plaintext.fill(0));
-  const { backupId, deliveries } = splitSecret;
-  await tables.write(() => storeSplitSecret(server, splitSecret, { by: operator, manifest: '' }));
-  world.log.info('audit', { verb: 'delivery.create', by: operator, about: backupId, did: 'new backup' });
-  reportSecretShared(server, backupId, threshold, holderNames);
-  return {
-    backup_id: backupId,
-    deliveries: deliveries.map(({ clientId, deliveryId }) => ({ client_id: clientId, delivery_id: deliveryId })),
-    ...(unapprovedNames.length === 0 ? {} : { unapproved: [...unapprovedNames] }),
-  };
-};
-
-/** Decrypts the secret. The client seals it for this node's key-exchange key, because the bus may be unencrypted. */
-const decryptSecret = ({ world }: ServerContext, ciphertext: Uint8Array): Uint8Array => {
-  const { facts, identity } = world;
-  const publicKey = facts.get(membersFact)?.byName(identity.name)?.kexKey ?? new Uint8Array();
-  return openSealed(ciphertext, { publicKey, agree: (key) => identity.agree(key) }, { info: backupHpkeInfo });
-};
 
 // ── Sending a share ──
 

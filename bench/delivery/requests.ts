@@ -7,15 +7,16 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { askVerb } from '../../bus/askVerb.ts';
-import { readDeliveryServer } from '../../cli/delivery/connection.ts';
+import { Dealer } from '../../client/delivery/dealer.ts';
 import { overGrpc, overRest } from '../../client/delivery/httpTransports.ts';
 import { createBusTransport, type DeliveryTransport } from '../../client/delivery/transport.ts';
+import { clusterPaths, readClusterFiles, readNkey } from '../../cluster/files/clusterFiles.ts';
 import { findFreePorts } from '../../cluster/host/servers/ports.ts';
 import { toBase64, utf8 } from '../../protocol/bytes.ts';
 import { openCurve } from '../../protocol/delivery/curve.ts';
-import { backupHpkeInfo, requestSigningInput } from '../../protocol/delivery/seal.ts';
+import { requestSigningInput } from '../../protocol/delivery/seal.ts';
 import type { ShareRequest } from '../../protocol/delivery/verbs.ts';
-import { sealFor } from '../../protocol/identity/seal.ts';
+import { nkeySigner } from '../../protocol/nkeys.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { delay } from '../../timing/waiting.ts';
 import { cliMainPath, type RealCluster, startCluster } from '../cluster/realCluster.ts';
@@ -38,7 +39,7 @@ interface Holder {
 }
 
 const startDeliveryCluster = async (directory: string) => {
-  // Allow the validator to split secrets into shares itself, because the benchmark's share holders have unsigned keys.
+  // The benchmark's share holders have unsigned keys.
   const settings = ['--validators', '1', '--devices', '0', '--set', 'onlySealedSecrets=false'];
   execFileSync(process.execPath, [cliMainPath, 'init', directory, ...settings]);
   const [port, grpcPort] = await findFreePorts(random);
@@ -65,15 +66,19 @@ const registerHolders = async ({ bus }: RealCluster): Promise<readonly Holder[]>
 
 /** Creates new backups and returns a request builder for each share. Requests are signed just before they are sent. */
 const prepareRequests = async ({ bus, clock, cluster, dir }: RealCluster, allHolders: readonly Holder[]) => {
-  const { kexKey } = readDeliveryServer(dir);
-  const createBackup = async (_: unknown, index: number): Promise<(() => ShareRequest)[]> => {
+  const dealer = new Dealer({
+    ask: (verb, message) => askVerb(bus, 'validator-1', verb, message, requestOptions),
+    cluster,
+    systemKey: readClusterFiles(dir).config.systemKey,
+    signer: nkeySigner(readNkey(clusterPaths(dir).key('operator')).seed),
+    clock,
+    random,
+  });
+  const createBackup = async (index: number): Promise<(() => ShareRequest)[]> => {
     const firstHolderIndex = (index * holdersPerBackup) % allHolders.length;
     const recipients = allHolders.slice(firstHolderIndex, firstHolderIndex + holdersPerBackup);
-    const sealedSecret = sealFor(kexKey, utf8('the secret'), { info: backupHpkeInfo }, (length) =>
-      random.bytes(length),
-    );
-    const request = { threshold: 2, to: recipients.map(({ name }) => name), secret: toBase64(sealedSecret) };
-    const { backup_id } = await askVerb(bus, 'validator-1', 'delivery.create', request, requestOptions);
+    const names = recipients.map(({ name }) => name);
+    const { backupId: backup_id } = await dealer.share(utf8('the secret'), 2, names);
     return recipients.map(({ name, secret, publicKey }) => () => {
       const fields = { client_id: name, nonce: toBase64(random.bytes(16)), timestamp: Math.floor(clock.now()) };
       const signedBytes = requestSigningInput(cluster, 'request', fields, [backup_id, publicKey]);
@@ -81,7 +86,10 @@ const prepareRequests = async ({ bus, clock, cluster, dir }: RealCluster, allHol
       return { ...fields, backup_id, client_public_key: toBase64(publicKey), signature };
     });
   };
-  return (await Promise.all(Array.from({ length: backupsPerRound }, createBackup))).flat();
+  // One at a time, because sealing blocks this process, and concurrent deposits would time out meanwhile.
+  const requestBuilders: (() => ShareRequest)[] = [];
+  for (let index = 0; index < backupsPerRound; index++) requestBuilders.push(...(await createBackup(index)));
+  return requestBuilders;
 };
 
 /** Returns the requests per second under saturating load. */

@@ -22,7 +22,7 @@ export interface DeliveryConnection extends Pick<OperatorConnection, 'bus' | 'cl
 export const connectDeliveryService = async (context: Context): Promise<DeliveryConnection> => {
   const { bus, cluster, dir, login } = await connectOperator(context);
   const server = readDeliveryServer(dir);
-  const names = server.all.map(({ name }) => name);
+  const { names } = server;
   const router = new DeliveryRouter(bus, names);
   const { clock, random, signal } = context;
   const retryOptions = { clock, random, signal, ...retryBudget, onRetry: () => undefined };
@@ -64,12 +64,10 @@ const retryBudget = { retries: 0, totalMs: 10_000 };
 
 interface DeliveryServer {
   readonly name: string;
-  /** The X25519 key to which secrets are encrypted in transit. */
-  readonly kexKey: Uint8Array;
   /** The member keys (`U…`) of all validators. */
   readonly validators: readonly string[];
-  /** All validators, lowest rank first. One of them runs the delivery service. */
-  readonly all: readonly Pick<DeliveryServer, 'name' | 'kexKey'>[];
+  /** The names of all validators, lowest rank first. One of them runs the delivery service. */
+  readonly names: readonly string[];
 }
 
 /** Returns the validator with the lowest rank. Ranks are never reused, so a later member cannot displace it. */
@@ -77,8 +75,8 @@ export const selectDeliveryServer = (snapshot: Pick<Snapshot, 'members'>): Deliv
   const { validators } = new Members(snapshot);
   const server = validators.at(-1);
   if (server === undefined) throw new ClusterUnavailableError('this cluster has no validator to store shares');
-  const all = validators.map(({ name, kexKey }) => ({ name, kexKey })).reverse();
-  return { name: server.name, kexKey: server.kexKey, validators: validators.map(({ peerId }) => peerId), all };
+  const names = validators.map(({ name }) => name).reverse();
+  return { name: server.name, validators: validators.map(({ peerId }) => peerId), names };
 };
 
 /** @throws FileError */

@@ -1,6 +1,6 @@
 /**
- * Checks shared secrets: whether the cluster accepts unsealed ones (without end-to-end encryption to their holders),
- * and which ones a validator has seen in plain text.
+ * Checks shared secrets: whether the cluster accepts unsigned holder keys, and which secrets a validator has seen in
+ * plain text.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,8 +23,8 @@ export const secretsCheck = async (connection: OperatorConnection): Promise<read
 ];
 
 /**
- * Warns if the cluster accepts secrets without end-to-end encryption. The setting is read from the signed membership,
- * as the validators do.
+ * Warns if the cluster accepts unsigned holder keys, which a validator could replace with its own. The setting is read
+ * from the signed membership, as the validators do.
  */
 const endToEndEncryptionCheck = (dir: string): readonly CheckResult[] => {
   if (dir === '') return [];
@@ -32,7 +32,7 @@ const endToEndEncryptionCheck = (dir: string): readonly CheckResult[] => {
   const { snapshot } = readMembership(paths.membership, readClusterFiles(dir).config);
   if (requiresSealedSecrets(snapshot.settings)) return [];
   const renewCommand = commandText(['membership', 'renew', '--dir', dir]);
-  const risk = 'the cluster accepts unsealed secrets and holder keys that no administrator has signed';
+  const risk = 'the cluster accepts holder keys that no administrator has signed';
   return [
     warn(
       'sealing',
@@ -55,7 +55,7 @@ const exposedSecretsCheck = async ({ bus, dir, nodes }: OperatorConnection): Pro
   if (!hasDeliveries) return [];
   const validators = nodes.filter(({ role }) => role === 'validator').map(({ name }) => name);
   try {
-    const { seen: exposedBackupIds = [] } = await new DeliveryRouter(bus, validators).ask(
+    const { seen: exposedBackupIds } = await new DeliveryRouter(bus, validators).ask(
       'delivery.profile',
       () => ({}),
       timeout,

@@ -164,7 +164,7 @@ export class Dealer {
   }
 
   /**
-   * Starts a resharing: signs the list of new holders and asks the current holders to contribute. If release 0.3 left
+   * Starts a resharing: signs the list of new holders and asks the current holders to contribute. If an operator left
    * an unsigned resharing in progress, this method signs it instead of starting another.
    * @throws DeliveryError
    */

@@ -1,8 +1,8 @@
 /**
  * A holder's key: the private key file, optionally protected by a passphrase, and the one-line public key.
  *
- * `isochron delivery key` and `register` write the file. Its format, added after 0.1, is the JSON object `{client_id,
- * cluster, secret_key, validators, system_key}`. Only `secret_key` is required, and 0.2 and 0.3 ignore `system_key`.
+ * `isochron delivery key` and `register` write the file. Its format is the JSON object `{client_id,
+ * cluster, secret_key, validators, system_key}`. Only `secret_key` is required.
  * With a passphrase, `locked_key` (base64, see protocol/passphrase.ts) replaces `secret_key`.
  */
 import { z } from 'zod';

@@ -50,11 +50,7 @@ export class DeliveriesMonitor implements Monitor {
     } catch (error) {
       const primary = primaryFromRedirect(error);
       if (primary === undefined) throw error;
-      await askVerb(world.bus, primary, 'delivery.ready', {}).catch((probeError: unknown) => {
-        // Releases 0.1 and 0.2 do not support this RPC method, but an error reply still proves that the validator is
-        // up.
-        if (!(probeError instanceof IsochronError && probeError.code === 'UNKNOWN_VERB')) throw probeError;
-      });
+      await askVerb(world.bus, primary, 'delivery.ready', {});
       return primary;
     }
   }

@@ -1,7 +1,6 @@
 /** The health check for load balancers: whether a client that requests its secret share here would get it now. */
 import { isDeliveringSharesFact } from '../../actors/facts.ts';
 import { askVerb } from '../../bus/askVerb.ts';
-import { IsochronError } from '../../protocol/errors.ts';
 import type { System } from '../../runtime/system/system.ts';
 import { every } from '../../timing/waiting.ts';
 import { type ForwardingContext, primaryFromRedirect } from './forward.ts';
@@ -32,7 +31,10 @@ export const createDeliveryHealth = ({ askOwnNode, system, world }: HealthContex
     } catch (error) {
       const primary = primaryFromRedirect(error);
       if (primary === undefined) return false;
-      return askVerb(bus, primary, 'delivery.ready', {}, { timeoutMs }).then(() => true, isUnknownMethodError);
+      return askVerb(bus, primary, 'delivery.ready', {}, { timeoutMs }).then(
+        () => true,
+        () => false,
+      );
     }
   };
   const isServing = async (): Promise<boolean> => {
@@ -59,10 +61,3 @@ export const createDeliveryHealth = ({ askOwnNode, system, world }: HealthContex
   };
   return { isServing, onChange };
 };
-
-/**
- * Detects the "unknown method" error from a validator that runs release 0.1 or 0.2. That reply still proves that the
- * validator is up.
- */
-const isUnknownMethodError = (error: unknown): boolean =>
-  error instanceof IsochronError && error.code === 'UNKNOWN_VERB';

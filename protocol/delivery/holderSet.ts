@@ -19,9 +19,7 @@ import { fingerprintOf, type SignedHolderSet, verifyDocument } from './signed.ts
 
 const bytesSchema = z.custom<Uint8Array>((value) => value instanceof Uint8Array);
 
-/**
- * The server's request that a holder take part in a resharing. Clients after version 0.3 trust only its `signed` field.
- */
+/** The server's request that a holder take part in a resharing. A holder trusts only its `signed` field. */
 const invitationSchema = z.object({
   reshare_id: z.string(),
   backup_id: z.string(),

@@ -113,9 +113,6 @@ const computeSharedSecret = (curve: Curve, secret: Uint8Array, ephemeralKey: Uin
 
 const domainSeparator = (purpose: string): Uint8Array => utf8(`isochron/delivery.${purpose}/v1`);
 
-/** The HPKE `info` value for sending a new secret to the server. */
-export const backupHpkeInfo: Uint8Array = utf8('isochron/backup/v1');
-
 /** The fields common to all signed requests. */
 export interface SignedFields {
   readonly client_id: string;

@@ -13,7 +13,6 @@ import { envelopeSchema } from '../membership/envelope.ts';
 import { dealerMethods } from './dealerVerbs.ts';
 import {
   backupId,
-  base64Length,
   clientNameSchema,
   deliveryId,
   fixedBase64Schema,
@@ -28,7 +27,6 @@ import {
   reasonCharsMax,
   sealAlgorithm,
   sealedSubShareBytes,
-  secretBytesMax,
   sharesMax,
   sharesMin,
 } from './limits.ts';
@@ -274,28 +272,6 @@ export const deliveryMethods = {
     }),
     ...operatorMethodOptions,
   },
-  'delivery.create': {
-    summary: 'Splits a secret into shares and stores one for each client.',
-    request: z.object({
-      threshold: z.int().min(sharesMin).max(sharesMax).describe('Number of shares needed to recover the secret.'),
-      to: z.array(clientNameSchema).min(sharesMin).max(sharesMax),
-      secret: z
-        .base64()
-        .max(base64Length(secretBytesMax + 64))
-        .describe("The secret, sealed for the validator's `kex_key` with HPKE and info `isochron/backup/v1`."),
-      approved: z.boolean().optional().describe('Rejects clients whose key was not signed by an administrator.'),
-      by: callerSchema,
-    }),
-    reply: z.object({
-      backup_id: backupId,
-      deliveries: z.array(z.object({ client_id: clientNameSchema, delivery_id: deliveryId })),
-      unapproved: z
-        .array(clientNameSchema)
-        .optional()
-        .describe('Clients whose key was not signed by an administrator.'),
-    }),
-    ...operatorMethodOptions,
-  },
   'delivery.request': {
     summary: "Returns a client's share, sealed for its key.",
     request: shareRequestSchema,
@@ -529,9 +505,8 @@ export const deliveryMethods = {
       bytes: z.int().min(0).describe('Size of the tables in bytes.'),
       seen: z
         .array(backupId)
-        .optional()
         .describe('Current secrets that were exposed to a validator because an older client shared them.'),
-      kept: z.int().min(0).optional().describe('Number of shares and resharing parts that validators can read.'),
+      kept: z.int().min(0).describe('Number of shares and resharing parts that validators can read.'),
       steps: z.array(z.object({ step: z.string(), count: z.int().min(0), mean: secondsSchema, p99: secondsSchema })),
     }),
     ...observerMethodOptions,

@@ -53,6 +53,6 @@ export const parameterSettingsOf = ({ preset, parameters }: ParameterSource) => 
   parameters: { onlySealedSecrets: true, ...parameters },
 });
 
-/** Checks whether a membership forbids unsealed secrets and unsigned holder keys. */
+/** Checks whether a membership forbids unsigned holder keys. */
 export const requiresSealedSecrets = (settings: Pick<Settings, 'parameters'> | undefined): boolean =>
   settings?.parameters.onlySealedSecrets !== false;

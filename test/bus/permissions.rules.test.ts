@@ -80,7 +80,6 @@ const policy: [callers: readonly Role[], methods: Verb[]][] = [
       'delivery.secret',
       'delivery.upgrade',
       'delivery.register',
-      'delivery.create',
       'delivery.reshare',
       'delivery.verify',
       'delivery.remove',

@@ -9,12 +9,12 @@ import { beforeEach, expect, test } from 'vitest';
 import { deliverySchema } from '../../actors/delivery/storage/schema.ts';
 import type { Bus } from '../../bus/bus.ts';
 import { readDeliveryServer } from '../../cli/delivery/connection.ts';
-import { DeliveryClient, keyFromText } from '../../client/delivery/index.ts';
+import { Dealer, type DealerOptions, DeliveryClient, keyFromText } from '../../client/delivery/index.ts';
 import { createBusTransport, DeliveryRouter } from '../../client/delivery/transport.ts';
+import { clusterPaths, readClusterFiles, readNkey } from '../../cluster/files/clusterFiles.ts';
 import { createClock } from '../../index.ts';
-import { toBase64, utf8 } from '../../protocol/bytes.ts';
-import { backupHpkeInfo } from '../../protocol/delivery/seal.ts';
-import { sealFor } from '../../protocol/identity/seal.ts';
+import { utf8 } from '../../protocol/bytes.ts';
+import { nkeySigner } from '../../protocol/nkeys.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { copyUntilEof } from '../../storage/copyUntilEof.ts';
 import { openTables } from '../../storage/sqlite/tables.ts';
@@ -57,17 +57,16 @@ const syncDisks = async (dir: string): Promise<() => void> => {
 
 /** Shares and fetches secrets until the power is cut, and records what was acknowledged. */
 const work = async (dir: string, bus: Bus, power: AbortSignal, answered: Map<string, Set<string>>) => {
-  const { all } = readDeliveryServer(dir);
-  const servers = all.map(({ name }) => name);
+  const { names: servers } = readDeliveryServer(dir);
   const keeper = new DeliveryRouter(bus, servers);
+  const { cluster, systemKey } = readClusterFiles(dir).config;
+  const signer = nkeySigner(readNkey(clusterPaths(dir).key('operator')).seed);
+  const ask: DealerOptions['ask'] = (verb, message) => keeper.ask(verb, () => message);
+  const dealer = new Dealer({ ask, cluster, systemKey, signer, clock, random });
   const share = async (): Promise<string> => {
-    const reply = await keeper.ask('delivery.create', (validator) => {
-      const kexKey = all.find(({ name }) => name === validator)?.kexKey ?? new Uint8Array();
-      const sealed = sealFor(kexKey, utf8('the secret'), { info: backupHpkeInfo }, (length) => random.bytes(length));
-      return { threshold: 2, to: [...names], secret: toBase64(sealed) };
-    });
-    answered.set(reply.backup_id, new Set());
-    return reply.backup_id;
+    const { backupId } = await dealer.share(utf8('the secret'), 2, names);
+    answered.set(backupId, new Set());
+    return backupId;
   };
   const clients = names.map((name) => {
     const key = keyFromText(readFileSync(join(cli.root, `${name}.key`), 'utf8'));

@@ -248,7 +248,7 @@ export class DeliveryRecords {
 
   /**
    * Stores a client. A negative registration time marks an unapproved key. With this encoding, keys stored before
-   * approvals existed stay valid, release 0.2 can still open the tables, and copying a row also copies the flag.
+   * approvals existed stay valid, and copying a row also copies the flag.
    */
   putClient({ clientId, publicKey, isApproved }: RegisteredClient, now: number): void {
     runCommand(this.#tables, 'client.put', clientId, publicKey, isApproved ? now : -now);

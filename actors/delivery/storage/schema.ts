@@ -78,9 +78,8 @@ export const deliverySchema: readonly string[] = [
 ];
 
 /**
- * Tables added in 0.3 and 0.4. They do not increase the schema version, because 0.2 validators would reject it, and
- * old and new validators may replicate the same database. They are created if they are missing, and older releases
- * ignore those that they do not know. A `place` is the index of a share, and an `envelope` is signed JSON.
+ * Tables added in 0.3 and 0.4. They are not part of the schema version, and are created if they are missing.
+ * A `place` is the index of a share, and an `envelope` is signed JSON.
  */
 export const additionalTables: readonly string[] = [
   // Each secret's public commitments (`points`), which verify new shares, and the encrypted secret (`sealed`).

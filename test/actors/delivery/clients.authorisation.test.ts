@@ -63,15 +63,12 @@ test('a new key does not receive the share that was sent to the old key', async 
   await expect(renewed.request(backupId)).rejects.toThrow('sealed for a previous key');
 });
 
-test('`onlySealedSecrets` rejects unapproved holders, and secrets that the validator could read', async () => {
-  const { ask, dealer, members, register } = await startValidator();
+test('`onlySealedSecrets` rejects unapproved holders', async () => {
+  const { dealer, members, register } = await startValidator();
   await register('carol', { isApproved: false });
   members.settings.parameters.onlySealedSecrets = true;
   const operator = dealer({ adminProof: undefined });
   expect(await verdictOf(() => operator.share(utf8('secret'), 2, ['alice', 'carol']))).toBe('APPROVAL_NEEDED');
-  expect(await verdictOf(() => ask('delivery.create', { threshold: 2, to: ['alice', 'bob'], secret: '' }))).toBe(
-    'APPROVAL_NEEDED',
-  );
 });
 
 test('an approval works only once, but the administrator can sign the same request again', async () => {

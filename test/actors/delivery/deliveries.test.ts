@@ -202,7 +202,7 @@ test('an administrator does not share with a name that an operator registered, a
   await expect(site.share('x', 2, ['alice', 'bob'], true)).rejects.toMatchObject({ code: 'APPROVAL_NEEDED' });
   expect(await site.register(alice, { approval: await site.approval(alice) })).toEqual({ client_id: 'alice' });
   const { backup_id: backup, unapproved } = await site.share('x', 2, ['alice', 'bob'], true);
-  expect(unapproved).toBeUndefined();
+  expect(unapproved).toEqual([]);
   await expect(site.settled(site.client(taken).request(backup))).rejects.toMatchObject({ code: 'KEY_MISMATCH' });
   expect(await site.settled(site.client(alice).request(backup))).toHaveProperty('share.index', 1);
 });

@@ -268,7 +268,7 @@ test('a holder does not contribute to a holder set that is unsigned, expired or 
   const { backup, clientOf, cluster, contribute, held } = await site('dave', 'erin');
   await cluster.ask('delivery.reshare', { backup_id: backup, threshold: 2, to: ['dave', 'erin'] });
   await expect(contribute('alice')).rejects.toMatchObject({ code: 'APPROVAL_NEEDED' });
-  // An administrator signs a resharing that an older version started.
+  // An administrator signs a resharing that an operator started.
   await cluster.settled(cluster.dealer().reshare(backup, 2, ['dave', 'erin']));
   const { clock } = cluster.cluster;
   const later = wrongClock(clock, 31 * 86_400_000);

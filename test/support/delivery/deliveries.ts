@@ -4,6 +4,7 @@ import { deliverySchema, deliveryTablesName } from '../../../actors/delivery/sto
 import { selectDeliveryServer } from '../../../cli/delivery/connection.ts';
 import {
   Dealer,
+  type DealerOptions,
   DeliveryClient,
   type DeliveryClientOptions,
   type DeliveryKey,
@@ -13,9 +14,8 @@ import { createBusTransport } from '../../../client/delivery/transport.ts';
 import { extractAdminProof } from '../../../cluster/files/nextMembership.ts';
 import { fromBase64, toBase64, utf8 } from '../../../protocol/bytes.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
-import { approvalSigningInput, backupHpkeInfo } from '../../../protocol/delivery/seal.ts';
+import { approvalSigningInput } from '../../../protocol/delivery/seal.ts';
 import type { Approval } from '../../../protocol/delivery/verbs.ts';
-import { sealFor } from '../../../protocol/identity/seal.ts';
 import { verifyAdminProof, verifySnapshot } from '../../../protocol/membership/verify.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
 import type { Verb, VerbReply, VerbRequest } from '../../../protocol/verbs.ts';
@@ -90,7 +90,7 @@ export class DeliveryCluster {
   }
 
   /** Creates the dealer, which runs on the administrator's workstation. */
-  dealer(): Dealer {
+  dealer(options: Partial<DealerOptions> = {}): Dealer {
     const { admin, membership, system } = this.cluster.material;
     const adminProof = extractAdminProof('membership', membership);
     return new Dealer({
@@ -102,6 +102,7 @@ export class DeliveryCluster {
       random,
       known: [verifyAdminProof(adminProof, { systemKey: system.publicKey })],
       ask: (verb, message) => this.cluster.ask(this.server.name, verb, message as object) as never,
+      ...options,
     });
   }
 
@@ -127,11 +128,16 @@ export class DeliveryCluster {
     return new DeliveryClient({ key, transport: this.transport(), clock: this.cluster.clock, random, ...options });
   }
 
-  share(secret: string, threshold: number, to: string[], approved = false): Promise<VerbReply<'delivery.create'>> {
-    const sealed = sealFor(this.server.kexKey, utf8(secret), { info: backupHpkeInfo }, (length) =>
-      random.bytes(length),
-    );
-    return this.ask('delivery.create', { threshold, to, secret: toBase64(sealed), approved });
+  /** Shares a secret as an operator, or as the administrator. */
+  async share(secret: string, threshold: number, to: string[], isAdmin = false) {
+    const ask: DealerOptions['ask'] = (verb, message) => this.ask(verb, message as never);
+    const dealer = this.dealer({ ask, ...(!isAdmin && { adminProof: undefined }) });
+    const { backupId, holders } = await dealer.share(utf8(secret), threshold, to);
+    return {
+      backup_id: backupId,
+      deliveries: holders.map(({ deliveryId }) => ({ delivery_id: deliveryId })),
+      unapproved: holders.flatMap(({ clientId, standing }) => (standing === 'unsigned' ? clientId : [])),
+    };
   }
 
   /** Registers clients and shares a secret among them. */

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { registerClient } from '../../../actors/delivery/clients.ts';
 import { openServerContext } from '../../../actors/delivery/serverContext.ts';
-import { createBackup } from '../../../actors/delivery/shareTransfer.ts';
+import { handlers } from '../../../actors/delivery/service.ts';
 import { backUpIfDue } from '../../../actors/delivery/storage/backups.ts';
 import { deliveryCommands } from '../../../actors/delivery/storage/commands.ts';
 import { deliverySchema, deliveryTablesName } from '../../../actors/delivery/storage/schema.ts';
@@ -16,10 +16,9 @@ import { fromBase64, toBase64, toHex, utf8 } from '../../../protocol/bytes.ts';
 import { createKeyAgreement } from '../../../protocol/crypto.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
 import { sealSecret } from '../../../protocol/delivery/reshare.ts';
-import { approvalSigningInput, backupHpkeInfo, openShare } from '../../../protocol/delivery/seal.ts';
+import { approvalSigningInput, openShare } from '../../../protocol/delivery/seal.ts';
 import { combineShares, readShare, splitSecret } from '../../../protocol/delivery/share.ts';
 import { nkeyOf } from '../../../protocol/identity/identity.ts';
-import { sealFor } from '../../../protocol/identity/seal.ts';
 import { signAdminProof } from '../../../protocol/membership/sign.ts';
 import { verifyAdminProof } from '../../../protocol/membership/verify.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
@@ -106,7 +105,7 @@ export const createDiskValidator = (dir: string, kexSecret = random.bytes(32), s
     await registerClient(server, { client_id: clientId, public_key: toBase64(publicKey), replace: true, approval });
   };
   /** Creates a dealer, as on the administrator's workstation. */
-  const dealer = (ask: DealerOptions['ask']): Dealer =>
+  const dealer = (ask: DealerOptions['ask'], options: Partial<DealerOptions> = {}): Dealer =>
     new Dealer({
       ask,
       cluster: 'lab',
@@ -115,10 +114,12 @@ export const createDiskValidator = (dir: string, kexSecret = random.bytes(32), s
       adminProof: proof,
       clock,
       random,
+      ...options,
     });
   const share = async (secret: string, to = ['alice', 'bob'], threshold = 2): Promise<string> => {
-    const sealed = toBase64(sealFor(kexKey, utf8(secret), { info: backupHpkeInfo }, (length) => random.bytes(length)));
-    return (await createBackup(await openServer(), { threshold, to, secret: sealed })).backup_id;
+    const server = await openServer();
+    const ask: DealerOptions['ask'] = async (verb, message) => handlers[verb](server, message as never) as never;
+    return (await dealer(ask, { adminProof: undefined }).share(utf8(secret), threshold, to)).backupId;
   };
   /** Stores a backup in the legacy format, in which each share is encrypted with a key that the validator holds. */
   const shareAsBefore = async (secret: string, to = ['alice', 'bob'], threshold = 2): Promise<string> => {

@@ -1,4 +1,4 @@
-/** When deleted shares are erased from the log, and what `doctor` says about a cluster that accepts unsealed secrets. */
+/** When deleted shares are erased from the log, and what `doctor` says about a cluster that accepts unsigned keys. */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { ErasureSchedule } from '../../../../actors/delivery/storage/erasure.ts';
@@ -26,7 +26,7 @@ test('a failed erasure is retried, and large tables are erased less often', () =
   expect([schedule.isDue(109_999), schedule.isDue(110_000)]).toEqual([false, true]);
 });
 
-test('doctor warns only about a cluster that accepts unsealed secrets', async () => {
+test('doctor warns only about a cluster that accepts unsigned keys', async () => {
   const checked = async (parameters: { onlySealedSecrets?: boolean }) => {
     const dir = join(temporaryDirectory(), 'lab');
     await writeCluster(dir, { validators: 1, devices: 0, parameters });

@@ -10,12 +10,9 @@ import { backUpIfDue } from '../../../../actors/delivery/storage/backups.ts';
 import { deliveryCommands } from '../../../../actors/delivery/storage/commands.ts';
 import { listExposedSecrets } from '../../../../actors/delivery/storage/upgrade.ts';
 import { DeliveryClient } from '../../../../client/delivery/index.ts';
-import { toBase64, toHex, utf8 } from '../../../../protocol/bytes.ts';
-import { createKeyAgreement } from '../../../../protocol/crypto.ts';
+import { toHex, utf8 } from '../../../../protocol/bytes.ts';
 import { openCurve } from '../../../../protocol/delivery/curve.ts';
 import type { Share } from '../../../../protocol/delivery/limits.ts';
-import { backupHpkeInfo } from '../../../../protocol/delivery/seal.ts';
-import { sealFor } from '../../../../protocol/identity/seal.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
 import { type ChangeLog, ReplicatedTables } from '../../../../storage/replicatedTables/tables.ts';
 import { createDiskValidator } from '../../../support/delivery/deliveryDisk.ts';
@@ -59,17 +56,17 @@ const start = async () => {
 test("the validators' disks and keys reveal no secret with one share fewer than the threshold", {
   tags: 'slow',
 }, async () => {
-  const { approve, dealer, desk, forget, kexSecret, root, shareAsBefore, world } = await start();
+  const { approve, dealer, desk, forget, root, shareAsBefore, tables: localTables, world } = await start();
   const holders = new Map(['alice', 'bob', 'carol'].map((name) => [name, random.bytes(32)]));
   for (const [name, secret] of holders) await approve(name, openCurve().publicKey(secret));
   const to = [...holders.keys()];
   const ask = async (verb: keyof typeof handlers, message: object) => handlers[verb](desk, message as never) as never;
   const { backupId } = await dealer(ask).share(utf8('sealed by the administrator'), 2, to);
-  const { publicKey } = createKeyAgreement(kexSecret);
-  const sent = sealFor(publicKey, utf8('sent by an earlier program'), { info: backupHpkeInfo }, (length) =>
-    random.bytes(length),
+  // Up to 0.10, a validator could split a secret itself, and then stored an empty manifest.
+  const earlier = await dealer(ask).share(utf8('sent by an earlier program'), 2, to);
+  await localTables.write(() =>
+    localTables.change("UPDATE manifest SET envelope = '' WHERE backup_id = ?", earlier.backupId),
   );
-  const earlier = await handlers['delivery.create'](desk, { threshold: 2, to, secret: toBase64(sent) });
   const old = await shareAsBefore('kept by an earlier version', to);
   await backUpIfDue(desk);
 
@@ -82,14 +79,14 @@ test("the validators' disks and keys reveal no secret with one share fewer than 
     close: async () => undefined,
   };
   const key = { clientId: 'alice', cluster: 'lab', secret: holders.get('alice')!, validators: [] };
-  for (const id of [backupId, earlier.backup_id, old])
+  for (const id of [backupId, earlier.backupId, old])
     await new DeliveryClient({ key, transport }).receive(id, (share) => held.push(share));
 
   const { keys } = await createDiskValidator(temporaryDirectory()).desk();
   // The secret stored by an older version proves that the search finds what is recoverable.
   expect(await recoverableSecrets(root, keys, held)).toEqual(['kept by an earlier version']);
   const { sealed, seen } = await upgrade(desk, forget);
-  expect([sealed, new Set(seen)]).toEqual([2, new Set([earlier.backup_id, old])]);
+  expect([sealed, new Set(seen)]).toEqual([2, new Set([earlier.backupId, old])]);
   expect(await recoverableSecrets(root, keys, held)).toEqual([]);
   expect(world.backups!.names()).toHaveLength(1);
   // The upgrade is invisible to the holders.
