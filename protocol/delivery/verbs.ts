@@ -491,7 +491,10 @@ export const deliveryMethods = {
     }),
     reply: z.object({
       position: z.string().optional().describe("The validator's latest log entry and known terms."),
-      commands: z.boolean().optional().describe('Always true. Release 0.10 writes SQL to the log without it.'),
+      commands: z
+        .boolean()
+        .optional()
+        .describe('Tells a validator of version 0.10 that it can write command names to the log, instead of SQL.'),
     }),
     askedBy: ['validator'],
     ...validatorMethodOptions,

@@ -17,8 +17,8 @@
  *
  * Stored format, in the stream `delivery`:
  * - `delivery.log`: a flag byte (1 begins an entry, 2 ends it), then the CBOR `[version, [[what, cells], …]]`. `what`
- *   is SQL in version 1 and a command name in version 2. Version 2 is written once every validator has announced that
- *   it knows the commands, and `meta` then contains `log_commands`.
+ *   is a command name in version 2, and SQL in version 1, which is only read (`sqlEntries.ts`). After the first entry
+ *   of version 2, `meta` contains `log_commands`.
  * - `delivery.copy`: pieces of the SQLite file.
  * - `delivery.copied`: `{at, first, pieces, position}`.
  * - The header `Isochron-Position` holds an entry's position. If it is missing, only sequence numbers are compared.

@@ -20,10 +20,11 @@ export interface Commands {
    * (any), each followed by `?` if it is nullable.
    */
   readonly commands: Readonly<Record<string, readonly [types: string, sql: string]>>;
-  /** The SQL statements that only releases up to 0.3 write. */
-  readonly legacySql: readonly string[];
   readonly checks: CommandChecks;
 }
+
+/** One statement of a log entry, in its stored form. */
+export type Change = readonly [nameOrSql: string, parameters: readonly SqlValue[]];
 
 /** A statement with its bound parameters (`cells`). `name` is empty for SQL that is not a named command. */
 export interface SqlCommand {
@@ -39,17 +40,15 @@ const typeChecks: Readonly<Record<string, (parameter: SqlValue) => boolean>> = {
   '*': (parameter) => parameter !== null,
 };
 
-const normalizeSql = (sql: string): string => sql.replace(/\s+/g, ' ').trim();
+export const normalizeSql = (sql: string): string => sql.replace(/\s+/g, ' ').trim();
 
 export class CommandRegistry {
   readonly #commands: Commands;
   readonly #namesBySql: ReadonlyMap<string, string>;
-  readonly #legacySql: ReadonlySet<string>;
 
   constructor(commands: Commands) {
     this.#commands = commands;
     this.#namesBySql = new Map(Object.entries(commands.commands).map(([name, [, sql]]) => [normalizeSql(sql), name]));
-    this.#legacySql = new Set(commands.legacySql.map(normalizeSql));
   }
 
   /**
@@ -59,7 +58,6 @@ export class CommandRegistry {
   findBySql(sql: string, parameters: readonly SqlValue[]): SqlCommand {
     const name = this.#namesBySql.get(normalizeSql(sql));
     if (name !== undefined) return this.findByName(name, parameters);
-    if (this.#legacySql.has(normalizeSql(sql))) return { name: '', sql, cells: parameters };
     throw invalidEntryError(`this SQL matches no known command: ${normalizeSql(sql)}`);
   }
 

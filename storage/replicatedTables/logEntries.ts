@@ -1,16 +1,14 @@
 /**
  * Encodes the entries of the replicated log and applies them to this node's tables. An entry contains command names
- * (commands.ts). Stored entries may contain their SQL instead, which releases up to 0.10 write until all their peers have
- * replied.
+ * (commands.ts). `sqlEntries.ts` reads the earlier format.
  */
 import { decode, encode } from 'cbor-x';
 import { IsochronError } from '../../protocol/errors.ts';
 import { StoreError } from '../errors.ts';
 import type { SqlValue, Tables } from '../store.ts';
-import { CommandRegistry, type Commands, type SqlCommand } from './commands.ts';
+import { type Change, CommandRegistry, type Commands, type SqlCommand } from './commands.ts';
+import { endSqlEntries, readSqlEntry } from './sqlEntries.ts';
 
-/** One statement of a log entry, in its stored form. */
-type Change = readonly [nameOrSql: string, parameters: readonly SqlValue[]];
 type VersionedChanges = readonly [version: number, changes: readonly Change[]];
 
 export interface LogEntriesOptions {
@@ -23,9 +21,6 @@ export interface LogEntriesOptions {
   /** Called when an invalid entry is skipped. */
   readonly onRefused?: (reason: string) => void;
 }
-
-/** The `meta` row which records that the log has switched to named commands. From then on, SQL entries are rejected. */
-const commandsMarker = 'log_commands';
 
 export class LogEntries {
   readonly #options: LogEntriesOptions;
@@ -77,8 +72,7 @@ export class LogEntries {
       for (const command of this.#resolveCommands(entry)) this.run(command, checks);
       for (const check of checks) check();
       // Write the marker after the commands, so that none of them can remove it.
-      if (entryVersion > version)
-        localTables.change('INSERT INTO meta VALUES (?, ?) ON CONFLICT DO NOTHING', commandsMarker, 1);
+      if (entryVersion > version) endSqlEntries(localTables);
     } catch (error) {
       if (this.#registry === undefined || !(error instanceof IsochronError) || isDiskError(error)) throw error;
       localTables.change('ROLLBACK TO entry');
@@ -109,19 +103,7 @@ export class LogEntries {
     if (registry === undefined) return changes.map(([sql, parameters]) => ({ name: '', sql, cells: parameters }));
     if (version > this.#options.version)
       return changes.map(([name, parameters]) => registry.findByName(name, parameters));
-    if (this.#hasSwitchedToCommands() && changes.length > 0)
-      throw new StoreError(
-        'STORE_INVALID',
-        'the log',
-        'an entry contains raw SQL, although all nodes support named commands',
-      );
-    // Clear the command names, which skips the checks. Raw SQL comes from releases up to 0.3, which validated it before
-    // writing and did not log the data that the checks need.
-    return changes.map(([sql, parameters]) => ({ ...registry.findBySql(sql, parameters), name: '' }));
-  }
-
-  #hasSwitchedToCommands(): boolean {
-    return this.#options.localTables.row(`SELECT 1 FROM meta WHERE name = '${commandsMarker}'`) !== undefined;
+    return readSqlEntry(this.#options.localTables, registry, changes);
   }
 }
 

@@ -21,7 +21,6 @@ import type { BusRandom } from '../../bus/bus.ts';
 import { StoreError } from '../errors.ts';
 import type { Row, SqlValue, Tables } from '../store.ts';
 import type { SqlCommand } from './commands.ts';
-import { wasLogBypassed } from './legacyDirectWrites.ts';
 import { LogEntries, type LogEntriesOptions } from './logEntries.ts';
 import {
   countEntriesAhead,
@@ -242,7 +241,6 @@ export class ReplicatedTables implements Tables {
   }
 
   async #catchUp(target?: LogPosition): Promise<boolean> {
-    if (wasLogBypassed(this)) await this.#adoptDirectWrites();
     if (target !== undefined && (await this.#replayTo(target))) return true;
     // Reading the state renews the right to append, which must not be used if the tables then fail to catch up.
     this.#syncState = 'behind';
@@ -256,7 +254,7 @@ export class ReplicatedTables implements Tables {
   }
 
   /** Counts direct writes as one entry that the log has lost, so that the next writer recovers them from this node. */
-  async #adoptDirectWrites(): Promise<void> {
+  async adoptDirectWrites(): Promise<void> {
     const { localTables, random } = this.#options;
     const { position } = this;
     await localTables.write(() => this.#setAppliedSeq(this.#appliedSeq(), position && nextPosition(position, random)));

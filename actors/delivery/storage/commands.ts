@@ -149,11 +149,6 @@ export const runCommand = (
   ...sqlValues: readonly SqlValue[]
 ): number => tables.change(commands[name][1], ...sqlValues);
 
-/** SQL statements that release 0.2 wrote to the log. */
-const legacyStatements: readonly string[] = [
-  'INSERT INTO client VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET public_key = excluded.public_key',
-];
-
 /**
  * Returns the checks that each replica applies to logged commands. Replacing a known client's key requires an
  * administrator's signature, but registering a new name does not.
@@ -191,6 +186,5 @@ const createCommandChecks = (cluster: string, systemKey: string): CommandChecks 
 
 export const deliveryCommands = (cluster: string, systemKey: string): Commands => ({
   commands: { ...commands, ...createTableCommands },
-  legacySql: legacyStatements,
   checks: createCommandChecks(cluster, systemKey),
 });

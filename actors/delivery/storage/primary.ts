@@ -17,6 +17,7 @@ import { Lease, type LeaseOptions } from '../../../storage/distributed/ownership
 import { openBroker } from '../../../storage/jetstream/broker.ts';
 import type { JetStreamAccess } from '../../../storage/jetstream/connection.ts';
 import { LeaderlessStreamReaper } from '../../../storage/jetstream/jetStream.ts';
+import { migrateBypassFlag } from '../../../storage/replicatedTables/legacyDirectWrites.ts';
 import { BrokerChangeLog } from '../../../storage/replicatedTables/changeLog.ts';
 import { formatPosition, parsePosition } from '../../../storage/replicatedTables/logPosition.ts';
 import { BrokenLogError, type ChangeLog, ReplicatedTables } from '../../../storage/replicatedTables/tables.ts';
@@ -52,10 +53,6 @@ export interface DeliveryPrimary {
   assertCaughtUp(): Promise<void>;
   /** Catches up with the log, and returns this validator's position in it. */
   handleFollowRequest(request: VerbRequest<'delivery.follow'>): Promise<string | undefined>;
-  /**
-   * Checks that all validators support deposits of sealed secrets.
-   * @throws DeliveryError
-   */
   /**
    * Deletes old data from the log and from the other validators' backups. Returns the validators that were unreachable.
    */
@@ -354,15 +351,12 @@ class LeasedPrimary implements DeliveryPrimary {
     // been used, the lowest-ranked validator uploads them, because it was the primary before replication was enabled.
     // An error in this first `catchUp` is ignored, because the second call below would report it.
     const hasLogEntries = await tables.catchUp().catch(() => false);
-    const seedValidator = hasLogEntries || tables.position ? undefined : lowestRankedValidator(this.#world);
-    const source = (await this.#replicas.findFurthestAhead(tables.position)) ?? seedValidator;
-    // During an upgrade that follows a rollback, the log has entries, but the earlier release still serves without it.
     const fixedPrimary = lowestRankedValidator(this.#world);
-    if (hasLogEntries && tables.position && this.#replicas.ignoresLog(fixedPrimary))
-      throw notPrimaryError(fixedPrimary);
+    const seedValidator = hasLogEntries || tables.position ? undefined : fixedPrimary;
+    const source = (await this.#replicas.findFurthestAhead(tables.position)) ?? seedValidator;
     if (source !== undefined && source !== this.#world.identity.name) {
       const position = await this.#replicas.catchUp(source, { copy: true });
-      // Up to 0.7, the primary of a pair uploads nothing. Starting from empty tables would later overwrite its own.
+      // A node that still runs as the fixed primary uploads nothing. Empty tables would later overwrite its own.
       if (position === undefined && !(await tables.catchUp())) throw notPrimaryError(source);
     }
     await follower.catchUp();
@@ -472,6 +466,9 @@ class LeasedPrimary implements DeliveryPrimary {
       },
       onEntriesRecovered: (entries) => log.warn('delivery_log_completed', { entries }),
       onLost: (entries) => this.#backUpUnreplicated(localTables, entries),
+    });
+    await migrateBypassFlag(localTables, tables).catch((error: unknown) => {
+      throw new DeliveryError('DELIVERY_AWAY', errorText(error));
     });
     return { tables, changeLog, follower: new LogFollower({ clock, log, tables, replicas: this.#replicas }) };
   }

@@ -52,7 +52,6 @@ export class Replicas {
   readonly #pendingCatchUps = new Map<string, Promise<void>>();
   readonly #positions = new Map<string, LogPosition>();
   readonly #skipUntilMs = new Map<string, number>();
-  readonly #hasPosition = new Map<string, boolean>();
   readonly #warnings: BurstLog;
   #newestPosition: LogPosition | undefined;
 
@@ -74,7 +73,6 @@ export class Replicas {
   async findFurthestAhead(ownPosition: LogPosition | undefined): Promise<string | undefined> {
     const { clock } = this.#world;
     const positions = new Map<string, LogPosition | undefined>();
-    this.#hasPosition.clear();
     const queryMajority = (): Promise<boolean> => {
       const names = this.#peerNames();
       const results = names.map(async (name) => positions.set(name, await this.catchUp(name)));
@@ -92,7 +90,6 @@ export class Replicas {
   async catchUp(name: string, request: VerbRequest<'delivery.follow'> = {}): Promise<LogPosition | undefined> {
     const options = { timeoutMs: request.copy ? copyTimeoutMs : requestTimeoutMs };
     const { position } = await askVerb(this.#world.bus, name, 'delivery.follow', request, options);
-    this.#hasPosition.set(name, position !== undefined);
     return parsePosition(position);
   }
 
@@ -104,11 +101,6 @@ export class Replicas {
     const source = findReplicaAhead(undefined, positions);
     if (source !== undefined) await this.catchUp(source, { copy: true });
     return source;
-  }
-
-  /** Returns whether the other validator of a pair had no position in the log, even after it was told to catch up. */
-  ignoresLog(name: string): boolean {
-    return this.#peerNames().length === 1 && this.#hasPosition.get(name) === false;
   }
 
   /** Makes all validators catch up with the log. Returns those that are unreachable or behind. */

@@ -29,7 +29,7 @@ export const deliveryTablesName = 'delivery';
  *   - `former_disk_key`: the previous disk key, while it is being rotated.
  *   - `generation`: the administrator generation to which keys approved before `signed_key` existed are attributed.
  *   - `log_at`: the last entry of the replicated log that was applied, if validators replicate the database.
- *   - `log_bypassed`: 1 if a row has changed since then. Only databases of releases 0.8 to 0.10 have it.
+ *   - `log_bypassed`: written up to 0.10, and migrated by `storage/replicatedTables/legacyDirectWrites.ts`.
  *   - `log_position`: that number, the number of entries, and each term with its first entry. It is optional, and valid
  *     only together with the same `log_at`.
  */

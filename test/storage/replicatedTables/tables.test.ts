@@ -5,6 +5,7 @@ import { expect, test } from 'vitest';
 import { createClock } from '../../../index.ts';
 import { DeliveryError } from '../../../protocol/delivery/limits.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
+import { migrateBypassFlag } from '../../../storage/replicatedTables/legacyDirectWrites.ts';
 import { findReplicaAhead } from '../../../storage/replicatedTables/logPosition.ts';
 import {
   type ChangeLog,
@@ -165,7 +166,6 @@ test('transactions that pass the checks separately but not together are rejected
   await begin(log, own);
   const commands = {
     commands: { add: ['t', 'INSERT INTO item (name) VALUES (?)'], drop: ['t', 'DELETE FROM item WHERE name = ?'] },
-    legacySql: [],
     checks: {
       add:
         (tables: Tables, [name = '']: readonly SqlValue[]) =>
@@ -305,6 +305,18 @@ test('the next writer recovers entries that the log lost from a node that still 
   ]);
 });
 
+/** Stores the row and the triggers with which releases 0.8 to 0.10 noticed writes that bypassed the log. */
+const watchForBypass = (tables: Tables): Promise<void> =>
+  tables.write(() => {
+    tables.change("INSERT INTO meta VALUES ('log_bypassed', 0)");
+    const setFlagAfter = (trigger: string, condition: string, value: number) =>
+      tables.change(`CREATE TRIGGER "bypass_${trigger}" AFTER ${condition}
+        BEGIN UPDATE meta SET value = ${value} WHERE name = 'log_bypassed' AND value <> ${value}; END`);
+    setFlagAfter('cleared', "UPDATE ON meta WHEN new.name = 'log_at'", 0);
+    for (const operation of ['INSERT', 'UPDATE', 'DELETE'])
+      setFlagAfter(`item_${operation}`, `${operation} ON item`, 1);
+  });
+
 test.each(["INSERT INTO item (name) VALUES ('direct')", "UPDATE item SET name = 'direct'", 'DELETE FROM item'])(
   'a write that bypassed the log during a rollback is replicated afterwards: %s',
   async (sql) => {
@@ -313,18 +325,16 @@ test.each(["INSERT INTO item (name) VALUES ('direct')", "UPDATE item SET name = 
     const writer = await begin(log);
     const replica = nodeOf(log, own);
     await replica.catchUp();
+    await watchForBypass(own);
     await add(writer, 'old');
     await replica.catchUp();
-    await replica.catchUp();
+    await migrateBypassFlag(own, replica);
     expect(replica.position).toEqual(writer.position);
-    await own.write(() => {
-      own.change(sql);
-      // Release 0.10 has left this trigger, and another one that has set the row.
-      own.change("INSERT INTO meta VALUES ('log_bypassed', 1)");
-      own.change(`CREATE TRIGGER bypass_cleared AFTER UPDATE ON meta WHEN new.name = 'log_at'
-        BEGIN UPDATE meta SET value = 0 WHERE name = 'log_bypassed' AND value <> 0; END`);
-    });
+    await watchForBypass(own);
+    await own.write(() => own.change(sql));
     const expectedNames = namesIn(own);
+    await migrateBypassFlag(own, replica);
+    expect(own.rows("SELECT name FROM sqlite_schema WHERE type = 'trigger'")).toEqual([]);
     await replica.catchUp();
     expect(findReplicaAhead(writer.position, new Map([['replica', replica.position]]))).toBe('replica');
     await replica.writeSnapshot();

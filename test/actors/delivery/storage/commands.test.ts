@@ -121,11 +121,13 @@ test("every validator requires an administrator's signature to replace a holder'
   ]);
 });
 
-test('an entry holds named commands', async () => {
-  const { entries, validator } = site();
+test('SQL entries of earlier versions are applied, and are followed by named commands', async () => {
+  const { entries, refused, validator } = site();
   const { records, tables } = validator();
-  const register = (clientId: string) =>
-    tables.write(() => records.putClient({ clientId, publicKey: key(2), isApproved: false }, 5));
-  await register('bob');
-  expect(entries.map((bytes) => decode(bytes))).toEqual([[2, [['client.put', ['bob', key(2), -5]]]]]);
+  const sqlOf02 = 'INSERT INTO client VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET public_key = excluded.public_key';
+  entries.push(encode([1, [[sqlOf02, ['alice', key(2), 9]]]]));
+  await tables.catchUp();
+  await tables.write(() => records.putClient({ clientId: 'bob', publicKey: key(3), isApproved: false }, 5));
+  expect([records.findClient('alice')?.isApproved, refused]).toEqual([true, []]);
+  expect(decode(entries[1]!)).toEqual([2, [['client.put', ['bob', key(3), -5]]]]);
 });
