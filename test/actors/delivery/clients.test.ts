@@ -12,6 +12,7 @@ import { createKeyAgreement } from '../../../protocol/crypto.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
 import { approvalSigningInput } from '../../../protocol/delivery/seal.ts';
 import { generateNkey } from '../../../protocol/identity/identity.ts';
+import type { AdminProof } from '../../../protocol/membership/types.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { createDiskValidator } from '../../support/delivery/deliveryDisk.ts';
@@ -30,8 +31,10 @@ const site = () => {
   Object.assign(one.world, {
     facts: { get: () => ({ ...(facts.get as () => object)(), offsetMs: 0, adminProof: adminProof() }) },
   });
+  const known = [adminProof()];
   const handOver = () => {
     [admin, generation] = [newAdmin(), generation + 1];
+    known.push(adminProof());
   };
   /** Registers a signed key, like `isochron delivery register` on the machine that has keys/admin.nk. */
   const sign = async (name: string, key: Uint8Array, replace = false) => {
@@ -47,7 +50,8 @@ const site = () => {
     const approval = { signature: toBase64(nkeySigner(admin.seed).sign(signed)) };
     return registerClient(desk, { client_id: name, public_key: toBase64(key), approval, replace, by: 'ada' });
   };
-  return { ...one, handOver, sign };
+  const share = (secret: string) => one.share(secret, { known: known as AdminProof[] });
+  return { ...one, handOver, share, sign };
 };
 
 test('after a handover, keys signed by the former administrator get no new shares', async () => {

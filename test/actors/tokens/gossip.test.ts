@@ -165,7 +165,8 @@ describe('issued tokens', () => {
   });
 
   test('spread soon after a partition heals, even if they need several replies', { tags: 'slow' }, async () => {
-    const cluster = await validators({ validators: 3 });
+    // With a fanout of one, the delay would depend on the random choice of partners.
+    const cluster = await validators({ validators: 3, parameters: { gossipFanout: 2 } });
     const heal = cluster.network.partition([first], [second, third]);
     const { mat } = await grant(cluster, second);
     for (let n = 0; n < 2 * tokensPerReplyMax; n++) recordToken(cluster.world(third), { ...mat, matId: idOf(n) });

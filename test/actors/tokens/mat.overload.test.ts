@@ -1,12 +1,11 @@
 /** Tests bursts of token requests. A slow network stands in for the signing time, which takes no virtual time. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import type { SimulationOptions } from '../../../simulation/index.ts';
 import { claimOf, installKeys, keysOf, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
-const burst = async (to: string, length: number, timeoutMs: number, options: Partial<SimulationOptions> = {}) => {
-  const cluster = await startSimulatedCluster({ validators: 3, ...options }, 10_500);
-  cluster.network.worsen({ loss: 0, delayMs: 60, jitterMs: 0, duplication: 0 });
+const burst = async (to: string, length: number, timeoutMs: number, delayMs = 60) => {
+  const cluster = await startSimulatedCluster({ validators: 3 }, 10_500);
+  cluster.network.worsen({ loss: 0, delayMs, jitterMs: 0, duplication: 0 });
   const keys = keysOf(2);
   installKeys(keys, ...cluster.nodes.map((node) => cluster.world(node)));
   let rounds = 0;
@@ -39,6 +38,7 @@ test('a large burst takes less than one signing request per eight tokens', async
 });
 
 test('a validator refuses requests that it cannot sign in time, and drops those that have timed out', async () => {
-  const { count, rounds } = await burst('validator-1', 100, 500);
-  expect([count('signed'), count('MAT_NOT_SIGNED'), rounds]).toEqual([16, 36, 3]);
+  const { count, rounds } = await burst('validator-1', 200, 1_000, 150);
+  // The 128 accepted requests would take four rounds.
+  expect([count('signed'), count('MAT_NOT_SIGNED'), rounds]).toEqual([32, 72, 3]);
 });

@@ -249,7 +249,7 @@ describe('validators with threshold signing', () => {
     for (const node of [second, third]) await settled(cluster, cluster.killActor(node, 'signer'));
     await grant(cluster, first);
     const errors = warn.mock.calls.flatMap(([action, { error }]) => (action === 'signer_left_out' ? [error] : []));
-    expect(errors).toContain('RemoteError: this signer has no unused nonces for these commitments');
+    expect(errors).toContain('this signer has no unused nonces for these commitments');
   });
 
   test('sign many concurrent requests, each with its own token', async () => {

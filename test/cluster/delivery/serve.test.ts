@@ -84,7 +84,7 @@ test('a validator is healthy only while the validator that stores the deliveries
   const answers = [
     [async () => ({}), 200],
     [() => Promise.reject(new DeliveryError('DELIVERY_AWAY', 'it is drained')), 503],
-    [() => Promise.reject(new UnknownVerbError('delivery.ready')), 200],
+    [() => Promise.reject(new UnknownVerbError('delivery.ready')), 503],
     [() => Promise.reject(new Error('it does not answer')), 503],
   ] as const;
   for (const [answer, expected] of answers) {

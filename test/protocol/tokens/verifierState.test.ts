@@ -44,6 +44,7 @@ const setUp = ({ maxAgeMs = undefined as number | undefined, hasTrust = false } 
     return verifierStateMethod.reply.parse({
       ...{ request, validator: 'a', nowMs, genesisMs, epochDurationMs: 10_000, epochTolerance: 1, ttlMs },
       ...{ region: 'default', groupKeys: [toHex(oldKey.publicKey)], threshold: 1, validatorMacs: macs },
+      ...{ cursor: cursorOf(0), unconfirmedMs: 0, revocationVersion: 0 },
       ...{ stale: false, more: false, ...listOf(), ...page },
     });
   };
@@ -228,7 +229,7 @@ describe('fetching', () => {
     await refresh({ validator: 'stolen', ...omitted });
     await refresh({ ...omitted, cursor: cursorOf(1) });
     await refresh();
-    expect(requests.at(-1)?.since).toBeUndefined();
+    expect(requests.at(-1)?.since?.map(({ validator }) => validator)).toEqual(['stolen']);
   });
 
   test('a request has the cursors of the 16 validators that replied most recently', async () => {
