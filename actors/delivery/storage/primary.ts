@@ -17,8 +17,8 @@ import { Lease, type LeaseOptions } from '../../../storage/distributed/ownership
 import { openBroker } from '../../../storage/jetstream/broker.ts';
 import type { JetStreamAccess } from '../../../storage/jetstream/connection.ts';
 import { LeaderlessStreamReaper } from '../../../storage/jetstream/jetStream.ts';
-import { migrateBypassFlag } from '../../../storage/replicatedTables/legacyDirectWrites.ts';
 import { BrokerChangeLog } from '../../../storage/replicatedTables/changeLog.ts';
+import { migrateBypassFlag } from '../../../storage/replicatedTables/legacyDirectWrites.ts';
 import { formatPosition, parsePosition } from '../../../storage/replicatedTables/logPosition.ts';
 import { BrokenLogError, type ChangeLog, ReplicatedTables } from '../../../storage/replicatedTables/tables.ts';
 import type { Tables } from '../../../storage/store.ts';

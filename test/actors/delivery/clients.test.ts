@@ -50,7 +50,7 @@ const site = () => {
     const approval = { signature: toBase64(nkeySigner(admin.seed).sign(signed)) };
     return registerClient(desk, { client_id: name, public_key: toBase64(key), approval, replace, by: 'ada' });
   };
-  const share = (secret: string) => one.share(secret, { known: known as AdminProof[] });
+  const share = (secret: string) => one.share(secret, ['alice', 'bob'], 2, { known: known as AdminProof[] });
   return { ...one, handOver, share, sign };
 };
 

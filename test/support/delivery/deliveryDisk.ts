@@ -116,10 +116,15 @@ export const createDiskValidator = (dir: string, kexSecret = random.bytes(32), s
       random,
       ...options,
     });
-  const share = async (secret: string, options: Partial<DealerOptions> = {}): Promise<string> => {
+  const share = async (
+    secret: string,
+    to = ['alice', 'bob'],
+    threshold = 2,
+    options: Partial<DealerOptions> = {},
+  ): Promise<string> => {
     const server = await openServer();
     const ask: DealerOptions['ask'] = async (verb, message) => handlers[verb](server, message as never) as never;
-    return (await dealer(ask, { adminProof: undefined, ...options }).share(utf8(secret), 2, ['alice', 'bob'])).backupId;
+    return (await dealer(ask, { adminProof: undefined, ...options }).share(utf8(secret), threshold, to)).backupId;
   };
   /** Stores a backup in the legacy format, in which each share is encrypted with a key that the validator holds. */
   const shareAsBefore = async (secret: string, to = ['alice', 'bob'], threshold = 2): Promise<string> => {
