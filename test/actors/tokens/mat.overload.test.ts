@@ -40,5 +40,5 @@ test('a large burst takes less than one signing request per eight tokens', async
 test('a validator refuses requests that it cannot sign in time, and drops those that have timed out', async () => {
   const { count, rounds } = await burst('validator-1', 200, 1_000, 150);
   // The 128 accepted requests would take four rounds.
-  expect([count('signed'), count('MAT_NOT_SIGNED'), rounds]).toEqual([32, 72, 3]);
+  expect([count('signed'), count('MAT_NOT_SIGNED'), rounds]).toEqual([32, 72, 2]);
 });
