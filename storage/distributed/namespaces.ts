@@ -110,7 +110,7 @@ class NatsHidesDataError extends IsochronError {
   constructor({ namespace }: Service, { name }: SharedDefinition) {
     const message =
       `\`store\` holds the data of '${name}', which would start empty on NATS. Stop the application, and move the data with ` +
-      `"isochron backup FILE --from STORE" and "isochron restore FILE NATS_URL --namespace '${namespace}'" (docs/scaling.md). ` +
+      `"isochron backup FILE --from STORE" and "isochron restore FILE NATS_URL${namespace && ` --namespace '${namespace}'`}" (docs/scaling.md). ` +
       'To start empty instead, omit `store` or pass a new file';
     super('NATS_HIDES_DATA', 409, message, { details: { actor: name } });
   }
