@@ -28,13 +28,12 @@ export type JobCommand =
 
 /** A message from a worker to its own address, where the pool intercepts it. */
 export type JobReport =
-  | ValueReport<'job.progress'>
-  | ValueReport<'job.done'>
+  | ValueReport
   /** With `job.resultLost`, the job has succeeded, but its result cannot be copied out of the worker. */
   | { readonly type: 'job.failed' | 'job.resultLost'; readonly call: number; readonly error: SerializedError };
 
-interface ValueReport<Type> {
-  readonly type: Type;
+interface ValueReport {
+  readonly type: 'job.progress' | 'job.done';
   readonly call: number;
   readonly value: unknown;
   /** Set if the value of a durable job would lose a class on its way out of a thread or process. */
@@ -99,14 +98,12 @@ export const defineJob = <Input, Output>(options: JobOptions<Input, Output>): Jo
 export const workerDefinition = (job: JobDefinition) =>
   anyDefinition(job as unknown as ActorDefinition<typeof workerMachine>);
 
-type InstanceFinder = typeof findClassInstance;
-
 const createWorkerEffects = (run: JobRun<unknown, unknown>, world: ActorWorld) => {
   const controllersByCall = new Map<number, AbortController>();
   const guestCalls = new GuestCalls(world);
-  const reportResult = (callId: number, value: unknown, findInstance: InstanceFinder): void => {
+  const reportResult = (report: ValueReport): void => {
+    const { call: callId, value } = report;
     try {
-      const report: JobReport = { type: 'job.done', call: callId, value, instance: findInstance([value]) };
       post(world.self, transfer(report, getTransferList(value)));
     } catch (error) {
       post(world.self, { type: 'job.resultLost', call: callId, error: encodeJobError(error) } satisfies JobReport);
@@ -119,21 +116,18 @@ const createWorkerEffects = (run: JobRun<unknown, unknown>, world: ActorWorld) =
   };
   const runJob = ({ call: callId, input, isIsolated, isDurable }: Extract<JobCommand, { type: 'job' }>): void => {
     const controller = new AbortController();
-    const findInstance: InstanceFinder = isIsolated && isDurable ? findClassInstance : () => undefined;
+    const toReport = (type: ValueReport['type'], value: unknown): ValueReport => {
+      const instance = isIsolated && isDurable ? findClassInstance([value]) : undefined;
+      return { type, call: callId, value, instance };
+    };
     controllersByCall.set(callId, controller);
     try {
-      const reportProgress = (value: unknown) =>
-        post(world.self, {
-          type: 'job.progress',
-          call: callId,
-          value,
-          instance: findInstance([value]),
-        } satisfies JobReport);
+      const reportProgress = (value: unknown) => post(world.self, toReport('job.progress', value));
       const result = run(input, controller.signal, isIsolated ? guestCalls.world : world, reportProgress);
-      if (!isPromiseLike(result)) reportResult(callId, result, findInstance);
+      if (!isPromiseLike(result)) reportResult(toReport('job.done', result));
       else
         void result.then(
-          (value) => reportResult(callId, value, findInstance),
+          (value) => reportResult(toReport('job.done', value)),
           (error: unknown) => reportFailure(callId, error),
         );
     } catch (error) {

@@ -382,7 +382,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
     worker.attemptTimer.cancel();
     // A job that returns after its signal has aborted may have skipped part of its work.
     if (call.isOverdue) this.#onAttemptTimedOut(call);
-    else if (report.type === 'job.done') call.succeed(report.value);
+    else if ('value' in report) call.succeed(report.value);
     else if (report.type === 'job.resultLost') call.loseResult(decodeValue(report.error) as Error);
     else this.#retryOrFail(call, decodeValue(report.error) as Error, 'failed', this.#options.job.retriesErrors);
     this.#releaseWorker(worker);

@@ -87,6 +87,7 @@ interface OpenResources {
 /** An operator's command must get its reply within two seconds, even if the owner of some jobs is down. */
 const runningJobsTimeoutMs = 1_200;
 const failureLogWindowMs = 60_000;
+const refusedByServerText = 'the event is too large for the server';
 
 export class KeyedUnit implements ChildHandle, KeyedActors {
   readonly id: string;
@@ -143,23 +144,23 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
       onMissed: (token, count) =>
         this.#failureLog.warn('events_missed', { unit: `${context.id}/${token}`, count, reason: missedEventsReason }),
     });
-    const undelivered = (event: AnyEventObject, reason: DeadLetterReason, key: string, isStored: boolean) =>
+    const undelivered = (event: AnyEventObject, reason: DeadLetterReason, key: string, isStored: boolean) => {
+      if (reason === 'unsendable') log.warn('event_unsendable', { unit: context.id, error: refusedByServerText });
       reportFailedEvent(hooks, externalEnvelope(decodeValue(event) as AnyEventObject), { reason, key, isStored });
+    };
     const deliver: DeliverBatch = (batch, attempts) => this.#route(batch, attempts) as Promise<BatchResult>;
-    const onUnsendable = (error: unknown): void =>
-      log.warn('event_unsendable', { unit: context.id, error: errorText(error) });
     const logLongWait = (): void =>
       this.#failureLog.warn('long_queue', { unit: context.id, reason: 'no `capacity` is set' });
     const onLongWait = settings.capacity === undefined ? logLongWait : undefined;
     const budgetBytes = getMemoryBudget(context.world).bytesMax;
-    const limits = { capacity: settings.capacity, onLongWait, onUnsendable, budgetBytes };
+    const limits = { capacity: settings.capacity, onLongWait, budgetBytes };
     this.#router = new KeyedRouter(randomId(random), clock, deliver, undelivered, limits);
     this.#outboxRouter = new KeyedRouter(
       randomId(random),
       clock,
       withDeadLettersForUnsendableEvents(deliver, this),
       undelivered,
-      { onUnsendable, budgetBytes },
+      { budgetBytes },
     );
   }
 
@@ -349,8 +350,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const call = { input, scope, onResult, fingerprint, isCreation: event.type === creationEvent.type };
     const outcome = await this.#enqueue(token, key, encoded, { request, call, onReport });
     if (result !== undefined || outcome.reason !== 'unsendable') return result ?? { outcome };
-    const error = new IsochronError('PAYLOAD_TOO_LARGE', 413, 'the event is too large for the server');
-    return { outcome, reply: encodeError(error) };
+    return { outcome, reply: encodeError(new IsochronError('PAYLOAD_TOO_LARGE', 413, refusedByServerText)) };
   }
 
   /** Delivers an outbox event. Resolves with whether it was handled, or with undefined if the outbox must retry. */

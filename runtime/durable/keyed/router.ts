@@ -105,8 +105,6 @@ const trackedReceiversMax = 10_000;
 interface RouterLimits {
   readonly capacity?: number | undefined;
   readonly onLongWait?: (() => void) | undefined;
-  /** Receives the error with which the server has refused a single event. */
-  readonly onUnsendable?: (error: unknown) => void;
   /** The memory budget of this process's actors. */
   readonly budgetBytes?: number;
 }
@@ -120,7 +118,6 @@ export class KeyedRouter {
   readonly #onUndelivered: (event: AnyEventObject, reason: DeadLetterReason, key: string, isStored: boolean) => void;
   /** Called for an event that got its outcome only after a long wait behind a backlog. */
   readonly #onLongWait: (() => void) | undefined;
-  readonly #onUnsendable: RouterLimits['onUnsendable'];
   /** The queued events, by the token of their receiver. */
   readonly #queues = new Map<string, Fifo<QueuedEvent>>();
   /** The tokens of the actors that count towards `#firstBatchesMax`. */
@@ -147,7 +144,7 @@ export class KeyedRouter {
     clock: Clock,
     deliver: DeliverBatch,
     undelivered: (event: AnyEventObject, reason: DeadLetterReason, key: string, isStored: boolean) => void,
-    { capacity, onLongWait, onUnsendable, budgetBytes = Number.POSITIVE_INFINITY }: RouterLimits = {},
+    { capacity, onLongWait, budgetBytes = Number.POSITIVE_INFINITY }: RouterLimits = {},
   ) {
     const { min, max } = firstBatchesInFlight;
     this.#firstBatchesMax = Math.min(max, Math.max(min, budgetBytes / budgetBytesPerFirstBatch));
@@ -157,7 +154,6 @@ export class KeyedRouter {
     this.#deliver = deliver;
     this.#onUndelivered = undelivered;
     this.#onLongWait = onLongWait;
-    this.#onUnsendable = onUnsendable;
   }
 
   /** The number of events that have been accepted and have no outcome yet. */
@@ -337,7 +333,6 @@ export class KeyedRouter {
         this.#succeed(queuedEvent, await this.#deliver(batch, attempts), 0);
       } catch (error) {
         if (!isUnsendable(error)) return void errors.push(error);
-        this.#onUnsendable?.(error);
         this.#fail(queuedEvent, 'unsendable');
       }
       unanswered.delete(number);
@@ -421,7 +416,6 @@ export class KeyedRouter {
         return await this.#deliver(attempt, attempts);
       } catch (error) {
         if (error instanceof StaleFenceError) await renewFences(stored, error.fences);
-        if (isUnsendable(error) && batch.events.length <= 1) this.#onUnsendable?.(error);
         if (isUnsendable(error)) return 'unsendable';
         await this.#backOffAfter(error, batch.token, attempts);
       }
