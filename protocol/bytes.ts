@@ -6,18 +6,14 @@
 import { base64, hex } from '@scure/base';
 import { IsochronError } from './errors.ts';
 
+export { randomId, toHex } from './hex.ts';
+
 /** Malformed hex, base64 or UTF-8. `details.field` is the field. */
 export class BytesTextError extends IsochronError {
   constructor(field: string, expected: string) {
     super('BYTES_TEXT_INVALID', 400, `${field}: expected ${expected}`, { details: { field } });
   }
 }
-
-/** Encodes bytes as lower-case hex. */
-export const toHex = (bytes: Uint8Array): string => hex.encode(bytes);
-
-/** Returns an id of 96 random bits in hex, which is unique without coordination. */
-export const randomId = (random: { bytes(length: number): Uint8Array }): string => toHex(random.bytes(12));
 
 /**
  * Decodes lower-case hex. If `length` is given, the text must encode exactly that many bytes.

@@ -7,7 +7,7 @@
  */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { basename } from 'node:path';
-import { toHex } from '../../protocol/bytes.ts';
+import { toHex } from '../../protocol/hex.ts';
 import { createRandom } from '../world/random.ts';
 import { sendSignal } from './childProcess.ts';
 

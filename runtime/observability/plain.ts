@@ -4,7 +4,7 @@
  * fields with names such as `password`. This file also runs in the browser.
  */
 
-import { toHex } from '../../protocol/bytes.ts';
+import { toHex } from '../../protocol/hex.ts';
 import { describeFunction } from '../../protocol/supervisor/withoutSchemas.ts';
 import { isBytes, isError, isMap, isSet } from '../../protocol/valueTypes.ts';
 import { isSecretField, withoutSecrets } from './log/redact.ts';

@@ -4,7 +4,7 @@
  * restarted from that state gets the same key again.
  */
 import type { AnyActorRef } from 'xstate';
-import { randomId } from '../../../protocol/bytes.ts';
+import { randomId } from '../../../protocol/hex.ts';
 import { ownValue } from '../../../protocol/ownValue.ts';
 import type { World } from '../../world/world.ts';
 import { UnitStateError } from '../errors.ts';
