@@ -4,6 +4,7 @@
  * failing observer is removed without affecting the child or other observers.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import { errorText } from '../../protocol/errors.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import { guardListener } from '../base/asyncContext.ts';
@@ -60,7 +61,7 @@ export class Observers {
   watch(id: string, observer: Observer, wantsEmitted = false): () => void {
     const watchers = this.#watchers.get(id) ?? new Set();
     let isWatching = true;
-    let lastVersion: number | undefined;
+    let lastState: readonly unknown[] | undefined;
     const notify = guardListener(observer, (error) => {
       unwatch();
       this.#world.log.warn('observer_failed', { unit: id, error: errorText(error) });
@@ -68,9 +69,11 @@ export class Observers {
     const guardedObserver: Observer = (event, snapshot, taken, isEmitted = false, sentEvent = undefined) => {
       // A singleton's observation may arrive after the listener has unsubscribed.
       if (isEmitted !== wantsEmitted || !isWatching) return;
-      // A keyed child that has restarted on NATS reports the current state again. Release 0.4 stores no version.
-      if (!isEmitted && snapshot.version && snapshot.version === lastVersion) return;
-      lastVersion = snapshot.version;
+      // A keyed actor's record is reported after every commit and restart, even if its state is the same. The version
+      // alone does not identify a state, because it starts again when a key is reused.
+      const state = !isEmitted && snapshot.version ? [snapshot.version, snapshot.value, snapshot.context] : undefined;
+      if (state !== undefined && isDeepStrictEqual(state, lastState)) return;
+      lastState = state;
       notify(event, snapshot, taken, isEmitted, sentEvent);
     };
     const unwatch = (): void => {

@@ -22,8 +22,6 @@ interface Watcher {
   cursor?: EmittedEventCursor | undefined;
   /** Resolves once the cursor has skipped the events that were emitted before the listener subscribed. */
   cursorReady?: Promise<void> | undefined;
-  /** The version of the last record that this watcher has seen. */
-  version?: number | undefined;
 }
 
 export class Watchers {
@@ -93,11 +91,7 @@ export class Watchers {
     const record = decodeRecord(data);
     const view = storedView(definition, token, record);
     if (view === undefined) return;
-    // Do not notify the observer of a commit that changed only the outbox. Release 0.4 writes no version, so its
-    // commits always notify.
-    const isSameState = record.version !== undefined && record.version === watcher.version;
-    watcher.version = record.version;
-    if (!isSameState) watcher.observer({ type: 'stored' }, view, []);
+    watcher.observer({ type: 'stored' }, view, []);
     const { events = [], missed = 0 } = watcher.cursor?.advance(this.#emittedLogOf(token, record)) ?? {};
     if (missed > 0) onMissed(token, missed);
     for (const event of events) if (this.#watchers.get(token) === watcher) watcher.observer(event, view, [], true);
