@@ -72,6 +72,8 @@ export interface Runner {
    * @throws if the machine did not start handling the event, in which case the sender must retry it
    */
   dispatch(envelope: Envelope, deliveryId: string, wantsResult: boolean): Awaitable<RunnerResult>;
+  /** Deletes a finished actor whose retention has ended. It is called before each round. */
+  expireIfDue?(): void;
   pause?(): void;
   resume?(): void;
   stop(): void;
@@ -375,6 +377,7 @@ export class Activation<R extends Runner> {
 
   /** Runs the operations that share a commit, in order. Their callers get the results only after that commit. */
   #runRound(runner: R, round: readonly Operation<R>[]): Awaitable<void> {
+    runner.expireIfDue?.();
     return forEachSequentially(round, (operation) =>
       andThen(this.#whenActive(), () => runOperation(operation, runner)),
     );

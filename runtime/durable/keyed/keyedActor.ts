@@ -73,9 +73,6 @@ export interface KeyedHost extends MachineHost, Omit<ResidencyHost, 'settings'> 
 /** After a failed load or commit, an actor that is due is activated again after this delay. */
 const retryMs = 5_000;
 
-/** However short `keepMs` is, a caller that awaits a result needs time to read it from an actor that has left memory. */
-const resultLifetimeMinMs = 1_000;
-
 const noTraces: readonly string[] = [];
 
 export class KeyedActor implements DrainableActor, ResidentActor {
@@ -126,8 +123,14 @@ export class KeyedActor implements DrainableActor, ResidentActor {
         this.abort();
       },
       onDelayed: (error) => host.reportFailure(this.#id, error),
-      onSettled: () => this.#residency.onSettled(),
+      onSettled: () => this.#onSettled(),
     });
+  }
+
+  #onSettled(): void {
+    const expiresInMs = this.activation.runner?.expiresInMs;
+    if (expiresInMs !== undefined) this.#scheduleStart(expiresInMs);
+    this.#residency.onSettled();
   }
 
   get startAtMs(): number | undefined {
@@ -234,17 +237,13 @@ export class KeyedActor implements DrainableActor, ResidentActor {
   }
 
   /**
-   * Called before the due time: it starts the machine for its timers and tasks, or deletes a final state or a remnant
-   * that has expired.
+   * Called before the due time: it starts the machine for its timers and tasks, or deletes a remnant that has expired.
+   * Like any operation, it first deletes an expired final state.
    */
   async wake(): Promise<void> {
     this.#residency.markUsed();
     const wakeUp = this.activation.execute((machine) => {
-      const untilMs = machine.record.finalState && machine.dueMs;
       if (machine.record.isRemnant && !machine.needsStart) return this.#expireRemnant(machine.record);
-      // Routine expiry skips the secure erasure, which writes megabytes.
-      if (untilMs !== undefined && untilMs <= this.partition.clock.now()) machine.delete({ erases: false });
-      else if (untilMs !== undefined) this.#scheduleStart(Math.max(0, untilMs - this.partition.clock.now()));
       return machine.needsStart ? machine.prepare() : undefined;
     });
     // An unreadable state and a storage failure have both been reported, and no caller is waiting.
@@ -353,14 +352,7 @@ export class KeyedActor implements DrainableActor, ResidentActor {
     // The activation has replaced the actor's scheduled wake-up, and a duplicate or refused batch starts no machine.
     const { restMs } = machine.stored;
     if ((machine.needsStart || record.isRemnant) && Number.isFinite(restMs)) this.#scheduleStart(restMs);
-    if (this.#residency.hasCaller && this.#hasExpired(machine)) machine.delete({ erases: false });
     return machine;
-  }
-
-  /** A caller can arrive before the wake-up that deletes an expired actor, above all after a downtime. */
-  #hasExpired({ record, dueMs }: KeyedMachine): boolean {
-    if (record.finalState === undefined || dueMs === undefined) return false;
-    return Math.max(dueMs, (record.finalState.atMs ?? 0) + resultLifetimeMinMs) <= this.partition.clock.now();
   }
 
   /** Returns how far this process's wall clock has been set back since it wrote a record to a local store. */
@@ -431,6 +423,7 @@ export class KeyedActor implements DrainableActor, ResidentActor {
     return (committed as Promise<void>).then(() => {
       this.#committedDueMs = dueMs;
       this.#isDueTimeIndexed = true;
+      if (record?.done !== undefined) machine?.onResultCommitted();
       const isActor = record !== undefined && record.remnant === undefined;
       const version = isActor ? record.version : undefined;
       if (version !== this.#committedVersion)

@@ -65,7 +65,7 @@ import type { MachineRun, RunOwner } from './machineRun.ts';
 import type { KeyedSettings } from './options.ts';
 import { PendingReply } from './pendingReply.ts';
 import { encodeSavedView, encodeView } from './remoteViews.ts';
-import { retentionOf } from './retention.ts';
+import { resultLifetimeMinMs, retentionOf } from './retention.ts';
 
 /** The services and settings that all running machines of one actor definition share. */
 export interface MachineHost extends ActivationHost {
@@ -121,6 +121,8 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
   /** The encoded input of the request that is creating, or has created, the actor. */
   #input: unknown;
   #isTentative = false;
+  /** Until this time on the monotonic clock, a new final state does not expire, however long its commit has taken. */
+  #keepsResultUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: KeyedMachineOptions, record: ActorRecord) {
     this.#options = options;
@@ -363,6 +365,23 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
       : encodeSavedView(view, context, version);
   }
 
+  /** The time until the final state expires. It is undefined if there is none, or if it is retained forever. */
+  get expiresInMs(): number | undefined {
+    const { clock } = this.partition;
+    const untilMs = this.record.finalState && this.stored.dueMs;
+    if (untilMs === undefined) return undefined;
+    return Math.max(0, untilMs - clock.now(), this.#keepsResultUntilMs - clock.elapsed());
+  }
+
+  /** Routine expiry skips the secure erasure, which writes megabytes. */
+  expireIfDue(): void {
+    if (this.expiresInMs === 0) this.delete({ erases: false });
+  }
+
+  onResultCommitted(): void {
+    this.#keepsResultUntilMs = Math.min(this.#keepsResultUntilMs, this.partition.clock.elapsed() + resultLifetimeMinMs);
+  }
+
   /** Deletes the actor's state, so that the next event starts it from scratch. `erases` also wipes it from disk. */
   delete({ erases }: { readonly erases: boolean }): void {
     const { host, token, partition } = this.#options;
@@ -568,6 +587,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
   storeResult(view: MachineView, reservedBytes = 0): void {
     const { host, id, partition } = this.#options;
     const atMs = partition.clock.now();
+    this.#keepsResultUntilMs = Number.POSITIVE_INFINITY;
     const retention = retentionOf({ atMs }, host.settings.keepMs, atMs);
     const state = finalStateOf(host.definition, view);
     const error = storeWithFallbacks([state, withoutOutput(state)], (candidate) => {

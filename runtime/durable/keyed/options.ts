@@ -14,6 +14,7 @@ import { taskTimeoutMsOf } from '../../supervisor/treeDrain.ts';
 import type { SanitizeHistory } from '../activation/history.ts';
 import { preloadMs } from './dueTimes.ts';
 import type { CustomRunner } from './machineRun.ts';
+import { resultLifetimeMinMs } from './retention.ts';
 
 /** The options of `keyed`. */
 export interface KeyedOptions<M extends AnyStateMachine = AnyStateMachine> extends Pick<ChildOptions, 'backoff'> {
@@ -93,6 +94,7 @@ export const toKeyedSettings = (definition: AnyDefinition, options: KeyedOptions
     definition,
     runner,
     idleMs,
+    keepMs: options.keepMs === undefined ? undefined : Math.max(options.keepMs, resultLifetimeMinMs),
     runsHere,
     backoff: withBackoffDefaults(backoff),
     hungAfterMs,

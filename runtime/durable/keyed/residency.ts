@@ -12,7 +12,7 @@ import type { KeyedSettings } from './options.ts';
 
 /** The services that the actors of one definition share. */
 export interface ResidencyHost {
-  readonly settings: Pick<KeyedSettings, 'idleMs' | 'keepMs' | 'preloadMs'>;
+  readonly settings: Pick<KeyedSettings, 'idleMs' | 'preloadMs'>;
   readonly budget: MemoryBudget;
   readonly onEvicted: () => void;
   /** Returns the delay after which an evicted actor next offers its dead letters to a full queue. */
@@ -28,8 +28,6 @@ export interface ResidentActor {
   onPassivated(dueMs: number | undefined): void;
 }
 
-/** Caps `idleMs` for a finished actor with an expiry time, because its state can expire only after it is passivated. */
-const finishedActorIdleMaxMs = 30_000;
 /** Caps `idleMs` for an actor that only a timer, a schedule, an expiry or a deployment has woken. */
 const uncalledActorIdleMaxMs = 1_000;
 /** The heap that a running machine with a small context takes, together with its activation. */
@@ -46,8 +44,6 @@ export class Residency implements Evictable {
   readonly #idleTimer: Timeout;
   #lastUsedMs: number;
   #hasCaller = false;
-  /** When an idle check first found that the actor's final state has expired. */
-  #expiryNoticedMs: number | undefined;
   #countedBytes = 0;
   /** The size of the record when it was last read or written. */
   #storedBytes = 0;
@@ -61,10 +57,6 @@ export class Residency implements Evictable {
     this.#idleTimer = new Timeout(clock);
     this.#lastUsedMs = clock.elapsed();
     this.#checkIdleAfter(host.settings.idleMs);
-  }
-
-  get hasCaller(): boolean {
-    return this.#hasCaller;
   }
 
   /** Notes an event, a read or a deletion. */
@@ -145,33 +137,26 @@ export class Residency implements Evictable {
   }
 
   #checkIdleAfter(delayMs: number): void {
-    const intervalMaxMs = this.#host.settings.keepMs === undefined ? delayMs : finishedActorIdleMaxMs;
-    this.#idleTimer.start(Math.min(delayMs, intervalMaxMs), () => this.#checkIdle());
+    this.#idleTimer.start(delayMs, () => this.#checkIdle());
   }
 
   /** Passivates the actor if it is idle and has nothing to commit or deliver. Otherwise it checks again later. */
   #checkIdle(): void {
     const { settings, budget } = this.#host;
     const machine = this.#actor.activation.runner;
-    const hasExpiryTime = machine?.record.finalState?.untilMs !== undefined;
-    const usualIdleMs = hasExpiryTime ? Math.min(settings.idleMs, finishedActorIdleMaxMs) : settings.idleMs;
-    const idleMs = this.#leavesEarly ? Math.min(usualIdleMs, uncalledActorIdleMaxMs) : usualIdleMs;
-    const hasExpired = hasExpiryTime && (machine.dueMs ?? Number.POSITIVE_INFINITY) <= this.#clock.now();
-    this.#expiryNoticedMs = hasExpired ? (this.#expiryNoticedMs ?? this.#clock.elapsed()) : undefined;
-    // Later calls must not keep an expired actor forever. It stays once more for the callers that await its result.
-    const lastUsedMs = Math.min(this.#lastUsedMs, this.#expiryNoticedMs ?? this.#lastUsedMs);
-    const remainingMs = lastUsedMs + idleMs - this.#clock.elapsed();
+    const idleMs = this.#leavesEarly ? Math.min(settings.idleMs, uncalledActorIdleMaxMs) : settings.idleMs;
+    const remainingMs = this.#lastUsedMs + idleMs - this.#clock.elapsed();
     const nextWorkAtMs = this.#nextTimerAtMs ?? (this.#leavesEarly ? this.#actor.startAtMs : undefined);
     if (this.#isImminent(nextWorkAtMs))
       this.#checkIdleAfter(Math.max(remainingMs, nextWorkAtMs - this.#clock.now() + idleMs));
     else if (remainingMs > 0) this.#checkIdleAfter(Math.max(remainingMs, idleMs / 4, 1));
-    else if (this.#isBusy) this.#checkIdleAfter(Math.max(usualIdleMs / 4, 1));
+    else if (this.#isBusy) this.#checkIdleAfter(Math.max(settings.idleMs / 4, 1));
     else if (machine !== undefined && this.#mustDeliver) {
       // An actor with undelivered outbox events stays active, possibly for days. Stop its machine unless a timer needs
       // it.
       if (machine.dueMs === undefined) machine.stop();
       else if (machine.needsStart) void this.#actor.wake();
-      this.#checkIdleAfter(usualIdleMs);
+      this.#checkIdleAfter(settings.idleMs);
       budget.offer(this);
     } else this.#passivate();
   }

@@ -14,6 +14,9 @@ import type { Clock } from '../../../timing/clock.ts';
 import { Timeout } from '../../../timing/timeout.ts';
 import { wasClockSetSince } from '../../../timing/unsetClock.ts';
 
+/** However short `keepMs` is, a caller that awaits a result needs time to read it. */
+export const resultLifetimeMinMs = 1_000;
+
 export interface Retention {
   /** When the actor finished. Releases up to 0.5 did not store it. */
   readonly atMs?: number | undefined;
