@@ -1,9 +1,9 @@
 /**
- * Derives an actor's pending schedules from its state, and carries them over when a deployment has edited them.
+ * Derives an actor's pending schedules from its state, and carries them over when a deployment or an event changes them.
  *
- * An edited schedule starts at the deployment. An occurrence of the old pattern that was due before then is still sent.
- * The first occurrence of the new pattern is skipped if it would repeat the last one of the old pattern, as when a
- * monthly invoice moves from 06:00 to 07:00 at half past six. A schedule that was removed and added again counts as edited.
+ * A changed schedule starts at the change. The first occurrence of the new pattern is skipped if it would repeat the last
+ * one of the old pattern, as when a monthly invoice moves from 06:00 to 07:00 at half past six. A schedule that was removed
+ * and added again counts as changed. After a deployment, an occurrence of the old pattern that was due is still sent.
  */
 import {
   checkScheduleFields,
@@ -55,19 +55,23 @@ const deriveForEvent = (
   const stored = previous.filter((schedule) => schedule.type === type);
   const isDeclared = (schedule: PendingSchedule): boolean => zonedTimes.some((other) => isSameTime(schedule, other));
   const replaced = stored.filter((schedule) => !isDeclared(schedule));
-  let addedCount = 0;
+  const withoutSuccessor = [...replaced];
   const add = ({ at, timeZone }: ZonedSchedule): PendingSchedule => {
     const zonedTime = { at, ...(timeZone !== undefined && { timeZone }) };
     const isComputedDate = typeof time === 'function' && isOneTime(zonedTime);
     const sinceMs = isComputedDate ? 0 : (deployedAtMs ?? nowMs);
     const schedule = { type, ...zonedTime, sinceMs, ...(!isComputedDate && { startedMs: sinceMs }) };
+    const sameIndex = withoutSuccessor.findIndex((candidate) => candidate.at === at);
     const removed = stored.find((candidate) => isSameTime(candidate, zonedTime));
-    if (removed !== undefined) return inheritFrom(removed, schedule, deployedAtMs ?? nowMs, { inheritsMissed: true });
-    const predecessor = replaced[addedCount++] ?? replaced.at(-1);
-    if (deployedAtMs === undefined || predecessor === undefined) return schedule;
-    return inheritFrom(predecessor, schedule, deployedAtMs, { inheritsMissed: addedCount <= replaced.length });
+    const ownPredecessor = removed ?? withoutSuccessor.splice(Math.max(0, sameIndex), 1)[0];
+    const predecessor = ownPredecessor ?? replaced.at(-1);
+    if (predecessor === undefined) return schedule;
+    if (deployedAtMs !== undefined)
+      return inheritFrom(predecessor, schedule, deployedAtMs, { inheritsMissed: ownPredecessor !== undefined });
+    if (isComputedDate) return moveDate(toRemoved(predecessor), schedule);
+    return inheritFrom(toRemoved(predecessor), schedule, nowMs, { inheritsMissed: false });
   };
-  return zonedTimes.map((zonedTime) => {
+  const current = zonedTimes.map((zonedTime) => {
     if (typeof time === 'function') checkScheduleFields(actorName, type, zonedTime);
     const kept = stored.find((candidate) => isSameTime(candidate, zonedTime) && candidate.removedMs === undefined);
     // A stored schedule is exempt, because its actor could otherwise never handle an event again.
@@ -77,17 +81,32 @@ const deriveForEvent = (
     nextDueMs(schedule, nowMs);
     return schedule;
   });
+  const remembered = typeof time === 'function' ? withoutSuccessor.filter(mayHaveSent).map(toRemoved) : [];
+  return [...current, ...remembered];
+};
+
+const mayHaveSent = ({ sinceMs, startedMs = 0, inherited }: PendingSchedule): boolean =>
+  sinceMs !== startedMs || inherited !== undefined;
+
+/** Returns a schedule that its state has cancelled. It ends at its last event, so an overdue one does not count as sent. */
+const toRemoved = (schedule: PendingSchedule): PendingSchedule => ({ removedMs: schedule.sinceMs, ...schedule });
+
+/** An event may move a reminder to any other time, even on the same day. Only the date that was sent is skipped. */
+const moveDate = (predecessor: PendingSchedule, schedule: PendingSchedule): PendingSchedule => {
+  const last = lastOccurrenceOf(predecessor, predecessor.sinceMs);
+  const skippedMs = last?.at === schedule.at ? nextOccurrenceAfter(schedule, 0) : undefined;
+  return { ...schedule, ...(last && { inherited: last }), ...(skippedMs !== undefined && { skippedMs }) };
 };
 
 /** Returns `schedule` with the missed and skipped occurrences that follow from the schedule that it replaces. */
 const inheritFrom = (
-  predecessor: PendingSchedule,
+  { removedMs, ...predecessor }: PendingSchedule,
   schedule: PendingSchedule,
-  deployedAtMs: number,
+  changedMs: number,
   { inheritsMissed }: { readonly inheritsMissed: boolean },
 ): PendingSchedule => {
-  const sinceMs = Math.max(deployedAtMs, predecessor.sinceMs);
-  const endMs = predecessor.removedMs ?? deployedAtMs;
+  const sinceMs = Math.max(changedMs, predecessor.sinceMs);
+  const endMs = removedMs ?? changedMs;
   const last = lastOccurrenceOf(predecessor, endMs);
   const { rewoundFromMs } = predecessor;
   const successor = { ...schedule, ...(rewoundFromMs !== undefined && { rewoundFromMs }) };

@@ -34,7 +34,7 @@ export type PendingSchedule = ZonedSchedule & {
   readonly skippedMs?: number;
   /** Earlier values of `sinceMs` that lie in the future because the clock went back, latest first. */
   readonly rewoundFromMs?: readonly number[];
-  /** When a deployment removed the schedule. It stays stored, so that it repeats nothing if it is added again. */
+  /** When the schedule was removed. It sends nothing, but stays stored so that its successor repeats nothing. */
   readonly removedMs?: number;
 };
 
@@ -79,6 +79,7 @@ export const adjustAllToClock = (schedules: readonly PendingSchedule[], nowMs: n
 
 /** Returns when the schedule's next event is due, or `Infinity` if it has no further occurrence. */
 export const nextDueMs = (schedule: PendingSchedule, nowMs: number): number => {
+  if (schedule.removedMs !== undefined) return Number.POSITIVE_INFINITY;
   if (schedule.missedMs !== undefined) return Math.min(schedule.missedMs, nowMs);
   const { sinceMs, skippedMs } = adjustToClock(schedule, nowMs);
   const nextAfter = (afterMs: number): number => nextOccurrenceAfter(schedule, afterMs) ?? Number.POSITIVE_INFINITY;
