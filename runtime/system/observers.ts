@@ -9,6 +9,7 @@ import { errorText } from '../../protocol/errors.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import { guardListener } from '../base/asyncContext.ts';
 import type { ChildHandle } from '../core/child/child.ts';
+import type { MachineView } from '../core/machine/view.ts';
 import type { Observer } from '../core/runtimeWorld.ts';
 import { idPartOf } from '../durable/record.ts';
 import { LivePublisher } from '../inspect/livePublisher.ts';
@@ -52,7 +53,17 @@ export class Observers {
   #restoreKeyedObservers(hostId: string): void {
     if (this.#directory.children.get(hostId)?.current?.unit?.byKey === undefined) return;
     for (const id of this.#watchers.keys())
-      if (id !== hostId && this.#directory.hostIdOf(id) === hostId) this.#updateObservers(id);
+      if (id !== hostId && this.#directory.hostIdOf(id) === hostId) void this.#resumeWatching(id);
+  }
+
+  /** Also reports the stored state, because the previous child may have committed it after it had stopped watching. */
+  async #resumeWatching(id: string): Promise<void> {
+    let isOvertaken = false;
+    const unwatch = this.watch(id, () => {
+      isOvertaken = true;
+    });
+    await this.#showCurrent(id, (view) => isOvertaken || this.observerOf(id)?.({ type: 'stored' }, view, []));
+    unwatch();
   }
 
   /**
@@ -134,7 +145,7 @@ export class Observers {
     const publisher = new LivePublisher(this.#world, actor, { actor: id, ...(key !== undefined && { key }) });
     const unwatch = this.watch(id, (event, snapshot, taken) => publisher.publishStep(event, snapshot, taken));
     const unsubscribe = this.#directory.notices.hear(id, (notice) => {
-      if (notice.type === 'started') void this.#publishCurrent(id, publisher);
+      if (notice.type === 'started') void this.#showCurrent(id, (view) => publisher.publishState(view));
       if (notice.type === 'ended') publisher.publishExit(notice.reason);
     });
     const release = (): void => {
@@ -147,11 +158,11 @@ export class Observers {
     return lease;
   }
 
-  /** Publishes the state of a restarted actor, which differs from the last one that viewers saw. */
-  async #publishCurrent(id: string, publisher: LivePublisher): Promise<void> {
+  /** Passes on the state of a restarted actor, which may differ from the last one that its observers saw. */
+  async #showCurrent(id: string, show: (view: MachineView) => unknown): Promise<void> {
     try {
       const view = await this.#readView(id);
-      if (view !== undefined) publisher.publishState(view);
+      if (view !== undefined) show(view);
     } catch (error) {
       // The actor has already exited again. Its state is published after its next start instead.
       this.#world.log.debug('actor_not_shown', { unit: id, error: errorText(error) });
