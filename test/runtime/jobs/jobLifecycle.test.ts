@@ -1,8 +1,4 @@
-/**
- * Submits, cancels and forgets a few job ids in any order, from outside and from an actor's actions, and compares the runs
- * with a model. Nothing reads a job in between, because a read would wake one that has missed its time.
- */
-import fc from 'fast-check';
+/** The order of an actor's calls for one job. `../durable/lives.test.ts` compares generated sequences with a model. */
 import { describe, expect, test } from 'vitest';
 import { type AnyEventObject, setup } from 'xstate';
 import { action, defineActor, defineJob, jobs, keyed, type Pool, singleton, task } from '../../../index.ts';
@@ -14,11 +10,6 @@ interface Call {
   readonly type: string;
   readonly id: string;
   readonly delayMs?: number;
-}
-
-interface ModelJob {
-  readonly id: string;
-  readonly dueMs: number;
 }
 
 const ignoreEndedId = (error: { code?: string }): void => {
@@ -64,14 +55,13 @@ const deploy = async (kind: StorageKind, sender: string) => {
     sender === 'singleton' ? singleton(order) : keyed(order),
     jobs(mail, { isolation: 'inline', keepMs: 86_400_000 }),
   ];
-  const { system, stop } = await start(children);
+  const { system } = await start(children);
   const ref = sender === 'singleton' ? system.actor(order) : system.actor(order, 'a');
   return {
     clock,
     runs,
     results,
     system,
-    stop,
     settle,
     pool: system.pool(mail),
     call: (step: Call) => settle(perform(system.pool(mail), step)),
@@ -81,71 +71,10 @@ const deploy = async (kind: StorageKind, sender: string) => {
   };
 };
 
-const id = fc.constantFrom('a', 'b');
-const submit = fc.record({ type: fc.constant('submit'), id, delayMs: fc.constantFrom(2_000, 20_000, 400_000) });
-const cancel = fc.record({ type: fc.constant('cancel'), id });
-const forget = fc.record({ type: fc.constant('forget'), id });
-const steps = fc.array(
-  fc.oneof(
-    submit,
-    cancel,
-    forget,
-    fc.record({ type: fc.constant('wait'), ms: fc.constantFrom(100, 3_000, 30_000) }),
-    fc.record({
-      type: fc.constant('act'),
-      calls: fc.array(fc.oneof(submit, cancel), { minLength: 1, maxLength: 4 }),
-      fails: fc.boolean(),
-    }),
-  ),
-  { minLength: 6, maxLength: 14 },
-);
-
 const setups = storageKinds.flatMap((kind) => ['keyed actor', 'singleton'].map((sender) => [sender, kind] as const));
 
 describe.each(setups)('with a %s on %s', (sender, kind) => {
   const open = () => deploy(kind, sender);
-
-  test('each job runs at its time, unless it was cancelled or forgotten', { tags: 'slow' }, async () => {
-    const property = fc.asyncProperty(steps, async (steps) => {
-      const { clock, runs, call, send, stop } = await open();
-      const model = new Map<string, ModelJob>();
-      const expected = new Set<ModelJob>();
-      const apply = ({ type, id, delayMs = 0 }: Call) => {
-        const job = model.get(id);
-        if (type === 'submit' && job === undefined) {
-          const newJob = { id, dueMs: clock.elapsed() + delayMs };
-          model.set(id, newJob);
-          expected.add(newJob);
-        }
-        if (type !== 'submit' && job !== undefined && job.dueMs > clock.elapsed()) expected.delete(job);
-        if (type === 'forget') model.delete(id);
-      };
-      for (const step of steps) {
-        // A call that races with a due time has two correct results.
-        while ([...expected].some(({ dueMs }) => Math.abs(dueMs - clock.elapsed()) < latenessMaxMs))
-          await clock.advance(latenessMaxMs);
-        if (step.type === 'wait') await clock.advance(step.ms);
-        else if (step.type === 'act') {
-          if (!step.fails) step.calls.forEach(apply);
-          await send(step);
-          await clock.advance(200);
-        } else {
-          apply(step);
-          await call(step);
-        }
-      }
-      await clock.advance(401_000);
-      for (const id of ['a', 'b']) {
-        const dueTimes = [...expected].filter((job) => job.id === id).map(({ dueMs }) => dueMs);
-        const lateness = runs
-          .filter((run) => run.id === id)
-          .map(({ atMs }, index) => atMs - (dueTimes[index] ?? Number.NaN));
-        expect(lateness.map((ms) => ms > -1 && ms < latenessMaxMs)).toEqual(dueTimes.map(() => true));
-      }
-      await stop();
-    });
-    await fc.assert(property, { numRuns: 30 });
-  });
 
   const submitA = { type: 'submit', id: 'a', delayMs: 2_000 };
 

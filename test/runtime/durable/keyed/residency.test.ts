@@ -79,10 +79,39 @@ describe.each(storageKinds)('on %s', (storage) => {
   });
 });
 
-test('an actor whose dead letter is waiting is evicted only after its outbox has been delivered', async () => {
+const fillDeadLetterQueues = (): void => {
   const { countPerActor } = deadLetterLimits;
   Object.assign(deadLetterLimits, { countPerActor: 0 });
   onTestFinished(() => void Object.assign(deadLetterLimits, { countPerActor }));
+};
+
+test.each(storageKinds)(
+  'an evicted actor whose dead letter is waiting fires its timer on time, on %s',
+  async (kind) => {
+    fillDeadLetterQueues();
+    const { start, settle, clock } = createDeployment(kind);
+    const order = defineActor({
+      name: 'order',
+      durable: { version: 1 },
+      restore: { idempotent: [] },
+      machine: setup({ actors: { charge: task() } }).createMachine({
+        initial: 'paying',
+        states: { paying: { invoke: { src: 'charge' }, after: { 3000: 'late' } }, late: {} },
+      }),
+      effects: () => ({ charge: () => Promise.reject(new Error('declined')) }),
+    });
+    const { system, metrics } = await start([keyed(order)], { residentBytesMax: noBudget });
+    await settle(system.create(order, 'a'));
+    await clock.advance(2_000);
+    expect((await settle(system.deadLettersOf(order).list())).total).toBe(0);
+    expect(metrics.read().find(({ name }) => name === 'actors_resident')?.value).toBe(0);
+    await clock.advance(1_200);
+    expect((await settle(system.peek(order, 'a')))?.value).toBe('late');
+  },
+);
+
+test('an actor whose dead letter is waiting is evicted only after its outbox has been delivered', async () => {
+  fillDeadLetterQueues();
   const { start, settle, clock, server } = createDeployment();
   server.shardCount = 1;
   const ledger = defineActor({

@@ -1,9 +1,10 @@
 /** When finished actors expire, after a change of `keepMs` or a jump of the clock. */
 import { describe, expect, test, vi } from 'vitest';
 import { createMachine } from 'xstate';
-import { defineActor, defineJob, jobs, keyed } from '../../../../index.ts';
+import { defineActor, defineJob, delay, jobs, keyed } from '../../../../index.ts';
 import { RetentionSweep, retentionOf } from '../../../../runtime/durable/keyed/retention.ts';
 import { createDeployment, storageKinds } from '../../../support/durable/deployment.ts';
+import { faultySqlite } from '../../../support/durable/lives/stores.ts';
 
 const order = defineActor({
   name: 'order',
@@ -71,6 +72,28 @@ test('a takeover during a scan causes one more scan after it', async () => {
   expect(scan).toHaveBeenCalledTimes(2);
 });
 
+test.each([
+  ['its own commit', 400],
+  ['the previous commit', 0],
+])('a waiting caller gets a result although %s takes longer than the retention', async (_, slowAfterMs) => {
+  const { start, settle, clock } = createDeployment('a local store');
+  const disk = faultySqlite(clock, () => clock.elapsed(), 0);
+  const report = defineJob({
+    name: 'report',
+    run: async (_input, _signal, _world, tell) => {
+      clock.after(slowAfterMs, () => disk.slow(4_000));
+      if (slowAfterMs === 0) tell('halfway');
+      await delay(clock, 800);
+      return 'ready';
+    },
+  });
+  const { system, stop } = await start([jobs(report, { isolation: 'inline', keepMs: 0 })], { store: disk.store });
+  expect(await settle(system.pool(report).run({}, { id: 'a' }))).toBe('ready');
+  await clock.advance(1_100);
+  expect((await settle(system.keys(report))).total).toBe(0);
+  await stop();
+});
+
 describe.each(storageKinds)('a job id on %s', (kind) => {
   const keepMs = 3_000;
 
@@ -99,7 +122,7 @@ describe.each(storageKinds)('a job id on %s', (kind) => {
       await clock.advance(300);
     }
     expect(Math.max(...ages)).toBeGreaterThan(keepMs - 500);
-    expect(Math.max(...ages)).toBeLessThan(keepMs + 2_500);
+    expect(Math.max(...ages)).toBeLessThan(keepMs + 200);
   });
 
   test('is free at once if it has expired while no process was running', async () => {

@@ -1,0 +1,45 @@
+/**
+ * Compares keyed actors, a singleton and durable jobs with a plain model, in generated scenarios that reuse their keys.
+ * A failure prints a short call of `runScenario`, which can become a test. `test/long/lives.test.ts` runs more seeds.
+ */
+import { describe, expect, test } from 'vitest';
+import { storageKinds } from '../../support/durable/deployment.ts';
+import { checkSeed, runScenario } from '../../support/durable/lives/driver.ts';
+import type { Step } from '../../support/durable/lives/scenario.ts';
+
+const seeds = Array.from({ length: 24 }, (_, index) => index + 1);
+
+describe.each(storageKinds)('on %s', (kind) => {
+  test.each(seeds)('every call and read fits the model, with seed %i', async (seed) =>
+    expect(await checkSeed(kind, seed)).toBe(''),
+  );
+
+  test.each<[string, Step[]]>([
+    [
+      'a listener hears the state that a stopping child has committed last',
+      [
+        { type: 'restart', child: 'account', thenMs: 0 },
+        { type: 'send', to: 'b', event: { type: 'add', amount: 4 }, thenMs: 0 },
+      ],
+    ],
+    [
+      'a singleton that is killed during a commit handles its event once',
+      [
+        { type: 'slow', forMs: 3_000, thenMs: 0 },
+        { type: 'send', to: 'singleton', event: { type: 'add', amount: 2 }, thenMs: 1_000 },
+        { type: 'kill', child: 'till', thenMs: 0 },
+      ],
+    ],
+    [
+      'a history that is being deleted shows no state that never existed',
+      [
+        { type: 'burst', to: 'a', count: 25, noteBytes: 12_000, thenMs: 3_000 },
+        { type: 'slow', forMs: 30, thenMs: 10 },
+        { type: 'send', to: 'a', event: { type: 'order', calls: [], fails: true }, thenMs: 10 },
+        { type: 'forget', to: 'a', thenMs: 10, observes: true },
+      ],
+    ],
+  ])('%s', async (_, steps) =>
+    expect(await runScenario(kind, { idleMs: 100, evicts: false, latencyMs: 0, steps })).toEqual([]),
+  );
+});
