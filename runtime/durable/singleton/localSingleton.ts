@@ -123,12 +123,14 @@ export class LocalSingleton implements ChildHandle {
 
   /** Starts the actor, and arranges for its exit to be reported to the supervisor. */
   start(): void {
-    const { hooks } = this.#settings;
+    const { context, hooks } = this.#settings;
     void this.#actor.ended.then(async (reason) => {
-      // Yield, so that the callbacks in `deliverEnvelope` remove the events that were committed. The rest return to the
-      // mailbox.
-      if (this.#uncommittedEvents.length > 0)
-        await new Promise<void>((resolve) => this.#settings.context.world.clock.soon(resolve));
+      // A kill cannot cancel a running commit. Wait for it and yield, so that the callbacks in `deliverEnvelope` remove the
+      // events that were committed. The rest return to the mailbox.
+      if (this.#uncommittedEvents.length > 0) {
+        await context.world.store.commitQueue?.runningCommit;
+        await new Promise<void>((resolve) => context.world.clock.soon(resolve));
+      }
       this.deadLetters.letters.close();
       returnEnvelopes(hooks, this.#uncommittedEvents.splice(0));
       if (this.#actor.hasDeclinedToStart && hooks.ignored !== undefined) hooks.ignored();
