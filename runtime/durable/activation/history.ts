@@ -456,7 +456,7 @@ const applyStepDelta = (previous: HistoryStep | undefined, step: Step): HistoryS
     tags: [...tags],
     status,
     context,
-    ...((isCut || (!isWhole && previousSnapshot?.cut)) && { cut: true as const }),
+    ...((isCut || (!isWhole && (previousSnapshot === undefined || previousSnapshot.cut))) && { cut: true as const }),
     ...(error && { error }),
   };
   const type = event === undefined ? '@xstate.actor' : '@xstate.snapshot';
