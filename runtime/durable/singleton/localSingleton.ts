@@ -305,6 +305,10 @@ export class LocalSingleton implements ChildHandle {
     };
     return andThen(this.#writeUntilStored(write), () => {
       this.#writePhase = 'idle';
+      // A kill has discarded the observations of this commit, which has succeeded all the same.
+      const { context, definition } = this.#settings;
+      const view = this.#isKilled ? readCommittedState(context.world.store, this.id, definition).view : undefined;
+      if (view !== undefined) context.world.observerOf(this.id)?.({ type: 'stored' }, view, []);
     });
   }
 
