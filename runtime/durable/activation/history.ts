@@ -22,12 +22,15 @@ import { aesGcmOpen, aesGcmSeal } from '../../../protocol/crypto.ts';
 import type { HistoryStep } from '../../../protocol/supervisor/verbs.ts';
 import { isBytes } from '../../../protocol/valueTypes.ts';
 import type { HistoryLog } from '../../../storage/actorStorage.ts';
+import { encodeIfPlain } from '../../../storage/cborWriter.ts';
+import { crcOf } from '../../../storage/entries.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { MachineView } from '../../core/machine/view.ts';
 import type { TakenTransition } from '../../core/machine/xstatePrivate.ts';
 import { exposeCaller } from '../../core/messaging/caller.ts';
+import { withoutLiveRefs } from '../../core/state/actorRefs.ts';
 import { encodeValue, isStorable, withStorableError } from '../../core/state/values.ts';
 import { redactedErrorText, withoutSecrets } from '../../observability/log/redact.ts';
 import { toBoundedPlainData } from '../../observability/plain.ts';
@@ -122,6 +125,7 @@ export class ActorHistory {
   }[] = [];
   /** The context of the last step. It is undefined before the first step of a segment. */
   #lastContext: Fields | undefined;
+  #lastChecksums: Fields = {};
   #segmentWrite: Promise<void> | undefined;
   #writesSinceCommit = 0;
   /** Whether the last write of segments has failed. Commits then stop waiting for them, because the state has priority. */
@@ -276,13 +280,17 @@ export class ActorHistory {
     const { except = [] } = definition.durable ?? {};
     const currentContext = (context ?? {}) as Fields;
     const previous = this.#lastContext;
-    this.#lastContext = currentContext;
+    const previousChecksums = this.#lastChecksums;
+    const storedFields = Object.entries(currentContext).filter(([field]) => !except.includes(field));
+    this.#lastContext = { ...currentContext };
+    this.#lastChecksums = Object.fromEntries(storedFields.map(([field, part]) => [field, checksumOf(part)]));
     const sanitizedContext = this.#sanitize(currentContext, 'context');
     const changedFields = Object.keys(sanitizedContext).filter(
       (field) =>
         !except.includes(field) &&
         (previous === undefined ||
           !Object.is(currentContext[field], previous[field]) ||
+          this.#lastChecksums[field] !== previousChecksums[field] ||
           !Object.hasOwn(previous, field)),
     );
     const removedFields = Object.keys(previous ?? {}).filter((field) => !Object.hasOwn(currentContext, field));
@@ -318,6 +326,15 @@ const copyFields = (fields: Fields, limit: number): { plain: Fields; exact?: Uin
   if (exactFields.length === 0) return { plain, isCut };
   const exact = encodeCbor(exactFields);
   return exact.length > limit ? { plain, isCut: true } : { plain, exact, isCut };
+};
+
+/** Reveals a change that an action has made in place, without keeping a copy of the object. */
+const checksumOf = (value: unknown): number | undefined => {
+  if (typeof value !== 'object') return undefined;
+  const plainBytes = encodeIfPlain(value);
+  if (plainBytes !== undefined) return crcOf(plainBytes);
+  const storable = withoutLiveRefs(value);
+  return isStorable(storable) ? crcOf(encodeCbor(encodeValue(storable, ''))) : undefined;
 };
 
 const isUnchangedByEncoding = (value: unknown): boolean => value !== undefined && encodeValue(value, '') === value;

@@ -110,3 +110,28 @@ test('a step that inherits a truncated field is marked too', async () => {
   await settle(Promise.all([edit(1), edit(1, 100_000), ref.send({ type: 'rename', title: 'long' })]));
   expect((await readSteps()).slice(-3).map(({ snapshot }) => snapshot.cut)).toEqual([undefined, true, true]);
 });
+
+test('a change in place appears in the step of its event', async () => {
+  const cart = defineActor({
+    name: 'cart',
+    durable: { version: 1 },
+    machine: createMachine({
+      context: { count: 0, items: [] as string[], tags: new Set<string>() },
+      on: {
+        count: { actions: ({ context }) => void context.count++ },
+        add: { actions: ({ context }) => void context.items.push('tea') },
+        tag: { actions: assign({ tags: ({ context }) => context.tags.add('gift') }) },
+      },
+    }),
+  });
+  const { start, settle } = createDeployment('a local store');
+  const { system } = await start([keyed(cart, { historyMs: 86_400_000 })]);
+  const contexts: unknown[] = [];
+  for (const type of ['count', 'add', 'tag', 'add', 'count']) {
+    await settle(system.actor(cart, 'a').send({ type }));
+    contexts.push(structuredClone((await settle(system.peek(cart, 'a')))?.context));
+  }
+  const steps = (await settle(system.history(cart, 'a'))) ?? [];
+  expect(contexts.at(-1)).toEqual({ count: 2, items: ['tea', 'tea'], tags: new Set(['gift']) });
+  expect(steps.slice(1).map(({ snapshot }) => snapshot.context)).toEqual(contexts);
+});
