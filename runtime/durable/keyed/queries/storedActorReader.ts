@@ -24,7 +24,8 @@ import type {
 } from '../../../core/messaging/keyedActors.ts';
 import { pendingWorkOf } from '../../../core/state/pendingWork.ts';
 import type { Log, World } from '../../../world/world.ts';
-import { historySuffix, readSteps } from '../../activation/history.ts';
+import { historySuffix } from '../../activation/history.ts';
+import { readSteps } from '../../activation/historySteps.ts';
 import { type KeyedRecord, tokenOf, tryDecodeRecord, UnreadableRecordError } from '../../record.ts';
 import type { JobOwners } from './jobIndex.ts';
 import { QueryRunner } from './queryRunner.ts';
