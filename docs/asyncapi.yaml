@@ -424,6 +424,10 @@ channels:
               term: 513
               configVersion: 1
               offsetMs: 0
+              lastBeaconMs: 1800000035000
+              clocks:
+                systemMs: 1800000035500
+                earliestMs: 1800000035500
       error:
         $ref: "#/components/messages/error"
   ask.epoch.valid:
@@ -518,6 +522,8 @@ channels:
               sinceMs: 9000
               hadHead: true
               headSilentMs: 0
+              fitness: full
+              uptimeMs: 12000
       error:
         $ref: "#/components/messages/error"
   ask.membership.get:
@@ -1488,32 +1494,6 @@ channels:
           $ref: "#/components/schemas/KeysEnrolledReply"
       error:
         $ref: "#/components/messages/error"
-  ask.keys.fleet:
-    address: iso.v1.{cluster}.ask.{to}.{from}.keys.fleet
-    summary: Returns the number of devices that this validator derives keys for.
-    parameters:
-      cluster:
-        $ref: "#/components/parameters/cluster"
-      to:
-        $ref: "#/components/parameters/to"
-      from:
-        $ref: "#/components/parameters/from"
-    messages:
-      request:
-        headers:
-          $ref: "#/components/schemas/Headers"
-        payload:
-          $ref: "#/components/schemas/KeysFleetRequest"
-  reply.keys.fleet:
-    address: null
-    messages:
-      reply:
-        headers:
-          $ref: "#/components/schemas/Headers"
-        payload:
-          $ref: "#/components/schemas/KeysFleetReply"
-      error:
-        $ref: "#/components/messages/error"
   ask.keys.agree:
     address: iso.v1.{cluster}.ask.{to}.{from}.keys.agree
     summary: Determines which measured windows and channel positions a device and a validator have in common.
@@ -1985,32 +1965,6 @@ channels:
           $ref: "#/components/schemas/Headers"
         payload:
           $ref: "#/components/schemas/DeliveryRegisterReply"
-      error:
-        $ref: "#/components/messages/error"
-  ask.delivery.create:
-    address: iso.v1.{cluster}.ask.{to}.{from}.delivery.create
-    summary: Splits a secret into shares and stores one for each client.
-    parameters:
-      cluster:
-        $ref: "#/components/parameters/cluster"
-      to:
-        $ref: "#/components/parameters/to"
-      from:
-        $ref: "#/components/parameters/from"
-    messages:
-      request:
-        headers:
-          $ref: "#/components/schemas/Headers"
-        payload:
-          $ref: "#/components/schemas/DeliveryCreateRequest"
-  reply.delivery.create:
-    address: null
-    messages:
-      reply:
-        headers:
-          $ref: "#/components/schemas/Headers"
-        payload:
-          $ref: "#/components/schemas/DeliveryCreateReply"
       error:
         $ref: "#/components/messages/error"
   ask.delivery.request:
@@ -4025,29 +3979,6 @@ operations:
       - validator
     x-any: false
     x-audited: false
-  keys.fleet:
-    action: receive
-    summary: Returns the number of devices that this validator derives keys for.
-    channel:
-      $ref: "#/channels/ask.keys.fleet"
-    messages:
-      - $ref: "#/channels/ask.keys.fleet/messages/request"
-    reply:
-      address:
-        description: The reply subject of the request, which must start with `_INBOX.`.
-        location: $message.header#/reply-to
-      channel:
-        $ref: "#/channels/reply.keys.fleet"
-      messages:
-        - $ref: "#/channels/reply.keys.fleet/messages/reply"
-        - $ref: "#/channels/reply.keys.fleet/messages/error"
-    x-asked-by:
-      - host
-      - operator
-    x-answered-by:
-      - validator
-    x-any: false
-    x-audited: false
   keys.agree:
     action: receive
     summary: Determines which measured windows and channel positions a device and a validator have in common.
@@ -4462,29 +4393,6 @@ operations:
       messages:
         - $ref: "#/channels/reply.delivery.register/messages/reply"
         - $ref: "#/channels/reply.delivery.register/messages/error"
-    x-asked-by:
-      - host
-      - operator
-    x-answered-by:
-      - validator
-    x-any: false
-    x-audited: true
-  delivery.create:
-    action: receive
-    summary: Splits a secret into shares and stores one for each client.
-    channel:
-      $ref: "#/channels/ask.delivery.create"
-    messages:
-      - $ref: "#/channels/ask.delivery.create/messages/request"
-    reply:
-      address:
-        description: The reply subject of the request, which must start with `_INBOX.`.
-        location: $message.header#/reply-to
-      channel:
-        $ref: "#/channels/reply.delivery.create"
-      messages:
-        - $ref: "#/channels/reply.delivery.create/messages/reply"
-        - $ref: "#/channels/reply.delivery.create/messages/error"
     x-asked-by:
       - host
       - operator
@@ -5871,12 +5779,11 @@ components:
           description: The cluster clock minus the local clock.
         lastBeaconMs:
           description: Time of the last accepted beacon in cluster time, as Unix ms. Null if the node has not accepted one since
-            it started. Absent in replies from older versions.
+            it started.
           type:
             - number
             - "null"
         clocks:
-          description: The evidence from which a new leader chooses the cluster time. Absent in replies from older versions.
           type: object
           properties:
             systemMs:
@@ -5888,6 +5795,7 @@ components:
           required:
             - systemMs
             - earliestMs
+          description: The evidence from which a new leader chooses the cluster time.
       required:
         - epoch
         - epochStartMs
@@ -5898,6 +5806,8 @@ components:
         - term
         - configVersion
         - offsetMs
+        - lastBeaconMs
+        - clocks
     EpochValidRequest:
       type: object
       properties:
@@ -6002,16 +5912,15 @@ components:
             - number
             - "null"
         fitness:
-          description: "How much of a leader's job the validator can do: `time` if it can send beacons but cannot serve keys.
-            Absent in replies from older versions."
           type: string
           enum:
             - none
             - time
             - full
+          description: "How much of a leader's job the validator can do: `time` if it can send beacons but cannot serve keys."
         uptimeMs:
-          description: The time since the validator's process started. Absent up to version 0.6.
           type: number
+          description: The time since the validator's process started.
       required:
         - clusterHead
         - term
@@ -6019,11 +5928,13 @@ components:
         - sinceMs
         - hadHead
         - headSilentMs
+        - fitness
+        - uptimeMs
     MembershipGetRequest:
       type: object
       properties:
         range:
-          description: Requests only these characters of the envelope's JSON text. Versions up to 0.8 ignore it.
+          description: Requests only these characters of the envelope's JSON text.
           type: object
           properties:
             offset:
@@ -6167,14 +6078,15 @@ components:
         seq:
           type: integer
         knows:
-          description: The optional membership fields that this node supports. Absent in version 0.1.
           type: array
           items:
             type: string
             maxLength: 32
+          description: The optional membership fields that this node supports.
       required:
         - taken
         - seq
+        - knows
     MembershipOfferRequest:
       type: object
       properties:
@@ -6254,7 +6166,7 @@ components:
           description: Whether the caller replied to the `back` ping. Absent if that could not be determined.
           type: boolean
         machine:
-          description: Absent in version 0.1.
+          description: Describes the machine, to detect a duplicate node name.
           type: object
           properties:
             start:
@@ -6281,7 +6193,7 @@ components:
             - isMeant
             - isStopped
         condition:
-          description: Sent by devices after version 0.8.
+          description: Sent only by devices.
           type: object
           properties:
             followsLeader:
@@ -6864,7 +6776,6 @@ components:
           type: object
           properties:
             work:
-              description: All pending work. `timers` and `children` repeat a part of it.
               type: array
               items:
                 type: object
@@ -6906,6 +6817,7 @@ components:
                   - kind
                   - name
                   - state
+              description: All pending work. `timers` and `children` repeat a part of it.
             timers:
               type: array
               items:
@@ -6959,6 +6871,7 @@ components:
               type: integer
               description: Number of timers, schedules and children beyond the first 100 of each.
           required:
+            - work
             - timers
             - children
             - omitted
@@ -6985,7 +6898,7 @@ components:
           type: string
           maxLength: 528
         order:
-          description: "Sorts by the time of the last handled event. Default: sorted by key."
+          description: "Sorts by the time of the last change. Default: sorted by key."
           type: string
           enum:
             - oldest
@@ -7723,11 +7636,6 @@ components:
             validators.
           type: boolean
           const: true
-        replyKey:
-          description: A new X25519 public key, for which the reply is sealed. Except in an announcement, a request without it
-            fails with `FORWARD_SECRECY_REQUIRED` (docs/wire.md).
-          type: string
-          pattern: ^[0-9a-f]{64}$
         prefetch:
           description: Set by a device's node when it prepares keys in the background. Such a request does not count as use by an
             application, and never replaces keys that are in use.
@@ -7766,9 +7674,14 @@ components:
             bits.
           type: string
           const: test
+        replyKey:
+          type: string
+          pattern: ^[0-9a-f]{64}$
+          description: A new X25519 public key, for which the reply is sealed (docs/wire.md).
       required:
         - deviceMac
         - epoch
+        - replyKey
     KeysDeriveReply:
       anyOf:
         - type: object
@@ -7817,19 +7730,17 @@ components:
               description: Source of the channel bits.
             measurement:
               description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
-                validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
-                measurement.
+                validator that derived them is unreachable. Absent if the request had no measurement.
               type: string
               enum:
                 - used
                 - ignored
                 - unknown
             revocationVersion:
-              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
-                Absent up to version 0.6.
               type: integer
+              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
             deviceKey:
-              description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+              description: The device's public X25519 key, if the sender knows it.
               type: string
               pattern: ^[0-9a-f]{64}$
             sealerKey:
@@ -7853,6 +7764,7 @@ components:
             - validFromMs
             - validUntilMs
             - channel
+            - revocationVersion
             - sealerKey
             - sealed
           description: The reply to a request with `replyKey`.
@@ -7902,19 +7814,17 @@ components:
               description: Source of the channel bits.
             measurement:
               description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
-                validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
-                measurement.
+                validator that derived them is unreachable. Absent if the request had no measurement.
               type: string
               enum:
                 - used
                 - ignored
                 - unknown
             revocationVersion:
-              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
-                Absent up to version 0.6.
               type: integer
+              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
             deviceKey:
-              description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+              description: The device's public X25519 key, if the sender knows it.
               type: string
               pattern: ^[0-9a-f]{64}$
             sealed:
@@ -7931,6 +7841,7 @@ components:
             - validFromMs
             - validUntilMs
             - channel
+            - revocationVersion
             - sealed
           description: The reply to an announcement.
     KeysGetRequest:
@@ -7949,11 +7860,6 @@ components:
             validators.
           type: boolean
           const: true
-        replyKey:
-          description: A new X25519 public key, for which the reply is sealed. Except in an announcement, a request without it
-            fails with `FORWARD_SECRECY_REQUIRED` (docs/wire.md).
-          type: string
-          pattern: ^[0-9a-f]{64}$
         pseudonym:
           description: Selects the keys with this pseudonym, even if they have been replaced. Without it, `deviceMac` and `epoch`
             are required.
@@ -7963,6 +7869,10 @@ components:
           description: Set by nodes that only want the receiver to fetch the keys. The reply then contains none.
           type: boolean
           const: true
+        replyKey:
+          description: A new X25519 public key, for which the reply is sealed (docs/wire.md). Required without `announce`.
+          type: string
+          pattern: ^[0-9a-f]{64}$
     KeysGetReply:
       anyOf:
         - type: object
@@ -8011,19 +7921,17 @@ components:
               description: Source of the channel bits.
             measurement:
               description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
-                validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
-                measurement.
+                validator that derived them is unreachable. Absent if the request had no measurement.
               type: string
               enum:
                 - used
                 - ignored
                 - unknown
             revocationVersion:
-              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
-                Absent up to version 0.6.
               type: integer
+              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
             deviceKey:
-              description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+              description: The device's public X25519 key, if the sender knows it.
               type: string
               pattern: ^[0-9a-f]{64}$
             sealerKey:
@@ -8047,6 +7955,7 @@ components:
             - validFromMs
             - validUntilMs
             - channel
+            - revocationVersion
             - sealerKey
             - sealed
           description: The reply to a request with `replyKey`.
@@ -8096,19 +8005,17 @@ components:
               description: Source of the channel bits.
             measurement:
               description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
-                validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
-                measurement.
+                validator that derived them is unreachable. Absent if the request had no measurement.
               type: string
               enum:
                 - used
                 - ignored
                 - unknown
             revocationVersion:
-              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
-                Absent up to version 0.6.
               type: integer
+              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
             deviceKey:
-              description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+              description: The device's public X25519 key, if the sender knows it.
               type: string
               pattern: ^[0-9a-f]{64}$
             sealed:
@@ -8125,6 +8032,7 @@ components:
             - validFromMs
             - validUntilMs
             - channel
+            - revocationVersion
             - sealed
           description: The reply to an announcement.
     KeysReplicateRequest:
@@ -8174,11 +8082,10 @@ components:
                   - request
                 description: Source of the channel bits.
               revocationVersion:
-                description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
-                  Absent up to version 0.6.
                 type: integer
+                description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
               deviceKey:
-                description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+                description: The device's public X25519 key, if the sender knows it.
                 type: string
                 pattern: ^[0-9a-f]{64}$
             required:
@@ -8190,6 +8097,7 @@ components:
               - pseudonym
               - digest
               - channel
+              - revocationVersion
         replyKey:
           description: The receiver's key for this epoch. Required with `sealed`.
           type: string
@@ -8247,7 +8155,7 @@ components:
         enrolled:
           type: integer
         unknown:
-          description: If the request removes devices, those that were not enrolled. Absent up to version 0.6.
+          description: If the request removes devices, those that were not enrolled.
           type: array
           items:
             type: string
@@ -8303,27 +8211,6 @@ components:
       required:
         - devices
         - next
-    KeysFleetRequest:
-      type: object
-      properties: {}
-    KeysFleetReply:
-      type: object
-      properties:
-        devices:
-          type: integer
-        devicesMax:
-          type: integer
-          description: The fleet size that the epoch duration allows. Since version 0.7 there is no limit, and this is 2^53 − 1.
-        epochDurationMs:
-          type: number
-        epochDurationMsMin:
-          type: number
-          description: The epoch duration that the fleet needs. It is 0 since version 0.7.
-      required:
-        - devices
-        - devicesMax
-        - epochDurationMs
-        - epochDurationMsMin
     KeysAgreeRequest:
       type: object
       properties:
@@ -8519,10 +8406,9 @@ components:
           type: boolean
           const: true
         replyKey:
-          description: A new X25519 public key, for which the reply is sealed. Except in an announcement, a request without it
-            fails with `FORWARD_SECRECY_REQUIRED` (docs/wire.md).
           type: string
           pattern: ^[0-9a-f]{64}$
+          description: A new X25519 public key, for which the reply is sealed (docs/wire.md).
       required:
         - deviceMac
         - epoch
@@ -8534,6 +8420,7 @@ components:
         - helper
         - proof
         - mac
+        - replyKey
     KeysConfirmReply:
       anyOf:
         - type: object
@@ -8582,19 +8469,17 @@ components:
               description: Source of the channel bits.
             measurement:
               description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
-                validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
-                measurement.
+                validator that derived them is unreachable. Absent if the request had no measurement.
               type: string
               enum:
                 - used
                 - ignored
                 - unknown
             revocationVersion:
-              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
-                Absent up to version 0.6.
               type: integer
+              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
             deviceKey:
-              description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+              description: The device's public X25519 key, if the sender knows it.
               type: string
               pattern: ^[0-9a-f]{64}$
             sealerKey:
@@ -8618,6 +8503,7 @@ components:
             - validFromMs
             - validUntilMs
             - channel
+            - revocationVersion
             - sealerKey
             - sealed
           description: The reply to a request with `replyKey`.
@@ -8667,19 +8553,17 @@ components:
               description: Source of the channel bits.
             measurement:
               description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
-                validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request had no
-                measurement.
+                validator that derived them is unreachable. Absent if the request had no measurement.
               type: string
               enum:
                 - used
                 - ignored
                 - unknown
             revocationVersion:
-              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
-                Absent up to version 0.6.
               type: integer
+              description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
             deviceKey:
-              description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+              description: The device's public X25519 key, if the sender knows it.
               type: string
               pattern: ^[0-9a-f]{64}$
             sealed:
@@ -8696,6 +8580,7 @@ components:
             - validFromMs
             - validUntilMs
             - channel
+            - revocationVersion
             - sealed
           description: The reply to an announcement.
     MatIssueRequest:
@@ -9025,7 +8910,6 @@ components:
           type: boolean
           description: Whether more revocations follow.
         cursor:
-          description: The state of the revocations that this reply completes. Absent up to version 0.6.
           type: object
           properties:
             run:
@@ -9038,20 +8922,21 @@ components:
           required:
             - run
             - version
+          description: The state of the revocations that this reply completes.
         unconfirmedMs:
-          description: The time since this validator's revocations matched those of a majority, or null if they have not since it
-            started. Absent up to version 0.6.
           anyOf:
             - type: number
               minimum: 0
             - type: "null"
+          description: The time since this validator's revocations matched those of a majority, or null if they have not since it
+            started.
         membership:
-          description: The hash of this validator's membership. Absent up to version 0.6.
+          description: The hash of this validator's membership.
           type: string
           pattern: ^[0-9a-f]{64}$
         revocationVersion:
-          description: Grows with every revocation in that membership. Absent up to version 0.6.
           type: integer
+          description: Grows with every revocation in that membership.
         signature:
           description: The validator's signature (docs/wire.md), if the request has a `nonce`.
           type: string
@@ -9072,6 +8957,9 @@ components:
         - revocationsHash
         - revocations
         - more
+        - cursor
+        - unconfirmedMs
+        - revocationVersion
       additionalProperties: {}
     MatListRequest:
       type: object
@@ -9143,12 +9031,12 @@ components:
           type: boolean
           description: Whether more tokens follow `last`.
         pseudonyms:
-          description: The known pseudonyms of the device in `pseudonymsOf`. Absent in replies from version 0.5 or earlier.
           type: array
           items:
             type: string
             pattern: ^[0-9a-f]{24}$
             description: 12 bytes, lower-case hex
+          description: The known pseudonyms of the device in `pseudonymsOf`.
         unreachable:
           description: With `fresh`, the validators whose tokens may be missing. Absent if all replied.
           type: array
@@ -9159,6 +9047,7 @@ components:
         - tokens
         - last
         - more
+        - pseudonyms
     MatRevokeRequest:
       type: object
       properties:
@@ -9186,8 +9075,7 @@ components:
           description: Whether a valid token was revoked. False if no validator knows a valid token with that ID, or if it was
             already revoked. In either case, the ID is rejected from now on.
         already:
-          description: When `revoked` is false, indicates whether the token had already been revoked. Absent in replies from older
-            versions.
+          description: "For a `matId` with `revoked: false`, whether the token had already been revoked."
           type: boolean
         matIds:
           description: IDs of the tokens issued to the device or pseudonym.
@@ -9197,8 +9085,7 @@ components:
             pattern: ^[0-9a-f]{32}$
             description: 16 bytes, lower-case hex
         cutoffs:
-          description: Number of pseudonyms whose earlier tokens are all revoked, even those missing from `matIds`. Absent up to
-            version 0.5.
+          description: Number of pseudonyms whose earlier tokens are all revoked, even those missing from `matIds`.
           type: integer
       required:
         - revoked
@@ -9240,7 +9127,7 @@ components:
               - hiding
               - binding
         batches:
-          description: Whether `signer.sign` accepts `more` on this validator. Absent up to version 0.6.
+          description: Tells a validator of version 0.10 that `signer.sign` accepts `more`.
           type: boolean
           const: true
       required:
@@ -9929,73 +9816,6 @@ components:
             type: string
       required:
         - client_id
-    DeliveryCreateRequest:
-      type: object
-      properties:
-        threshold:
-          type: integer
-          minimum: 2
-          maximum: 255
-          description: Number of shares needed to recover the secret.
-        to:
-          minItems: 2
-          maxItems: 255
-          type: array
-          items:
-            type: string
-            pattern: ^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$
-            description: Client name, such as alice.
-        secret:
-          type: string
-          maxLength: 87468
-          format: base64
-          contentEncoding: base64
-          pattern: ^$|^(?:[0-9a-zA-Z+/]{4})*(?:(?:[0-9a-zA-Z+/]{2}==)|(?:[0-9a-zA-Z+/]{3}=))?$
-          description: The secret, sealed for the validator's `kex_key` with HPKE and info `isochron/backup/v1`.
-        approved:
-          description: Rejects clients whose key was not signed by an administrator.
-          type: boolean
-        by:
-          description: The caller as user@host/pid, for the audit log. It is self-declared and not verified.
-          type: string
-          maxLength: 128
-      required:
-        - threshold
-        - to
-        - secret
-    DeliveryCreateReply:
-      type: object
-      properties:
-        backup_id:
-          type: string
-          pattern: ^[0-9a-f]{32}$
-          description: 16 bytes, lower-case hex
-        deliveries:
-          type: array
-          items:
-            type: object
-            properties:
-              client_id:
-                type: string
-                pattern: ^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$
-                description: Client name, such as alice.
-              delivery_id:
-                type: string
-                pattern: ^[0-9a-f]{32}$
-                description: 16 bytes, lower-case hex
-            required:
-              - client_id
-              - delivery_id
-        unapproved:
-          description: Clients whose key was not signed by an administrator.
-          type: array
-          items:
-            type: string
-            pattern: ^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$
-            description: Client name, such as alice.
-      required:
-        - backup_id
-        - deliveries
     DeliveryRequestRequest:
       type: object
       properties:
@@ -11277,7 +11097,7 @@ components:
           description: The validator's latest log entry and known terms.
           type: string
         commands:
-          description: Whether the validator supports log commands. Absent in versions that write SQL to the log.
+          description: Tells a validator of version 0.10 that it can write command names to the log, instead of SQL.
           type: boolean
     DeliveryProfileRequest:
       type: object
@@ -11313,16 +11133,16 @@ components:
           minimum: 0
           description: Size of the tables in bytes.
         seen:
-          description: Current secrets that were exposed to a validator because an older client shared them.
           type: array
           items:
             type: string
             pattern: ^[0-9a-f]{32}$
             description: 16 bytes, lower-case hex
+          description: Current secrets that were exposed to a validator because an older client shared them.
         kept:
-          description: Number of shares and resharing parts that validators can read.
           type: integer
           minimum: 0
+          description: Number of shares and resharing parts that validators can read.
         steps:
           type: array
           items:
@@ -11348,6 +11168,8 @@ components:
         - curve
         - counts
         - bytes
+        - seen
+        - kept
         - steps
     LedgerStatusRequest:
       type: object
@@ -11390,8 +11212,8 @@ components:
           type: boolean
           description: Whether this validator is currently voting.
         hasVoted:
-          description: Whether the store holds a commit vote. False after the store was lost. Absent up to version 0.6.
           type: boolean
+          description: Whether the store holds a commit vote. False after the store was lost.
         hash:
           anyOf:
             - type: string
@@ -11449,7 +11271,6 @@ components:
             - currentStrategy
             - trend
         nextSet:
-          description: The validator set that votes on the next block. Null until it is known, and absent up to version 0.5.
           anyOf:
             - type: object
               properties:
@@ -11470,6 +11291,7 @@ components:
                 - keys
                 - needsRecovery
             - type: "null"
+          description: The validator set that votes on the next block. Null until it is known.
       required:
         - state
         - height
@@ -11478,8 +11300,10 @@ components:
         - peers
         - reason
         - votes
+        - hasVoted
         - hash
         - progress
+        - nextSet
     LedgerShowRequest:
       type: object
       properties:

@@ -68,12 +68,11 @@ paths:
                     description: The cluster clock minus the local clock.
                   lastBeaconMs:
                     description: Time of the last accepted beacon in cluster time, as Unix ms. Null if the node has not accepted one since
-                      it started. Absent in replies from older versions.
+                      it started.
                     type:
                       - number
                       - "null"
                   clocks:
-                    description: The evidence from which a new leader chooses the cluster time. Absent in replies from older versions.
                     type: object
                     properties:
                       systemMs:
@@ -85,6 +84,7 @@ paths:
                     required:
                       - systemMs
                       - earliestMs
+                    description: The evidence from which a new leader chooses the cluster time.
                 required:
                   - epoch
                   - epochStartMs
@@ -95,6 +95,8 @@ paths:
                   - term
                   - configVersion
                   - offsetMs
+                  - lastBeaconMs
+                  - clocks
         default:
           $ref: "#/components/responses/error"
   /v1/is_epoch_valid:
@@ -522,27 +524,22 @@ paths:
                     type: number
                     description: When the keys expire. Old and new keys overlap for `epochTolerance` epochs, and for at least one.
                   channel:
-                    description: Source of the channel bits. The `test` source is not secret. Absent in replies from older versions.
                     type: string
                     enum:
                       - sampler
                       - test
                       - request
+                    description: Source of the channel bits. The `test` source is not secret.
                   measurement:
                     description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
-                      validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request
-                      had no measurement.
+                      validator that derived them is unreachable. Absent if the request had no measurement.
                     type: string
                     enum:
                       - used
                       - ignored
                       - unknown
-                  revocationVersion:
-                    description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
-                      Absent up to version 0.6.
-                    type: integer
                   deviceKey:
-                    description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+                    description: The device's public X25519 key, if the sender knows it.
                     type: string
                     pattern: ^[0-9a-f]{64}$
                   featureKey:
@@ -566,6 +563,7 @@ paths:
                   - digest
                   - validFromMs
                   - validUntilMs
+                  - channel
                   - featureKey
                   - sessionKey
                   - nonce
@@ -668,27 +666,22 @@ paths:
                     type: number
                     description: When the keys expire. Old and new keys overlap for `epochTolerance` epochs, and for at least one.
                   channel:
-                    description: Source of the channel bits. The `test` source is not secret. Absent in replies from older versions.
                     type: string
                     enum:
                       - sampler
                       - test
                       - request
+                    description: Source of the channel bits. The `test` source is not secret.
                   measurement:
                     description: Whether the keys were derived from this request's `features` or `featureVector`. It is `unknown` if the
-                      validator that derived them is unreachable or runs version 0.5 or earlier. Absent if the request
-                      had no measurement.
+                      validator that derived them is unreachable. Absent if the request had no measurement.
                     type: string
                     enum:
                       - used
                       - ignored
                       - unknown
-                  revocationVersion:
-                    description: Grows with every revocation that the sender knows of. Nodes reject keys from a sender that is behind them.
-                      Absent up to version 0.6.
-                    type: integer
                   deviceKey:
-                    description: The device's public X25519 key, if the sender knows it. Absent up to version 0.6.
+                    description: The device's public X25519 key, if the sender knows it.
                     type: string
                     pattern: ^[0-9a-f]{64}$
                   featureKey:
@@ -712,6 +705,7 @@ paths:
                   - digest
                   - validFromMs
                   - validUntilMs
+                  - channel
                   - featureKey
                   - sessionKey
                   - nonce
@@ -887,8 +881,7 @@ paths:
                     description: Whether a valid token was revoked. False if no validator knows a valid token with that ID, or if it was
                       already revoked. In either case, the ID is rejected from now on.
                   already:
-                    description: When `revoked` is false, indicates whether the token had already been revoked. Absent in replies from older
-                      versions.
+                    description: "For a `matId` with `revoked: false`, whether the token had already been revoked."
                     type: boolean
                   matIds:
                     description: IDs of the tokens issued to the device or pseudonym.
@@ -898,8 +891,7 @@ paths:
                       pattern: ^[0-9a-f]{32}$
                       description: 16 bytes, lower-case hex
                   cutoffs:
-                    description: Number of pseudonyms whose earlier tokens are all revoked, even those missing from `matIds`. Absent up to
-                      version 0.5.
+                    description: Number of pseudonyms whose earlier tokens are all revoked, even those missing from `matIds`.
                     type: integer
                 required:
                   - revoked
