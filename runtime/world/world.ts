@@ -178,9 +178,13 @@ export interface Tracing extends BusTracing {
  * test (`createVirtualWorld`). A cluster node extends it.
  */
 export interface World {
+  /** The time and timers, which are virtual in a test. */
   readonly clock: Clock;
+  /** The source of randomness, which is seeded in a test. */
   readonly random: Random;
+  /** The message bus, on NATS or in memory. */
   readonly bus: Bus;
+  /** The key-value store of this process. */
   readonly store: Store;
   /** Access to JetStream, or undefined if the system is not connected to a NATS server. */
   readonly jetStream?: JetStreamAccess | undefined;
@@ -192,8 +196,11 @@ export interface World {
   readonly storageHealth?: StorageHealthObserver | undefined;
   /** Identifies the service when several services share a server. Undefined without a `namespace`. */
   readonly service?: Service | undefined;
+  /** This process's name, cluster and keys. */
   readonly identity: Identity;
+  /** The structured logger. */
   readonly log: Log;
+  /** The metrics registry. */
   readonly metrics: Metrics;
   /** Creates spans for actors and messages. Undefined unless an OpenTelemetry SDK is registered. */
   readonly tracing?: Tracing | undefined;
