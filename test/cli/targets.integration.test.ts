@@ -317,7 +317,7 @@ describe('a NATS client of an application', () => {
     }),
   );
 
-  test('is told that a node's log needs a cluster', () =>
+  test('is told that reading a log needs a cluster', () =>
     withClient(async (client) => {
       const reply = await client.request('iso.v1.local.ask.shop.operator.log.read', '{"from":0}', options);
       expect(reply.string()).toContain('send it to a node of a cluster');
