@@ -64,18 +64,23 @@ const space = 0x20;
 const minus = 0x2d;
 const digitZero = 0x30;
 const digitNine = 0x39;
+const continuationBytes = [comma, carriageReturn, lineFeed];
 const openBracket = 0x5b;
 const closeBracket = 0x5d;
 
-/** Returns the offset after the next LF, CRLF or CR, or `undefined` if the line is still incomplete. */
-const findLineEnd = ({ buffer, end }: CaptureBytes, offset: number): number | undefined => {
-  const lineFeedOffset = buffer.indexOf(lineFeed, offset);
-  const hasLineFeed = lineFeedOffset >= 0 && lineFeedOffset < end;
-  const returnIndex = buffer
-    .subarray(offset, hasLineFeed ? Math.max(offset, lineFeedOffset - 1) : end)
-    .indexOf(carriageReturn);
-  if (returnIndex >= 0) return offset + returnIndex + 1;
-  return hasLineFeed ? lineFeedOffset + 1 : undefined;
+/**
+ * Returns the offset after the next LF, CRLF or CR, or `undefined` if the line is still incomplete. A logging script may
+ * append a column after the board's CR, or another CRLF. The line then continues.
+ */
+const findLineEnd = ({ buffer, end, isAtEnd }: CaptureBytes, offset: number): number | undefined => {
+  const rest = buffer.subarray(offset, end);
+  const lineFeedIndex = rest.indexOf(lineFeed);
+  const line = lineFeedIndex < 0 ? rest : rest.subarray(0, lineFeedIndex + 1);
+  for (let index = line.indexOf(carriageReturn); index >= 0; index = line.indexOf(carriageReturn, index + 1)) {
+    const next = line[index + 1];
+    if (next === undefined ? isAtEnd : !continuationBytes.includes(next)) return offset + index + 1;
+  }
+  return lineFeedIndex < 0 ? undefined : offset + line.length;
 };
 
 /** Parses the integer between two offsets, or returns `undefined`. */

@@ -35,6 +35,7 @@ const saved: Readonly<Record<string, string | Buffer>> = {
   'PowerShell, in UTF-16': Buffer.from(`\uFEFF${text.replaceAll('\n', '\r\n')}`, 'utf16le'),
   'UTF-16 in the other byte order': Buffer.from(`\uFEFF${text}`, 'utf16le').swap16(),
   'UTF-16 with lines that end with CR': Buffer.from(`\uFEFF${text.replaceAll('\n', '\r')}`, 'utf16le'),
+  'a CRLF after the CR of the board': text.replaceAll('\n', '\r\r\n'),
   'every kind of line end': `${header}\r${line}\r\n${line}\n`,
   'lines that end with CR': text.replaceAll('\n', '\r'),
   semicolons: text.replaceAll(',', ';'),
@@ -105,6 +106,7 @@ describe('a re-saved ESP32 log', () => {
 
   it.each([
     ['after the line', `${line},1766000000.123`, '1766000000.123'],
+    ["after the board's CR", `${line}\r,1766000000.123`, '1766000000.123'],
     ['in place of the clock', line.replace('7313', '2026-12-01 10:00:00.022'), '2026-12-01 10:00:00.022'],
     ['set in the tool', line.replace('0,7.3,', '1,1766000000.12,'), '1766000000.12'],
     ['before the line', `2026-12-01 10:00:00.022,"${line}"`, '2026-12-01 10:00:00.022'],
