@@ -44,7 +44,7 @@ const conflictRetryTimeoutMs = 30_000;
 const decodeStates = (data: Uint8Array | undefined): StatesByDefinition =>
   new Map(data?.length ? Object.entries(statesSchema.parse(JSON.parse(fromUtf8(data)))) : []);
 
-export class LayoutUnavailableError extends IsochronError {
+class LayoutUnavailableError extends IsochronError {
   /** @param actor the name of the definition */
   constructor(actor: string, reason: string) {
     super('STORAGE_LAYOUT', 409, `the stored data of '${actor}' cannot be opened: ${reason}`, { details: { actor } });
