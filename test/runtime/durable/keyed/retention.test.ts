@@ -73,16 +73,16 @@ test('a takeover during a scan causes one more scan after it', async () => {
 });
 
 test.each([
-  ['its own commit', 400],
-  ['the previous commit', 0],
-])('a waiting caller gets a result although %s takes longer than the retention', async (_, slowAfterMs) => {
+  ['its own commit fails', 'failing'],
+  ['the previous commit runs', 'slow'],
+] as const)('a waiting caller gets a result although %s for longer than the retention', async (_, fault) => {
   const { start, settle, clock } = createDeployment('a local store');
   const disk = faultySqlite(clock, () => clock.elapsed(), 0);
   const report = defineJob({
     name: 'report',
     run: async (_input, _signal, _world, tell) => {
-      clock.after(slowAfterMs, () => disk.slow(4_000));
-      if (slowAfterMs === 0) tell('halfway');
+      disk[fault](4_000);
+      if (fault === 'slow') tell('halfway');
       await delay(clock, 800);
       return 'ready';
     },
