@@ -1,4 +1,5 @@
 /** Runs a scenario in virtual time, on SQLite or the simulated broker. */
+import { ChildStartError } from '../../../../runtime/core/errors.ts';
 import { createSeededRandom } from '../../../../runtime/world/random.ts';
 import { createDeployment, type StorageKind } from '../deployment.ts';
 import { createApplication } from './application.ts';
@@ -78,13 +79,18 @@ export const runScenario = async (kind: StorageKind, scenario: Scenario): Promis
     return result.outcome === 'unknown' ? undefined : result.outcome;
   };
 
+  /** As in OTP, a child stays down if it is killed during this start, so the operator repeats the command. */
+  const startAgain = (id: string): Promise<void> =>
+    system
+      .restartChild(id)
+      .catch((error) => (error instanceof ChildStartError ? startAgain(id) : Promise.reject(error)));
   const restart = async (type: 'kill' | 'restart', id: string): Promise<void> => {
     const fault = { startMs: stamp(), endMs: stamp() };
     faults.push(fault);
     const command =
       type === 'kill'
         ? operator.ask('one', 'supervisor.kill', { id })
-        : system.terminateChild(id).then(() => system.restartChild(id));
+        : system.terminateChild(id).then(() => startAgain(id));
     // The supervisor refuses these commands while the child is already restarting.
     await Promise.allSettled([command]);
     fault.endMs = stamp();

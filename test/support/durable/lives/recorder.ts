@@ -56,7 +56,9 @@ export class Recorder {
   async performInSteps(target: Target, [first, main, last]: readonly [Call, Call, Call?], run: () => Promise<unknown>) {
     const startMs = this.#stamp();
     const details = { startMs, sender: `deletion ${startMs}` };
-    const before = this.note(target, first, details);
+    // A read of the history that began before a deletion may reach the older steps after it.
+    const firstMs = first.type === 'beginForget' ? this.staleMs : startMs;
+    const before = this.note(target, first, { ...details, startMs: firstMs });
     const { entry, ended } = this.perform(target, main, run, details);
     const steps = last === undefined ? [before] : [before, this.note(target, last, details)];
     await ended;

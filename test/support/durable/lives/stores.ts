@@ -88,7 +88,7 @@ export const faultyBroker = (server: MemoryBrokerServer, stamp: () => number, la
   server.shardCount = 1;
   faults.latencyMs = Math.max(1, latencyMs);
   return {
-    latenessMs: 700,
+    latenessMs: 1_000,
     recoveryMs: 16_000,
     slow: (forMs) => {
       noteOutage(forMs);
