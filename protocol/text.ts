@@ -19,7 +19,8 @@ const keyOrBracePattern = new RegExp(`(${jsonString})\\s*:|${jsonString}|[{}]`, 
  * @throws SyntaxError that says what was expected, and on which line
  */
 export const parseJson = (text: string): unknown => {
-  const value = parseWithErrorLine(text);
+  // A caller may pass the result of `readFileSync(file, 'utf8')`, which keeps a byte order mark.
+  const value = parseWithErrorLine(text.replace(/^\ufeff/, ''));
   const duplicate = findDuplicateKey(text);
   if (duplicate !== undefined) throw new SyntaxError(`expected ${duplicate}`);
   return value;
