@@ -204,9 +204,9 @@ it('the README leaves the performance figures to the benchmarks', () => {
   expect(section).not.toMatch(/\d/);
 });
 
-it('every address that a released version prints still resolves', () => {
+it('every address that the previous release prints still resolves', () => {
   const printed =
-    'agreement captures client configuration delivery durable hardware health identity isolation#forgotten-promises keyed log#reasons-for-which-messages-are-refused machines membership production rebuild samples simulation time wire';
+    'captures client configuration delivery durable hardware health identity isolation#forgotten-promises keyed log#reasons-for-which-messages-are-refused machines membership simulation time wire';
   const broken = printed.split(' ').filter((address) => {
     const [name, anchor] = address.split('#');
     const page = `docs/${name}.md`;

@@ -8,6 +8,7 @@ import { actor, defineActor, defineVerb, hears } from '../../../index.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import { flattenTree } from '../../../runtime/observability/health.ts';
 import { parseScenario, runScenario, type SimulatedCluster } from '../../../simulation/index.ts';
+import { replyKey } from '../../support/cluster/replyKey.ts';
 import { ask, grant, settled, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const recorder = defineActor({
@@ -53,7 +54,7 @@ test("a device's actor gets its own keys, but can neither get another device's k
   expect(await errorCode(askNode(bus, 'get_key_material', { pseudonym: pseudonymOf('device-2') }))).toBe(
     'KEYS_NOT_FOUND',
   );
-  expect(await errorCode(bus.ask('validator-1', 'keys.get', otherDevice))).toBe('KEYS_DENIED');
+  expect(await errorCode(bus.ask('validator-1', 'keys.get', { ...otherDevice, replyKey }))).toBe('KEYS_DENIED');
   expect(await errorCode(cluster.connect('device-1').ask('validator-1', 'service.get_key_material', otherDevice))).toBe(
     'UNKNOWN_VERB',
   );

@@ -35,10 +35,10 @@ test('restore announces a gap before it changes anything, and can be declined', 
   expect(await restore('y\n')).toEqual([0, warning, 'first']);
 });
 
-test('a folder named list takes precedence over the subcommand', async () => {
+test('a folder named people takes precedence over the subcommand', async () => {
   const cwd = temporaryDirectory();
-  const list = () => run(commandContext({ cwd }).context, argumentsOf('replicate', { folder: 'list' }));
-  await expect(list()).rejects.toMatchObject({ code: 'FILE_INVALID' });
-  mkdirSync(join(cwd, 'list'));
-  await expect(list()).rejects.toThrow('list is not part of a sync group yet');
+  const replicate = () => run(commandContext({ cwd }).context, argumentsOf('replicate', { folder: 'people' }));
+  await expect(replicate()).rejects.toMatchObject({ code: 'FILE_INVALID' });
+  mkdirSync(join(cwd, 'people'));
+  await expect(replicate()).rejects.toThrow('people is not part of a sync group yet');
 });
