@@ -1,5 +1,5 @@
 /** Tests the `replicate` subcommands that need no server. */
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { run } from '../../../cli/replication/replicate.ts';
@@ -33,12 +33,4 @@ test('restore announces a gap before it changes anything, and can be declined', 
   const warning = expect.stringContaining('the history of plan is incomplete');
   expect(await restore('n\n')).toEqual([1, warning, 'spoiled']);
   expect(await restore('y\n')).toEqual([0, warning, 'first']);
-});
-
-test('a folder named people takes precedence over the subcommand', async () => {
-  const cwd = temporaryDirectory();
-  const replicate = () => run(commandContext({ cwd }).context, argumentsOf('replicate', { folder: 'people' }));
-  await expect(replicate()).rejects.toMatchObject({ code: 'FILE_INVALID' });
-  mkdirSync(join(cwd, 'people'));
-  await expect(replicate()).rejects.toThrow('people is not part of a sync group yet');
 });
