@@ -69,7 +69,8 @@ const deriveForEvent = (
     if (deployedAtMs !== undefined)
       return inheritFrom(predecessor, schedule, deployedAtMs, { inheritsMissed: ownPredecessor !== undefined });
     if (isComputedDate) return moveDate(toRemoved(predecessor), schedule);
-    return inheritFrom(toRemoved(predecessor), schedule, nowMs, { inheritsMissed: false });
+    const successor = inheritFrom(toRemoved(predecessor), schedule, nowMs, { inheritsMissed: false });
+    return ownPredecessor?.at === at ? withOvertakenOccurrence(predecessor, successor, nowMs) : successor;
   };
   const current = zonedTimes.map((zonedTime) => {
     if (typeof time === 'function') checkScheduleFields(actorName, type, zonedTime);
@@ -96,6 +97,18 @@ const moveDate = (predecessor: PendingSchedule, schedule: PendingSchedule): Pend
   const last = lastOccurrenceOf(predecessor, predecessor.sinceMs);
   const skippedMs = last?.at === schedule.at ? nextOccurrenceAfter(schedule, 0) : undefined;
   return { ...schedule, ...(last && { inherited: last }), ...(skippedMs !== undefined && { skippedMs }) };
+};
+
+/** After a move to the east, the time that was still to come may have passed in the new zone. Its event is sent late. */
+const withOvertakenOccurrence = (predecessor: PendingSchedule, successor: PendingSchedule, nowMs: number) => {
+  const { at, timeZone, inherited } = successor;
+  const dueMs = nextDueMs(predecessor, nowMs);
+  const atMs = lastOccurrenceUntil(successor, nowMs);
+  if (atMs === undefined || !Number.isFinite(dueMs)) return successor;
+  const passed = { at, ...(timeZone !== undefined && { timeZone }), atMs };
+  const isRepeat = inherited !== undefined && isSamePeriod(inherited, passed);
+  if (isRepeat || !isSamePeriod(passed, { ...predecessor, atMs: dueMs })) return successor;
+  return { ...successor, missedMs: atMs, inherited: passed };
 };
 
 /** Returns `schedule` with the missed and skipped occurrences that follow from the schedule that it replaces. */

@@ -42,6 +42,9 @@ const [morning, evening] = ['2030-01-01T09:00', '2030-01-01T18:00'];
 test.each([
   ['a pattern that moves to another zone', { 0: [berlin(nine)], 8: [utc(nine)] }, [8, 33]],
   ['a pattern that moves before its first event', { 0: [berlin(nine)], 7: [utc(nine)] }, [9, 33]],
+  ['a pattern that moves to a zone in which its time has passed', { 0: [utc(noon)], 5: [tokyo(noon)] }, [5, 27]],
+  ['a pattern that moves east and back', { 0: [utc(noon)], 5: [tokyo(noon)], 6: [utc(noon)] }, [5, 36]],
+  ['a pattern that moves east after its event', { 0: [utc(noon)], 13: [tokyo(noon)] }, [12, 27]],
   ['a pattern that is suspended, and returns with a later hour', { 0: [utc(nine)], 10: [], 11: [utc(noon)] }, [9, 36]],
   ['a pattern that is suspended over its next time', { 0: [utc(nine)], 10: [], 34: [utc(nine)] }, [9]],
   ['a pattern that gets a second one', { 0: [utc(nine)], 10: [utc(nine), utc(noon)] }, [9, 12, 33, 36]],
