@@ -48,6 +48,7 @@ export class Deliveries {
   }
 
   #begin(delivery: Delivery): Delivery {
+    this.#host.environment.keyed?.onReceived(delivery.event);
     delivery.outer = this.current;
     this.current = delivery;
     return delivery;

@@ -41,6 +41,8 @@ export interface SingletonTransaction extends DispatchBoundary {
 export interface KeyedTransaction extends DispatchBoundary {
   readonly kind: 'keyed';
   readonly key: string;
+  /** Called before the machine gets an event, which its handler may change. */
+  onReceived(event: AnyEventObject): void;
   /** Receives an emitted event, in a dispatch that may still fail. */
   emit(event: AnyEventObject): void;
   /** Stores the final state. If it throws, the actor crashes and keeps its last good state. */

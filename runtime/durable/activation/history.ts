@@ -87,6 +87,8 @@ export class ActorHistory {
     readonly view: MachineView;
     readonly taken: readonly TakenTransition[];
   }[] = [];
+  /** The copy of each event from before its handler could change it. */
+  readonly #receivedEvents = new WeakMap<AnyEventObject, Pick<Step, 'event' | 'exactEvent'>>();
   /** The context of the last step. It is undefined before the first step of a segment. */
   #lastContext: Fields | undefined;
   #lastChecksums: Fields = {};
@@ -123,6 +125,10 @@ export class ActorHistory {
     if (this.#nextStepNumber === 1) this.#addStep({ taken: [] }, view);
   }
 
+  onReceived(event: AnyEventObject): void {
+    this.#receivedEvents.set(event, this.#copyEvent(exposeCaller(event)));
+  }
+
   /** Observes each transition of the machine. */
   readonly observe = (
     event: AnyEventObject,
@@ -130,13 +136,13 @@ export class ActorHistory {
     taken: readonly TakenTransition[],
     isEmitted = false,
   ): void => {
-    if (!isEmitted) this.#pendingTransitions.push({ event: exposeCaller(event), view, taken });
+    if (!isEmitted) this.#pendingTransitions.push({ event, view, taken });
   };
 
   /** Adds the transitions of a dispatch that succeeded. */
   recordSuccess(): void {
     for (const { event, view, taken } of this.#pendingTransitions.splice(0))
-      this.#addStep({ ...this.#copyEvent(event), taken }, view);
+      this.#addStep({ ...(this.#receivedEvents.get(event) ?? this.#copyEvent(exposeCaller(event))), taken }, view);
   }
 
   /** Discards the transitions of a dispatch that failed, and records its event and error. */

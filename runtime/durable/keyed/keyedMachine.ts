@@ -575,6 +575,10 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
     this.record.history?.recordFailure();
   }
 
+  onReceived(event: AnyEventObject): void {
+    this.record.history?.onReceived(event);
+  }
+
   emit(event: AnyEventObject): void {
     this.#options.activation.emit(this.record, event);
   }

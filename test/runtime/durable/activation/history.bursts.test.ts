@@ -111,7 +111,7 @@ test('a step that inherits a truncated field is marked too', async () => {
   expect((await readSteps()).slice(-3).map(({ snapshot }) => snapshot.cut)).toEqual([undefined, true, true]);
 });
 
-test('a change in place appears in the step of its event', async () => {
+test('a step has the event as it was received, and the context with its changes in place', async () => {
   const cart = defineActor({
     name: 'cart',
     durable: { version: 1 },
@@ -119,7 +119,7 @@ test('a change in place appears in the step of its event', async () => {
       context: { count: 0, items: [] as string[], tags: new Set<string>() },
       on: {
         count: { actions: ({ context }) => void context.count++ },
-        add: { actions: ({ context }) => void context.items.push('tea') },
+        add: { actions: ({ context, event }) => void context.items.push(event.items.pop()) },
         tag: { actions: assign({ tags: ({ context }) => context.tags.add('gift') }) },
       },
     }),
@@ -128,10 +128,11 @@ test('a change in place appears in the step of its event', async () => {
   const { system } = await start([keyed(cart, { historyMs: 86_400_000 })]);
   const contexts: unknown[] = [];
   for (const type of ['count', 'add', 'tag', 'add', 'count']) {
-    await settle(system.actor(cart, 'a').send({ type }));
+    await settle(system.actor(cart, 'a').send({ type, items: ['tea'] }));
     contexts.push(structuredClone((await settle(system.peek(cart, 'a')))?.context));
   }
   const steps = (await settle(system.history(cart, 'a'))) ?? [];
   expect(contexts.at(-1)).toEqual({ count: 2, items: ['tea', 'tea'], tags: new Set(['gift']) });
   expect(steps.slice(1).map(({ snapshot }) => snapshot.context)).toEqual(contexts);
+  for (const { event } of steps.slice(1)) expect(event).toMatchObject({ items: ['tea'] });
 });
