@@ -313,7 +313,8 @@ export class ActorRecord {
     else this.batches.cacheRequestResults(sender, results);
     if (this.#options.isPermanent || outcomes.some(isHandled)) {
       this.exists = true;
-      this.hasProgressed = true;
+      // A repeated `system.create` is handled, but changes nothing.
+      this.hasProgressed ||= batch.events[0]?.type !== 'xstate.init';
       this.#isChanged = true;
     }
     if (!role.isRequest) return;

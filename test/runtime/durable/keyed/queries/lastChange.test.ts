@@ -19,7 +19,7 @@ const plan = defineActor({
 });
 
 describe.each(storageKinds)('on %s', (kind) => {
-  test('a timer makes an actor the newest, whereas a read and a refused or failed event do not', async () => {
+  test('a timer makes an actor the newest, whereas a read, a repeated creation and a refused or failed event do not', async () => {
     const { start, settle, clock } = createDeployment(kind);
     const { system } = await start([keyed(plan, { idleMs: 1_000 })]);
     const newestFirst = async () => (await settle(system.keys(plan, { order: 'newest' }))).actors.map(({ key }) => key);
@@ -29,6 +29,7 @@ describe.each(storageKinds)('on %s', (kind) => {
     }
     const ann = system.actor(plan, 'ann');
     await settle(ann.snapshot());
+    await settle(system.create(plan, 'ann'));
     for (const type of ['open', 'crash']) await settle(wasHandled(ann.send({ type })));
     await clock.advance(2_000);
     expect(await newestFirst()).toEqual(['bob', 'ann']);
