@@ -9,7 +9,7 @@ import { sha256 } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { encodePlain } from '../../storage/cborWriter.ts';
 import { shortLivedSlabs } from '../../storage/slabs.ts';
-import { encodeWithSizeEstimate } from '../core/state/values.ts';
+import { encodeWithSizeEstimate, OversizedError } from '../core/state/values.ts';
 import { DefinitionError } from '../options/definitionError.ts';
 import type { World } from '../world/world.ts';
 import type { EncodedOutcomes } from './activation/outcomes.ts';
@@ -221,16 +221,27 @@ export const commitLimitOf = (world: Pick<World, 'jetStream'>): number =>
   recordLimitOf(world, recordBytesMax + tableGrowthBytesMax);
 
 export class RecordTooLargeError extends IsochronError {
-  constructor(name: string, bytes: number, limit = recordBytesMax) {
-    super('RECORD_TOO_LARGE', 413, `'${name}' cannot be stored: its ${bytes} bytes exceed the limit of ${limit}`, {
-      details: { what: name, bytes, limit },
+  /** @param bytes is undefined for a value that is too large to measure */
+  constructor(name: string, bytes: number | undefined, limit = recordBytesMax) {
+    const excess = bytes === undefined ? `it exceeds the limit of ${limit} bytes` : `its ${bytes} bytes exceed the limit of ${limit}`;
+    super('RECORD_TOO_LARGE', 413, `'${name}' cannot be stored: ${excess}`, {
+      details: { what: name, ...(bytes !== undefined && { bytes }), limit },
     });
   }
 }
 
+/** Like `encodeWithSizeEstimate`, but an oversized value gets the same error as one that is only a little too large. */
+export const encodeUnlessOversized = (value: unknown, name: string, bytesMax: number) => {
+  try {
+    return encodeWithSizeEstimate(value, name);
+  } catch (error) {
+    throw error instanceof OversizedError ? new RecordTooLargeError(name, undefined, bytesMax) : error;
+  }
+};
+
 /** Like `encodeValue`, with a size limit. @throws UnstorableError, RecordTooLargeError */
 export const encodeWithSizeLimit = (value: unknown, name: string, bytesMax: number): unknown => {
-  const copy = encodeWithSizeEstimate(value, name);
+  const copy = encodeUnlessOversized(value, name, bytesMax);
   const bytes = copy.bytesMax > bytesMax ? encodeCbor(copy.value).length : 0;
   if (bytes > bytesMax) throw new RecordTooLargeError(name, bytes, bytesMax);
   return copy.value;

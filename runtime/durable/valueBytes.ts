@@ -3,15 +3,15 @@
  * library.
  */
 import { decodeCborKeepingBigints, encodeCbor } from '../../bus/codec.ts';
-import { decodeValue, encodeValue } from '../core/state/values.ts';
-import { RecordTooLargeError } from './record.ts';
+import { decodeValue } from '../core/state/values.ts';
+import { encodeUnlessOversized, RecordTooLargeError } from './record.ts';
 
 /**
  * @param name names the value in an error message
  * @throws UnstorableError, RecordTooLargeError
  */
 export const valueToBytes = (value: unknown, name: string, bytesMax: number): Uint8Array => {
-  const data = encodeCbor(encodeValue(value, name));
+  const data = encodeCbor(encodeUnlessOversized(value, name, bytesMax).value);
   if (data.length > bytesMax) throw new RecordTooLargeError(name, data.length, bytesMax);
   return data;
 };

@@ -21,6 +21,9 @@ import { ErrorParts, errorClasses, isBuiltInContainer, type ThrownValueUse, toSt
 /** Thrown for a value that cannot be stored. The message gives the value's path and the reason. */
 export class UnstorableError extends Error {}
 
+/** Ends the copy of a value that is certain to exceed every size limit. */
+export class OversizedError extends UnstorableError {}
+
 type Fields = Record<string, unknown>;
 type Path = readonly (string | number)[];
 
@@ -103,7 +106,7 @@ class Encoder {
 
   #addWeight(itemCount: number, length: number): void {
     this.#weight += itemCount * itemWeight + (this.limitsLengths ? length : 0);
-    if (this.#weight > weightMax) throw new UnstorableError(`${this.#path[0] || 'the value'} ${oversizedText}`);
+    if (this.#weight > weightMax) throw new OversizedError(`${this.#path[0] || 'the value'} ${oversizedText}`);
   }
 
   #encodeIllFormedText(text: string): Fields {
