@@ -11,7 +11,7 @@ import { FileError, systemCodeOf } from '../../cluster/errors.ts';
 import { readText } from '../../cluster/files/read.ts';
 import { splitLines, stripInvisibleCharacters } from '../../protocol/text.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { ignoreFile, privateDirName, serverFolder } from '../messages/paths.ts';
+import { ancestorsOf, ignoreFile, privateDirName, serverFolder } from '../messages/paths.ts';
 import { isSelected, readSelection, type Selection, selectionFile } from './selectionFile.ts';
 
 export const localIgnoreFile = `${privateDirName}/ignore`;
@@ -186,9 +186,17 @@ const readRuleFiles = (root: string): RuleFiles => {
 const contentOf = ({ selection, texts }: RuleFiles): string =>
   JSON.stringify([selection, Object.values(texts).map(String)]);
 
-/** Parses a replica's rules. The selection applies on its own, so that no `!` rule can reach beyond it. */
+/** Line breaks become `?`, because a pattern must fit on one line. */
+const escapePattern = (path: string): string => path.replace(/[\\*?[]| $/g, '\\$&').replace(/[\r\n]/g, '?');
+
+/**
+ * Parses a replica's rules. The selection applies on its own, so that no `!` rule can reach beyond it. A path that the
+ * user has selected by name overrides the shared ignore file, but not the local one.
+ */
 const parseReplicaRules = ({ selection, texts }: RuleFiles): IgnoreRules => {
-  const { isIgnored, problems } = parseIgnore(texts);
+  const namedPaths = (selection ?? []).flatMap((path) => [...ancestorsOf(path).map((folder) => `${folder}/`), path]);
+  const exceptions = namedPaths.map((path) => `!/${escapePattern(path)}`).join('\n');
+  const { isIgnored, problems } = parseIgnore({ [ignoreFile]: '', [selectionFile]: exceptions, ...texts });
   return {
     isIgnored: (path, isFolder) => !isSelected(selection, path, isFolder) || isIgnored(path, isFolder),
     problems,

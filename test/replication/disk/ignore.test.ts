@@ -193,6 +193,15 @@ describe('selective sync with --only', () => {
     return among.filter((path) => !rules.isIgnored(path.replace(/\/$/, ''), path.endsWith('/')));
   };
 
+  it('syncs a selected path that the shared ignore file matches, unless the local one does', () => {
+    const root = folder();
+    writeFileSync(join(root, '.isochronignore'), 'letters\nphotos\na\n');
+    restrictToSubfolders(root, ['photos', 'letters/2026']);
+    expect(taken(root, paths)).toEqual(['photos/', 'letters/', 'letters/2026/b', '.isochronignore']);
+    appendFileSync(join(root, '.isochron/ignore'), 'letters\n');
+    expect(taken(root, paths)).toEqual(['photos/', '.isochronignore']);
+  });
+
   it('keeps the selection alongside local patterns until it is reset', () => {
     const root = folder();
     restrictToSubfolders(root, ['photos', join(root, 'letters/2026/')]);
