@@ -248,8 +248,8 @@ export class EffectiveRules {
     return Math.max(1, this.#changedAtMs + gracePeriodMs - this.#clock.elapsed());
   }
 
-  get isUnreadable(): boolean {
-    return Object.values(this.#files.texts).some((text) => text instanceof FileError);
+  get unreadableError(): FileError | undefined {
+    return Object.values(this.#files.texts).find((text) => text instanceof FileError);
   }
 
   get problems(): IgnoreRules['problems'] {

@@ -159,7 +159,7 @@ export class NodeDisk implements Disk {
   }
 
   get hasUnreadableRules(): boolean {
-    return this.#ignoreRules.isUnreadable;
+    return this.#ignoreRules.unreadableError !== undefined;
   }
 
   get selection(): readonly string[] | undefined {

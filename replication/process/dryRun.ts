@@ -3,6 +3,7 @@ import { rmSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { NodeTables } from '../../storage/sqlite/tables.ts';
 import type { Clock } from '../../timing/clock.ts';
+import { EffectiveRules } from '../disk/ignore.ts';
 import { NodeDisk } from '../disk/nodeDisk.ts';
 import type { ChangeEvent, ChangeType } from '../messages/change.ts';
 import { ReplicationError } from '../messages/errors.ts';
@@ -40,10 +41,13 @@ const toPlannedAction = (action: PlannedAction['would'], { file, region, type }:
   region,
 });
 
-/** @throws BusUnavailableError */
+/** @throws BusUnavailableError, FileError */
 export const planDryRun = async (options: DryRunOptions): Promise<readonly PlannedAction[]> => {
   const { allowsManyDeletions = false, clock, coordinator, region, share, signal, strategy } = options;
   const folder = resolve(options.folder);
+  // With unreadable rules everything is ignored, so the plan would be empty.
+  const { unreadableError } = new EffectiveRules(folder, undefined);
+  if (unreadableError !== undefined) throw unreadableError;
   const tempDir = copyDatabaseToTemp(folder);
   const tables = new NodeTables(databasePathIn(tempDir), clock);
   try {

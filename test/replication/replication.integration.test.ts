@@ -101,6 +101,10 @@ test('a conflict is listed and resolved with the CLI, and the metrics have their
     expect([ended.code, ended.stderr]).toEqual([0, expect.not.stringContaining('error')]);
     return linesOf(ended);
   };
+  writeFileSync(join(eu, '.isochronignore'), 'caf\xe9', 'latin1');
+  const refused = await cli.run('replicate', eu, '--region', 'eu', ...names, '--dry-run');
+  expect([refused.code, refused.stderr]).toEqual([2, expect.stringContaining('UTF-8')]);
+  rmSync(join(eu, '.isochronignore'));
   expect(await run('replicate', eu, '--region', 'eu', '--share', 'told', '--nats', server.url, '--dry-run')).toEqual([
     { would: 'send', type: 'CREATE', path: 'a', region: 'eu' },
   ]);
