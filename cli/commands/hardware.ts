@@ -78,7 +78,7 @@ export const run = async (context: Context, args: Arguments<'hardware'>): Promis
     throw new UsageError(`--listen: expected 10ms to ${captureMsMax / 1_000}s`);
   const connection = await connectOperator(context);
   const names = connection.nodes.filter(({ role }) => role !== 'client').map(({ name }) => name);
-  const id = args.id === 'list' && !names.includes('list') ? undefined : args.id;
+  const { id } = args;
   if (id !== undefined && !names.includes(id)) throw new UnknownIdError(id, names);
   const rows = await Promise.all(
     (id === undefined ? names : [id]).map((name) => queryRadio(connection, name, listenMs)),

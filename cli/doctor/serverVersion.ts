@@ -82,7 +82,7 @@ export const serverVersionCheck = (
   const problems = listServerProblems(version, 'replicated');
   if (problems.length === 0) return ok('nats-server', `${server} (supports any number of servers)`);
   if (serverCount >= replicatedServersMin)
-    return warn('nats-server', `${server} is too old for three or more servers: ${describeProblems(problems)}`);
+    return warn('nats-server', `${server}, which is too old for three or more servers: ${describeProblems(problems)}`);
   const advice = `for three, ${installAdvice(versionWithout(problems))}`;
   return ok('nats-server', `${server} (supports one or two servers; ${advice})`);
 };

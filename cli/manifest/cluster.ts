@@ -159,7 +159,7 @@ export const clusterCommands = [
     name: 'ls',
     summary: 'list the clusters and applications on this machine',
     description:
-      'Lists the clusters that the current user has started with isochron up, and the applications that run with inspect: true or ISOCHRON_INSPECT. You can also type isochron list.',
+      'Lists the clusters that the current user has started with isochron up, and the applications that run with inspect: true or ISOCHRON_INSPECT.',
     json: '{clusters: [{cluster, dir, nats, console, health, pid}], applications: [{name, pid}]}; console is the web UI URL, including the viewer key',
     args: [],
     options: [],

@@ -53,7 +53,7 @@ import { type CallLimits, type DeliveryTransport, type RetryOptions, retryDefaul
 /** The levels that `logLevel` accepts, from the most to the least verbose. */
 export const logLevels = ['debug', 'info', 'warn', 'silent'] as const;
 
-export type DeliveryLogLevel = (typeof logLevels)[number];
+export type DeliveryLogLevel = 'debug' | 'info' | 'warn' | 'silent';
 
 export interface DeliveryClientOptions extends Partial<RetryOptions> {
   /** The holder's key, which signs the requests and decrypts the shares. */

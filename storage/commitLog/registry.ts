@@ -103,7 +103,7 @@ export const checkIsMigrated = async (
   if (name === undefined) return;
   if (states.has(name)) throw new LayoutUnavailableError(name, unfinishedMigrationText);
   const upgradeStep = broker.fencesSubjects ? '' : ' upgrade the servers to nats-server 2.10 or later,';
-  const advice = `Stop the application's processes,${upgradeStep} and run: ${migrateCommand(name)}`;
+  const advice = `Take a backup with your previous version,${upgradeStep} stop the application's processes, and run: ${migrateCommand(name)}`;
   throw new LayoutUnavailableError(name, `it has the old layout with one stream per shard. ${advice}`);
 };
 

@@ -26,9 +26,7 @@ export const run = async (context: Context, args: Arguments<'dead-letters'>): Pr
     return (await import('./storedDeadLetters.ts')).run(context, args);
   const { clock, output } = context;
   const connection = await connectTarget(context);
-  // `dead-letters list` lists everything, unless a node happens to be called `list`.
-  const isListAlias = args.id === 'list' && connection.nodes.every(({ name }) => name !== 'list');
-  const id = isListAlias ? undefined : args.id;
+  const { id } = args;
   const fullId = id && (await resolveAddress(connection, id)).id;
   const [{ silent: _, ...recent }, unstored, stored] = await Promise.all([
     gatherDeadLetters(connection, id, { limit: args.limit }),
