@@ -223,7 +223,10 @@ export const commitLimitOf = (world: Pick<World, 'jetStream'>): number =>
 export class RecordTooLargeError extends IsochronError {
   /** @param bytes is undefined for a value that is too large to measure */
   constructor(name: string, bytes: number | undefined, limit = recordBytesMax) {
-    const excess = bytes === undefined ? `it exceeds the limit of ${limit} bytes` : `its ${bytes} bytes exceed the limit of ${limit}`;
+    const excess =
+      bytes === undefined
+        ? `it exceeds the limit of ${limit} bytes`
+        : `its ${bytes} bytes exceed the limit of ${limit}`;
     super('RECORD_TOO_LARGE', 413, `'${name}' cannot be stored: ${excess}`, {
       details: { what: name, ...(bytes !== undefined && { bytes }), limit },
     });

@@ -25,12 +25,19 @@ describe.each([
   test('is refused as an event, a state and a reply, and the actor continues', async () => {
     const machine = createMachine({
       context: { value: 0 as unknown },
-      on: { grow: { actions: assign({ value: create }) }, set: { actions: assign({ value: 1 }) }, read: { actions: () => {} } },
+      on: {
+        grow: { actions: assign({ value: create }) },
+        set: { actions: assign({ value: 1 }) },
+        read: { actions: () => {} },
+      },
     });
     const page = defineActor({ name: 'page', machine, durable: { version: 1 }, replies: { read: create } });
     const { start, settle } = createDeployment('a local store');
     const ref = (await start([keyed(page)])).system.actor(page, 'home');
-    expect(await settle(ref.request({ type: 'set', value: create() }))).toMatchObject({ reason: 'unsendable', error: { code: 'RECORD_TOO_LARGE' } });
+    expect(await settle(ref.request({ type: 'set', value: create() }))).toMatchObject({
+      reason: 'unsendable',
+      error: { code: 'RECORD_TOO_LARGE' },
+    });
     expect(await settle(ref.request({ type: 'grow' }))).toMatchObject({
       error: { message: expect.stringContaining('too large') },
     });
