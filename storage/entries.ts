@@ -6,18 +6,14 @@
 import { crc32 } from 'node:zlib';
 import type { Decoder } from 'cbor-x';
 import { loadCbor } from '../protocol/loadCbor.cjs';
-import { isBytes, isPlainObject } from '../protocol/valueTypes.ts';
 import { encodeIfPlain, encodePlain } from './cborWriter.ts';
 import { StoreError } from './errors.ts';
 import { longLivedSlabs, type SlabAllocator } from './slabs.ts';
+import { checkValue, invalidValueError } from './storableValue.ts';
 import type { StoreValue } from './store.ts';
-import { itemWeight, oversizedText, weightMax } from './valueWeight.ts';
 
 /** Maximum size of an encoded value. The store is meant for small state, not for bulk data. */
 export const valueBytesMax = 1_048_576;
-
-/** Maximum nesting depth of a value. It is more than any state needs, and safe for the stack. */
-const valueDepthMax = 32;
 
 /** The size of the checksum that precedes the value. */
 export const checksumBytes = 4;
@@ -41,27 +37,6 @@ export const checkKey = (file: string, key: string): void => {
   }
 };
 
-/**
- * Describes the first part of `value` that would not survive a round trip, beginning with its path, or returns
- * undefined if there is none.
- */
-const findUnstorable = (value: unknown, depth: number, total: { weight: number }): string | undefined => {
-  const type = typeof value;
-  total.weight += itemWeight + (typeof value === 'string' || isBytes(value) ? value.length : 0);
-  if (total.weight > weightMax) return ` ${oversizedText}`;
-  if (type === 'undefined' || type === 'function' || type === 'symbol') return ` is ${type}`;
-  if (typeof value !== 'object' || value === null || isBytes(value)) return undefined;
-  if (depth === valueDepthMax) return ` is nested more than ${valueDepthMax} deep`;
-  const isList = Array.isArray(value);
-  if (!isList && !isPlainObject(value)) return ' is not a plain object';
-  if (!isList && Object.hasOwn(value, '__proto__')) return ' has a field named __proto__';
-  for (const name of isList ? value.keys() : Object.keys(value)) {
-    const problem = findUnstorable((value as Record<string | number, unknown>)[name], depth + 1, total);
-    if (problem !== undefined) return total.weight > weightMax ? problem : `.${name}${problem}`;
-  }
-  return undefined;
-};
-
 /** Returns the CRC-32 of the concatenated parts. */
 export const crcOf = (...parts: readonly Uint8Array[]): number => parts.reduce((crc, part) => crc32(part, crc), 0);
 
@@ -82,9 +57,6 @@ const keyChecksum = (key: string): number => {
 
 const checksum = (key: string, body: Uint8Array): number => crc32(body, keyChecksum(key));
 
-const invalidValueError = (file: string, key: string, problem: string): StoreError =>
-  new StoreError('STORE_INVALID', file, `${key}: ${problem}`, undefined, { problem });
-
 /**
  * Validates a key and a value, and encodes them as an entry.
  * @param file the store's name in error messages
@@ -98,9 +70,7 @@ export const encodeEntry = (
   slabs: SlabAllocator = longLivedSlabs,
 ): Uint8Array => {
   checkKey(file, key);
-  const problem = findUnstorable(value, 0, { weight: 0 });
-  if (problem) throw invalidValueError(file, key, `value${problem}`);
-  return encodeValidEntry(file, key, value, bytesMax, slabs);
+  return encodeValidEntry(file, key, checkValue(file, key, value), bytesMax, slabs);
 };
 
 /**

@@ -25,9 +25,8 @@ import {
   type DestinationChild,
   type DurableExtension,
 } from '../supervisor/destination.ts';
-import type { World } from '../world/world.ts';
+import { hasBroker, type World } from '../world/world.ts';
 import { decodeView } from './keyed/remoteViews.ts';
-import { hasBroker } from './openStorage.ts';
 import { idPartOf, resolveIdPart } from './record.ts';
 import { decodeCallReply } from './requests.ts';
 

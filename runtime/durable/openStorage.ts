@@ -6,10 +6,6 @@ import type { Broker } from '../../storage/broker.ts';
 import { retry } from '../../storage/retry.ts';
 import type { World } from '../world/world.ts';
 
-/** Whether durable actors use a broker (JetStream or its simulation) instead of the process's local store. */
-export const hasBroker = ({ broker, jetStream }: Pick<World, 'broker' | 'jetStream'>): boolean =>
-  broker !== undefined || jetStream !== undefined;
-
 /**
  * Runs `open` with the World's broker. The NATS client and the protocols on top of it are loaded only by applications
  * that use them.

@@ -6,8 +6,7 @@
  * them in place.
  */
 
-import { isError, isMap, isPlainObject, isSet } from '../../protocol/valueTypes.ts';
-import { isBuiltInContainer } from '../core/state/thrownValues.ts';
+import { isError, isMap, isSet } from '../../protocol/valueTypes.ts';
 import { decodeValue, encodeThrown } from '../core/state/values.ts';
 
 /** An object whose type must be restored after structured cloning: a `Buffer`, or an error paired with its encoding. */
@@ -28,28 +27,6 @@ export const collectTypeHints = (message: object): readonly TypeHint[] => {
 const childValuesOf = (value: object): Iterable<unknown> => {
   if (Array.isArray(value) || isSet(value) || isMap(value)) return value;
   return ArrayBuffer.isView(value) ? [] : Object.values(value);
-};
-
-/** An instance of a class, and that class's name. Structured clone turns it into a plain object, which could be stored. */
-export type ClassHint = readonly [instance: object, className: string];
-
-/** Finds a class instance in a value that the receiver may have to store. The result must be sent in the same message. */
-export const findClassInstance = (root: object): ClassHint | undefined => {
-  const objects = new Set<object>([root]);
-  for (const value of objects) {
-    if (isError(value) || ArrayBuffer.isView(value)) continue;
-    if (!isPlainObject(value) && !Array.isArray(value) && !isBuiltInContainer(value))
-      return [value, value.constructor?.name ?? 'a class'];
-    for (const part of childValuesOf(value)) if (typeof part === 'object' && part !== null) objects.add(part);
-  }
-  return undefined;
-};
-
-/** Gives the clone of an instance a class of the same name, so that storing it fails as it would for the original. */
-export const keepUnstorable = (hint: ClassHint | undefined): void => {
-  if (hint === undefined) return;
-  const [clone, name] = hint;
-  if (isPlainObject(clone) || isBuiltInContainer(clone)) Object.setPrototypeOf(clone, { constructor: { name } });
 };
 
 export const restoreTypes = (hints: readonly TypeHint[]): void => {

@@ -19,7 +19,7 @@ import type { SingletonTransaction } from '../core/instance/transaction.ts';
 import type { PersistedState } from '../core/machine/persistedState.ts';
 import { type Envelope, type EventFailure, externalEnvelope, type ReportListener } from '../core/messaging/envelope.ts';
 import type { ActorRouter } from '../core/messaging/recipient.ts';
-import { isStorable, withStorableError } from '../core/state/values.ts';
+import { copyForStorage, isStorable, withStorableError } from '../core/state/values.ts';
 import { StepCopier } from '../inspect/flightRecorder.ts';
 import { toPlainData } from '../observability/plain.ts';
 import { openTracing, withUntracedTimers } from '../observability/trace.ts';
@@ -29,10 +29,9 @@ import { board } from '../watchdog/activityBoard.ts';
 import { Heartbeat } from '../watchdog/heartbeat.ts';
 import { startWatchdog } from '../watchdog/watchdog.ts';
 import type { Tracing } from '../world/world.ts';
-import { findClassInstance } from './clonedTypes.ts';
 import { currentThreadId } from './descendants.ts';
 import { loadDefinition } from './guestDefinition.ts';
-import { GuestOutbox } from './guestOutbox.ts';
+import { GuestOutbox, isDurable } from './guestOutbox.ts';
 import { GuestSubprocesses } from './guestSubprocesses.ts';
 import { toGuestTask } from './guestTasks.ts';
 import { callHost, createGuestWorld, type GuestWorld } from './guestWorld.ts';
@@ -183,7 +182,12 @@ class Guest {
     if (isInDispatch) this.#outbox?.checkSendable(id, event);
     if (this.#outbox?.accepts(id, event))
       this.#outbox.add(callId, id, event, isInDispatch, currentCarrier(this.#tracing));
-    else this.#port.send({ type: 'send', call: callId, id, event, definition, instance: findClassInstance(event) });
+    else if (isStorable(event) || !isDurable(this.#port, id))
+      this.#port.send({ type: 'send', call: callId, id, event, definition });
+    else {
+      const refused = { type: event.type, value: copyForStorage(event, 'event') };
+      this.#port.send({ type: 'send', call: callId, id, event: refused, definition });
+    }
   }
 
   #createTransaction(outbox: GuestOutbox): SingletonTransaction {

@@ -6,12 +6,14 @@
 import type { AnyEventObject } from 'xstate';
 import { finishedKey } from '../core/state/finished.ts';
 import { encodeValue, encodeWithSizeEstimate, isStorable } from '../core/state/values.ts';
-import { findClassInstance } from './clonedTypes.ts';
 import { callHost } from './guestWorld.ts';
 import type { GuestPort, OutboxSend, SyncCall } from './messages.ts';
 
 /** A storable event of this size is far below every limit, so the host need not check it. */
 const smallEventBytes = 100_000;
+
+export const isDurable = (port: GuestPort, id: string): boolean =>
+  callHost(port, { port: 'router', method: 'lastingPlace', args: [id] }) !== undefined;
 
 export class GuestOutbox {
   /** A wrapper of the guest's port that attaches the buffered events to state writes. The guest's store must use it. */
@@ -39,22 +41,15 @@ export class GuestOutbox {
   /** @throws if the event could never reach its durable receiver, so that the sending dispatch fails */
   checkSendable(id: string, event: AnyEventObject): void {
     if (isStorable(event) && encodeWithSizeEstimate(event, 'event').bytesMax <= smallEventBytes) return;
-    if (!this.#isDurable(id)) return;
-    callHost(this.port, {
-      port: 'router',
-      method: 'checkSendable',
-      args: [id, event],
-      instance: findClassInstance(event),
-    });
+    if (!isDurable(this.port, id)) return;
+    // This throws for an unstorable event, which must not be copied. The host checks the exact size.
+    encodeValue(event, 'event');
+    callHost(this.port, { port: 'router', method: 'checkSendable', args: [id, event] });
   }
 
   /** Whether the receiver is durable and the event can be stored. */
   accepts(id: string, event: AnyEventObject): boolean {
-    return isStorable(event) && this.#isDurable(id);
-  }
-
-  #isDurable(id: string): boolean {
-    return callHost(this.port, { port: 'router', method: 'lastingPlace', args: [id] }) !== undefined;
+    return isStorable(event) && isDurable(this.port, id);
   }
 
   add(callId: number, id: string, event: AnyEventObject, isInDispatch: boolean, trace: string | undefined): void {

@@ -8,12 +8,14 @@
  */
 
 import type { Bus, BusStatus, Unsubscribe } from '../../bus/bus.ts';
+import { checkValue } from '../../storage/storableValue.ts';
 import type { Store } from '../../storage/store.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { createClock } from '../clock/clock.ts';
 import { FactBoard } from '../core/messaging/facts.ts';
 import { eventSourceOf } from '../core/messaging/recipient.ts';
 import type { Observer, RuntimeWorld } from '../core/runtimeWorld.ts';
+import { findUnstorable } from '../core/state/values.ts';
 import { board } from '../watchdog/activityBoard.ts';
 import { MemoStore } from '../world/memory.ts';
 import { createRandom } from '../world/random.ts';
@@ -28,7 +30,6 @@ import type {
   Metrics,
   Sample,
 } from '../world/world.ts';
-import { findClassInstance } from './clonedTypes.ts';
 import {
   type GuestPort,
   type GuestSpec,
@@ -54,7 +55,9 @@ export const createGuestWorld = (spec: GuestSpec, port: GuestPort): GuestWorld =
   const calls = new HostCalls(port);
   const metrics = new GuestMetrics(clock, (batch) => port.send({ type: 'metrics', calls: batch }));
   const facts = new GuestFacts(spec, port);
-  const observer: Observer = (event, view, takenTransitions, isEmitted = false) =>
+  const observer: Observer = (event, view, takenTransitions, isEmitted = false) => {
+    const problem = isEmitted && spec.storesEmitted ? findUnstorable(event, 'event') : undefined;
+    if (problem !== undefined) return world.log.warn('event_unsendable', { unit: spec.id, error: problem });
     port.send({
       type: 'observed',
       event,
@@ -62,15 +65,14 @@ export const createGuestWorld = (spec: GuestSpec, port: GuestPort): GuestWorld =
       snapshot: serializeView(view),
       taken: takenTransitions,
       isEmitted,
-      // A singleton's emitted events are stored.
-      instance: isEmitted && spec.isTransactional ? findClassInstance(event) : undefined,
     });
+  };
   const world: RuntimeWorld = {
     ...spec.data,
     clock,
     random: createRandom(),
     bus: busProxy(spec.bus, calls),
-    store: storeProxy(port),
+    store: storeProxy(spec.id, port),
     identity: blockingProxy(port, 'identity', spec.identity) as unknown as Identity,
     log: logProxy(calls, {}),
     metrics,
@@ -102,15 +104,26 @@ const blockingProxy = (guestPort: GuestPort, port: SyncCall['port'], { data, met
   const call =
     (method: string) =>
     (...args: readonly unknown[]) =>
-      callHost(guestPort, { port, method, args, instance: port === 'store' ? findClassInstance(args) : undefined });
+      callHost(guestPort, { port, method, args });
   return { ...data, ...Object.fromEntries(methods.map((method) => [method, call(method)])) };
 };
 
 /** Creates a proxy for the host's store. `close` does nothing, because the host owns the store. */
-const storeProxy = (port: GuestPort): Store => ({
-  ...(blockingProxy(port, 'store', { data: {}, methods: ['get', 'put', 'putAll', 'delete', 'keys'] }) as Store),
-  close: () => {},
-});
+const storeProxy = (id: string, port: GuestPort): Store => {
+  const store = blockingProxy(port, 'store', {
+    data: {},
+    methods: ['get', 'put', 'putAll', 'delete', 'keys'],
+  }) as Store;
+  return {
+    ...store,
+    put: (key, value) => store.put(key, checkValue(id, key, value)),
+    putAll: (entries) => {
+      for (const [key, value] of Object.entries(entries)) checkValue(id, key, value);
+      store.putAll(entries);
+    },
+    close: () => {},
+  };
+};
 
 // ── Asynchronous proxies ────────────────────────────────────────────────────
 

@@ -63,7 +63,7 @@ import { decodeValue } from '../core/state/values.ts';
 import { runInTrace, withTrace } from '../observability/traceCarrier.ts';
 import { DefinitionError } from '../options/definitionError.ts';
 import { type Activity, hungAfterMsDefault } from '../watchdog/activityBoard.ts';
-import { keepUnstorable } from './clonedTypes.ts';
+import { hasBroker } from '../world/world.ts';
 import { planLoad, recordLoad } from './codeVersion.ts';
 import { InFlightEvents, SubprocessTracker } from './guestResources.ts';
 import { GuestTasks } from './guestTasks.ts';
@@ -207,6 +207,7 @@ const buildGuestSpec = (
     keep,
     storesResult: options.storesResult === true,
     isTransactional: options.transaction !== undefined,
+    storesEmitted: options.transaction !== undefined && hasBroker(world),
   };
 };
 
@@ -497,7 +498,6 @@ export class IsolatedChild implements ChildHandle {
         hooks.kept?.(message.state);
         break;
       case 'observed':
-        keepUnstorable(message.instance);
         this.#notifyObserver(message);
         break;
       case 'inspected':
@@ -540,7 +540,6 @@ export class IsolatedChild implements ChildHandle {
       discard: () => transaction?.discardDispatch(),
       hasSpaceForDeadLetter: () => transaction?.hasSpaceForDeadLetter(),
     };
-    keepUnstorable(syncCall.instance);
     const result = this.#hostWorld.call(syncCall, { router, outbox });
     if (syncCall.dispatchSends === undefined || !('value' in result)) return result;
     this.effect = '';
@@ -551,10 +550,8 @@ export class IsolatedChild implements ChildHandle {
   }
 
   /** Routes an event from the guest to another actor, and reports whether it was accepted if the guest has asked. */
-  #forward(message: Extract<MessageToHost, { readonly type: 'send' }>): void {
-    const { call: callId, id, event, definition, trace, instance } = message;
+  #forward({ call: callId, id, event, definition, trace }: Extract<MessageToHost, { readonly type: 'send' }>): void {
     const { router = nullRouter, world } = this.#options;
-    if (instance !== undefined && router.lastingPlace?.(id) !== undefined) keepUnstorable(instance);
     const sent = captureResult(() => runInTrace(world.tracing, trace, () => router.send(id, event, definition)));
     if (callId === undefined) return;
     const acknowledge = (outcome: CallResult): void => this.#send({ type: 'sent', call: callId, outcome });

@@ -14,7 +14,6 @@ import type { RecordedStep } from '../core/child/recordedStep.ts';
 import type { PersistedState } from '../core/machine/persistedState.ts';
 import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
 import type { Envelope, EventFailure, EventOutcome } from '../core/messaging/envelope.ts';
-import type { ClassHint } from './clonedTypes.ts';
 import type { GuestTask } from './guestTasks.ts';
 import type { PassedDefinition } from './sameCode.ts';
 
@@ -81,6 +80,8 @@ export interface GuestSpec {
   readonly storesResult: boolean;
   /** Whether the actor is a singleton, whose outgoing events are committed together with its state. */
   readonly isTransactional: boolean;
+  /** Whether the actor is a singleton on a broker, which stores the events that it emits. */
+  readonly storesEmitted: boolean;
 }
 
 /** A message from the supervisor's thread to an isolated actor. */
@@ -179,7 +180,6 @@ export type MessageToHost =
       readonly snapshot: SerializedView;
       readonly taken: readonly TakenTransition[];
       readonly isEmitted: boolean;
-      readonly instance?: ClassHint | undefined;
     }
   | { readonly type: 'inspected'; readonly call: number; readonly outcome: CallResult }
   | ({ readonly type: 'log' | 'bus' | 'notices'; readonly trace?: string } & RemoteCall)
@@ -197,7 +197,6 @@ export type MessageToHost =
       readonly event: AnyEventObject;
       readonly definition?: string | undefined;
       readonly handled?: boolean;
-      readonly instance?: ClassHint | undefined;
       readonly trace?: string | undefined;
     }
   /** Asks a singleton's host for a `sent` reply once everything up to now is committed. */
@@ -225,7 +224,6 @@ export interface SyncCall {
   readonly port: 'store' | 'identity' | 'router' | 'outbox';
   readonly method: string;
   readonly args: readonly unknown[];
-  readonly instance?: ClassHint | undefined;
   /**
    * The outgoing events of the dispatch whose state this call stores. The host sends them only if the call succeeds.
    */

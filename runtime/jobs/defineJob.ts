@@ -6,7 +6,7 @@ import type { JobDefinition } from '../core/definition/job.ts';
 import { action } from '../core/definition/placeholder.ts';
 import { setup } from '../core/machine/xstate.ts';
 import { post } from '../core/messaging/recipient.ts';
-import { type ClassHint, findClassInstance } from '../isolation/clonedTypes.ts';
+import { copyForStorage } from '../core/state/values.ts';
 import type { SerializedError } from '../isolation/messages.ts';
 import { getTransferList, transfer } from '../isolation/transfer.ts';
 import { checkOptions } from '../options/check.ts';
@@ -28,17 +28,9 @@ export type JobCommand =
 
 /** A message from a worker to its own address, where the pool intercepts it. */
 export type JobReport =
-  | ValueReport
+  | { readonly type: 'job.progress' | 'job.done'; readonly call: number; readonly value: unknown }
   /** With `job.resultLost`, the job has succeeded, but its result cannot be copied out of the worker. */
   | { readonly type: 'job.failed' | 'job.resultLost'; readonly call: number; readonly error: SerializedError };
-
-interface ValueReport {
-  readonly type: 'job.progress' | 'job.done';
-  readonly call: number;
-  readonly value: unknown;
-  /** Set if the value of a durable job would lose a class on its way out of a thread or process. */
-  readonly instance: ClassHint | undefined;
-}
 
 /**
  * The function of a job. `signal` aborts when the result is no longer wanted, and the last argument reports progress.
@@ -101,10 +93,9 @@ export const workerDefinition = (job: JobDefinition) =>
 const createWorkerEffects = (run: JobRun<unknown, unknown>, world: ActorWorld) => {
   const controllersByCall = new Map<number, AbortController>();
   const guestCalls = new GuestCalls(world);
-  const reportResult = (report: ValueReport): void => {
-    const { call: callId, value } = report;
+  const reportResult = (callId: number, value: unknown): void => {
     try {
-      post(world.self, transfer(report, getTransferList(value)));
+      post(world.self, transfer({ type: 'job.done', call: callId, value } satisfies JobReport, getTransferList(value)));
     } catch (error) {
       post(world.self, { type: 'job.resultLost', call: callId, error: encodeJobError(error) } satisfies JobReport);
     }
@@ -116,18 +107,16 @@ const createWorkerEffects = (run: JobRun<unknown, unknown>, world: ActorWorld) =
   };
   const runJob = ({ call: callId, input, isIsolated, isDurable }: Extract<JobCommand, { type: 'job' }>): void => {
     const controller = new AbortController();
-    const toReport = (type: ValueReport['type'], value: unknown): ValueReport => {
-      const instance = isIsolated && isDurable ? findClassInstance([value]) : undefined;
-      return { type, call: callId, value, instance };
-    };
+    const check = (value: unknown, name: string) => (isIsolated && isDurable ? copyForStorage(value, name) : value);
     controllersByCall.set(callId, controller);
     try {
-      const reportProgress = (value: unknown) => post(world.self, toReport('job.progress', value));
+      const reportProgress = (value: unknown) =>
+        post(world.self, { type: 'job.progress', call: callId, value: check(value, 'progress') } satisfies JobReport);
       const result = run(input, controller.signal, isIsolated ? guestCalls.world : world, reportProgress);
-      if (!isPromiseLike(result)) reportResult(toReport('job.done', result));
+      if (!isPromiseLike(result)) reportResult(callId, check(result, 'result'));
       else
         void result.then(
-          (value) => reportResult(toReport('job.done', value)),
+          (value) => reportResult(callId, check(value, 'result')),
           (error: unknown) => reportFailure(callId, error),
         );
     } catch (error) {

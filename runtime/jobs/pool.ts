@@ -33,11 +33,10 @@ import { copyInput } from '../core/messaging/copyEvent.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import type { MailboxOptions } from '../core/messaging/mailbox.ts';
 import { decodeValue } from '../core/state/values.ts';
-import { hasBroker } from '../durable/openStorage.ts';
-import { keepUnstorable } from '../isolation/clonedTypes.ts';
 import { copyUnlessTransferred, getTransferList, transfer } from '../isolation/transfer.ts';
 import { type Backoff, backoffDelayMs } from '../options/backoff.ts';
 import { startProgram } from '../supervisor/tree.ts';
+import { hasBroker } from '../world/world.ts';
 import type { JobReport } from './defineJob.ts';
 import { DurableJobs, type JobStorageOptions } from './durableJobs.ts';
 import {
@@ -367,7 +366,6 @@ export class JobPool implements ChildHandle, WorkerHooks {
   onWorkerReport(worker: Worker, report: JobReport): void {
     const { call } = worker;
     if (call?.callId !== report.call) return;
-    if ('instance' in report) keepUnstorable(report.instance);
     if (report.type === 'job.progress') {
       call.reportProgress(report.value);
       return;

@@ -224,3 +224,7 @@ export interface StorageHealthObserver {
   /** Another process has taken over a partition that this process had not released. */
   fenced(): void;
 }
+
+/** Whether durable actors use a broker (JetStream or its simulation) instead of the process's local store. */
+export const hasBroker = ({ broker, jetStream }: Pick<World, 'broker' | 'jetStream'>): boolean =>
+  broker !== undefined || jetStream !== undefined;

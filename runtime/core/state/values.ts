@@ -185,6 +185,7 @@ class Encoder {
 
   /** Wraps a plain object that `needsEscaping`. Fields whose names CBOR would change go into the list `entries`. */
   #encodeTaggedObject(object: Fields, depth: number): Fields {
+    if (object[typeField] === 'Unstorable') throw new UnstorableError(String(object.problem));
     this.bytesMax = Number.POSITIVE_INFINITY;
     const names = Object.keys(object);
     const tagged: Fields = {
@@ -304,6 +305,18 @@ export const findUnstorable = (value: unknown, name: string): string | undefined
     return undefined;
   } catch (error) {
     return errorText(error);
+  }
+};
+
+/**
+ * Returns what a thread or process sends in place of a value that will be stored: a checked copy, or a small marker that
+ * cannot be stored for the same reason. Structured clone would hide classes, and could fill the receiver's heap.
+ */
+export const copyForStorage = (value: unknown, name: string): unknown => {
+  try {
+    return decodeValue(encodeValue(value, name));
+  } catch (error) {
+    return { [typeField]: 'Unstorable', problem: errorText(error) };
   }
 };
 

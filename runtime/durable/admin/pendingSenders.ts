@@ -14,9 +14,9 @@ import { readKeyBatches } from '../../../storage/embedded/storeAccess.ts';
 import { decodeEntry } from '../../../storage/entries.ts';
 import type { Store, StoreValue } from '../../../storage/store.ts';
 import { delay } from '../../../timing/waiting.ts';
-import type { World } from '../../world/world.ts';
+import { hasBroker, type World } from '../../world/world.ts';
 import { outboxSuffix } from '../activation/actorRecord.ts';
-import { hasBroker, withBroker } from '../openStorage.ts';
+import { withBroker } from '../openStorage.ts';
 import { type KeyedRecord, tryDecodeRecord } from '../record.ts';
 
 /** A local store is synchronous, so the event loop gets a turn after this many reads. */

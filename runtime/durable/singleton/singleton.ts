@@ -14,7 +14,7 @@ import { DefinitionError } from '../../options/definitionError.ts';
 import { optionTable } from '../../options/table.ts';
 import { type ActorOptions, type ChildDefinition, childRulesOf, program } from '../../supervisor/tree.ts';
 import { taskTimeoutMsOf } from '../../supervisor/treeDrain.ts';
-import { hasBroker } from '../openStorage.ts';
+import { hasBroker } from '../../world/world.ts';
 import { LocalSingleton } from './localSingleton.ts';
 import { SharedSingleton } from './sharedSingleton.ts';
 
