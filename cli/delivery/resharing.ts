@@ -53,7 +53,7 @@ interface ResharePlan {
 
 /**
  * Signs the list of new share holders if an administrator key is available. This also works for a resharing that
- * an operator started without a signature.
+ * release 0.3 or earlier started without a signature.
  */
 const signNewHolderList = async (
   context: Context,
@@ -125,6 +125,7 @@ const reshareText = (reply: VerbReply<'delivery.reshare'>): string => {
 export const contributeToReshare: Handler<'delivery'> = async (context, args) => {
   const file = resolve(context.cwd, requireSingleOperand(args, 'a share file'));
   const share = readSingleShare(context, file);
+  if (args.server.length === 0) await signPendingReshare(context, args, share.backupId);
   const client = await connectHolder(context, args);
   const reply = await client.contribute(
     share,
@@ -148,6 +149,12 @@ export const contributeToReshare: Handler<'delivery'> = async (context, args) =>
   context.output.confirmation(document, () => `contribution sent: ${reply.taken} of ${reply.needed} received`);
   context.output.message(`keep ${file} until the new holders have their shares, then delete it`);
   return exitCodes.ok;
+};
+
+/** Signs a resharing started by 0.3 or earlier, using the administrator key in the cluster directory. */
+const signPendingReshare = async (context: Context, args: Arguments<'delivery'>, backupId: string): Promise<void> => {
+  const connection = await connectDeliveryService(context);
+  await signNewHolderList(context, args, connection, backupId, { threshold: undefined, to: [] });
 };
 
 export const verifyHolders: Handler<'delivery'> = async (context, args) => {
