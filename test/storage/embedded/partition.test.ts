@@ -75,7 +75,7 @@ test('a start reads no idle actor, and distant timers and expiries still happen 
 test('the records are scanned once after `keepMs` has become shorter', async () => {
   const { start } = createApplication();
   const scans: boolean[] = [];
-  for (const keepMs of [2, 3, 2, 2, Number.POSITIVE_INFINITY, 2]) {
+  for (const keepMs of [2_000, 3_000, 2_000, 2_000, Number.POSITIVE_INFINITY, 2_000]) {
     const { reads, send, stop } = await start(keepMs);
     scans.push(reads().includes('keyed.order.'));
     await send('a', 'reopen');
