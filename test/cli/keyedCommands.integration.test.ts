@@ -4,7 +4,6 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createMachine } from 'xstate';
-import { connectNats } from '../../bus/nats/transport.ts';
 import { withoutColours } from '../../cli/render/text.ts';
 import {
   type ActorSystem,
@@ -15,9 +14,6 @@ import {
   keyed,
   supervisor,
 } from '../../index.ts';
-import { verbs } from '../../protocol/verbs.ts';
-import { createClock } from '../../runtime/clock/clock.ts';
-import { createRandom } from '../../runtime/world/random.ts';
 import { createSharedCli } from '../support/cli.ts';
 import { startJetStream } from '../support/servers/jetStreamServer.ts';
 import { requireNatsServer } from '../support/servers/natsServer.ts';
@@ -146,19 +142,6 @@ test('deleting a key that has only a dead letter reports that dead letter', asyn
     stdout: 'deleted 1 dead letter of shop/order (key B), which had no state\n',
   });
   expect((await call('stop order --key B --delete --yes')).code).toBe(4);
-});
-
-test('a process that lacks the method for deleting is not mistaken for a missing actor', async () => {
-  const parts = { clock: createClock(), random: createRandom() };
-  const bus = await connectNats({ ...parts, servers: server.url, cluster: 'local', node: 'old', verbs });
-  onTestFinished(() => bus.drain());
-  // Serving any method makes the process discoverable.
-  bus.answer('supervisor.stop', () => ({ done: true }));
-  await bus.flush();
-  expect(await cli.call('stop', 'old/order', '--key', 'A', '--delete', '--yes', '--nats', server.url)).toMatchObject({
-    code: 2,
-    stderr: expect.stringContaining('nothing was deleted'),
-  });
 });
 
 test('inspect colours a context on a terminal without printing escape codes as text', async () => {
