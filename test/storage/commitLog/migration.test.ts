@@ -87,7 +87,9 @@ test('a definition in the old layout is not opened, backed up or restored, and n
   for (const action of [join, backup, () => restoreItems(readBackup, target)])
     await expect(settled<unknown>(action())).rejects.toThrow(migrateCommand);
   server.faults.overwriteRaceMs = 1;
-  await expect(settled(join())).rejects.toThrow(`nats-server 2.10 or later, stop the application's processes, and run: ${migrateCommand}`);
+  await expect(settled(join())).rejects.toThrow(
+    `nats-server 2.10 or later, stop the application's processes, and run: ${migrateCommand}`,
+  );
   expect(lastSeqsOf(server)).toEqual(before);
 });
 
