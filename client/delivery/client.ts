@@ -51,7 +51,7 @@ import { type DeliveryKey, DeliveryKeyError, publicKeyToLine } from './key.ts';
 import { type CallLimits, type DeliveryTransport, type RetryOptions, retryDefaults, withRetries } from './transport.ts';
 
 /** The levels that `logLevel` accepts, from the most to the least verbose. */
-export const logLevels = ['debug', 'info', 'warn', 'silent'] as const;
+const logLevels = ['debug', 'info', 'warn', 'silent'] as const;
 
 export type DeliveryLogLevel = 'debug' | 'info' | 'warn' | 'silent';
 
