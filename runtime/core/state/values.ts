@@ -185,7 +185,8 @@ class Encoder {
 
   /** Wraps a plain object that `needsEscaping`. Fields whose names CBOR would change go into the list `entries`. */
   #encodeTaggedObject(object: Fields, depth: number): Fields {
-    if (object[typeField] === 'Unstorable') throw new UnstorableError(String(object.problem));
+    if (object[typeField] === 'Unstorable')
+      throw new (object.isOversized === true ? OversizedError : UnstorableError)(String(object.problem));
     this.bytesMax = Number.POSITIVE_INFINITY;
     const names = Object.keys(object);
     const tagged: Fields = {
@@ -316,7 +317,7 @@ export const copyForStorage = (value: unknown, name: string): unknown => {
   try {
     return decodeValue(encodeValue(value, name));
   } catch (error) {
-    return { [typeField]: 'Unstorable', problem: errorText(error) };
+    return { [typeField]: 'Unstorable', problem: errorText(error), isOversized: error instanceof OversizedError };
   }
 };
 

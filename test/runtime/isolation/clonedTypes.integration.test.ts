@@ -30,11 +30,14 @@ const checkRefusals = async (isolation: Isolation, kind: string): Promise<void> 
   const isOversized = kind === 'repeated' || kind === 'sparse';
   const problem = isOversized ? ' is too large: it has more than 1 MB' : '.totals[0] is an instance of Money';
   const storeProblem = { repeated: problem, sparse: 'is undefined' }[kind] ?? 'is not a plain object';
-  await expect.soft(run('result')).rejects.toThrow(`result${problem}`);
+  const refusalOf = (name: string) =>
+    isOversized ? `'${name}' cannot be stored: it exceeds the limit` : name + problem;
+  await expect.soft(run('result')).rejects.toThrow(refusalOf('result'));
   expect.soft(await pool.statusOf('result')).toMatchObject({ state: 'done', resultError: expect.any(Error) });
-  await expect.soft(run('progress')).rejects.toThrow(`progress${problem}`);
+  await expect.soft(run('progress')).rejects.toThrow(refusalOf('progress'));
   await expect.soft(run('send')).rejects.toThrow('unsendable');
-  await expect.soft(run('request')).resolves.toBe(`event${problem}`);
+  // A worker refuses an event without knowing its receiver's exact limit.
+  await expect.soft(run('request')).resolves.toContain(isolation === 'inline' ? refusalOf('event') : `event${problem}`);
   await expect.soft(run('store')).rejects.toThrow(storeProblem);
   await expect.soft(run('storeAll')).rejects.toThrow(storeProblem);
   await expect.soft(system.actor(till).send({ type: 'forward', kind })).rejects.toThrow('crashed');
@@ -62,5 +65,5 @@ for (const isolation of ['thread', 'process'])
   test(`a small heap survives an oversized result: ${isolation}`, { tags: 'slow' }, async () => {
     const program = join(import.meta.dirname, '../../support/runtime/oversizedResult.mjs');
     const { stdout } = await promisify(execFile)(process.execPath, ['--max-old-space-size=256', program, isolation]);
-    expect(stdout).toContain('result is too large: it has more than 1 MB event.totals[0] is an instance of Money');
+    expect(stdout).toContain('it exceeds the limit of 900000 bytes event.totals[0] is an instance of Money');
   });
