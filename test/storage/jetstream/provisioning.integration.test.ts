@@ -200,7 +200,7 @@ test('the documented permissions are enough for actors, folders and the CLI, wit
   await syncFolders(cli, ...login);
 });
 
-test('actors and folders reach the JetStream domain of a hub through a leaf node', async () => {
+test('actors and folders reach the JetStream domain of a hub through a leaf node', { tags: 'nats-2-10' }, async () => {
   const port = await reservePort();
   const hub = await serverWith(`server_name: hub\nleafnodes { listen: "127.0.0.1:${port}" }`, 'domain: hub');
   const remotes = `leafnodes { remotes: [{ url: "nats://127.0.0.1:${port}" }] }`;
