@@ -58,7 +58,7 @@ function* encodeNpy(array: ArrayToWrite): Generator<Buffer> {
     yield encodePart(array.part(from, Math.min(rows, from + rowsPerBatch)), width);
 }
 
-/** A fixed date, which makes the output reproducible. ZIP stores local time, from 1980 on. */
+/** A fixed date, which makes the output reproducible. ZIP stores a local time in 1980 or later. */
 const zipDate = new Date(1980, 0, 1);
 
 /** Yields the bytes of an uncompressed `.npz`, which NumPy can read at disk speed. */

@@ -16,7 +16,7 @@ describe.each(storageKinds)('on %s', (kind) => {
 
   test.each<[string, Step[]]>([
     [
-      'a listener hears the state that a stopping child has committed last',
+      'a listener receives the state that a stopping child has committed last',
       [
         { type: 'restart', child: 'account', thenMs: 0 },
         { type: 'send', to: 'b', event: { type: 'add', amount: 4 }, thenMs: 0 },

@@ -45,7 +45,7 @@ export const runScenario = async (kind: StorageKind, scenario: Scenario): Promis
     const unsubscribe = refs[name].subscribe((view) => {
       const [result, { last, version } = {}] = [textOf(view), listeners.get(name)];
       if (result === last && version !== undefined && version === view.version)
-        violations.push(`the listener of ${name} heard a state twice: ${result}`);
+        violations.push(`the listener of ${name} received a state twice: ${result}`);
       listeners.set(name, { last: result, version: view.version, unsubscribe });
       recorder.note(name, { type: 'heard' }, { result, startMs: 0, sender });
     });
