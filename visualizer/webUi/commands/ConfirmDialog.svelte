@@ -1,0 +1,25 @@
+<script lang="ts">
+/** The dialog of `askToConfirm`. Cancel comes first and so has the focus, which makes a repeated Enter harmless. */
+import { escapeControlChars } from '../text.ts';
+
+type Props = Readonly<Record<'question' | 'loss' | 'action', string>> & {
+  readonly onanswer: (isConfirmed: boolean) => void;
+};
+const { question, loss, action, onanswer }: Props = $props();
+</script>
+
+<dialog
+  class="panel"
+  aria-labelledby="confirm-title"
+  {@attach (dialog: HTMLDialogElement) => dialog.showModal()}
+  onclose={({ currentTarget }) => onanswer(currentTarget.returnValue === 'confirmed')}
+>
+  <h2 id="confirm-title">{escapeControlChars(question)}</h2>
+  <p>{escapeControlChars(loss)}</p>
+  <form method="dialog">
+    <div class="end">
+      <button>Cancel</button>
+      <button class="bad" value="confirmed">{action}</button>
+    </div>
+  </form>
+</dialog>

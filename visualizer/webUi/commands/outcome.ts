@@ -1,0 +1,31 @@
+/** The outcome of a request, and its errors in the words of the web UI. */
+import { errorText, IsochronError } from '../../../protocol/errors.ts';
+
+export interface Outcome {
+  readonly kind: 'succeeded' | 'failed' | 'unknown';
+  readonly text: string;
+}
+
+/** Errors are written for the command line. Each entry replaces an option or an internal path with the UI's term. */
+const rewordings: readonly (readonly [RegExp, string])[] = [
+  [/\banother --region\b/g, 'another computer name'],
+  [/\bwith --remove-later\b/g, 'by selecting "Delete files created later"'],
+  [/\bwith --server\b/g, 'that runs a NATS server'],
+  [/\bmembers\.\d+\.mac: /g, 'The MAC address '],
+  [/\bmembers\.\d+[\w.]*: /g, ''],
+  // Other advice about an option is of no use here, unless it names the command to run.
+  [/[;:.] (?:(?!isochron |[;:.] )[^'"])* --[a-z][^;]*$/, ''],
+];
+
+export const uiErrorText = (error: unknown): string =>
+  rewordings.reduce((text, [pattern, replacement]) => text.replace(pattern, replacement), errorText(error));
+
+/** After these errors, and after any timeout (status 504), the request may or may not have taken effect. */
+const unconfirmedCodes = ['BUS_UNAVAILABLE', 'REPLY_INVALID', 'STORE_FAILED'];
+
+export const outcomeOfError = (error: unknown): Outcome => {
+  const text = uiErrorText(error);
+  return error instanceof IsochronError && (error.status === 504 || unconfirmedCodes.includes(error.code))
+    ? { kind: 'unknown', text: `The outcome is unknown, so check it before you try again: ${text}` }
+    : { kind: 'failed', text };
+};
