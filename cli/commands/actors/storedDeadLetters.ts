@@ -7,8 +7,16 @@ import { callerName, connectTarget } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { resolveKeyedAddress, resolveUnambiguousKeyedAddress } from '../../../cluster/keyedRouting.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
+import {
+  type LetterPage,
+  type ListedLetter,
+  listAllLetters,
+  type ResentLetter,
+  resendLetters,
+  resendOptions,
+  resendSummary,
+} from '../../../protocol/supervisor/letterBatches.ts';
 import { resendText } from '../../../protocol/supervisor/reportText.ts';
-import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
@@ -17,9 +25,6 @@ import { type TableColumn, tableLines } from '../../render/table.ts';
 import { formatCount, plain } from '../../render/text.ts';
 import { timeText } from '../../times.ts';
 import { readJsonObject } from './send.ts';
-
-type DeadLetterPage = VerbReply<'actor.letters'>;
-type StoredDeadLetter = DeadLetterPage['letters'][number];
 
 export const run = async (context: Context, args: Arguments<'dead-letters'>): Promise<ExitCode> => {
   const text = args.id;
@@ -57,24 +62,13 @@ class DeadLetterClient {
     this.#key = key;
   }
 
-  fetchPage(after: number, limit: number): Promise<DeadLetterPage> {
+  fetchPage(after: number, limit: number): Promise<LetterPage> {
     const { id } = this.#address;
     return requestForActor(this.#connection, this.#address, 'actor.letters', { id, key: this.#key, after, limit });
   }
 
-  /**
-   * Yields the numbers of all stored dead letters. They are collected first, because a resent task that fails again
-   * adds a new dead letter, which must not be resent in the same run.
-   */
   async *listNumbers(): AsyncIterable<number> {
-    const numbers: number[] = [];
-    let page = await this.fetchPage(0, pageSize);
-    const { total } = page;
-    while (page.letters.length > 0 && numbers.length < total) {
-      numbers.push(...page.letters.map(({ number }) => number));
-      page = await this.fetchPage(numbers.at(-1) ?? 0, pageSize);
-    }
-    yield* numbers;
+    for (const { number } of await listAllLetters((after, limit) => this.fetchPage(after, limit))) yield number;
   }
 
   /** A mistyped number must not select the letter of another key than the one in `--key`. */
@@ -88,7 +82,7 @@ class DeadLetterClient {
   resend(deadLetterNumber: number, event: Readonly<Record<string, unknown>> | undefined, waitMs: number) {
     const { id } = this.#address;
     const request = { id, letter: deadLetterNumber, event, waitMs, by: callerName() };
-    return requestForActor(this.#connection, this.#address, 'actor.resend', request, { timeoutMs: resendTimeoutMs });
+    return requestForActor(this.#connection, this.#address, 'actor.resend', request, resendOptions);
   }
 
   async discard(deadLetterNumber: number): Promise<true> {
@@ -102,14 +96,7 @@ class DeadLetterClient {
   }
 }
 
-const pageSize = 100;
-/**
- * Timeout for resending one dead letter. It gives the application enough time to detect that the process that owns the
- * actor is not responding.
- */
-const resendTimeoutMs = 30_000;
-
-const printPage = ({ output }: Context, page: DeadLetterPage): ExitCode => {
+const printPage = ({ output }: Context, page: LetterPage): ExitCode => {
   output.result(page, (paint) =>
     page.letters.length === 0
       ? 'no stored dead letters'
@@ -124,7 +111,7 @@ const printPage = ({ output }: Context, page: DeadLetterPage): ExitCode => {
   return exitCodes.ok;
 };
 
-const columns: readonly TableColumn<StoredDeadLetter>[] = [
+const columns: readonly TableColumn<ListedLetter>[] = [
   { title: 'NUMBER', text: ({ number }) => String(number), align: 'right' },
   { title: 'TIME', text: ({ atMs }) => timeText(atMs), dropPriority: 1 },
   { title: 'KEY', text: ({ key }) => plain(key), minWidth: 8 },
@@ -146,29 +133,18 @@ const ignoreIfRemoved =
     if (!wasRemoved || Array.isArray(numbers)) throw error;
   };
 
-/** How long the command waits for the result of one task or job that it has started again. */
-const rerunWaitMs = 2_000;
-/** After this time, the command stops waiting for results, so that many slow tasks do not run one by one. */
-const totalRerunWaitMs = 10_000;
-
-type ResentLetter = VerbReply<'actor.resend'> & { readonly number: number };
-
 const resendAll = async (
   { output, clock }: Context,
   client: DeadLetterClient,
   numbers: DeadLetterNumbers,
   event: Readonly<Record<string, unknown>> | undefined,
 ): Promise<ExitCode> => {
-  const startedMs = clock.elapsed();
+  const resend = (number: number, waitMs: number) =>
+    client.resend(number, event, waitMs).catch(ignoreIfRemoved(numbers));
   const letters: ResentLetter[] = [];
-  for await (const number of numbers) {
-    const waitMs = clock.elapsed() - startedMs < totalRerunWaitMs ? rerunWaitMs : 0;
-    const reply = await client.resend(number, event, waitMs).catch(ignoreIfRemoved(numbers));
-    if (reply === undefined) continue;
-    letters.push({ number, ...reply });
-    if (reply.outcome !== 'handled') output.message(resentLine({ number, ...reply }));
-    // No application is responding, so there is no point in trying the rest.
-    if (reply.outcome === 'unknown') break;
+  for await (const letter of resendLetters(numbers, resend, () => clock.elapsed())) {
+    letters.push(letter);
+    if (letter.outcome !== 'handled') output.message(resentLine(letter));
   }
   const handled = letters.filter(({ outcome }) => outcome === 'handled');
   const left = letters.length - handled.length;
@@ -187,21 +163,6 @@ const resentLine = (letter: ResentLetter): string => {
     unknown: ' is still stored',
   };
   return `dead letter ${letter.number}${status[letter.outcome]}: ${plain(withoutStackTrace(resendText(letter)))}`;
-};
-
-const resendSummary = (letters: readonly ResentLetter[]): string => {
-  const results = letters.map(({ outcome, report, rerun }) => {
-    if (report?.effect === 'queued') return 'queued';
-    return rerun === undefined || rerun.status === 'finished' ? outcome : rerun.status;
-  });
-  const countOf = (result: string): number => results.filter((other) => other === result).length;
-  const labels = { queued: 'queued', running: 'started again', refused: 'refused', failed: 'failed again' };
-  return [
-    `${formatCount(countOf('handled'), 'dead letter')} handled`,
-    ...Object.entries(labels).flatMap(([result, label]) =>
-      countOf(result) === 0 ? [] : `${countOf(result)} ${label}`,
-    ),
-  ].join(', ');
 };
 
 const discardAll = async (
