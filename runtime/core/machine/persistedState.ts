@@ -9,6 +9,8 @@ export interface RetryState {
   readonly atMs: number;
   /** The start of the last error's text. Releases up to 0.8 do not store it. */
   readonly error?: string;
+  /** The delay of a `RetryAfterError`, which may exceed the longest backoff. Releases up to 0.10 ignore it. */
+  readonly requestedMs?: number;
 }
 
 /** A delayed event that has not fired yet. */

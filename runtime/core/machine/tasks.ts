@@ -16,10 +16,9 @@ import { InterruptedError } from '../errors.ts';
 import type { Scope } from '../instance/scope.ts';
 import { unnamedSource } from '../state/actorSources.ts';
 import type { CapturedDelay } from '../state/capturedState.ts';
-import { defaultTaskAttempts } from '../state/crashRecovery.ts';
 import type { IdempotencyKeys } from '../state/idempotencyKeys.ts';
 import { shortErrorText } from '../state/pendingWork.ts';
-import { nextTaskRetry } from '../state/restore.ts';
+import { planTaskRetry } from '../state/taskRetries.ts';
 import { isIdempotentTask, sourceOfTask, type TaskSlots } from '../state/taskSlots.ts';
 import { isStorable } from '../state/values.ts';
 import { preserveInput } from './taskInput.ts';
@@ -108,13 +107,12 @@ export class Tasks implements DrainableTasks {
   intercept(task: AnyActorRef): void {
     const logic = logicOf(task);
     const { definition, isSaved } = this.#host;
-    const { idempotent, attempts, retriesErrors = attempts !== undefined } = definition.restore ?? {};
+    const { idempotent } = definition.restore ?? {};
     const isIdempotent = idempotent !== undefined && isIdempotentTask(task, idempotent);
-    const mayRetry = isIdempotent && retriesErrors;
     // A durable job has the task's idempotency key as its id, so starting its task again only continues the wait.
     const awaitsDurableJob = findJobLogic(logic) !== undefined && this.#host.idempotencyKeys !== undefined;
     const needsCommit = isSaved && !isIdempotent && !awaitsDurableJob;
-    const mayRunLater = mayRetry || needsCommit || (isIdempotent && isSaved);
+    const mayRunLater = isIdempotent || needsCommit;
     let launch: Launch | undefined;
     const start: AnyActorLogic['start'] = (_snapshot, actorScope) => {
       const nextInput = mayRunLater ? preserveInput(task) : undefined;
@@ -124,7 +122,7 @@ export class Tasks implements DrainableTasks {
       };
       launch = { task, logic, startAttempt: bindToTrace(this.#host.tracing, startAttempt), needsCommit };
       if (this.#postpone(launch)) return;
-      if (mayRetry || needsCommit) this.#run(launch);
+      if (mayRunLater) this.#run(launch);
       else startAttempt();
     };
     const transition: AnyActorLogic['transition'] = (snapshot, event, actorScope) => {
@@ -133,7 +131,7 @@ export class Tasks implements DrainableTasks {
       // The snapshot is copied, because only a changed state is saved, and with it the number of attempts.
       return hasFailed && launch !== undefined && this.#retry(launch, next.error) ? { ...snapshot } : next;
     };
-    replaceLogic(task, () => ({ ...logic, start, ...(mayRetry && { transition }) }));
+    replaceLogic(task, () => ({ ...logic, start, ...(isIdempotent && { transition }) }));
   }
 
   /** Returns true if the task has to wait for a slot, or is held. */
@@ -152,14 +150,15 @@ export class Tasks implements DrainableTasks {
     return hasSlot;
   }
 
-  /** Schedules the next attempt of a failed task. Returns false if it has none left. */
+  /** Schedules the next attempt of a failed task. Returns false if it gets none. */
   #retry(launch: Launch, error: unknown): boolean {
-    const { attempts = defaultTaskAttempts, backoff } = this.#host.definition.restore ?? {};
+    const { restore = {} } = this.#host.definition;
+    const { retriesErrors = restore.attempts !== undefined } = restore;
     const record = recordOf(launch.task);
     const nowMs = this.#host.scope.now();
-    const retry = nextTaskRetry(record.retry, nowMs, backoff);
+    const { retry, mayRetry } = planTaskRetry(record, error, nowMs, { ...restore, retriesErrors });
     // An interrupted promise may still settle, and XState would take that for the result of the next attempt.
-    if (retry.failures >= attempts || error instanceof InterruptedError) return false;
+    if (!mayRetry || error instanceof InterruptedError) return false;
     record.phase = 'backoff';
     record.retry = { ...retry, error: shortErrorText(error) };
     record.savedJob = undefined;

@@ -13,7 +13,8 @@ import { pathOf } from './actorRefs.ts';
 import { type CapturedChild, type CapturedDelay, type CapturedState, isActive, isIdempotent } from './capturedState.ts';
 import type { MachineState } from './machineState.ts';
 import { shortErrorText } from './pendingWork.ts';
-import { nextRetry, nextTaskRetry, type RestoreOptions } from './restore.ts';
+import { nextRetry, type RestoreOptions } from './restore.ts';
+import { planTaskRetry } from './taskRetries.ts';
 import { sourceOfTask } from './taskSlots.ts';
 
 /** What triggered a dispatch: an event between two actors, or the restart of the child `target` during a restore. */
@@ -48,11 +49,6 @@ export interface CrashRecoveryPlan {
 }
 
 /**
- * How many times a failing idempotent task runs by default. The number is low, because each attempt repeats a side
- * effect.
- */
-export const defaultTaskAttempts = 3;
-/**
  * How many times a timer whose handler crashes is fired. With backoff, this spans about a minute, which outlasts a
  * short outage.
  */
@@ -66,7 +62,7 @@ export const planCrashRecovery = (
   state: MachineState,
   captured: CapturedState,
   crash: Crash,
-  { idempotent = [], attempts = defaultTaskAttempts, backoff }: RestoreOptions = {},
+  restore: RestoreOptions = {},
 ): CrashRecoveryPlan | undefined => {
   const { cause, nowMs } = crash;
   cause.resetEvent?.();
@@ -80,8 +76,12 @@ export const planCrashRecovery = (
   const record = recordOf(actor);
   const lastRetry = record.retry;
   const error = shortErrorText(crash.error);
-  const taskRetry = { ...nextTaskRetry(lastRetry, nowMs, backoff), error };
-  const mayRetry = isIdempotent(child, captured, idempotent) && taskRetry.failures < attempts;
+  // The task's own error counts, even if its `onError` transition has thrown another one.
+  const taskError = actor.getSnapshot().error ?? crash.error;
+  // `retriesErrors` applies only to an error that `onError` can handle instead.
+  const plan = planTaskRetry(record, taskError, nowMs, { ...restore, retriesErrors: true });
+  const taskRetry = { ...plan.retry, error };
+  const mayRetry = plan.mayRetry && isIdempotent(child, captured, restore.idempotent ?? []);
   const recovery = chooseRecovery(child, crash, mayRetry);
   const deadLetter = deadLetterOf(child, crash);
   if (recovery === 'report' || recovery === 'drop') {

@@ -206,21 +206,17 @@ export const nextRetry = (lastRetry: RetryState | undefined, nowMs: number): Ret
   return { failures: earlierFailures + 1, atMs: nowMs + delayMs };
 };
 
-const longestDelayMs = ({ minMs = 0, maxMs = Math.max(minMs, taskRetryMaxMs) }: TaskBackoff = {}): number => maxMs;
+export const withTaskBackoffDefaults = ({ minMs, maxMs }: TaskBackoff = {}): Required<TaskBackoff> => ({
+  minMs: minMs ?? retryBaseMs,
+  maxMs: maxMs ?? Math.max(minMs ?? 0, taskRetryMaxMs),
+});
 
-/**
- * Like `nextRetry`, but even the first retry waits. The failure count is never reset, because a task may run or wait for
- * a long time before it fails.
- */
-export const nextTaskRetry = (lastRetry: RetryState | undefined, nowMs: number, backoff?: TaskBackoff): RetryState => {
-  const earlierFailures = lastRetry?.failures ?? 0;
-  const delayMs = backoffMs(earlierFailures, { minMs: backoff?.minMs ?? retryBaseMs, maxMs: longestDelayMs(backoff) });
-  return { failures: earlierFailures + 1, atMs: nowMs + delayMs };
+/** Returns the time until a retry is due. It is capped at the longest delay, in case the wall clock was set back. */
+export const retryDelayMs = (retry: RetryState | undefined, nowMs: number, backoff?: TaskBackoff): number => {
+  if (retry === undefined) return 0;
+  const longestMs = retry.requestedMs ?? Math.max(retryMaxMs, withTaskBackoffDefaults(backoff).maxMs);
+  return Math.min(Math.max(retry.atMs - nowMs, 0), longestMs);
 };
-
-/** Returns the time until a retry is due. It is capped at the longest backoff, in case the wall clock was set back. */
-export const retryDelayMs = (retry: RetryState | undefined, nowMs: number, backoff?: TaskBackoff): number =>
-  retry === undefined ? 0 : Math.min(Math.max(retry.atMs - nowMs, 0), Math.max(retryMaxMs, longestDelayMs(backoff)));
 
 /** The machine cannot resume from this state. */
 export class UnrestorableError extends Error {}

@@ -18,6 +18,7 @@ import {
 } from '../../../protocol/valueTypes.ts';
 import { isSecretField, withoutSecrets } from '../../observability/log/redact.ts';
 import { InterruptedError } from '../errors.ts';
+import { NonRetryableError, RetryAfterError } from '../retryErrors.ts';
 
 type Fields = Record<string, unknown>;
 
@@ -32,7 +33,7 @@ const smallValueBytes = 16;
 const credentialsLengthMax = 1_024;
 const redactedText = '[redacted]';
 
-const runtimeErrorClasses = { InterruptedError, IsochronError };
+const runtimeErrorClasses = { InterruptedError, NonRetryableError, RetryAfterError, IsochronError };
 const builtInErrorClasses = {
   DOMException,
   AggregateError,
