@@ -79,15 +79,14 @@ const formatHeaders = ({ code, list }: MemoryHeaders): string => {
   return [statusLine, ...list.map(([name, value]) => `${name}: ${value}`), lineEnd].join(lineEnd);
 };
 
-/** Writes a frame from a `MemoryHub`: as `MSG` to a client's subscription, or otherwise as `PUB`. */
-export const writeFrame = (stream: Duplex, { subject, reply, headers, data }: Frame, subscriptionId?: string): void => {
+/** Writes a frame from a `MemoryHub` as `PUB` or `HPUB`. */
+export const writeFrame = (stream: Duplex, { subject, reply, headers, data }: Frame): void => {
   if (stream.writableLength > unsentBytesMax) stream.destroy();
   if (!stream.writable) return;
   const header = Buffer.from(headers instanceof MemoryHeaders ? formatHeaders(headers) : '');
   const hasHeader = header.length > 0;
-  const name = subscriptionId === undefined ? 'PUB' : 'MSG';
   const sizes = hasHeader ? [header.length, header.length + data.length] : [data.length];
-  const fields = [hasHeader ? `H${name}` : name, subject, subscriptionId, reply, ...sizes];
+  const fields = [hasHeader ? 'HPUB' : 'PUB', subject, reply, ...sizes];
   const line = fields.filter((field) => field !== undefined).join(' ');
   stream.write(Buffer.concat([Buffer.from(line + lineEnd), header, data, Buffer.from(lineEnd)]));
 };

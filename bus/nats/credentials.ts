@@ -96,23 +96,13 @@ export const createConnector = (options: ConnectorOptions, delayMs: () => number
     });
 };
 
-/**
- * Returns the authentication fields of a `CONNECT` message, for a proxy that logs in on behalf of its client.
- * @throws BusDeniedError if the nonce is malformed
- */
-export const buildConnectAuthFields = (options: ServerLogin, nonce: string | undefined): object => {
-  const credentials = { ...checkServers(options).login, ...options };
-  const { user, pass, token } = credentials;
-  return { user, pass, auth_token: token, ...(createAuthenticator(credentials).authenticator(nonce) ?? {}) };
-};
-
 type SuppliedCredentials = Pick<ServerLogin, 'seed' | 'creds' | 'user' | 'token'>;
 
 /**
  * Creates an authenticator that signs the server's nonce, and nothing else, with the nkey. It uses OpenSSL, because the
  * JavaScript signing in nats.js adds 40 ms to startup.
  */
-const createAuthenticator = (
+export const createAuthenticator = (
   credentials: SuppliedCredentials,
 ): { readonly authenticator: Authenticator; readonly describeRejection: () => string } => {
   const { jwt, seed }: Credentials =

@@ -95,6 +95,16 @@ export const connectNats = async (options: NatsOptions): Promise<NatsBus> => {
   return bus;
 };
 
+/**
+ * @internal Opens a transport for a caller that needs more subjects than a bus offers.
+ * @throws BusUnavailableError, BusDeniedError, TlsRequiredError
+ */
+export const openNatsTransport = async (options: NatsOptions): Promise<Transport> => {
+  const transport = new NatsTransport(options);
+  await retryAcrossReloads(() => transport.open());
+  return transport;
+};
+
 /** A subscription that the bus wants, and that is created again on every new connection. */
 interface DesiredSubscription {
   readonly subject: string;

@@ -7,8 +7,8 @@ import { messageOf } from '../../cluster/errors.ts';
 import { type NodeConfigJson, nodeConfigSchema } from '../../cluster/files/configSchema.ts';
 import { nodePaths } from '../../cluster/files/nodeFiles.ts';
 import { readValidatedJson } from '../../cluster/files/read.ts';
-import { hostAndPort } from '../../cluster/files/servers/addresses.ts';
 import { readServerFile, serverFilePath } from '../../cluster/files/servers/serverFile.ts';
+import { type WebsocketListener, websocketListenersOf } from '../../cluster/files/servers/websocketListeners.ts';
 import { isAwaitingMembership, readJoinRequest } from '../../cluster/membership/joining.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Context } from '../context.ts';
@@ -18,7 +18,7 @@ import { nodeDirectoryChecks } from './directory.ts';
 import { loginsCheck } from './logins.ts';
 import { machineChecks } from './machine.ts';
 import { componentChecks, copiesCheck } from './nodes.ts';
-import { isNetworkUrl, type WebsocketListener } from './serverVersion.ts';
+import { isNetworkUrl } from './serverVersion.ts';
 import { nodeStorageChecks } from './storage.ts';
 
 export const localNodeChecks = async (context: Context, dir: string): Promise<readonly CheckResult[]> => {
@@ -54,8 +54,7 @@ export const localNodeChecks = async (context: Context, dir: string): Promise<re
 const listOwnWebsockets = (dir: string): readonly WebsocketListener[] => {
   try {
     const server = readServerFile(dir);
-    const port = server?.websocketPort;
-    return server === undefined || port === undefined ? [] : [{ host: hostAndPort(server.url).host, port }];
+    return server === undefined ? [] : websocketListenersOf(server);
   } catch {
     // The directory checks report a damaged file.
     return [];

@@ -13,6 +13,7 @@ import {
 } from '../../bus/nats/versions.ts';
 import { messageOf } from '../../cluster/errors.ts';
 import { hostAndPort } from '../../cluster/files/servers/addresses.ts';
+import type { WebsocketListener } from '../../cluster/files/servers/websocketListeners.ts';
 import { findNatsServer } from '../../cluster/install/findNatsServer.ts';
 import type { Env } from '../../runtime/base/userDirectories.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
@@ -20,11 +21,6 @@ import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 /** With this many servers or more, JetStream data is replicated by quorum. */
 const replicatedServersMin = 3;
 const versionTimeoutMs = 5_000;
-
-export interface WebsocketListener {
-  readonly host: string;
-  readonly port: number;
-}
 
 /** How a cluster uses nats-server. */
 export interface ServerUse {

@@ -10,10 +10,10 @@ import { normalizeServerUrl } from '../../cluster/files/configSchema.ts';
 import { hostAndPort } from '../../cluster/files/servers/addresses.ts';
 import { readCurrentServers } from '../../cluster/files/servers/currentServers.ts';
 import { readServerFile } from '../../cluster/files/servers/serverFile.ts';
+import { listWebsocketListeners } from '../../cluster/files/servers/websocketListeners.ts';
 import { commandFor } from '../../cluster/findCluster.ts';
 import { inspectServers } from '../../cluster/status/servers.ts';
 import { findDeniedMethods } from '../../cluster/status/singleServer.ts';
-import { listWebsocketAddresses } from '../../cluster/webUi/websocketProxy.ts';
 import { deadline } from '../../timing/waiting.ts';
 import type { Context } from '../context.ts';
 import { formatCount } from '../render/text.ts';
@@ -65,7 +65,7 @@ const serversCheck = async (context: Context, { dir, record }: OperatorConnectio
     servers.length === 1 ? [] : [ok('servers', `all ${servers.length} can be reached from this machine`)];
   // `machineChecks` covers the local binary and reports its errors, but a running server may have started from another.
   const localBinary = await inspectLocalServer(context.env).catch(() => undefined);
-  const websockets = listWebsocketAddresses(files);
+  const websockets = listWebsocketListeners(files);
   const versionResults = servers.flatMap(({ name, url, version }) => {
     if (version === null || url === null) return [];
     if (version === localBinary?.version && isThisMachine(hostAndPort(url).host)) return [];

@@ -106,7 +106,7 @@ export const clusterCommands = [
     summary: 'run a whole cluster on this machine',
     description:
       'Starts a process for each node and a nats-server for each validator, restarts any that fail, and reports when all nodes agree on an epoch. Without a directory, it creates a temporary cluster and removes it on exit. On a terminal it shows a live table.\n\nA missing nats-server is downloaded with apt-get (without root) or Homebrew, unless ISOCHRON_NO_INSTALL=1 is set.\n\nSIGINT, SIGTERM or closing the terminal shuts the cluster down gracefully (exit 0). Under nohup it keeps running after the terminal closes. Nodes and servers always exit with it.',
-    json: 'one line when the cluster is ready; its `console` URL contains the viewer key, which is otherwise printed only on a terminal',
+    json: "one line when the cluster is ready; its `console` URL contains the read-only web UI's token, which is otherwise printed only on a terminal",
     args: [{ name: 'dir', summary: 'directory created by init', value: text('dir', 'directory') }],
     options: [
       { name: 'detach', short: 'd', summary: 'run in the background; stop it with: isochron down' },
@@ -160,7 +160,7 @@ export const clusterCommands = [
     summary: 'list the clusters and applications on this machine',
     description:
       'Lists the clusters that the current user has started with isochron up, and the applications that run with inspect: true or ISOCHRON_INSPECT.',
-    json: '{clusters: [{cluster, dir, nats, console, health, pid}], applications: [{name, pid}]}; console is the web UI URL, including the viewer key',
+    json: '{clusters: [{cluster, dir, nats, console, health, pid}], applications: [{name, pid}]}; console is the web UI URL, including its token',
     args: [],
     options: [],
     examples: { 'isochron ls': 'look up a cluster directory for --dir' },

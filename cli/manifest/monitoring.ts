@@ -143,7 +143,7 @@ export const monitoringCommands = [
     name: 'viz',
     summary: 'open the web UI for a cluster, application or synced folder',
     description:
-      'Prints the URL of the web UI. A cluster started with isochron up already serves one. Otherwise this command serves it until you press Ctrl-C. The URL contains an access key, so do not share it.\n\nWithout a cluster, the UI shows the applications that were started with ISOCHRON_INSPECT=1 or that report to it, or, with --nats, the applications connected to that server. Given a JavaScript or TypeScript module, it runs the exported machine and lets you send events. Given synced folders, it shows their progress, conflicts and old versions.',
+      'Prints the URL of the web UI. A cluster started with isochron up already serves a read-only one. Otherwise, and always with --operator, this command serves it until you press Ctrl-C. The URL contains a token, which works until the process that serves it exits.\n\nWithout a cluster, the UI shows the applications that were started with ISOCHRON_INSPECT=1 or that report to it, or, with --nats, the applications connected to that server. Given a JavaScript or TypeScript module, it runs the exported machine and lets you send events. Given synced folders, it shows their progress, conflicts and old versions.',
     json: '{console}',
     args: [
       {

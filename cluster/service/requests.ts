@@ -33,8 +33,12 @@ export const isSameOrigin = ({ origin, host, 'sec-fetch-site': fetchSite = 'none
  * Parses and validates a JSON body.
  * @throws BadRequestError that identifies the field
  */
-export const parseValidatedJson = <T>(schema: z.ZodType<T>, body: Uint8Array): T => {
-  const parseResult = schema.safeParse(parseJsonBody(body));
+export const parseValidatedJson = <T>(schema: z.ZodType<T>, body: Uint8Array): T =>
+  validate(schema, parseJsonBody(body));
+
+/** @throws BadRequestError that identifies the field */
+export const validate = <T>(schema: z.ZodType<T>, value: unknown): T => {
+  const parseResult = schema.safeParse(value);
   if (parseResult.success) return parseResult.data;
   const issue = parseResult.error.issues[0];
   throw new BadRequestError(

@@ -1,12 +1,7 @@
 /** Records the last hour of a cluster: which nodes led, followed or were unreachable, and what changed. */
-import { toHex, utf8 } from '../../protocol/bytes.ts';
-import { sha256 } from '../../protocol/crypto.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { type ClusterView, isResponding, leaderOf, type NodeView, skewOf } from './view.ts';
 import { changesBetween } from './viewChanges.ts';
-
-/** Proves to the web UI server that a browser has one of the cluster's keys, without revealing it. */
-export const keyProof = (seed: string): string => toHex(sha256(utf8(`isochron timeline ${seed}`)));
 
 /** A node's role during a span: leader, follower, unsynchronised (`alone`) or unreachable (`away`). */
 export type NodeActivity = 'leads' | 'follows' | 'alone' | 'away';

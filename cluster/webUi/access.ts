@@ -1,9 +1,10 @@
 /**
- * Restricts the web UI's view of applications to the user who started it. Any local user can connect to its port, so
- * the address that it prints begins with a random token, as in `http://127.0.0.1:4290/<token>/`. The page uses relative
- * URLs, so all of its requests carry the token. A cookie would not do, because browsers send cookies to every port.
+ * Controls access to the web UI's server. Any local user can connect to its port, so the address that it prints begins
+ * with a random token, as in `http://127.0.0.1:4290/<token>/`. The token exists only in this process. The page uses
+ * relative URLs, so all of its requests carry it. A cookie would not do, because browsers send cookies to every port.
  *
- * Linux also reveals who owns a connection. There, the same user needs no token.
+ * Linux also reveals who owns a connection. There, the same user needs no token for machine files and `isochron/inspect`.
+ * Everything that has a role needs the token, or else a viewer's old tab would gain the rights of the next server.
  */
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -22,7 +23,7 @@ export const createAccessToken = (): string => toHex(createRandom().bytes(tokenB
 
 /**
  * Removes the token from a request's URL, and remembers whether it was right. The token of an earlier server is removed
- * too, so that an open tab survives a restart if the user can be identified without it.
+ * too, so that an open tab can still load the page, and learn that its token has ended.
  */
 export const takeAccessToken = (request: IncomingMessage, token: string): void => {
   const [prefix, presentedToken] = tokenPrefixPattern.exec(request.url ?? '') ?? [];
@@ -31,9 +32,11 @@ export const takeAccessToken = (request: IncomingMessage, token: string): void =
   if (equalBytes(utf8(presentedToken), utf8(token))) requestsWithToken.add(request);
 };
 
+export const hasAccessToken = (request: IncomingMessage): boolean => requestsWithToken.has(request);
+
 /** Whether a request has the token, or is known to come from this user or root. */
 export const isOwnUser = async (request: IncomingMessage): Promise<boolean> => {
-  if (requestsWithToken.has(request)) return true;
+  if (hasAccessToken(request)) return true;
   const { remotePort = 0, localPort = 0 } = request.socket;
   return (await isOwnSocket(readFile, { port: remotePort, remotePort: localPort })) === true;
 };

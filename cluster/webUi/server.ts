@@ -1,76 +1,69 @@
 /**
  * The web UI's HTTP server, on the loopback interface. It serves the static files, the cluster's recent history and the
- * API for inspected applications, and connects the browser's WebSocket to NATS.
+ * API for inspected applications, and passes the requests of its tabs to the bus (bridge.ts).
  */
 
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
-import type { MemoryHub } from '../../bus/memory.ts';
-import type { ServerLogin } from '../../bus/nats/credentials.ts';
-import { checkServers } from '../../bus/nats/servers.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { Connections, jsonResponse, listenOnPort } from '../../runtime/observability/http.ts';
 import { parseQuery, type RequestContext, type Route, serveRoutes } from '../../runtime/observability/httpRoutes.ts';
 import { withoutSecrets } from '../../runtime/observability/log/redact.ts';
 import { version } from '../../runtime/version.ts';
 import type { Clock } from '../../timing/clock.ts';
+import { deadline } from '../../timing/waiting.ts';
 import { stateDirectory } from '../clusterRecords.ts';
 import { systemCodeOf } from '../errors.ts';
-import { type ClusterFiles, type ClusterKey, clusterPaths, readNkey } from '../files/clusterFiles.ts';
+import { type ClusterFiles, clusterPaths, readNkey } from '../files/clusterFiles.ts';
 import { configuredServerNames } from '../files/servers/serverFile.ts';
-import type { Caller } from '../findCluster.ts';
+import type { Caller, FoundCluster } from '../findCluster.ts';
 import { LogReader } from '../logs/logReader.ts';
-import { hasLoopbackHost, isSameOrigin, toHttpErrorResponse } from '../service/requests.ts';
+import { hasLoopbackHost, isSameOrigin, OriginError, toHttpErrorResponse } from '../service/requests.ts';
 import { watchingDevices } from '../status/deviceViews.ts';
 import type { Gatherer } from '../status/gather.ts';
-import { keyProof, Timeline } from '../status/timeline.ts';
+import { Timeline } from '../status/timeline.ts';
 import type { LogLine } from '../status/view.ts';
-import { createAccessToken, isOwnUser, takeAccessToken } from './access.ts';
-import { bridgeToHub, bridgeWebSocket } from './bridge.ts';
+import { createAccessToken, hasAccessToken, takeAccessToken } from './access.ts';
 import { createProgramHub, type ProgramHub } from './programs.ts';
 import { RunStore } from './runStore.ts';
 import { notFoundResponse, serveStaticFile } from './staticFiles.ts';
-import { followWebsocketAddresses, proxyWebSocket, type WebsocketAddress } from './websocketProxy.ts';
+import type { ServerInfo, UiRole } from './tabMessages.ts';
+import { clusterUpstream, type Upstream } from './upstream.ts';
 
 interface ClusterWebUiOptions {
   readonly files: Pick<ClusterFiles, 'dir' | 'config'>;
-  /** The role whose key is put into the URL. */
-  readonly role: Extract<ClusterKey, 'viewer' | 'operator'>;
+  readonly role: UiRole;
+  /** Returns the cluster's current address. It is called whenever a tab connects. */
+  readonly locate: () => FoundCluster;
   /** The port to listen on. See `WebUiOptions` for the default. */
   readonly port?: number | undefined;
   /** Records a timeline, so that a browser that connects later can show earlier events. */
   readonly gatherer?: Pick<Gatherer, 'gather'>;
-  readonly onWarning: (message: string) => void;
 }
 
 /**
- * Serves the web UI for a cluster, and returns its URL. The key is in the fragment, which browsers never send.
+ * Serves the web UI for a cluster, and returns its URL.
  * @throws FileError, or a system error if the port cannot be opened
  */
 export const serveClusterWebUi = async (
   { clock, env, onExit }: Pick<Caller, 'clock' | 'env' | 'onExit'>,
-  { files, role, port, gatherer, onWarning }: ClusterWebUiOptions,
+  { files, role, port, gatherer, locate }: ClusterWebUiOptions,
 ): Promise<string> => {
-  const readSeed = (key: ClusterKey): string => readNkey(clusterPaths(files.dir).key(key)).seed;
+  // The command fails at once if the key is unreadable, instead of printing an address that cannot work.
+  readNkey(clusterPaths(files.dir).key(role));
   const { cluster: name, systemKey } = files.config;
   const recorder = gatherer === undefined ? undefined : recordTimeline(clock, gatherer);
-  const isValidProof = (proof: string): boolean => {
-    try {
-      return [readSeed('viewer'), readSeed('operator')].some((seed) => keyProof(seed) === proof);
-    } catch {
-      // Access is denied if the key files are unreadable, as they are once a temporary cluster has been deleted.
-      return false;
-    }
-  };
+  const timeline = async () => recorder?.history() ?? fetchTimeline(clock, locate().record?.console);
   const logs = (id: string, sinceMs: number): readonly LogLine[] =>
     readLogs(clusterPaths(files.dir).logs, id, Math.max(sinceMs, clock.now() - logWindowMs));
-  const websockets = followWebsocketAddresses(files, onWarning);
-  const history = { isValidProof, timeline: () => recorder?.history(), logs };
-  const cluster = { name, systemKey, jetStreamNodes: configuredServerNames(files), websockets, history };
+  const cluster = { name, systemKey, jetStreamNodes: configuredServerNames(files), history: { timeline, logs } };
+  const upstream = clusterUpstream(name, locate);
   const { url, close } = await serveWebUi({
     clock,
     cluster,
+    role,
+    getUpstream: () => upstream,
     port,
     programs: createProgramHub({ clock, runs: createRunStore(env) }),
   });
@@ -78,7 +71,22 @@ export const serveClusterWebUi = async (
     recorder?.stop();
     return close();
   });
-  return `${url}/#${role}=${readSeed(role)}`;
+  return addressWithRole(url, role);
+};
+
+/** The fragment only tells people what kind of address they have. The server takes the role from its own options. */
+export const addressWithRole = (url: string, role: UiRole): string => `${url}/#${role}`;
+
+/** The first poll of a tab waits for the timeline, so a hung `isochron up` must not delay it for long. */
+const timelineTimeoutMs = 2_000;
+
+/** Fetches the timeline that `isochron up` records. Without it, a tab's timeline begins when the tab is opened. */
+const fetchTimeline = async (clock: Clock, upAddress: string | null | undefined): Promise<object | undefined> => {
+  if (upAddress == null) return undefined;
+  return deadline(clock, timelineTimeoutMs, async (signal) => {
+    const response = await fetch(new URL('timeline', upAddress), { signal });
+    return response.ok ? ((await response.json()) as object) : undefined;
+  }).catch(() => undefined);
 };
 
 /** Returns the on-disk store for runs of inspected applications. All of this user's web UI servers share it. */
@@ -124,17 +132,15 @@ const connectionsMax = 256;
 /** The time allowed for receiving a request. Streams and WebSockets stay open afterwards. */
 const requestMsMax = 30_000;
 
-/** The cluster's recent history, which is served only to clients that hold a cluster key. */
+/** The cluster's recent history. */
 interface ClusterHistory {
-  /** Whether `proof` is the `keyProof` of the viewer or operator key. */
-  isValidProof(proof: string): boolean;
   /** Returns undefined if no timeline is being recorded. */
-  timeline(): object | undefined;
+  timeline(): Promise<object | undefined>;
   /** Returns the most recent log lines of a node or an actor, oldest first. */
   logs(id: string, sinceMs: number): readonly LogLine[];
 }
 
-/** A sub-application of the HTTP server that does its own authorisation and routing. */
+/** A sub-application of the HTTP server that does its own routing. */
 interface RequestHandler {
   handle(request: IncomingMessage, response: ServerResponse): Promise<unknown>;
 }
@@ -147,17 +153,13 @@ interface WebUiOptions {
         readonly name: string;
         readonly systemKey: string;
         readonly jetStreamNodes: readonly string[];
-        websockets(): readonly WebsocketAddress[];
         readonly history: ClusterHistory;
       }
     | undefined;
-  /** A plain NATS server whose applications are shown instead of a cluster. */
-  readonly server?: ServerLogin;
-  /**
-   * Returns the in-memory bus of local applications that run without NATS, or undefined until one has started. The web
-   * UI shows those applications instead of a cluster.
-   */
-  readonly getLocalHub?: () => MemoryHub | undefined;
+  /** The role of every tab. Default: `viewer`. */
+  readonly role?: UiRole;
+  /** Returns the bus of the cluster or of the applications, or undefined until a local application has started. */
+  readonly getUpstream?: () => Upstream | undefined;
   /** The hub for inspected applications. */
   readonly programs: ProgramHub;
   /** The request handler for synced folders, if any are shown. */
@@ -213,9 +215,9 @@ const createRoutes = (options: WebUiOptions): readonly Route[] => {
   const { cluster, folders, programs } = options;
   return [
     { matches: ({ path }) => path.startsWith('/programs/'), handle: delegateTo(programs) },
-    ...(folders === undefined ? [] : [{ path: '/folders', handle: delegateTo(folders) }]),
-    ...(cluster === undefined ? [] : createHistoryRoutes(cluster.history)),
-    { path: '/about', handle: () => jsonResponse(200, describeServer(options)) },
+    ...(folders === undefined ? [] : [requireToken({ path: '/folders', handle: delegateTo(folders) })]),
+    ...(cluster === undefined ? [] : createHistoryRoutes(cluster.history).map(requireToken)),
+    { path: '/about', handle: ({ request }) => jsonResponse(200, describeServer(options, request)) },
     { matches: () => true, handle: serveStaticFile },
   ];
 };
@@ -226,53 +228,57 @@ const delegateTo =
     await handler.handle(request, response);
   };
 
-/** Creates the timeline and log routes, which respond with 404 to a client that has no cluster key. */
-const createHistoryRoutes = (history: ClusterHistory): readonly Route[] => {
-  const hasClusterKey = ({ headers: { authorization = '' } }: IncomingMessage): boolean =>
-    history.isValidProof(authorization.replace(/^Bearer /, ''));
-  return [
-    {
-      path: '/timeline',
-      handle: ({ request }) => {
-        const timeline = hasClusterKey(request) ? history.timeline() : undefined;
-        return timeline === undefined ? notFoundResponse : jsonResponse(200, timeline);
-      },
-    },
-    {
-      path: '/logs',
-      handle: ({ request }) => {
-        if (!hasClusterKey(request)) return notFoundResponse;
-        const query = parseQuery(request);
-        return jsonResponse(200, history.logs(query.get('of') ?? '', Number(query.get('since'))));
-      },
-    },
-  ];
-};
+const requireToken = (route: Route): Route => ({
+  ...route,
+  handle: (context) => {
+    if (!isSameOrigin(context.request.headers)) throw new OriginError('Origin', 'expected the origin of this web UI');
+    if (hasAccessToken(context.request)) return route.handle(context);
+    const message = 'This address has expired. Run isochron viz, and open the address that it prints.';
+    throw new IsochronError('KEY_DENIED', 403, message);
+  },
+});
 
-const describeServer = ({ cluster, folders, getLocalHub, server }: WebUiOptions): object => ({
+const createHistoryRoutes = (history: ClusterHistory): readonly Route[] => [
+  {
+    path: '/timeline',
+    handle: async () => {
+      const timeline = await history.timeline();
+      return timeline === undefined ? notFoundResponse : jsonResponse(200, timeline);
+    },
+  },
+  {
+    path: '/logs',
+    handle: ({ request }) => {
+      const query = parseQuery(request);
+      return jsonResponse(200, history.logs(query.get('of') ?? '', Number(query.get('since'))));
+    },
+  },
+];
+
+const describeServer = (
+  { cluster, folders, getUpstream, role = 'viewer' }: WebUiOptions,
+  request: IncomingMessage,
+): ServerInfo => ({
   version,
+  role: hasAccessToken(request) ? role : null,
   cluster: cluster?.name ?? null,
   systemKey: cluster?.systemKey ?? null,
   jetStreamNodes: cluster?.jetStreamNodes ?? [],
-  server: getLocalHub?.() ? 'this machine' : server && checkServers(server).servers.join(', '),
-  inboxPrefix: server?.inboxPrefix,
+  server: getUpstream?.()?.server,
   hasFolders: folders !== undefined,
 });
 
-// ── WebSocket proxy ─────────────────────────────────────────────────────────
-
 const handleUpgrade = async (
-  { cluster, clock, getLocalHub, server }: WebUiOptions,
+  { clock, getUpstream, role = 'viewer' }: WebUiOptions,
   request: IncomingMessage,
   socket: Socket,
 ): Promise<void> => {
   const { headers, url } = request;
-  const isAllowed = url === '/nats' && hasLoopbackHost(headers) && isSameOrigin(headers);
-  if (isAllowed && cluster !== undefined) return proxyWebSocket(request, socket, cluster.websockets(), clock);
-  // The bridge requires no key, so it is restricted to the user who runs this server.
-  if (isAllowed && server !== undefined && (await isOwnUser(request)))
-    return bridgeWebSocket(request, socket, server, clock);
-  const localHub = getLocalHub?.();
-  if (isAllowed && localHub !== undefined && (await isOwnUser(request))) return bridgeToHub(request, socket, localHub);
-  socket.end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
+  const isAllowed = url === '/bus' && hasLoopbackHost(headers) && isSameOrigin(headers) && hasAccessToken(request);
+  const upstream = isAllowed ? getUpstream?.() : undefined;
+  if (upstream === undefined)
+    return void socket.end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
+  // Many processes that serve the web UI never have a tab, so the bridge is loaded on first use.
+  const { acceptTab } = await import('./bridge.ts');
+  acceptTab(request, socket, { clock, role, upstream });
 };

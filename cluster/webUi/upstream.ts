@@ -1,64 +1,53 @@
-/** Opens a socket to one of the user's NATS servers, up to the point at which a client would send `CONNECT`. */
-import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
-import { connect, type Socket } from 'node:net';
-import { connect as connectTls } from 'node:tls';
+/** The buses that the web UI's server connects its tabs to: a cluster, a plain NATS server or local applications. */
+import type { Transport } from '../../bus/bus.ts';
+import type { BusOptions } from '../../bus/core.ts';
+import { standaloneClusterName } from '../../bus/findProcesses.ts';
+import type { MemoryHub } from '../../bus/memory.ts';
 import type { ServerLogin } from '../../bus/nats/credentials.ts';
-import { checkServers, isIpAddress, loginTimeoutMs, type ServerTlsOptions } from '../../bus/nats/servers.ts';
-import type { Clock } from '../../timing/clock.ts';
-import { deadline } from '../../timing/waiting.ts';
-import { readServerInfo } from '../host/servers/serverInfo.ts';
+import { checkServers } from '../../bus/nats/servers.ts';
+import { keepAliveMinMs } from '../../protocol/intervals.ts';
+import { verbs } from '../../protocol/verbs.ts';
+import { serversToTry } from '../connect.ts';
+import { clusterPaths, readClusterFiles, readNkey, tlsOption } from '../files/clusterFiles.ts';
+import type { FoundCluster } from '../findCluster.ts';
 
 export interface Upstream {
-  readonly socket: Socket;
-  /** The server's `INFO` message, which precedes the TLS handshake. */
-  readonly infoMessage: Buffer;
-  readonly nonce: string | undefined;
+  /** The cluster name in the subjects. */
+  readonly cluster: string;
+  /** Where the applications run. It is undefined for a cluster. */
+  readonly server?: string;
+  readonly inboxPrefix?: string | undefined;
+  /** Opens the connection of one tab. @throws BusUnavailableError, BusDeniedError, FileError */
+  open(options: BusOptions & { readonly role: 'viewer' | 'operator' }): Promise<Transport>;
 }
 
-/** Tries each server in turn. Returns undefined if none of them is reachable. */
-export const openUpstream = async (login: ServerLogin, clock: Clock): Promise<Upstream | undefined> => {
-  const { servers, tls } = checkServers(login);
-  for (const address of servers) {
-    const upstream = await deadline(clock, loginTimeoutMs, (signal) => connectToServer(address, tls, signal)).catch(
-      () => undefined,
-    );
-    if (upstream !== undefined) return upstream;
-  }
-  return undefined;
+const openNats = async (login: ServerLogin, options: BusOptions): Promise<Transport> => {
+  // A web UI that nobody opens never needs the NATS client.
+  const { openNatsTransport } = await import('../../bus/nats/transport.ts');
+  return openNatsTransport({ ...login, ...options, verbs, keepAliveMs: keepAliveMinMs });
 };
 
-const connectToServer = async (
-  address: string,
-  tls: ServerTlsOptions | undefined,
-  signal: AbortSignal,
-): Promise<Upstream> => {
-  const colonIndex = address.lastIndexOf(':');
-  const host = address.slice(0, colonIndex).replace(/^\[|\]$/g, '');
-  const tcpSocket = connect({ host, port: Number(address.slice(colonIndex + 1)) });
-  const chunks: Buffer[] = [];
-  try {
-    const info = await readServerInfo(
-      tcpSocket.on('data', (chunk: Buffer) => chunks.push(chunk)),
-      signal,
-    );
-    if (info === undefined) throw new Error(`${address} is not a nats-server`);
-    tcpSocket.removeAllListeners('data');
-    const handshake = { infoMessage: Buffer.concat(chunks), nonce: info.nonce };
-    if (tls === undefined && !info.tls_required) return { ...handshake, socket: tcpSocket.pause() };
-    const readOptionalFile = (file: string | undefined) => (file === undefined ? undefined : readFileSync(file));
-    const socket = connectTls({
-      socket: tcpSocket,
-      host,
-      ...(!isIpAddress(host) && { servername: host }),
-      ca: readOptionalFile(tls?.caFile),
-      cert: readOptionalFile(tls?.certFile),
-      key: readOptionalFile(tls?.keyFile),
-    });
-    await once(socket, 'secureConnect', { signal });
-    return { ...handshake, socket };
-  } catch (error) {
-    tcpSocket.destroy();
-    throw error;
-  }
-};
+/** The servers, the key and the CA are read for each connection, because a membership change may replace them. */
+export const clusterUpstream = (cluster: string, locate: () => FoundCluster): Upstream => ({
+  cluster,
+  open: async (options) => {
+    const location = locate();
+    const { dir } = location;
+    const { seed } = readNkey(clusterPaths(dir).key(options.role));
+    const tls = tlsOption(dir, readClusterFiles(dir).config.nats.tls);
+    return openNats({ servers: serversToTry(location), seed, ...tls }, options);
+  },
+});
+
+export const serverUpstream = (login: ServerLogin): Upstream => ({
+  cluster: standaloneClusterName,
+  server: checkServers(login).servers.join(', '),
+  inboxPrefix: login.inboxPrefix,
+  open: (options) => openNats(login, options),
+});
+
+export const localUpstream = (hub: MemoryHub): Upstream => ({
+  cluster: standaloneClusterName,
+  server: 'this machine',
+  open: async ({ node }) => hub.attach(node),
+});

@@ -1,31 +1,22 @@
 /**
  * The web UI backend for synced folders. It forwards requests from the browser to the replicas.
- *
- * The server generates an access key at every start and puts it in the URL fragment. Trade-off: a URL stops working
- * when the command exits.
+ * The web UI's server has already checked their origin and token.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { basename, isAbsolute, join } from 'node:path';
 import { z } from 'zod';
 import { shellQuote } from '../../cluster/commandText.ts';
 import { messageOf } from '../../cluster/errors.ts';
-import { isSameOrigin, OriginError, parseValidatedJson, toHttpErrorResponse } from '../../cluster/service/requests.ts';
-import { toHex, utf8 } from '../../protocol/bytes.ts';
-import { equalBytes } from '../../protocol/crypto.ts';
+import { parseValidatedJson, toHttpErrorResponse } from '../../cluster/service/requests.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { jsonResponse, writeResponse } from '../../runtime/observability/http.ts';
 import { HttpMethodError, readBody } from '../../runtime/observability/httpRoutes.ts';
-import type { Random } from '../../runtime/world/world.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { type ControlReplies, callReplica, controlRequestSchema, readOnlyRequests } from './controlApi.ts';
 import { mergeCommand, reftableRecoveryCommand } from './mergeCommand.ts';
 import { findReplicatedFolder, readReplicaConfig } from './regionFile.ts';
 
 export interface FolderApiBackend {
-  /**
-   * The URL fragment with the access key. Browsers do not send fragments, so the web UI adds the key to every request.
-   */
-  readonly login: string;
   /** Handles requests to `/folders`. Resolves to false for other paths. */
   handle(request: IncomingMessage, response: ServerResponse): Promise<boolean>;
 }
@@ -36,10 +27,8 @@ export interface FolderOptions {
   /** A viewer has read-only access. An operator can also resolve conflicts, restore versions and confirm deletions. */
   readonly role: 'viewer' | 'operator';
   readonly clock: Clock;
-  readonly random: Random;
 }
 
-const accessKeyBytes = 16;
 /** Maximum request size, enough to restore a thousand files at once. */
 const bodyBytesMax = 8_388_608;
 /** `folder` is an index into the list of folders. */
@@ -52,18 +41,12 @@ class AccessKeyError extends IsochronError {
 }
 
 /** @throws FileError if one of the folders is not replicated */
-export const createFolderApiBackend = ({ role, clock, folders: paths, random }: FolderOptions): FolderApiBackend => {
+export const createFolderApiBackend = ({ role, clock, folders: paths }: FolderOptions): FolderApiBackend => {
   // `findReplicatedFolder` checks only ancestors, so append a dummy name to make it check `path` too.
   const folders = [...new Set(paths.map((path) => findReplicatedFolder(join(path, 'x')) ?? path))];
   for (const folder of folders) readReplicaConfig(folder);
-  const key = toHex(random.bytes(accessKeyBytes));
   const handleRequest = async (request: IncomingMessage): Promise<unknown> => {
-    const { headers, method } = request;
-    if (!isSameOrigin(headers)) throw new OriginError('Origin', "expected a request from this server's web UI");
-    if (!equalBytes(utf8(headers.authorization ?? ''), utf8(`Bearer ${key}`)))
-      throw new AccessKeyError(
-        'The server has been restarted: open the address that isochron viz printed most recently.',
-      );
+    const { method } = request;
     if (method === 'GET')
       return { as: role, folders: folders.map((path) => ({ name: basename(path), path, word: shellQuote(path) })) };
     if (method !== 'POST') throw new HttpMethodError('/folders', 'GET or POST');
@@ -81,7 +64,6 @@ export const createFolderApiBackend = ({ role, clock, folders: paths, random }: 
     return controlRequest.ask === 'conflicts' ? withGitCommands(path, reply as ControlReplies['conflicts']) : reply;
   };
   return {
-    login: `${role}=${key}`,
     handle: async (request, response) => {
       if ((request.url ?? '').split('?', 1)[0] !== '/folders') return false;
       const result = await handleRequest(request).then((reply) => jsonResponse(200, reply as object), errorResponse);

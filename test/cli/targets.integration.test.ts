@@ -201,7 +201,10 @@ describe.each(['nats', 'local', 'cluster'] as const)('the target %s', (kind) => 
   test('viz serves this target', async () => {
     const viz = cliOf(kind).start(argvOf(kind, 'viz --json'));
     const { console: url } = await viz.line('console');
-    expect(/#viewer=SU/.test(String(url))).toBe(kind === 'cluster');
+    expect(url).toMatch(/\/[0-9a-f]{32}\/#viewer$/);
+    expect(await (await fetch(new URL('about', String(url)))).json()).toMatchObject({
+      cluster: kind === 'cluster' ? expect.any(String) : null,
+    });
     viz.signal('SIGTERM');
   });
 

@@ -1,6 +1,6 @@
 /** The web UI in a real browser, connected to a real cluster. */
 // @module-tag slow
-import { readFileSync } from 'node:fs';
+import { cpSync, readFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
@@ -9,11 +9,12 @@ import { createSharedCli } from '../support/cli.ts';
 import { requireNatsServer } from '../support/servers/natsServer.ts';
 import { until } from '../support/until.ts';
 import { openBrowser } from '../support/web/browser.ts';
+import { openTab } from '../support/web/tab.ts';
 import { browserTimeoutMs, expectAccessible, visit } from '../support/web/visitor.ts';
 
 const cli = createSharedCli();
 let browser: Browser;
-/** The URLs with the viewer key and the operator key. */
+/** The address of the web UI of `up`, and that of `viz --operator`. */
 let viewer: string;
 let operator: string;
 let nats: string;
@@ -27,7 +28,7 @@ beforeAll(async () => {
   viewer = String(ready.console);
   nats = String(ready.nats);
   dir = String(ready.dir);
-  operator = JSON.parse((await cli.call('viz', '--operator', '--json')).stdout).console;
+  operator = String((await cli.start(['viz', '--operator', '--json']).line('console')).console);
 });
 afterAll(() => browser?.close());
 
@@ -52,19 +53,6 @@ it('shows every node, even after a reload, and makes no external requests', asyn
   expect([...hosts]).toEqual([new URL(viewer).host]);
   await page.keyboard.press('?');
   await page.getByRole('dialog').getByText('search actors').waitFor();
-  await page.close();
-});
-
-it('logs in even if the server rejects the first attempt, as it does during a config reload', async () => {
-  const page = await browser.newPage();
-  let attempts = 0;
-  await page.routeWebSocket(/nats$/, (socket) => {
-    const server = socket.connectToServer();
-    if (attempts++ === 0) socket.onMessage((text) => server.send(String(text).replace('"sig":"', '"sig":"AAAA')));
-  });
-  await page.goto(viewer);
-  await page.locator('tr[data-node]').first().waitFor();
-  expect(attempts).toBeGreaterThan(1);
   await page.close();
 });
 
@@ -259,9 +247,49 @@ it('adds a node with an admin bundle, changes its MAC address, and revokes it', 
   await page.close();
 });
 
+it('a tab from the read-only address stays a viewer during and after a change of the members', async () => {
+  const page = await open(`${viewer}&view=members`);
+  const role = page
+    .locator('header')
+    .first()
+    .getByRole('button', { name: /^(viewer|operator)$/ });
+  await page.getByRole('button', { name: 'Change members' }).click();
+  await page.getByLabel('Admin bundle').fill(readFileSync(join(dir, 'admin-bundle.txt'), 'utf8'));
+  await page.getByRole('button', { name: 'Continue' }).click();
+  await page.getByRole('button', { name: 'Stop editing' }).click();
+  await page.getByRole('link', { name: 'Actors' }).click();
+  await page.locator('tbody th', { hasText: 'device-1' }).first().waitFor();
+  expect(await role.innerText()).toBe('viewer');
+  expect(await page.getByRole('button', { name: /^Control / }).count()).toBe(0);
+  await page.close();
+});
+
+it("the read-only address can neither kill a node nor publish a membership that lacks the administrator's signature", async () => {
+  const tab = await openTab(viewer);
+  const pid = await pidOf('device-1');
+  const held = (await tab.ask('validator-1', 'membership.get')) as { readonly envelope: { readonly payload: string } };
+  expect(await tab.ask('host', 'supervisor.kill', { id: 'device-1' })).toBe('BUS_DENIED');
+  const envelope = { ...held.envelope, payload: btoa(`${atob(held.envelope.payload)} `) };
+  expect(await tab.ask('validator-1', 'membership.push', { envelope })).toEqual(expect.any(String));
+  expect(await tab.ask('validator-1', 'membership.push', { envelope: held.envelope })).toMatchObject({ taken: false });
+  expect(await tab.ask('validator-1', 'membership.get')).toEqual(held);
+  expect(await pidOf('device-1')).toBe(pid);
+});
+
+it("says so if the operator's key file holds the viewer's key", async () => {
+  const copy = join(cli.root, 'viewer-copy');
+  for (const file of ['isochron.json', 'membership.json']) cpSync(join(dir, file), join(copy, file));
+  cpSync(join(dir, 'keys/viewer.nk'), join(copy, 'keys/operator.nk'));
+  const viz = cli.start(['viz', '--operator', '--dir', copy, '--port', '0', '--json']);
+  const page = await open(String((await viz.line('console')).console));
+  await page.getByText('does not let these credentials act as operator').waitFor();
+  await page.close();
+  viz.signal('SIGINT');
+});
+
 it('refuses to remove the last validator that stores JetStream data', async () => {
   const page = await open(`${viewer}&view=members`);
-  const about = await (await page.request.get(new URL('/about', viewer).href)).json();
+  const about = await (await page.request.get(new URL('about', viewer).href)).json();
   expect(about.jetStreamNodes).toEqual(['validator-1', 'validator-2']);
   // The page is told that validator-2 was added later, which saves starting a third validator.
   await page.route('**/about', (route) => route.fulfill({ json: { ...about, jetStreamNodes: ['validator-1'] } }));
@@ -299,13 +327,13 @@ it('rejects requests with a foreign Host or Origin header', async () => {
   const websocket = { Connection: 'Upgrade', Upgrade: 'websocket' };
   const answers = await Promise.all([
     status(`${origin}/about`, { Host: 'evil.example' }),
-    status(`${origin}/nats`, { ...websocket, Host: host, Origin: 'http://evil.example' }),
+    status(new URL('bus', viewer).href, { ...websocket, Host: host, Origin: 'http://evil.example' }),
     status(`${origin}/about`, { Host: `localhost:${new URL(viewer).port}` }),
   ]);
   expect(answers).toEqual([403, 403, 200]);
 });
 
-it('removes a validator and replaces the token key, refuses to remove the last one, and rejects replaced keys', async () => {
+it('removes a validator and replaces the token key, refuses to remove the last one, and follows replaced keys', async () => {
   const page = await open(`${viewer}&view=members`);
   await page.getByRole('button', { name: 'Change members' }).click();
   await page.getByLabel('Admin bundle').fill(readFileSync(join(dir, 'admin-bundle.txt'), 'utf8'));
@@ -327,10 +355,12 @@ it('removes a validator and replaces the token key, refuses to remove the last o
   await expect.poll(grant, { timeout: browserTimeoutMs }).toMatchObject({ code: 0 });
 
   expect(await cli.call('membership', 'new-logins', '--yes')).toMatchObject({ code: 0 });
-  await page.getByText('The cluster rejected this key').waitFor();
-  const { console: newUrl } = JSON.parse((await cli.call('viz', '--json')).stdout);
-  expect(JSON.parse((await cli.call('ls', '--json')).stdout).clusters).toMatchObject([{ console: newUrl }]);
-  const again = await open(newUrl);
+  const { console: url } = JSON.parse((await cli.call('viz', '--json')).stdout);
+  expect(url).toBe(viewer);
+  expect(JSON.parse((await cli.call('ls', '--json')).stdout).clusters).toMatchObject([{ console: viewer }]);
+  await page.getByRole('link', { name: 'Cluster' }).click();
+  await page.locator('main:not(.old) tr[data-node]').first().waitFor();
+  const again = await open(operator);
   await headOf(again);
   await Promise.all([page.close(), again.close()]);
 });

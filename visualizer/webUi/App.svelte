@@ -1,11 +1,11 @@
 <script lang="ts">
 /** The application shell of the web UI: session, navigation and the current view. */
+import { readOnlyAdvice } from './accessText.ts';
 import ActorPage from './actor/ActorPage.svelte';
 import ActorView from './actor/ActorView.svelte';
 import FolderPage from './folders/FolderPage.svelte';
 import { Folders } from './folders/folders.svelte.ts';
 import KeyboardHelp from './KeyboardHelp.svelte';
-import LoginForm from './LoginForm.svelte';
 import MembersView from './members/MembersView.svelte';
 import type { AdminSession } from './members/members.svelte.ts';
 import ClusterView from './overview/ClusterView.svelte';
@@ -27,7 +27,6 @@ const router = new Router();
 const session = new Session();
 const programs = new Programs();
 let isSearching = $state(false);
-let isLoggingIn = $state(false);
 let showsKeyboardHelp = $state(false);
 let folders = $state.raw<Folders>();
 let administrator = $state.raw<AdminSession>();
@@ -65,26 +64,20 @@ const connection = $derived.by(() => {
   return programs.accessError === '' ? programs.connection : undefined;
 });
 const notice = $derived.by(() => {
-  if (view !== 'programs' && session.errorMessage !== '') return session.errorMessage;
-  if (connection?.isLost !== true) return folders?.errorMessage ?? '';
-  const peer = view === 'programs' ? 'web UI server' : 'cluster';
-  return `The connection to the ${peer} was lost. Reconnecting… The data shown is ${durationSummary(connection.silentMs)} old.`;
+  const problem = view === 'programs' && session.serverInfo !== undefined ? '' : session.errorMessage;
+  if (connection?.isLost !== true) return problem || (folders?.errorMessage ?? '');
+  const peer = view === 'programs' ? 'web UI server' : session.serverInfo?.cluster ? 'cluster' : 'application';
+  const cause = problem || `The connection to the ${peer} was lost. Reconnecting…`;
+  return `${cause} The data shown is ${durationSummary(connection.silentMs)} old.`;
 });
 
 const ageNotice = $derived(view === 'programs' ? '' : (session.connected?.watch.ageNotice ?? ''));
 
 const conflictCount = $derived(folders?.all.reduce((sum, { status }) => sum + (status?.conflicts ?? 0), 0) ?? 0);
 
-// `router.login` is a new object after each navigation. Deriving its fields separately avoids a repeated login.
-const seed = $derived(router.login?.seed);
-const role = $derived(router.login?.role);
 $effect(() => {
-  const hasNatsServer = session.serverInfo?.cluster != null || session.serverInfo?.server !== undefined;
-  if (hasNatsServer && seed !== undefined && role !== undefined) void session.logIn({ role, seed });
-});
-$effect(() => {
-  if (session.serverInfo?.hasFolders !== true || seed === undefined || role === undefined) return;
-  const newFolders = new Folders({ role, seed });
+  if (session.serverInfo?.hasFolders !== true || session.serverInfo.role === null) return;
+  const newFolders = new Folders();
   folders = newFolders;
   return () => newFolders.close();
 });
@@ -103,13 +96,6 @@ const theme = new ThemeChoice();
 $effect.pre(() => {
   document.documentElement.dataset.theme = theme.current;
 });
-
-const useAdministrator = (next: AdminSession | undefined): void => {
-  administrator = next;
-  // Only operators may publish a membership change, so the session switches to the bundle's operator key.
-  if (next !== undefined && session.connected?.bus.role !== 'operator')
-    void session.logIn({ role: 'operator', seed: next.operatorSeed });
-};
 
 /** Whether the user is paused on an earlier step, which a program restart must not discard. */
 let isPaused = $state(false);
@@ -174,10 +160,13 @@ const onkeydown = (event: KeyboardEvent): void => {
         <span>Search <kbd>/</kbd></span>
       </button>
     {/if}
-    {#if session.connected && session.serverInfo?.cluster != null}
-      <button onclick={() => (isLoggingIn = true)} title="Your current role. Click to log in with another key.">
-        {session.connected.bus.role}
-      </button>
+    {#if session.connected}
+      <button popovertarget="role">{session.connected.bus.role}</button>
+      <p id="role" class="panel" popover>
+        {session.connected.bus.role === 'viewer'
+          ? readOnlyAdvice
+          : 'Anyone on this machine who has this address can send events and stop actors, until you stop isochron viz.'}
+      </p>
     {/if}
     <button class="quiet" onclick={() => theme.toggle()} aria-label="Switch to {theme.opposite} theme">
       {theme.current === 'dark' ? '☀' : '☾'}
@@ -204,15 +193,11 @@ const onkeydown = (event: KeyboardEvent): void => {
     {:else if view === 'programs'}
       <ProgramsView {router} {programs} />
     {:else if session.serverInfo?.hasFolders}
-      {#if folders === undefined}
-        <p class="dim wait">Open the full URL printed by <code>isochron viz</code>. It includes the access key.</p>
-      {:else if view === 'folders' || view === 'conflicts' || view === 'versions'}
+      {#if folders !== undefined && (view === 'folders' || view === 'conflicts' || view === 'versions')}
         <FolderPage {router} {folders} {view} />
       {/if}
     {:else if session.connected === undefined}
-      {#if session.serverInfo !== undefined && (router.login === undefined || session.errorMessage !== '')}
-        <LoginForm onlogin={(login) => session.logIn(login)} />
-      {:else if session.errorMessage === ''}
+      {#if session.errorMessage === ''}
         <p class="dim wait">Connecting…</p>
       {/if}
     {:else if router.actor !== undefined}
@@ -225,7 +210,7 @@ const onkeydown = (event: KeyboardEvent): void => {
         clusterIdentity={{ cluster: session.serverInfo.cluster, systemKey: session.serverInfo.systemKey }}
         jetStreamNodes={session.serverInfo.jetStreamNodes}
         {administrator}
-        onadministrator={useAdministrator}
+        onadministrator={(next) => (administrator = next)}
       />
     {:else if view === 'sequence' && session.connected.messages !== undefined}
       <div class="view">
@@ -264,21 +249,6 @@ const onkeydown = (event: KeyboardEvent): void => {
     onselect={(id) => router.open(clusterRows.some((row) => row.id === id) ? 'actors' : 'programs', id)}
     onclose={() => (isSearching = false)}
   />
-{/if}
-{#if isLoggingIn && session.connected}
-  <dialog
-    class="panel"
-    {@attach (dialog: HTMLDialogElement) => dialog.showModal()}
-    onclose={() => (isLoggingIn = false)}
-  >
-    <LoginForm
-      oncancel={() => (isLoggingIn = false)}
-      onlogin={(login) => {
-        isLoggingIn = false;
-        void session.logIn(login);
-      }}
-    />
-  </dialog>
 {/if}
 {#if showsKeyboardHelp}
   <KeyboardHelp onclose={() => (showsKeyboardHelp = false)} />
@@ -357,6 +327,14 @@ nav a[aria-current] {
   background: var(--warn);
   color: var(--raised);
   font-size: 12px;
+}
+
+#role {
+  inset: 48px 16px auto auto;
+  max-width: 360px;
+  margin: 0;
+  padding: 12px;
+  color: inherit;
 }
 
 .banner {

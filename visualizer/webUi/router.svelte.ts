@@ -1,8 +1,4 @@
-/**
- * The router. The URL fragment, which browsers never send to a server, holds the access key and the current view.
- * Sharing a link therefore also shares the key.
- */
-import type { Role, UiCredentials } from './bus.ts';
+/** The router. The URL fragment holds the current view. */
 
 export type ViewName = 'cluster' | 'sequence' | 'actors' | 'members' | 'programs' | FolderView;
 /** The views for synced folders. */
@@ -17,7 +13,6 @@ const views: readonly ViewName[] = [
   'conflicts',
   'versions',
 ];
-const roles: readonly Role[] = ['operator', 'viewer'];
 
 export class Router {
   #params = $state.raw(readFragment());
@@ -26,12 +21,6 @@ export class Router {
     addEventListener('hashchange', () => {
       this.#params = readFragment();
     });
-  }
-
-  /** The credentials in the URL, if there are any. */
-  get login(): UiCredentials | undefined {
-    const role = roles.find((candidate) => this.#params.has(candidate));
-    return role && { role, seed: this.#params.get(role) ?? '' };
   }
 
   get view(): ViewName {

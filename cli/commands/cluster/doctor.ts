@@ -13,10 +13,10 @@ import {
 } from '../../../cluster/files/configSchema.ts';
 import { readText } from '../../../cluster/files/read.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
+import { listWebsocketListeners } from '../../../cluster/files/servers/websocketListeners.ts';
 import { type FoundCluster, findCluster, InMemoryClusterError } from '../../../cluster/findCluster.ts';
 import { findNodeDir } from '../../../cluster/status/localNode.ts';
 import { isApplication, targetOf } from '../../../cluster/target.ts';
-import { listWebsocketAddresses } from '../../../cluster/webUi/websocketProxy.ts';
 import { isBootstrapAddress } from '../../../protocol/membership/multiaddr.ts';
 import { problemsOf } from '../../../protocol/supervisor/problems.ts';
 import type { Arguments } from '../../arguments.ts';
@@ -101,7 +101,7 @@ const findServerUse = (context: Context): ServerUse => {
     return {
       serverCount: servers?.length ?? 1,
       isNetworked: isNetworkUrl(url),
-      websockets: listWebsocketAddresses(files),
+      websockets: listWebsocketListeners(files),
     };
   } catch {
     return { serverCount: 1 };

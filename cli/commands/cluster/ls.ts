@@ -1,6 +1,6 @@
 /** `isochron ls` lists the clusters and the inspectable applications that are running on this machine. */
 import { type ClusterRecord, ClusterRecords } from '../../../cluster/clusterRecords.ts';
-import { FileError, messageOf } from '../../../cluster/errors.ts';
+import { messageOf } from '../../../cluster/errors.ts';
 import { readClusterName } from '../../../cluster/files/clusterFiles.ts';
 import { listLocalApplications } from '../../../cluster/localApplications.ts';
 import type { Context } from '../../context.ts';
@@ -10,7 +10,7 @@ import { currentWebUiUrl } from './webUiUrl.ts';
 export const ls = async ({ env, output }: Context): Promise<undefined> => {
   const rows = new ClusterRecords(env).live().map((record) => {
     const { temporary: _temporary, processStart: _processStart, hasLock: _hasLock, ...fields } = record;
-    return { cluster: readClusterName(record.dir), ...fields, console: viewerUrlOf(record) };
+    return { cluster: readClusterName(record.dir), ...fields, console: currentWebUiUrl(record) ?? null };
   });
   const sockets = await listLocalApplications(env).catch((error: unknown) => {
     output.warn(`the applications cannot be listed: ${messageOf(error)}`);
@@ -23,16 +23,6 @@ export const ls = async ({ env, output }: Context): Promise<undefined> => {
       ...(applications.length === 0 ? [] : ['', ...tableLines(applicationColumns, applications, output)]),
     ].join('\n'),
   );
-};
-
-const viewerUrlOf = (record: ClusterRecord): string | null => {
-  try {
-    return currentWebUiUrl(record, 'viewer') ?? null;
-  } catch (error) {
-    // A cluster whose directory was deleted must still be listed, so that the user can stop it.
-    if (error instanceof FileError) return record.console;
-    throw error;
-  }
 };
 
 type ClusterRow = Omit<ClusterRecord, 'temporary' | 'processStart' | 'hasLock'> & { readonly cluster: string | null };

@@ -131,12 +131,13 @@ const serveWebUi = async (context: Context, files: LoadedCluster, cluster: Runni
     import('../../../cluster/webUi/server.ts'),
     import('../../../cluster/status/gather.ts'),
   ]);
+  const nats = cluster.nats ?? files.config.nats.url;
   const gatherer = new Gatherer({ bus: cluster.bus, clock: context.clock, host: () => cluster.tree() });
   return serveClusterWebUi(context, {
     files,
     role: 'viewer',
     gatherer,
-    onWarning: (message) => context.output.warn(message),
+    locate: () => ({ dir: files.dir, nats: connectedServerUrl(cluster.bus, nats), record: undefined }),
   }).catch((error: unknown) => {
     cluster.log.warn('page_unavailable', { reason: messageOf(error) });
     return null;

@@ -10,7 +10,7 @@ import { formatCount } from '../../render/text.ts';
 export type ReadyLine = ReturnType<typeof readyLine>;
 
 /**
- * Builds the only line that `up --json` prints. Its `console` field is the web UI's URL, including the viewer key, so
+ * Builds the only line that `up --json` prints. Its `console` field is the web UI's URL, including its token, so
  * that scripts can open it.
  */
 export const readyLine = ({ dir, nats, nodes }: RunningCluster, webUiUrl: string | null) =>
@@ -70,7 +70,7 @@ const nextCommands = (
     : [['ps'], ['top'], ['kill', leader]].map(formatCommand);
 
 /**
- * Formats the web UI address. The key is included only on a terminal, because a service's output is stored in the
+ * Formats the web UI address. The token is included only on a terminal, because a service's output is stored in the
  * system journal.
  */
 export const webUiLine = (
@@ -79,8 +79,8 @@ export const webUiLine = (
   vizCommand: string,
 ): string =>
   interactive
-    ? `Web UI: ${paint('bold', webUiUrl)}`
-    : `Web UI: ${new URL(webUiUrl).origin}/ (for the full URL with the access key, run: ${vizCommand})`;
+    ? `Web UI: ${paint('bold', webUiUrl)} (read-only; for control, run: ${vizCommand} --operator)`
+    : `Web UI: ${new URL(webUiUrl).origin}/ (for the full URL with the access token, run: ${vizCommand})`;
 
 /** Returns text such as `2 validators and 1 device`. */
 export const nodesText = (nodes: readonly string[]): string => {

@@ -4,8 +4,6 @@
  */
 import { closeSync, existsSync, openSync, readSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
-import type { MemoryHub } from '../../../bus/memory.ts';
-import type { ServerLogin } from '../../../bus/nats/credentials.ts';
 import { commandText } from '../../../cluster/commandText.ts';
 import { ClusterUnavailableError, messageOf, UsageError } from '../../../cluster/errors.ts';
 import { readClusterFiles } from '../../../cluster/files/clusterFiles.ts';
@@ -17,7 +15,8 @@ import { resolveServerLogin } from '../../../cluster/serverLogin.ts';
 import { isApplication, targetOf } from '../../../cluster/target.ts';
 import { simulateMachine } from '../../../cluster/webUi/machineSimulation.ts';
 import { createProgramHub } from '../../../cluster/webUi/programs.ts';
-import { createRunStore, serveClusterWebUi, serveWebUi } from '../../../cluster/webUi/server.ts';
+import { addressWithRole, createRunStore, serveClusterWebUi, serveWebUi } from '../../../cluster/webUi/server.ts';
+import { localUpstream, serverUpstream, type Upstream } from '../../../cluster/webUi/upstream.ts';
 import { openFolderHub } from '../../../replication/index.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
@@ -89,9 +88,9 @@ const showRunningActors = async (context: Context, access: AccessOptions): Promi
   try {
     if (!isApplication(target)) return await showCluster(context, access);
     if (target.kind === 'nats') await listApplications(context, target);
-    const source =
-      target.kind === 'nats' ? { server: resolveServerLogin(context, target.url) } : { getLocalHub: () => target.hub };
-    return await printAndWait(context, await serveStandalone(context, source, access));
+    const upstream =
+      target.kind === 'nats' ? serverUpstream(resolveServerLogin(context, target.url)) : localUpstream(target.hub);
+    return await printAndWait(context, await serveStandalone(context, upstream, access));
   } catch (error) {
     if (!(error instanceof ClusterUnavailableError)) throw error;
     const hint = target.kind === 'cluster' ? target.hint : undefined;
@@ -112,12 +111,12 @@ const showRunningActors = async (context: Context, access: AccessOptions): Promi
  */
 const serveWhileAwaitingApplications = async (context: Context, port: number | undefined): Promise<string> => {
   const { clock, env, onExit, output } = context;
-  let hub: MemoryHub | undefined;
+  let upstream: Upstream | undefined;
   const programHub = createProgramHub({ clock, runs: createRunStore(env) });
   const { url, close } = await serveWebUi({
     clock,
     cluster: undefined,
-    getLocalHub: () => hub,
+    getUpstream: () => upstream,
     programs: programHub,
     port,
   });
@@ -125,8 +124,8 @@ const serveWhileAwaitingApplications = async (context: Context, port: number | u
   connectLocalApplications(context, { waitForFirst: true }).then(
     (applications) => {
       if (applications === undefined) return;
-      hub = applications.hub;
-      output.message(`The application '${applications.names[0]}' has started. Open ${url}/#viewer= in a new tab.`);
+      upstream = localUpstream(applications.hub);
+      output.message(`The application '${applications.names[0]}' has started. Reload the web UI to see it.`);
     },
     (error: unknown) => output.message(messageOf(error)),
   );
@@ -135,7 +134,8 @@ const serveWhileAwaitingApplications = async (context: Context, port: number | u
 
 const showCluster = async (context: Context, { role, port }: AccessOptions): Promise<ExitCode | undefined> => {
   const cluster = findCluster(context);
-  const existingUrl = port === undefined ? currentWebUiUrl(cluster.record, role) : undefined;
+  // The web UI of `up` is read-only, so an operator always gets a separate one.
+  const existingUrl = port === undefined && role === 'viewer' ? currentWebUiUrl(cluster.record) : undefined;
   if (existingUrl === undefined)
     return printAndWait(
       context,
@@ -143,7 +143,7 @@ const showCluster = async (context: Context, { role, port }: AccessOptions): Pro
         files: readClusterFiles(cluster.dir),
         role,
         port,
-        onWarning: (message) => context.output.warn(message),
+        locate: () => findCluster({ ...context, globals: { ...context.globals, dir: cluster.dir } }),
       }),
     );
   context.output.result({ console: existingUrl }, () => existingUrl);
@@ -178,13 +178,20 @@ const serveApplications = async (context: Context, { file, name, input, port }: 
 /** Serves the web UI for applications without a cluster, which are on a NATS server or behind local sockets. */
 const serveStandalone = async (
   { clock, env, onExit }: Context,
-  source: { readonly server: ServerLogin } | { readonly getLocalHub: () => MemoryHub },
+  upstream: Upstream,
   { role, port }: AccessOptions,
 ): Promise<string> => {
   const programHub = createProgramHub({ clock, runs: createRunStore(env) });
-  const { url, close } = await serveWebUi({ clock, cluster: undefined, ...source, programs: programHub, port });
+  const { url, close } = await serveWebUi({
+    clock,
+    cluster: undefined,
+    role,
+    getUpstream: () => upstream,
+    programs: programHub,
+    port,
+  });
   onExit(close);
-  return `${url}/#${role}=`;
+  return addressWithRole(url, role);
 };
 
 interface FolderOptions {
@@ -196,10 +203,10 @@ interface FolderOptions {
 
 /** @throws FileError if a path is not in a synced folder */
 const serveFolders = async (context: Context, { role, paths, port }: FolderOptions): Promise<string> => {
-  const { clock, cwd, env, onExit, random } = context;
-  const folders = await openFolderHub({ folders: paths.map((path) => resolve(cwd, path)), role, clock, random });
+  const { clock, cwd, env, onExit } = context;
+  const folders = await openFolderHub({ folders: paths.map((path) => resolve(cwd, path)), role, clock });
   const programHub = createProgramHub({ clock, runs: createRunStore(env) });
-  const { url, close } = await serveWebUi({ clock, cluster: undefined, programs: programHub, folders, port });
+  const { url, close } = await serveWebUi({ clock, cluster: undefined, role, programs: programHub, folders, port });
   onExit(close);
-  return `${url}/#${folders.login}`;
+  return addressWithRole(url, role);
 };

@@ -2,13 +2,13 @@
 
 import { expect, test } from 'vitest';
 import { BusDeniedError } from '../../../bus/errors.ts';
-import { buildConnectAuthFields } from '../../../bus/nats/credentials.ts';
+import { createAuthenticator } from '../../../bus/nats/credentials.ts';
 import { toBase64, utf8 } from '../../../protocol/bytes.ts';
 import { generateNkey } from '../../../protocol/identity/identity.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
 
 const { seed, publicKey } = generateNkey((length) => new Uint8Array(length).fill(1));
-const fieldsFor = (nonce: string) => buildConnectAuthFields({ servers: 'nats://127.0.0.1:4222', seed }, nonce);
+const fieldsFor = (nonce: string) => createAuthenticator({ seed }).authenticator(nonce);
 
 test.each([11, 64])('a nonce of %i characters is signed', (length) => {
   const nonce = 'a'.repeat(length);

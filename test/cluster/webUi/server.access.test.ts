@@ -1,19 +1,35 @@
 /** Each access check of the web UI's server, on a loopback port. */
 import { expect, onTestFinished, test } from 'vitest';
+import { MemoryHub } from '../../../bus/memory.ts';
 import { createProgramHub } from '../../../cluster/webUi/programs.ts';
 import { serveWebUi } from '../../../cluster/webUi/server.ts';
+import { localUpstream } from '../../../cluster/webUi/upstream.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { httpVerdict } from '../../support/web/requests.ts';
 
 const serve = async (): Promise<string> => {
   const clock = createVirtualClock({ startMs: 0 });
-  const history = { isValidProof: (proof: string) => proof === 'proof', timeline: () => ({}), logs: () => [] };
-  const cluster = { name: 'lab', systemKey: '', jetStreamNodes: [], websockets: () => [], history };
-  const { url, close } = await serveWebUi({ clock, cluster, programs: createProgramHub({ clock }), port: 0 });
+  const history = { timeline: async () => ({}), logs: () => [] };
+  const cluster = { name: 'lab', systemKey: '', jetStreamNodes: [], history };
+  const upstream = localUpstream(new MemoryHub({ clock }));
+  const { url, close } = await serveWebUi({
+    clock,
+    cluster,
+    getUpstream: () => upstream,
+    programs: createProgramHub({ clock }),
+    port: 0,
+  });
   onTestFinished(close);
   return url;
 };
 
+/** Sends a request, with the server's token in place of `/TOKEN`. */
+const verdictOf = async (path: string, headers: Record<string, string>) => {
+  const url = await serve();
+  return httpVerdict(url, path.replace('/TOKEN', new URL(url).pathname), headers);
+};
+
+const endedToken = `/${'0'.repeat(32)}`;
 const upgrade = { connection: 'upgrade', upgrade: 'websocket' };
 const ownPage = { host: 'localhost:1', origin: 'http://localhost:1' };
 const otherLocalPage = { host: 'localhost:1', origin: 'http://localhost:2' };
@@ -31,10 +47,11 @@ test.each<[string, Record<string, string>, string | number]>([
   ['/index.html', {}, 200],
   ['/../webUi/index.html', {}, 'NOT_FOUND'],
   ['/assets/../index.html', {}, 'NOT_FOUND'],
-  ['/timeline', { authorization: 'Bearer proof' }, 200],
-  ['/timeline', { authorization: 'Bearer wrong' }, 'NOT_FOUND'],
-  ['/logs', { authorization: 'Bearer proof' }, 200],
-  ['/logs', {}, 'NOT_FOUND'],
+  ['/TOKEN/timeline', {}, 200],
+  ['/TOKEN/timeline', otherLocalPage, 'ORIGIN_DENIED'],
+  [`${endedToken}/timeline`, {}, 'KEY_DENIED'],
+  ['/TOKEN/logs', {}, 200],
+  ['/logs', {}, 'KEY_DENIED'],
   ['/programs/steps', { 'sec-fetch-site': 'cross-site' }, 'ORIGIN_DENIED'],
   ['/programs/steps', { 'sec-fetch-site': 'same-site' }, 'ORIGIN_DENIED'],
   ['/programs/steps', otherLocalPage, 'ORIGIN_DENIED'],
@@ -47,15 +64,17 @@ test.each<[string, Record<string, string>, string | number]>([
   ['/programs/reports', { origin: 'http://page.test' }, 'ORIGIN_DENIED'],
   ['/programs/reports', { origin: 'null' }, 'ORIGIN_DENIED'],
 ])('GET %s with %j: %s', async (path, headers, verdict) => {
-  expect(await httpVerdict(await serve(), path, headers)).toBe(verdict);
+  expect(await verdictOf(path, headers)).toBe(verdict);
 });
 
-// The cluster has no servers, so an accepted WebSocket ends with 502.
+// This handshake lacks its key, so an admitted caller gets status 400. Even the server's own user needs the token.
 test.each([
-  ['/nats', ownPage, 502],
-  ['/other', ownPage, 403],
-  ['/nats', otherLocalPage, 403],
-  ['/nats', { host: 'page.test', origin: 'http://page.test' }, 403],
+  ['/TOKEN/bus', ownPage, 400],
+  ['/bus', ownPage, 403],
+  [`${endedToken}/bus`, ownPage, 403],
+  ['/TOKEN/nats', ownPage, 403],
+  ['/TOKEN/bus', otherLocalPage, 403],
+  ['/TOKEN/bus', { host: 'page.test', origin: 'http://page.test' }, 403],
 ])('a WebSocket to %s with %j: %i', async (path, headers, status) => {
-  expect(await httpVerdict(await serve(), path, { ...upgrade, ...headers })).toBe(status);
+  expect(await verdictOf(path, { ...upgrade, ...headers })).toBe(status);
 });

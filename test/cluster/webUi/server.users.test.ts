@@ -1,9 +1,7 @@
-/** Routes that need no key are restricted to the user who runs the web UI's server. */
+/** The routes for `isochron/inspect` are restricted to the user who runs the web UI's server. */
 
-import { once } from 'node:events';
 import fs from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
-import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createProgramHub } from '../../../cluster/webUi/programs.ts';
 import { serveWebUi } from '../../../cluster/webUi/server.ts';
@@ -25,15 +23,10 @@ const editSocketTables = (edit: (table: string) => string): void => {
 };
 
 const serve = async (): Promise<string> => {
-  const upstream = createServer((socket) => socket.resume().write('INFO {"server_id":"test","version":"2.10.0"}\r\n'));
-  await once(upstream.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => void upstream.close());
-  const server = { servers: `nats://127.0.0.1:${(upstream.address() as AddressInfo).port}` };
   const clock = createVirtualClock({ startMs: 0 });
   const { url, close } = await serveWebUi({
     clock,
     cluster: undefined,
-    server,
     programs: createProgramHub({ clock }),
     port: 0,
   });
@@ -41,13 +34,9 @@ const serve = async (): Promise<string> => {
   return url;
 };
 
-/** This handshake lacks its key, so the bridge responds with 400 to a caller who is admitted. */
-const upgrade = { connection: 'upgrade', upgrade: 'websocket' };
-
 const asAnotherUser = (table: string): string => table.replace(/^( *(?:\S+ +){7})\d+/gm, (_, start) => `${start}54321`);
 
 const expectAdmission = async (url: string, prefix: string, isAdmitted: boolean): Promise<void> => {
-  expect(await httpVerdict(url, `${prefix}/nats`, upgrade)).toBe(isAdmitted ? 400 : 403);
   expect(await httpVerdict(url, `${prefix}/programs/steps?actor=a`)).toBe(isAdmitted ? 'NOT_FOUND' : 'USER_DENIED');
 };
 
@@ -56,7 +45,7 @@ const wrongToken = `/${'0'.repeat(32)}`;
 test.each([
   ['another user', asAnotherUser],
   ['an unknown user', () => ''],
-])('the bridge and the inspector admit %s only with the token', async (_, edit) => {
+])('the inspector admits %s only with the token', async (_, edit) => {
   const url = await serve();
   editSocketTables(edit);
   await expectAdmission(url, '', false);
@@ -78,9 +67,4 @@ test('an application of another user cannot report where the system identifies u
 
 test("the user's own application reports without the token", async () => {
   expect(await httpVerdict(await serve(), '/programs/reports', {}, {})).toBe('BAD_REQUEST');
-});
-
-test('the bridge rejects another site, even in a browser of the same user', async () => {
-  const url = await serve();
-  expect(await httpVerdict(url, `${new URL(url).pathname}/nats`, { ...upgrade, origin: 'http://page.test' })).toBe(403);
 });

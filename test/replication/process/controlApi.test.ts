@@ -81,18 +81,22 @@ it('an invalid request gets an error, and the next request still works', async (
 });
 
 it.each(['viewer', 'operator'] as const)(
-  'the web backend requires its key, and only operators can make changes: %s',
+  'the web backend requires the token, and only operators can make changes: %s',
   async (role) => {
     const folder = temporaryDirectory();
     await startControlApi(folder).answering;
-    const folders = createFolderApiBackend({ folders: [folder], role, clock, random: createSeededRandom(2) });
+    const folders = createFolderApiBackend({ folders: [folder], role, clock });
     const about = { clock, cluster: undefined, programs: createProgramHub({ clock }), folders, port: 0 };
     const { close, url } = await serveWebUi(about);
     onTestFinished(close);
-    const key = { authorization: `Bearer ${folders.login.split('=')[1]}` };
-    const statusOf = (question: object, headers: Readonly<Record<string, string>> = key, at = 0): Promise<number> =>
+    const statusOf = (
+      question: object,
+      headers: Readonly<Record<string, string>> = {},
+      at = 0,
+      base = url,
+    ): Promise<number> =>
       new Promise((done, fail) => {
-        const asked = request(`${url}/folders`, { method: 'POST', headers }, (response) => {
+        const asked = request(`${base}/folders`, { method: 'POST', headers }, (response) => {
           response.resume();
           done(response.statusCode ?? 0);
         });
@@ -102,11 +106,12 @@ it.each(['viewer', 'operator'] as const)(
     expect(await statusOf({ ask: 'resolve', path: 'a' })).toBe(role === 'operator' ? 404 : 403);
     for (const ask of ['restore', 'preview'])
       expect(await statusOf({ ask, path: 'a', atMs: 1, to: temporaryDirectory() })).toBe(403);
-    expect(await statusOf({ ask: 'status' }, {})).toBe(403);
-    expect(await statusOf({ ask: 'status' }, { authorization: 'Bearer ' })).toBe(403);
-    expect(await statusOf({ ask: 'status' }, { ...key, origin: 'http://evil.example' })).toBe(403);
-    expect(await statusOf({ ask: 'status' }, { ...key, host: 'evil.example' })).toBe(403);
-    expect(await statusOf({ ask: 'status' }, key, 1)).toBe(404);
+    const { origin } = new URL(url);
+    for (const base of [origin, `${origin}/${'0'.repeat(32)}`])
+      expect(await statusOf({ ask: 'status' }, {}, 0, base)).toBe(403);
+    expect(await statusOf({ ask: 'status' }, { origin: 'http://evil.example' })).toBe(403);
+    expect(await statusOf({ ask: 'status' }, { host: 'evil.example' })).toBe(403);
+    expect(await statusOf({ ask: 'status' }, {}, 1)).toBe(404);
     expect(await statusOf({ ask: 'everything' })).toBe(400);
   },
 );

@@ -4,27 +4,16 @@ import { createServer } from 'node:http';
 import { expect, test } from 'vitest';
 import { createClock } from '../../../index.ts';
 import { createFolderApiBackend } from '../../../replication/process/webBackend.ts';
-import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { httpVerdict, listenDuringTest } from '../../support/web/requests.ts';
 
 /** The hub has no folders, so this is its reply to a request that has passed every access check. */
 const allowed = 'NOT_FOUND';
 
-const ask = async (role: 'viewer' | 'operator', question: object | undefined, headers = {}) => {
-  const hub = createFolderApiBackend({ role, folders: [], clock: createClock(), random: createSeededRandom(1) });
+const ask = async (role: 'viewer' | 'operator', question: object) => {
+  const hub = createFolderApiBackend({ role, folders: [], clock: createClock() });
   const url = await listenDuringTest(createServer((request, response) => void hub.handle(request, response)));
-  const authorization = `Bearer ${hub.login.split('=')[1]}`;
-  return httpVerdict(url, '/folders', { authorization, ...headers }, question && { folder: 0, question });
+  return httpVerdict(url, '/folders', {}, { folder: 0, question });
 };
-
-test.each([
-  [{}, 200],
-  [{ authorization: '' }, 'KEY_DENIED'],
-  [{ authorization: `Bearer ${'0'.repeat(32)}` }, 'KEY_DENIED'],
-  [{ origin: 'http://page.test' }, 'ORIGIN_DENIED'],
-])('listing the folders with %j: %s', async (headers, verdict) => {
-  expect(await ask('operator', undefined, headers)).toBe(verdict);
-});
 
 test.each([
   [{ ask: 'status' }, allowed, allowed],

@@ -1,13 +1,11 @@
 /** Durable actors, synced folders and the CLI in accounts with limits, with restricted users and behind a leaf node. */
 // @module-tag slow
 import { randomBytes } from 'node:crypto';
-import { once } from 'node:events';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
-import { WebSocket } from 'ws';
 import { assign, createMachine } from 'xstate';
 import {
   type CreateSystemOptions,
@@ -28,6 +26,7 @@ import { startConfigured } from '../../support/servers/jetStreamServer.ts';
 import { reservePort } from '../../support/servers/ports.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { until } from '../../support/until.ts';
+import { openTab } from '../../support/web/tab.ts';
 
 type Nats = NonNullable<CreateSystemOptions['nats']>;
 
@@ -180,13 +179,9 @@ test('the documented permissions are enough for actors, folders and the CLI, wit
   const status = JSON.parse((await cli.call('status', '--json', ...login)).stdout);
   expect(status).toMatchObject({ programs: ['one'], storage: { replicas: 1, underReplicated: [], error: null } });
   const viz = cli.start(['viz', '--operator', '--port', '0', '--json', ...login]);
-  const page = new URL(String((await viz.line('console')).console));
-  expect(page.hash).toBe('#operator=');
-  const browser = new WebSocket(`ws://${page.host}/nats`, { origin: page.origin });
-  onTestFinished(() => browser.terminate());
-  expect(String(await once(browser, 'message'))).toMatch(/^INFO /);
-  browser.send('CONNECT {"verbose":false}\r\nPING\r\n');
-  expect(String(await once(browser, 'message'))).toMatch(/^PONG/);
+  const tab = await openTab(String((await viz.line('console')).console));
+  expect(await tab.request({ type: 'applications' })).toEqual(['one']);
+  expect(await tab.ask('one', 'supervisor.tree')).toMatchObject({ tree: { id: 'one' } });
   await system.stop();
   expect((await cli.call('backup', 'shop.backup', '--from', servers, ...login)).stdout).toContain('2 actors');
   expect((await cli.call('restore', 'shop.backup', servers, '--replace')).stderr).toMatch(

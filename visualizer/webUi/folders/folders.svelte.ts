@@ -1,6 +1,7 @@
 /** The client for the synced-folder API of the web UI server. */
+import { BusUnavailableError, RemoteError } from '../../../bus/errors.ts';
 import type { Conflict, RegionAnswers, RegionQuestion, RegionStatus } from '../../../replication/index.ts';
-import type { UiCredentials } from '../bus.ts';
+import { serverGoneText } from '../accessText.ts';
 
 /** A conflict. If it is in a Git repository, `command` is the shell command that merges both sides. */
 export type ConflictWithCommand = Conflict & { readonly command?: string };
@@ -18,16 +19,17 @@ const pollMs = 1_000;
 /** A folder that is not syncing is polled less often, because each request reads its database from disk. */
 const idlePollMs = 5_000;
 
-/** @throws Error with the server's message */
-const callFolderApi = async ({ seed }: UiCredentials, body?: object): Promise<unknown> => {
-  const headers = { Authorization: `Bearer ${seed}`, 'Content-Type': 'application/json' };
+/** @throws RemoteError with the server's message, or BusUnavailableError */
+const callFolderApi = async (body?: object): Promise<unknown> => {
+  const headers = { 'Content-Type': 'application/json' };
   const request = body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) };
   const response = await fetch('folders', { headers, ...request }).catch(() => {
-    throw new Error('The web UI server is not responding. Is isochron viz still running?');
+    throw new BusUnavailableError(serverGoneText);
   });
   const reply: unknown = await response.json();
   if (response.ok) return reply;
-  throw new Error((reply as { readonly error: { readonly message: string } }).error.message);
+  const { code, message } = (reply as { readonly error: { readonly code: string; readonly message: string } }).error;
+  throw new RemoteError(code, response.status, message);
 };
 
 export class Folder {
@@ -44,15 +46,13 @@ export class Folder {
   peakQueues = $state.raw({ queued: 0, due: 0 });
   /** The time and byte count at which each running transfer was first seen, by path. */
   #transferStarts: ReadonlyMap<string, { readonly atMs: number; readonly bytes: number }> = new Map();
-  readonly #credentials: UiCredentials;
   readonly #index: number;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(credentials: UiCredentials, { name, path, word: quotedPath }: FolderInfo, index: number) {
+  constructor({ name, path, word: quotedPath }: FolderInfo, index: number) {
     this.name = name;
     this.path = path;
     this.quotedPath = quotedPath;
-    this.#credentials = credentials;
     this.#index = index;
   }
 
@@ -61,7 +61,7 @@ export class Folder {
    * @throws Error with the replica's message
    */
   async request<Q extends RegionQuestion>(question: Q): Promise<RegionAnswers[Q['ask']]> {
-    return (await callFolderApi(this.#credentials, { folder: this.#index, question })) as RegionAnswers[Q['ask']];
+    return (await callFolderApi({ folder: this.#index, question })) as RegionAnswers[Q['ask']];
   }
 
   /** Refreshes the status now, and schedules the next refresh. */
@@ -111,18 +111,18 @@ export class Folders {
   /** The error from loading the folder list. */
   errorMessage = $state('');
 
-  constructor(credentials: UiCredentials) {
-    void this.#loadFolders(credentials);
+  constructor() {
+    void this.#loadFolders();
   }
 
-  async #loadFolders(credentials: UiCredentials): Promise<void> {
+  async #loadFolders(): Promise<void> {
     try {
-      const { as: role, folders } = (await callFolderApi(credentials)) as {
+      const { as: role, folders } = (await callFolderApi()) as {
         readonly as: string;
         readonly folders: readonly FolderInfo[];
       };
       this.canEdit = role === 'operator';
-      this.all = folders.map((info, index) => new Folder(credentials, info, index));
+      this.all = folders.map((info, index) => new Folder(info, index));
       for (const folder of this.all) void folder.refresh();
     } catch (error) {
       this.errorMessage = (error as Error).message;

@@ -129,8 +129,6 @@ export interface AdminSession {
   readonly proof: Envelope;
   /** The expiry time of the administrator's authorisation, in Unix ms. */
   readonly expiresAtMs: number;
-  /** The operator's NKey seed, which is needed to publish changes. */
-  readonly operatorSeed: string;
 }
 
 /** @throws AdminBundleError or MembershipError if the bundle is invalid, and Error if it is for another cluster */
@@ -149,7 +147,6 @@ export const readAdminSession = (
     signer: nkeySigner(bundle.adminSeed),
     proof: bundle.adminProof,
     expiresAtMs: Number(validToNs / 1_000_000n),
-    operatorSeed: bundle.operatorSeed,
   };
 };
 

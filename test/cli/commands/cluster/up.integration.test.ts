@@ -80,7 +80,7 @@ test('a cluster survives its terminal under nohup, is found from any folder, is 
     ready: true,
     dir: a.dir,
     nats: a.nats,
-    console: expect.stringContaining('#viewer='),
+    console: expect.stringMatching(/\/[0-9a-f]{32}\/#viewer$/),
     nodes: ['validator-1'],
   });
   const elsewhere = cli.with({ cwd: '/' });

@@ -21,16 +21,16 @@ describe('the ready message', () => {
   const linesOf = (nats: string | null, interactive = true, files = withNodes({})): readonly string[] =>
     readyMessage(
       cluster(nats),
-      { agreement, health: 'http://127.0.0.1:9464', webUiUrl: nats && 'http://127.0.0.1:4290/0a1b/#key=SU', files },
+      { agreement, health: 'http://127.0.0.1:9464', webUiUrl: nats && 'http://127.0.0.1:4290/0a1b/#viewer', files },
       { interactive, paint: unpainted },
       (words) => `npx isochron ${words.join(' ')} --dir /c`,
     ).split('\n');
 
-  it('includes the key of the web UI only on a terminal', () => {
+  it('includes the token of the web UI only on a terminal', () => {
     const page =
-      'Web UI: http://127.0.0.1:4290/ (for the full URL with the access key, run: npx isochron viz --dir /c)';
+      'Web UI: http://127.0.0.1:4290/ (for the full URL with the access token, run: npx isochron viz --dir /c)';
     expect(linesOf('nats://127.0.0.1:4222', false)).toContain(page);
-    expect(linesOf('nats://127.0.0.1:4222', false).join()).not.toContain('SU');
+    expect(linesOf('nats://127.0.0.1:4222', false).join()).not.toContain('0a1b');
   });
 
   it('mentions simulated radios, and synced folders unless the cluster runs in memory', () => {
@@ -50,7 +50,8 @@ describe('the ready message', () => {
     expect(lines[0]).toBe('Ready: 2 validators and 1 device agree on epoch 7; validator-2 leads (term 258).');
     expect(lines[1]).toBe('Cluster lab in /c; Ctrl-C stops it.');
     expect(lines[2]).toBe(`${nats === null ? 'In-memory bus' : `NATS at ${nats}`}, health at http://127.0.0.1:9464`);
-    expect(lines.includes('Web UI: http://127.0.0.1:4290/0a1b/#key=SU')).toBe(nats !== null);
+    const advice = 'read-only; for control, run: npx isochron viz --dir /c --operator';
+    expect(lines.includes(`Web UI: http://127.0.0.1:4290/0a1b/#viewer (${advice})`)).toBe(nats !== null);
     expect(lines.slice(-4).map((line) => /^ {2}npx isochron /.test(line))).toEqual([false, true, true, true]);
   });
 

@@ -6,8 +6,8 @@ import { readLogin } from '../../../../client/login.ts';
 import { readClusterFiles } from '../../../../cluster/files/clusterFiles.ts';
 import { readNodeFiles } from '../../../../cluster/files/nodeFiles.ts';
 import { readCurrentServers } from '../../../../cluster/files/servers/currentServers.ts';
+import { listWebsocketListeners } from '../../../../cluster/files/servers/websocketListeners.ts';
 import { resolveServers } from '../../../../cluster/membership/joining.ts';
-import { followWebsocketAddresses, listWebsocketAddresses } from '../../../../cluster/webUi/websocketProxy.ts';
 import { createCli } from '../../../support/cli.ts';
 import { startClosingServer } from '../../../support/servers/closingServer.ts';
 
@@ -36,14 +36,14 @@ test('the list follows validators that are removed, added, and added again at an
   expect(servers()?.toSorted()).toEqual([2, 3, 4, 5].map(urlOf));
 });
 
-test("neither a client nor the web UI uses a removed validator's server", async () => {
+test("neither a client nor doctor uses a removed validator's server", async () => {
   const { change, dir } = await createSite();
   await change('remove', 'validator-1');
   expect(readLogin(dir)).toMatchObject({ nats: urlOf(2), servers: [2, 3].map(urlOf) });
-  const websockets = () => listWebsocketAddresses(readClusterFiles(dir)).map(({ host, port }) => `${host}:${port}`);
+  const websockets = () => listWebsocketListeners(readClusterFiles(dir)).map(({ host, port }) => `${host}:${port}`);
   expect(websockets()).toEqual(['v2.invalid:5222', 'v3.invalid:5222']);
   rmSync(join(dir, 'nodes'), { recursive: true });
-  expect(websockets()).toEqual(['v2.invalid:5222']);
+  expect(websockets()).toEqual([]);
 });
 
 test('the configured servers are used if the membership is damaged', async () => {
@@ -58,16 +58,4 @@ test("a node does not start with a former validator's server, although its confi
   const { config, snapshot } = await readNodeFiles(join(dir, 'nodes/validator-3'));
   expect(config.nats.servers).toContain(urlOf(1));
   expect(await resolveServers(config, snapshot, () => undefined)).toEqual([3, 2].map(urlOf));
-});
-
-test('a running web UI follows a removal, and warns once if it cannot read the servers', async () => {
-  const { change, dir } = await createSite();
-  const warnings: string[] = [];
-  const listAddresses = followWebsocketAddresses(readClusterFiles(dir), (warning) => warnings.push(warning));
-  await change('remove', 'validator-1');
-  const addresses = listAddresses();
-  expect(addresses.map(({ host }) => host)).toEqual(['v2.invalid', 'v3.invalid']);
-  writeFileSync(join(dir, 'nodes/validator-2/server.json'), '{');
-  expect([listAddresses(), listAddresses()]).toEqual([addresses, addresses]);
-  expect(warnings).toEqual([expect.stringContaining('server.json')]);
 });

@@ -6,6 +6,7 @@ import { reportText } from '../../../../protocol/supervisor/reportText.ts';
 import { stateText } from '../../../../protocol/supervisor/withoutSchemas.ts';
 import { activePaths, availableTransitions } from '../../../chart/activity.ts';
 import type { Statechart } from '../../../chart/statechart.ts';
+import { readOnlyAdvice } from '../../accessText.ts';
 import type { ActorDataSource, ActorEvent, ActorInfo, EventPreview } from '../../source.ts';
 import type { Step } from '../timeline/history.ts';
 import {
@@ -192,10 +193,7 @@ const optionLabel = ({ type: name, isHandled }: EventChoice): string =>
       {/if}
     </div>
     {#if !source.mayControl}
-      <p class="note">
-        Viewers cannot send events. To log in as an operator, click <strong>viewer</strong> at the top of the page and
-        select <code>keys/operator.nk</code>.
-      </p>
+      <p class="note">{readOnlyAdvice}</p>
     {:else if !isSendable}
       <p class="note">This event is internal: only other actors can send it.</p>
     {/if}
