@@ -9,7 +9,7 @@ export interface QueuedTimer {
   heapIndex: number;
 }
 
-const isBefore = (a: QueuedTimer, b: QueuedTimer): boolean =>
+export const isBefore = (a: QueuedTimer, b: QueuedTimer): boolean =>
   a.dueMs < b.dueMs || (a.dueMs === b.dueMs && a.order < b.order);
 
 /**

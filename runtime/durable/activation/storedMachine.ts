@@ -62,8 +62,6 @@ export interface DueWork {
 export class StoredMachine {
   /** The store for the machine and its effects. */
   readonly store: StagingStore;
-  /** The place in the backlog of a durable job that has been started. It is stored instead of the due time 0. */
-  queuePosition: number | undefined;
   /** Set while the machine saves the state that it was restored from, which is not a change. */
   isRestoring = false;
   readonly #record: ActorRecord;
@@ -77,6 +75,7 @@ export class StoredMachine {
   #wallClockOffsetMs: number;
   /** The due time of the earliest timer, or 0 if a task is running. */
   #stateDueMs: number | undefined;
+  #queuePosition: number | undefined;
   /** The machine's own context object, if the stored state was serialised directly from it. */
   #serializedContext: unknown;
   /** Whether another definition stored the state, so that starting the machine would store its migration. */
@@ -108,7 +107,9 @@ export class StoredMachine {
    * @param aheadMs how far the writer's clock was ahead
    */
   open(aheadMs: number): number {
-    const { state, version = 0 } = this.#stateEntry;
+    const entry = this.#stateEntry;
+    const { state, version = 0 } = entry;
+    this.#queuePosition = queuePositionOf(entry);
     this.#stateDueMs = state && this.#dueMsOf(state);
     const { machine, durable } = this.#definition;
     // Only a running machine has the input, from which it may compute new fields.
@@ -205,7 +206,9 @@ export class StoredMachine {
     if (dueMs !== undefined) this.#adjustForClockJump();
     if (bytesMax === undefined) this.#record.store.put(key, value);
     else this.#record.store.stage(key, value, bytesMax);
-    if (isState) this.#onStateSaved(dueMs, undefined);
+    if (!isState) return;
+    this.#queuePosition = queuePositionOf(value as JobEntry);
+    this.#onStateSaved(dueMs, undefined);
   }
 
   #putAll(entries: Readonly<Record<string, StoreValue>>): void {
@@ -267,6 +270,12 @@ export class StoredMachine {
     const { every } = this.#definition;
     const scheduledMs = every && nextScheduledMs(every as EventSchedules, this.store, this.#id, this.#clock.now());
     return scheduledMs ? Math.min(scheduledMs, this.#stateDueMs ?? scheduledMs) : this.#stateDueMs;
+  }
+
+  /** The place of a durable job in the backlog. It is stored instead of the job's due time. */
+  get queuePosition(): number | undefined {
+    const { finalState, unreadableReason } = this.#record;
+    return finalState === undefined && unreadableReason === undefined ? this.#queuePosition : undefined;
   }
 
   get hasTasks(): boolean {
@@ -380,6 +389,15 @@ export class StoredMachine {
   readonly #isRestartable = (task: PersistedChild): boolean =>
     task.hasFailed !== true && (task.snapshot !== undefined || this.#isIdempotent(task));
 }
+
+/** What runtime/jobs/jobRun.ts stores. */
+type JobEntry = Partial<StateEntry> & {
+  readonly submission?: { readonly position: number; readonly holdsLane?: true };
+};
+
+/** A delayed job has no position, unless it holds its ordered lane during a backoff. */
+const queuePositionOf = ({ state, submission }: JobEntry): number | undefined =>
+  submission !== undefined && (submission.holdsLane || state?.delayed.length === 0) ? submission.position : undefined;
 
 export const wallClockOffsetOf = (clock: Clock): number => clock.now() - clock.elapsed();
 

@@ -375,7 +375,7 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
 
   /** Routine expiry skips the secure erasure, which writes megabytes. */
   expireIfDue(): void {
-    if (this.expiresInMs === 0) this.delete({ erases: false });
+    if (this.expiresInMs === 0 || this.#instance?.isObsolete === true) this.delete({ erases: false });
   }
 
   onResultCommitted(): void {
@@ -384,10 +384,8 @@ export class KeyedMachine implements Runner, RunOwner, ChildHooks {
 
   /** Deletes the actor's state, so that the next event starts it from scratch. `erases` also wipes it from disk. */
   delete({ erases }: { readonly erases: boolean }): void {
-    const { host, token, partition } = this.#options;
     const { jobEventsOnDeletion } = this.stored;
     this.kill();
-    host.settings.runner?.backlog.remove(partition, token);
     this.record = this.record.createSuccessor(erases);
     this.stored = this.#createStoredMachine();
     this.record.outbox.addJobEvents(jobEventsOnDeletion);

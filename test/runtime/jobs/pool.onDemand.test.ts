@@ -39,6 +39,7 @@ const open = async () => {
       retryBackoff: defaultBackoff,
       restartBackoff: defaultBackoff,
       attemptTimeoutMs: Number.POSITIVE_INFINITY,
+      lanes: {},
     },
     storage: { keepMs: 1_000, runsHere: true, shutdown: 1_000 },
   } as const;

@@ -70,11 +70,16 @@ const optionRows: Rows = {
   acceptsInput: { works: [z.unknown()], refused: [true, () => true] },
   runsHere: { works: [true, false], refused: [1] },
   attemptTimeoutMs: { works: [largest, infinity], refused: [0, notANumber, '1000'] },
+  lanes: {
+    works: [{ concurrency: largest }, { ordered: true }, { concurrency: 1, rateLimit: { max: 1, perMs: 60_000 } }],
+    refused: [true, { concurrency: 0 }, { rateLimit: { max: 1 } }, { rateLimit: { max: 1, perMs: 60_001 } }],
+  },
 };
 
+/** An option whose fields depend on each other has one row for all of them. */
 const listOptionPaths = (rules: OptionRules): string[] =>
   Object.entries(rules).flatMap(([name, { fields }]) =>
-    fields ? listOptionPaths(fields).map((path) => `${name}.${path}`) : name,
+    fields && !(name in optionRows) ? listOptionPaths(fields).map((path) => `${name}.${path}`) : name,
   );
 
 export const isJob = (kind: Kind): boolean => kind.endsWith('job');
@@ -102,7 +107,7 @@ export const listFactors = (kind: Kind): Factor[] => {
     ? toFactors('fields', optionTable.defineJob, jobRows)
     : toFactors('fields', optionTable.defineActor, fieldRows);
   const makesDurable = ({ path }: Factor): boolean =>
-    path === 'keepMs' || path === 'runsHere' || path.startsWith('durable.');
+    ['keepMs', 'runsHere', 'lanes'].includes(path) || path.startsWith('durable.');
   const allFactors = [...fields, ...toFactors('options', optionTable[constructorOf(kind)], optionRows)];
   return kind === 'actor' || kind === 'job' ? allFactors.filter((factor) => !makesDurable(factor)) : allFactors;
 };

@@ -23,6 +23,7 @@ const setUp = (times: Record<string, number>, overrides: object = {}) => {
   };
   const scanner = new DueScanner(partition as never, undefined as never, {
     onDue: (token) => reported.add(token),
+    onScanned: () => undefined,
     afterDueActors: (callback) => callback(),
   });
   scanner.scan();

@@ -1,0 +1,59 @@
+/** Carries out the commands for one lane, whichever process owns it. */
+import { IsochronError } from '../../protocol/errors.ts';
+import type { LaneCommand, LaneOptions, LaneStatus } from '../core/definition/job.ts';
+import { UnitStateError } from '../core/errors.ts';
+import { isHandled } from '../core/messaging/envelope.ts';
+import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
+import { parseLaneKey } from '../durable/keyed/laneKeys.ts';
+import { checkOptions } from '../options/check.ts';
+import { DefinitionError } from '../options/definitionError.ts';
+import { optionTable } from '../options/table.ts';
+
+/** The lane's record. */
+interface LaneTarget extends KeyedActorTarget {
+  readonly poolId: string;
+  readonly options: LaneOptions;
+  readonly cancel: (key: string) => Promise<boolean>;
+}
+
+export const orderedConcurrencyMessage = 'cannot be combined with `ordered`, which runs one job of a lane at a time';
+const earlierOwnerText = 'is owned by a process of release 0.10, which has no lanes';
+
+export const runLaneCommand = async (target: LaneTarget, command: LaneCommand): Promise<unknown> => {
+  const { actors, token, key, poolId, options } = target;
+  if (command.type === 'status') return readStatus(target);
+  if (command.type === 'cancelAll') return cancelAll(target);
+  if (command.type === 'setLimits') {
+    checkOptions('setLimits', { limits: command.limits }, optionTable.setLimits);
+    if (options.ordered === true && command.limits.concurrency !== undefined)
+      throw new DefinitionError(poolId, 'limits.concurrency', orderedConcurrencyMessage);
+  }
+  const outcome = await actors.post(token, key, command);
+  if (isHandled(outcome)) return undefined;
+  const reason = outcome.type === 'ignored' ? earlierOwnerText : `has not confirmed the change (${outcome.reason})`;
+  throw new UnitStateError(`${poolId}/${token}`, reason);
+};
+
+const readStatus = async ({ actors, token, key, poolId }: LaneTarget): Promise<LaneStatus> => {
+  const status = (await actors.lookAt(token, key)).context as LaneStatus;
+  if (status.isPaused === undefined) throw new UnitStateError(`${poolId}/${token}`, earlierOwnerText);
+  return status;
+};
+
+/** The jobs are listed from the store, because the owner does not keep delayed jobs in memory. */
+const cancelAll = async (target: LaneTarget): Promise<{ readonly cancelled: number }> => {
+  const { actors, key, cancel } = target;
+  const lane = parseLaneKey(key)?.lane;
+  let cancelled = 0;
+  for (let after: string | undefined; ; ) {
+    if (!(await readStatus(target)).isPaused) {
+      const message = `the lane '${lane}' must be paused, or each cancellation would let its next job start`;
+      throw new IsochronError('LANE_NOT_PAUSED', 409, message, { details: { cancelled } });
+    }
+    const page = await actors.reading.keys({ state: 'working', search: `~${lane}~`, after });
+    const jobs = page.actors.filter((job) => parseLaneKey(job.key)?.lane === lane);
+    cancelled += (await Promise.all(jobs.map((job) => cancel(job.key)))).filter(Boolean).length;
+    if (page.next === undefined) return { cancelled };
+    after = page.next;
+  }
+};
