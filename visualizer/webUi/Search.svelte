@@ -15,10 +15,11 @@ let text = $state('');
 let selectedIndex = $state(0);
 
 const toResult = ({ id, title, state }: ActorRow): SearchResult => ({ title, detail: state, open: () => onselect(id) });
+const isMatch = $derived(createRowMatcher(text));
+const matchingActors = $derived(rows.filter((row) => row.hasChart && isMatch(row)));
 /** Actors that match by name come first, then the open actor's results, and then actors that match only by their state. */
 const matches = $derived.by(() => {
-  const isMatch = createRowMatcher(text);
-  const actors = rows.filter((row) => row.hasChart && isMatch(row)).slice(0, matchesMax);
+  const actors = matchingActors.slice(0, matchesMax);
   const named = actors.filter((row) => isMatch({ ...row, state: '', status: '', problem: undefined }));
   const others = actors.filter((row) => !named.includes(row));
   return [...named.map(toResult), ...(findInView?.(text) ?? []), ...others.map(toResult)];
@@ -68,6 +69,8 @@ const onkeydown = (event: KeyboardEvent): void => {
   </div>
   {#if matches.length === 0}
     <p class="dim">Nothing matches your search.</p>
+  {:else if matchingActors.length > matchesMax}
+    <p class="dim">Only {matchesMax} of the {matchingActors.length} matching actors are shown.</p>
   {/if}
 </dialog>
 

@@ -28,16 +28,17 @@ const parseActorId = (id: string) => {
   };
 };
 
-/**
- * Appends a keyed actor's current state to its stored history, if the state is newer than the last step. Sequence
- * numbers are removed to match the live updates, which are unnumbered.
- */
+/** Replaces sequence numbers with the number of missing steps, to match the live updates, which are unnumbered. */
+const withoutNumbers = (steps: HistoryReply['steps']): readonly InspectionEnvelope[] =>
+  steps.map(({ number, ...step }, index) => ({ ...step, dropped: number - (steps[index - 1]?.number ?? 0) - 1 }));
+
+/** Appends a keyed actor's current state to its stored history, if the state is newer than the last step. */
 const withCurrentState = (
   steps: HistoryReply['steps'],
   value: unknown,
   context: unknown,
 ): readonly InspectionEnvelope[] => {
-  const recentSteps: readonly InspectionEnvelope[] = steps.map(({ number: _, ...step }) => step);
+  const recentSteps = withoutNumbers(steps);
   if (JSON.stringify(recentSteps.at(-1)?.snapshot?.value) === JSON.stringify(value)) return recentSteps;
   const snapshot = { value, tags: [], context, status: 'active' };
   return [...recentSteps, { type: '@xstate.actor', atMs: Date.now(), snapshot }];
@@ -48,10 +49,9 @@ const withCurrentState = (
  * context is not shown in its place.
  */
 const stepsToEnvelopes = (steps: HistoryReply['steps']): readonly InspectionEnvelope[] =>
-  steps.map(({ number, snapshot, ...step }, index) => ({
+  withoutNumbers(steps).map(({ snapshot, ...step }) => ({
     ...step,
     ...(snapshot && { snapshot: { ...snapshot, context: snapshot.context } }),
-    dropped: number - (steps[index - 1]?.number ?? 0) - 1,
     isRecorded: true,
   }));
 

@@ -3,7 +3,7 @@ import { type Counted, collapseRepeats, identifyStep, type StepIdentity } from '
 /** The filterable list of the events that an actor has handled. */
 import type { Statechart } from '../../../chart/statechart.ts';
 import { enteredStatesText, eventText, shortEnteredText } from '../../../chart/wording.ts';
-import { eventFieldsText, preciseTimeText, valueText } from '../../text.ts';
+import { countText, eventFieldsText, preciseTimeText, valueText } from '../../text.ts';
 import Rows from '../Rows.svelte';
 import type { Step } from './history.ts';
 import { createStepFilter, fieldAt, stepOutcomeOf } from './readSteps.ts';
@@ -97,6 +97,9 @@ const hideEventType = (type: string): void => {
     Collapse</label
   >
 </div>
+{#if visibleSteps[0]?.dropped}
+  <p class="dim">{countText(visibleSteps[0].dropped, 'earlier step')} not shown</p>
+{/if}
 {#if rows.length === 0}
   <p class="dim">{steps.length === 0 ? 'Waiting for the first event…' : 'No events match the filter.'}</p>
 {/if}
@@ -126,7 +129,7 @@ const hideEventType = (type: string): void => {
     >
       <button class="quiet" tabindex="-1" aria-current={step === selected} onclick={() => onselect(step)}>
         <time>{preciseTimeText(atMs)}</time>
-        {#if dropped > 0}
+        {#if dropped > 0 && previousStep !== undefined}
           <span class="warn" title="{dropped} earlier steps were skipped"
             >+{dropped} <span class:unseen={count > 1}>skipped</span></span
           >
@@ -317,6 +320,6 @@ time,
 }
 
 p {
-  margin: 12px;
+  margin: 6px 12px;
 }
 </style>

@@ -17,7 +17,7 @@ export interface Step {
   readonly taken: readonly ReportedTransition[] | undefined;
   /** The error that caused a simulated machine to reject the event. */
   readonly refusal: string | undefined;
-  /** The number of steps skipped before this one. */
+  /** The number of steps skipped before this one. For the oldest step, it counts all earlier steps. */
   readonly dropped: number;
   /** Whether the context is older than the state, because the node was throttling its output. */
   readonly isContextStale: boolean;
@@ -73,12 +73,13 @@ export class StepHistory {
       return;
     }
     this.#count = envelope.number ?? this.#count + 1;
+    const unsentCount = lastStep === undefined ? this.#count - 1 : 0;
     const sharedEvent = reuseUnchanged(lastStep?.event, handledEvent);
     const source = envelope.sender ?? envelope.source ?? this.#pendingSender;
     this.#pendingSender = undefined;
     const bytes = next.bytes + sharedEvent.bytes;
     const eventFields = { event: sharedEvent.value as ActorEvent, source, taken, refusal, isRecorded };
-    this.#push({ ...next, ...eventFields, number: this.#count, atMs, dropped, bytes });
+    this.#push({ ...next, ...eventFields, number: this.#count, atMs, dropped: dropped + unsentCount, bytes });
     this.#evict();
   }
 
@@ -112,7 +113,10 @@ export class StepHistory {
     for (; this.#bytes > stepsBytesMax && evictedCount < this.#steps.length - 1; evictedCount += 1) {
       this.#bytes -= this.#steps[evictedCount]?.bytes ?? 0;
     }
-    if (evictedCount > 0) this.#steps.splice(0, evictedCount);
+    const oldest = this.#steps[evictedCount];
+    if (evictedCount === 0 || oldest === undefined) return;
+    const dropped = this.#steps.splice(0, evictedCount).reduce((sum, step) => sum + step.dropped + 1, oldest.dropped);
+    this.#steps[0] = { ...oldest, dropped };
   }
 }
 
