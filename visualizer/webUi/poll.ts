@@ -1,25 +1,24 @@
 /** Refreshes a view periodically. */
-import { errorText } from '../../protocol/errors.ts';
+import { uiErrorText } from './commands/outcome.ts';
 
-/** Polls while the tab is visible. Returns a function that stops polling. */
+/** Polls while the tab is visible. Returns a function that stops polling and aborts the signal. */
 export const poll = (
   intervalMs: number,
-  refresh: () => Promise<void>,
+  refresh: (signal: AbortSignal) => Promise<void>,
   showError: (message: string) => void,
 ): (() => void) => {
-  let isClosed = false;
+  const controller = new AbortController();
+  const { signal } = controller;
   let timer: ReturnType<typeof setTimeout>;
   const tick = async (): Promise<void> => {
-    if (!document.hidden)
-      await refresh().then(
-        () => showError(''),
-        (error) => showError(errorText(error)),
-      );
-    if (!isClosed) timer = setTimeout(tick, intervalMs);
+    const message = document.hidden ? undefined : await refresh(signal).then(() => '', uiErrorText);
+    if (signal.aborted) return;
+    if (message !== undefined) showError(message);
+    timer = setTimeout(tick, intervalMs);
   };
   timer = setTimeout(tick);
   return () => {
-    isClosed = true;
+    controller.abort();
     clearTimeout(timer);
   };
 };

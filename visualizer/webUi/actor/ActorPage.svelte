@@ -1,6 +1,8 @@
 <script lang="ts">
 /** Chooses the page for an id in a cluster or an application: a supervision tree, a list of keys, or a statechart. */
 import KeysView from '../keys/KeysView.svelte';
+import { KeyedActorClient } from '../keys/keys.ts';
+import { poll } from '../poll.ts';
 import type { Router } from '../router.svelte.ts';
 import ClusterSequence from '../sequence/ClusterSequence.svelte';
 import type { Connection } from '../session.svelte.ts';
@@ -24,7 +26,19 @@ let isTree = $state(false);
 $effect.pre(() => {
   if (!isTree && watch.view !== undefined) isTree = hasSupervisionTree(watch.view, id);
 });
-const [node = '', actor = ''] = $derived(id.split('/'));
+const [node = '', actor = '', ...keyParts] = $derived(id.split('/'));
+const key = $derived(keyParts.join('/'));
+const client = $derived(new KeyedActorClient(bus, `${node}/${actor}`));
+
+const existenceCheckMs = 2_000;
+/** A key without an actor gets no statechart, which would show its initial state as if it were live. */
+let existence = $state<'exists' | 'unknown' | 'does not exist' | 'no longer exists'>();
+const checkExistence = async (): Promise<void> => {
+  if (await client.exists(key)) existence = 'exists';
+  else existence = existence === 'exists' || existence === 'no longer exists' ? 'no longer exists' : 'does not exist';
+};
+// If the check fails, the actor's view explains why.
+$effect(() => (key === '' ? undefined : poll(existenceCheckMs, checkExistence, () => (existence ??= 'unknown'))));
 </script>
 
 {#snippet clusterSequence()}
@@ -33,12 +47,17 @@ const [node = '', actor = ''] = $derived(id.split('/'));
   {/if}
 {/snippet}
 
-{#if watch.view === undefined}
+{#if watch.view === undefined || (key !== '' && existence === undefined)}
   <p class="dim">Loading the actor…</p>
 {:else if isTree}
   <SupervisionView {router} {connection} {id} {rows} />
 {:else if rows.some((row) => row.hasKeys && row.id === id)}
-  <KeysView {router} {bus} {id} />
+  <KeysView {router} {client} />
+{:else if existence === 'does not exist' || existence === 'no longer exists'}
+  <section class="panel empty" role="status">
+    <h2>{key} {existence}</h2>
+    <a href={router.href('actors', client.id)}>Show the keys of {client.id}</a>
+  </section>
 {:else}
   <ActorView
     {router}

@@ -307,7 +307,7 @@ const finishQuickEvent = (message: string): void => {
         <strong class="state clip" title={stateText(value)}><StateName {value} /></strong>
         {#if snapshot.status === 'error' && isRunning}
           <span class="bad clip" title={errorSummary(snapshot.error)}>{errorSummary(snapshot.error)}</span>
-        {:else if snapshot.status !== 'active'}
+        {:else if snapshot.status !== 'active' && snapshot.status !== value && !isJob}
           <span class={snapshot.status === 'error' ? 'bad' : 'warn'}>{snapshot.status}</span>
         {/if}
         {#each snapshot.tags as tag (tag)}

@@ -13,16 +13,14 @@ export const followDeadlines = (
   id: string,
   onDeadlines: (deadlines: Deadlines | undefined) => void,
 ): (() => void) => {
-  let isFollowing = true;
-  const refresh = async (): Promise<void> => {
+  const refresh = async (signal: AbortSignal): Promise<void> => {
     const timers = (await source.pending?.(id))?.timers.filter(({ child }) => child === '') ?? [];
-    if (isFollowing) onDeadlines(new Map(timers.map(({ event, dueMs }) => [event, dueMs])));
+    if (!signal.aborted) onDeadlines(new Map(timers.map(({ event, dueMs }) => [event, dueMs])));
   };
   const stop = poll(refreshMs, refresh, (error) => {
-    if (isFollowing && error !== '') onDeadlines(undefined);
+    if (error !== '') onDeadlines(undefined);
   });
   return () => {
-    isFollowing = false;
     stop();
     onDeadlines(undefined);
   };

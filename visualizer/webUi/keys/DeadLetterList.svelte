@@ -1,73 +1,117 @@
 <script lang="ts">
 /** Lists the dead letters of keyed actors, which are kept until an operator retries or discards them. */
-import { errorText } from '../../../protocol/errors.ts';
+import {
+  type ListedLetter,
+  type ResentLetter,
+  resendLetters,
+  resendResultOf,
+  resendSummary,
+} from '../../../protocol/supervisor/letterBatches.ts';
 import { resendText } from '../../../protocol/supervisor/reportText.ts';
 import { eventText } from '../../chart/wording.ts';
+import { Command } from '../commands/command.svelte.ts';
+import { askToConfirm } from '../commands/confirmation.ts';
+import OutcomeText from '../commands/OutcomeText.svelte';
 import type { Router } from '../router.svelte.ts';
 import StackTrace from '../StackTrace.svelte';
 import type { ActorEvent } from '../source.ts';
 import { countText, dateTimeText, eventFieldsText } from '../text.ts';
-import type { KeyedActorClient, ListedDeadLetter } from './keys.ts';
+import { ignoreCode, type KeyedActorClient, type LetterFilter } from './keys.ts';
+import Pager from './Pager.svelte';
+import { PagedList } from './pagedList.svelte.ts';
 
 interface Props {
   readonly router: Router;
-  readonly source: KeyedActorClient;
-  readonly mayControl: boolean;
+  readonly client: KeyedActorClient;
+  readonly isPool: boolean;
 }
-const { router, source, mayControl }: Props = $props();
+const { router, client, isPool }: Props = $props();
 
-const refreshMs = 5_000;
-let total = $state(0);
-let letters = $state.raw<readonly ListedDeadLetter[]>([]);
-/** The outcome of each retry, by dead letter number. */
-let outcomes = $state.raw<ReadonlyMap<number, string>>(new Map());
+const list = new PagedList('letters', (filter: LetterFilter, after, signal) =>
+  client.letterPage(filter, Number(after ?? 0), signal),
+);
+const { total = 0, letters = [] } = $derived({ ...list.shown?.page });
+const isFiltered = $derived([list.filter, list.shown?.filter].some((filter) => filter?.search || filter?.abandoned));
 
-const refresh = async (): Promise<void> => {
-  // The adjacent key list already shows the error.
-  ({ total, letters } = await source.letters().catch(() => ({ total, letters })));
+const command = new Command();
+const disabled = $derived(command.isRunning);
+/** The results are listed separately, because a dead letter disappears when it is handled or gets a new number. */
+let results = $state.raw<readonly (ResentLetter & { readonly key: string | undefined })[]>([]);
+let batchSize = $state(0);
+const tones = { handled: 'good', failed: 'bad', refused: 'bad', queued: 'warn', running: 'warn', unknown: 'warn' };
+
+const resend = async (batch: readonly ListedLetter[]): Promise<undefined> => {
+  [results, batchSize] = [[], batch.length];
+  const keys = new Map(batch.map(({ number, key }) => [number, key]));
+  // A batch skips a dead letter that another operator has removed in the meantime.
+  const send = (number: number, waitMs: number) =>
+    client.resend(number, waitMs).catch(batch.length > 1 ? ignoreCode('NOT_FOUND') : undefined);
+  for await (const result of resendLetters(keys.keys(), send, () => performance.now()))
+    results = [...results, { ...result, key: keys.get(result.number) }];
 };
-$effect(() => {
-  void refresh();
-  const timer = setInterval(() => !document.hidden && void refresh(), refreshMs);
-  return () => clearInterval(timer);
-});
-
-const runAction = async (letter: ListedDeadLetter, action: () => Promise<string>): Promise<void> => {
-  const setOutcome = (text: string) => (outcomes = new Map([...outcomes, [letter.number, text]]));
-  setOutcome('…');
-  setOutcome(await action().catch(errorText));
-  await refresh();
+const resendAll = async (): Promise<undefined> => {
+  const batch = await client.allLetters(list.filter);
+  const question = `Retry ${countText(batch.length, isFiltered ? 'matching dead letter' : 'dead letter')}?`;
+  const loss = 'Their events, tasks and jobs run again, which cannot be undone.';
+  if (await askToConfirm({ question, loss, action: 'Retry all' })) await resend(batch);
 };
-const resend = (letter: ListedDeadLetter): Promise<void> =>
-  runAction(letter, async () => {
-    const reply = await source.resend(letter.number);
-    return `${reply.outcome === 'refused' ? 'refused: ' : ''}${resendText(reply)}`;
-  });
-const discard = (letter: ListedDeadLetter): Promise<void> =>
-  runAction(letter, () => source.discard(letter.number).then(() => ''));
+const discard = ({ number, key, event, isInternal }: ListedLetter) => {
+  const subject = isPool ? `The failed job ${key}` : `The event ${eventText(event as ActorEvent)} for ${key}`;
+  const loss = `${subject} is lost permanently, and ${isInternal ? 'its task or timer' : 'it'} cannot be retried.`;
+  const confirm = { question: `Discard dead letter ${number}?`, loss, action: 'Discard' };
+  return run(() => client.discard(number).then(() => `Discarded dead letter ${number} for ${key}.`), { confirm });
+};
+const run: Command['run'] = (action, options) => command.run(action, options).finally(() => list.reload());
 </script>
 
-{#if total > 0}
-  <!-- svelte-ignore a11y_no_noninteractive_tabindex (a scrolled area must be reachable by keyboard) -->
-  <section class="panel" tabindex="0" aria-label="Dead letters">
-    <h2>
-      {countText(total, 'dead letter')}
-      <span class="dim">kept until retried or discarded</span>
-    </h2>
-    <ol>
+{#if total > 0 || isFiltered || command.outcome || command.isRunning || list.errorMessage}
+  <section class="panel" aria-label="Dead letters">
+    <div class="tools">
+      <h2 class="space">
+        {list.shown ? countText(total, isFiltered ? 'matching dead letter' : 'dead letter') : 'Dead letters'}
+      </h2>
+      <Pager {list} rowCount={letters.length} />
+    </div>
+    <div class="tools">
+      <input
+        type="search"
+        aria-label="Search the dead letters"
+        placeholder="Search by key, event or error"
+        bind:value={() => list.filter.search ?? '', (search) => list.filterBy({ search })}
+      >
+      {#if !isPool}
+        <label>
+          <input
+            type="checkbox"
+            bind:checked={() => !!list.filter.abandoned, (abandoned) => list.filterBy({ abandoned })}
+          >
+          Abandoned tasks and timers
+        </label>
+      {/if}
+      {#if client.mayControl && total > (isFiltered ? 0 : 1)}
+        <button disabled={disabled || list.shown?.filter !== list.filter} onclick={() => run(resendAll)}>
+          Retry all
+        </button>
+      {/if}
+      {#if list.errorMessage !== ''}
+        <p class="bad" role="alert">The dead letters could not be read: {list.errorMessage}</p>
+      {/if}
+    </div>
+    <!-- svelte-ignore a11y_no_noninteractive_tabindex (a scrolled area must be reachable by keyboard) -->
+    <ol tabindex="0">
       {#each letters as letter (letter.number)}
-        {@const { atMs, key, reason, error, stack } = letter}
+        {@const { number, atMs, key, reason, error, stack } = letter}
         {@const event = letter.event as ActorEvent}
-        {@const outcome = outcomes.get(letter.number) ?? ''}
+        {@const subject = `${event.type} for ${key}`}
         <li>
           <div class="subject">
-            <a class="clip" title={key} href={router.href('actors', `${source.id}/${key}`)}>{key}</a>
-            <time class="dim">{dateTimeText(atMs)}</time>
+            <a class="clip" title={key} href={router.href('actors', `${client.id}/${key}`)}>{key}</a>
+            <time class="dim">#{number}, {dateTimeText(atMs)}</time>
           </div>
-          {#if mayControl}
+          {#if client.mayControl}
             <div class="actions">
-              <button aria-label="Retry {event.type} for {key}" onclick={() => resend(letter)}>Retry</button>
-              <button class="quiet" aria-label="Discard {event.type} for {key}" onclick={() => discard(letter)}>
+              <button aria-label="Retry {subject}" {disabled} onclick={() => run(() => resend([letter]))}>Retry</button>
+              <button class="quiet" aria-label="Discard {subject}" {disabled} onclick={() => discard(letter)}>
                 Discard
               </button>
             </div>
@@ -79,35 +123,54 @@ const discard = (letter: ListedDeadLetter): Promise<void> =>
           {#if stack !== undefined}
             <div class="stack"><StackTrace {stack} /></div>
           {/if}
-          <p class="warn" role="status">{outcome}</p>
         </li>
       {/each}
     </ol>
+    {#if batchSize > 0 || command.outcome?.text}
+      <!-- svelte-ignore a11y_no_noninteractive_tabindex (a scrolled area must be reachable by keyboard) -->
+      <div class="results" role="log" aria-label="Results" tabindex="0">
+        <OutcomeText outcome={command.outcome} />
+        {#if batchSize > 1}
+          <strong>Retried {results.length} of {batchSize}: {resendSummary(results)}</strong>
+        {/if}
+        {#each results as result (result.number)}
+          <p class={tones[resendResultOf(result)]}>#{result.number} for {result.key}: {resendText(result)}</p>
+        {/each}
+      </div>
+    {/if}
   </section>
 {/if}
 
 <style>
 section {
+  display: flex;
   flex: 1;
-  overflow: hidden auto;
-  min-width: 0;
+  flex-direction: column;
+  overflow: hidden;
   max-height: 100%;
 }
 
 @media (max-width: 1200px) {
   section {
     flex: none;
-    max-height: 40vh;
+    max-height: 55vh;
   }
 }
 
-h2 {
-  padding: 10px 16px;
+.tools {
+  margin: 6px 16px;
 }
 
-h2 .dim {
-  margin-left: 8px;
-  font-weight: 400;
+ol,
+.results {
+  overflow: hidden auto;
+}
+
+.results {
+  flex: none;
+  max-height: 25vh;
+  padding: 8px 16px;
+  background: var(--sunken);
 }
 
 /* Only the first line has two columns, so that long keys, events and errors cannot displace the buttons. */

@@ -1,134 +1,104 @@
 <script lang="ts">
-/** Lists the instances of a keyed actor with their states. Listing does not activate them, but opening one does. */
+/** Lists the instances of a keyed actor with their states. Neither listing nor opening one activates it. */
+import { untrack } from 'svelte';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
-import { activePaths } from '../../chart/activity.ts';
+import { unfinishedJobStates } from '../../../protocol/supervisor/workText.ts';
 import { flattenStates, readStatechart, type State } from '../../chart/statechart.ts';
-import type { BrowserBus } from '../bus.ts';
-import { poll } from '../poll.ts';
+import { uiErrorText } from '../commands/outcome.ts';
 import type { Router } from '../router.svelte.ts';
 import { countText, dateTimeText, durationSummary, formatNumber, valueText } from '../text.ts';
 import DeadLetterList from './DeadLetterList.svelte';
-import { KeyedActorClient, type KeysQuery, type KeysReply, type ListedKey } from './keys.ts';
+import type { KeyedActorClient, KeysQuery } from './keys.ts';
+import Pager from './Pager.svelte';
+import { PagedList, pageSize } from './pagedList.svelte.ts';
 import WorkCell from './WorkCell.svelte';
 
 interface Props {
   readonly router: Router;
-  readonly bus: BrowserBus;
-  readonly id: string;
+  readonly client: KeyedActorClient;
 }
-const { router, bus, id }: Props = $props();
-const source = $derived(new KeyedActorClient(bus, id));
+const { router, client }: Props = $props();
 
-const rowsMax = 100;
-const refreshMs = 3_000;
-
-let searchText = $state('');
-let selectedState = $state<string>();
-let status = $state<KeysQuery['status']>();
-let order = $state<KeysQuery['order']>();
-/** The pagination cursors: where each previous page ended. */
-let cursors = $state.raw<readonly string[]>([]);
-let page = $state.raw<KeysReply>();
 /** The number of records that the process has read, while a query is waiting for its scan. */
 let scannedCount = $state<number>();
-let errorMessage = $state('');
+const list = new PagedList('keys', (_: KeysQuery, after, signal) => {
+  const onProgress = (readCount: number): void => {
+    signal.throwIfAborted();
+    scannedCount = readCount;
+  };
+  return client.find({ ...query, after }, onProgress).finally(() => (scannedCount = undefined));
+});
+const page = $derived(list.shown?.page);
+const isPool = $derived(page?.jobStates !== undefined);
+const noun = $derived(isPool ? 'job' : 'actor');
 
 // ── States ──────────────────────────────────────────────────────────────────
 
 let states = $state.raw<readonly State[]>([]);
 $effect(() => {
-  source.definition().then(
+  client.definition().then(
     ({ actor, definition }) => (states = flattenStates(readStatechart(definition, actor).root)),
     // Without a statechart, there are no states to filter by.
     () => (states = []),
   );
 });
-/** The number of actors in each state, in statechart order. */
+/** The number of actors in each state, in statechart order. The selected state keeps its tab when it becomes empty. */
 const counts = $derived.by((): readonly (readonly [path: string, count: number])[] => {
-  if (page?.jobStates !== undefined) return Object.entries(page.jobStates);
-  const order = new Map(states.map(({ path }, index) => [path, index]));
-  return Object.entries(page?.states ?? {}).sort(([a], [b]) => (order.get(a) ?? 0) - (order.get(b) ?? 0));
+  const { state } = list.filter;
+  const counted = Object.entries({ ...(state && { [state]: 0 }), ...(page?.jobStates ?? page?.states) });
+  return counted.sort(([a], [b]) => statePaths.indexOf(a) - statePaths.indexOf(b));
 });
+const statePaths = $derived([...(isPool ? unfinishedJobStates : []), ...states.flatMap(({ path }) => path || [])]);
 
 // ── Actors ──────────────────────────────────────────────────────────────────
 
-/** Search text that names a state filters by that state instead of by key. */
-const searchedState = $derived(states.find(({ path, key }) => path !== '' && [path, key].includes(searchText.trim())));
-const query = $derived<KeysQuery>({
-  state: selectedState ?? searchedState?.path,
-  search: searchedState === undefined && searchText.trim() !== '' ? searchText.trim() : undefined,
-  status,
-  order,
-  after: cursors.at(-1),
-  limit: rowsMax,
+const searchText = $derived(list.filter.search?.trim() ?? '');
+/** Search text that names a state filters by that state instead of by key, and takes precedence over the tab. */
+const searchedState = $derived(statePaths.find((path) => `.${path}`.endsWith(`.${searchText}`)));
+const query: KeysQuery = $derived({
+  ...list.filter,
+  state: searchedState ?? list.filter.state,
+  search: (searchedState === undefined && searchText) || undefined,
+  limit: pageSize,
 });
+// A restored search can turn out to name a state once the statechart has loaded.
 $effect(() => {
-  const client = source;
-  const sentQuery = query;
-  const superseded = new AbortController();
-  const { signal } = superseded;
-  const refresh = async (): Promise<void> => {
-    const reply = await client.find(sentQuery, (readCount) => {
-      signal.throwIfAborted();
-      scannedCount = readCount;
-    });
-    if (!signal.aborted) page = reply;
-  };
-  const stopPolling = poll(refreshMs, refresh, (message) => {
-    if (signal.aborted) return;
-    errorMessage = message;
-    scannedCount = undefined;
-  });
-  return () => {
-    superseded.abort();
-    stopPolling();
-  };
+  if (searchedState !== undefined) untrack(() => list.reload());
 });
 
-const rows = $derived<readonly ListedKey[]>(page?.actors ?? []);
+const rows = $derived(page?.actors ?? []);
 const fields = $derived(Object.keys(rows[0]?.fields ?? {}));
-const nextCursor = $derived(page?.next);
-const isPool = $derived(page?.jobStates !== undefined);
 const hasWork = $derived(rows.some(({ work }) => work?.length));
-const cancelJob = async (key: string): Promise<void> => {
-  await source.cancelJob(key);
-  page = await source.find(query, (readCount) => (scannedCount = readCount));
-};
-/** Lists the actors that are invoked in a state. */
-const invokedActorsText = (value: unknown): string => {
-  const active = new Set(activePaths(value));
-  return states.flatMap(({ path, invokes }) => (active.has(path) ? invokes : [])).join(', ');
-};
+const cancelJob = (key: string): Promise<void> => client.cancelJob(key).finally(() => list.reload());
 
-const selectState = (path: string | undefined): void => {
-  selectedState = path;
-  cursors = [];
-};
+const selectState = (state: string | undefined): void => list.filterBy({ state, ...(searchedState && { search: '' }) });
 const sortModes = {
   key: { next: 'oldest', ariaSort: 'none', arrow: '' },
   oldest: { next: 'newest', ariaSort: 'ascending', arrow: '↑' },
   newest: { next: undefined, ariaSort: 'descending', arrow: '↓' },
 } as const;
-const sortMode = $derived(sortModes[order ?? 'key']);
-const cycleSortOrder = (): void => {
-  order = sortMode.next;
-  cursors = [];
+const sortMode = $derived(sortModes[query.order ?? 'key']);
+const cycleSortOrder = (): void => list.filterBy({ order: sortMode.next });
+/** Opens the typed key if it exists, or else the only match. The rows on screen may belong to earlier search text. */
+const openMatch = async (text: string): Promise<void> => {
+  const keys = (await client.exists(text)) ? [text] : (await client.find(query, () => {})).keys;
+  if (keys.length === 1 && text === searchText) router.open('actors', `${client.id}/${keys[0]}`);
 };
 const onkeydown = ({ key }: KeyboardEvent): void => {
-  if (key === 'Enter' && searchText !== '' && searchedState === undefined) router.open('actors', `${id}/${searchText}`);
+  if (key === 'Enter' && searchText) openMatch(searchText).catch((error) => (list.errorMessage = uiErrorText(error)));
 };
 </script>
 
 <div class="view">
-  <header>
-    <h1>{id}</h1>
+  <header class="tools">
+    <h1>{client.id}</h1>
     {#if counts.length > 0}
       <nav class="tabs" aria-label="States">
-        <button class="quiet" aria-pressed={selectedState === undefined} onclick={() => selectState(undefined)}>
+        <button class="quiet" aria-pressed={query.state === undefined} onclick={() => selectState(undefined)}>
           All
         </button>
         {#each counts as [path, actorCount] (path)}
-          <button class="quiet" aria-pressed={selectedState === path} onclick={() => selectState(path)}>
+          <button class="quiet" aria-pressed={query.state === path} onclick={() => selectState(path)}>
             {path}
             <span class="number">{formatNumber(actorCount)}</span>
           </button>
@@ -141,13 +111,13 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
       type="search"
       aria-label="Key"
       placeholder="Search by key or state"
-      title="Press Enter to open the actor with this key"
-      bind:value={searchText}
-      oninput={() => (cursors = [])}
+      title="Press Enter to open the match"
+      maxlength="128"
+      bind:value={() => list.filter.search ?? '', (search) => list.filterBy({ search })}
       {onkeydown}
     >
     {#if page?.statuses !== undefined}
-      <select aria-label="Status" bind:value={status} onchange={() => (cursors = [])}>
+      <select aria-label="Status" bind:value={() => query.status, (status) => list.filterBy({ status })}>
         <option value={undefined}>Any status</option>
         {#each Object.entries(page.statuses) as [name, actorCount] (name)}
           <option value={name}>{name} ({formatNumber(actorCount)})</option>
@@ -155,37 +125,38 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
       </select>
     {/if}
     {#if page !== undefined}
-      <span class="dim" role="status">{countText(page.total, isPool ? 'job' : 'actor')}</span>
+      <span class="dim" role="status">{countText(page.total, noun)}</span>
     {/if}
     {#if page?.statuses?.unreadable}
       <span class="bad">{formatNumber(page.statuses.unreadable)} unreadable</span>
     {/if}
-    {#if page?.abandoned}
-      <span class="bad">{formatNumber(page.abandoned)} with abandoned work</span>
+    {#if page?.abandoned || query.abandoned}
+      <label class="bad">
+        <input
+          type="checkbox"
+          bind:checked={() => !!query.abandoned, (isOn) => list.filterBy({ abandoned: isOn || undefined })}
+        >
+        {formatNumber(page?.abandoned ?? 0)}
+        with abandoned work
+      </label>
     {/if}
     <span class="space"></span>
-    {#if page !== undefined && (cursors.length > 0 || page.total > rows.length)}
-      <span class="dim">
-        {formatNumber(cursors.length * rowsMax + 1)}–{formatNumber(cursors.length * rowsMax + rows.length)}
-      </span>
-      <button disabled={cursors.length === 0} onclick={() => (cursors = cursors.slice(0, -1))}>Previous</button>
-      <button disabled={nextCursor === undefined} onclick={() => (cursors = [...cursors, nextCursor ?? ''])}>
-        Next
-      </button>
-    {/if}
+    <Pager {list} rowCount={rows.length} />
   </div>
-  {#if errorMessage !== ''}
-    <p class="bad" role="alert">{errorMessage}</p>
+  {#if list.errorMessage !== ''}
+    <p class="bad" role="alert">{list.errorMessage}</p>
   {/if}
   {#if scannedCount !== undefined}
     <p class="dim" role="status">Indexing the stored actors: {formatNumber(scannedCount)} read so far…</p>
   {/if}
   <div class="lists">
-    {#if page?.total === 0 && (query.state ?? query.search ?? status) === undefined}
+    {#if page?.total === 0 && Object.values(page.statuses ?? {}).every((count) => count === 0) && !query.state}
+      {@const call = isPool ? "submit(input, { id: 'an-id' })" : "send({ type: '…' })"}
+      {@const name = client.id.split('/')[1]}
       <section class="panel empty">
-        <h2>No actors yet</h2>
-        <p>A keyed actor is created by the first event sent to its key:</p>
-        <pre>system.actor({id.slice(id.lastIndexOf('/') + 1)}, 'a-key').send({'{'} type: '…' {'}'});</pre>
+        <h2>No {noun}s</h2>
+        <p>{isPool ? 'Jobs that have an id are listed here' : 'The first event sent to a key creates its actor'}:</p>
+        <pre>system.{isPool ? `pool(${name})` : `actor(${name}, 'a-key')`}.{call};</pre>
       </section>
     {:else if page !== undefined}
       <!-- svelte-ignore a11y_no_noninteractive_tabindex (a scrolled area must be reachable by keyboard) -->
@@ -194,22 +165,20 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
           <thead>
             <tr>
               <th scope="col">Key</th>
-              {#if page.actors !== undefined}
-                <th scope="col">State</th>
-                {#if hasWork}
-                  <th scope="col">{isPool ? 'Details' : 'Pending'}</th>
-                {/if}
-                {#each fields as field (field)}
-                  <th scope="col">{field}</th>
-                {/each}
-                <th scope="col" class="number" aria-sort={sortMode.ariaSort}>
-                  <button class="quiet" title="Sort by oldest first, newest first, or key" onclick={cycleSortOrder}>
-                    Last event {sortMode.arrow}
-                  </button>
-                </th>
+              <th scope="col">State</th>
+              {#if hasWork}
+                <th scope="col">{isPool ? 'Details' : 'Pending'}</th>
               {/if}
+              {#each fields as field (field)}
+                <th scope="col">{field}</th>
+              {/each}
+              <th scope="col" class="number" aria-sort={sortMode.ariaSort}>
+                <button class="quiet" title="Sort by oldest first, newest first, or key" onclick={cycleSortOrder}>
+                  Last event {sortMode.arrow}
+                </button>
+              </th>
               <td class="rest dim">
-                {#if page.actors !== undefined && rows.length > 0 && fields.length === 0 && !hasWork}
+                {#if rows.length > 0 && fields.length === 0 && !hasWork}
                   List context fields in <code>durable.index</code> to show them here.
                 {/if}
               </td>
@@ -217,58 +186,46 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
           </thead>
           <tbody>
             {#each rows as { key, value, fields: fieldValues, atMs, status: actorStatus, abandoned, work } (key)}
-              {@const invokedActors = work === undefined ? invokedActorsText(value) : ''}
               <tr>
-                <th scope="row"><a href={router.href('actors', `${id}/${key}`)}>{key}</a></th>
-                {#if page.actors !== undefined}
+                <th scope="row"><a href={router.href('actors', `${client.id}/${key}`)}>{key}</a></th>
+                <td>
+                  {value == null ? 'unreadable' : stateText(isPool ? work?.[0]?.state : value)}
+                  {#if actorStatus === 'unreadable' && value != null}
+                    <span class="bad">unreadable</span>
+                  {:else if abandoned}
+                    <span class="bad">abandoned work</span>
+                  {/if}
+                </td>
+                {#if hasWork}
                   <td>
-                    {value == null ? 'unreadable' : stateText(isPool ? work?.[0]?.state : value)}
-                    {#if actorStatus === 'unreadable' && value != null}
-                      <span class="bad">unreadable</span>
-                    {:else if abandoned}
-                      <span class="bad">abandoned work</span>
-                    {:else if invokedActors !== ''}
-                      <span class="tag">invokes {invokedActors}</span>
+                    {#if work?.[0] !== undefined}
+                      <WorkCell item={work[0]} cancelJob={client.mayControl ? cancelJob : undefined} />
                     {/if}
                   </td>
-                  {#if hasWork}
-                    <td>
-                      {#if work?.[0] !== undefined}
-                        <WorkCell item={work[0]} cancelJob={bus.role === 'operator' ? cancelJob : undefined} />
-                      {/if}
-                    </td>
-                  {/if}
-                  {#each fields as field (field)}
-                    <td>{valueText(fieldValues[field])}</td>
-                  {/each}
-                  <td class="number" title={atMs === undefined ? undefined : dateTimeText(atMs)}>
-                    {atMs === undefined ? '–' : `${durationSummary(Date.now() - atMs)} ago`}
-                  </td>
                 {/if}
+                {#each fields as field (field)}
+                  <td>{valueText(fieldValues[field])}</td>
+                {/each}
+                <td class="number" title={atMs === undefined ? undefined : dateTimeText(atMs)}>
+                  {atMs === undefined ? '–' : `${durationSummary(Date.now() - atMs)} ago`}
+                </td>
                 <td class="rest"></td>
               </tr>
             {/each}
           </tbody>
         </table>
         {#if rows.length === 0}
-          <p class="dim">No actors match this key or state.</p>
+          <p class="dim">No {noun}s match this filter.</p>
         {/if}
       </section>
-    {:else if errorMessage === '' && scannedCount === undefined}
+    {:else if list.errorMessage === '' && scannedCount === undefined}
       <p class="dim">Loading the actors…</p>
     {/if}
-    <DeadLetterList {router} {source} mayControl={bus.role === 'operator'} />
+    <DeadLetterList {router} {client} {isPool} />
   </div>
 </div>
 
 <style>
-header {
-  display: flex;
-  flex-wrap: wrap;
-  gap: 8px 16px;
-  align-items: center;
-}
-
 h1 {
   font-size: 16px;
 }
@@ -345,15 +302,12 @@ th:first-child {
     display: none;
   }
 }
-.tag {
-  margin-left: 8px;
-}
 
 p {
   margin: 0;
 }
 
-section > p {
+.sideways > p {
   padding: 12px 16px;
 }
 </style>

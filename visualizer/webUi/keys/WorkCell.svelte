@@ -1,9 +1,9 @@
 <script lang="ts">
 /** Summarises the first pending item of a listed actor, or the details of a job. */
-import { errorText } from '../../../protocol/errors.ts';
 import type { WorkItem } from '../../../protocol/supervisor/verbs.ts';
 import { unfinishedJobStates, workDetails } from '../../../protocol/supervisor/workText.ts';
 import { eventText } from '../../chart/wording.ts';
+import { Command } from '../commands/command.svelte.ts';
 import { relativeTimeText } from '../text.ts';
 
 interface Props {
@@ -13,7 +13,7 @@ interface Props {
 }
 const { item, cancelJob }: Props = $props();
 
-let errorMessage = $state('');
+const command = new Command();
 const text = $derived.by(() => {
   const { kind, name } = item;
   const details = workDetails(item, relativeTimeText);
@@ -21,19 +21,20 @@ const text = $derived.by(() => {
   return (kind === 'job' ? details : [title, ...details.slice(0, 1)]).join(', ');
 });
 
-const cancel = async (): Promise<void> => {
-  if (cancelJob !== undefined && confirm(`Cancel the job ${item.name}?`))
-    errorMessage = await cancelJob(item.name).then(() => '', errorText);
+const cancel = () => {
+  const loss = 'A running attempt is aborted, and the job will not run unless it is submitted again.';
+  const confirm = { question: `Cancel the job ${item.name}?`, loss, action: 'Cancel job' };
+  return command.run(async () => void (await cancelJob?.(item.name)), { confirm });
 };
 </script>
 
 <div class="work">
   <div class="text">
     {text}
-    <div class="bad">{errorMessage || item.lastError}</div>
+    <div class="bad">{command.outcome?.text || item.lastError}</div>
   </div>
   {#if cancelJob !== undefined && item.kind === 'job' && unfinishedJobStates.includes(item.state)}
-    <button aria-label="Cancel the job {item.name}" onclick={cancel}>Cancel</button>
+    <button aria-label="Cancel the job {item.name}" disabled={command.isRunning} onclick={cancel}>Cancel</button>
   {/if}
 </div>
 

@@ -1,14 +1,29 @@
 /** Queries the keys and dead letters of a keyed actor without activating any instance. */
 
 import { askVerb } from '../../../bus/askVerb.ts';
+import { IsochronError } from '../../../protocol/errors.ts';
 import { listKeysAfterScan } from '../../../protocol/supervisor/keyListing.ts';
+import { type ListedLetter, listAllLetters, resendOptions } from '../../../protocol/supervisor/letterBatches.ts';
 import type { VerbReply, VerbRequest } from '../../../protocol/verbs.ts';
+import { eventText } from '../../chart/wording.ts';
 import type { BrowserBus } from '../bus.ts';
+import type { ActorEvent } from '../source.ts';
+import { pageSize } from './pagedList.svelte.ts';
 
-export type KeysReply = VerbReply<'actor.keys'>;
-export type ListedKey = NonNullable<KeysReply['actors']>[number];
 export type KeysQuery = Omit<VerbRequest<'actor.keys'>, 'id' | 'details'>;
-export type ListedDeadLetter = VerbReply<'actor.letters'>['letters'][number];
+
+export interface LetterFilter {
+  /** A part of the key, the event type, the reason or the error. */
+  readonly search?: string;
+  /** Whether to list only the dead letters of an actor's own tasks and timers. */
+  readonly abandoned?: boolean;
+}
+
+/** Returns an error handler that turns one error code into undefined. */
+export const ignoreCode = (code: string) => (error: unknown) => {
+  if (error instanceof IsochronError && error.code === code) return undefined;
+  throw error;
+};
 
 const auditClientName = 'visualizer';
 
@@ -24,8 +39,17 @@ export class KeyedActorClient {
     this.#node = id.slice(0, id.indexOf('/'));
   }
 
+  get mayControl(): boolean {
+    return this.#bus.role === 'operator';
+  }
+
+  async exists(key: string): Promise<boolean> {
+    const reply = askVerb(this.#bus, this.#node, 'actor.snapshot', { id: this.id, key, wakes: false });
+    return (await reply.catch(ignoreCode('NO_STATE'))) !== undefined;
+  }
+
   /** @param onProgress is called while the process is still reading its records. It may throw to stop waiting. */
-  find(query: KeysQuery, onProgress: (readCount: number) => void): Promise<KeysReply> {
+  find(query: KeysQuery, onProgress: (readCount: number) => void): Promise<VerbReply<'actor.keys'>> {
     return listKeysAfterScan(
       (request, options) => askVerb(this.#bus, this.#node, 'actor.keys', request, options),
       { ...query, id: this.id, details: true, work: true },
@@ -37,21 +61,40 @@ export class KeyedActorClient {
     return askVerb(this.#bus, this.#node, 'actor.definition', { id: this.id });
   }
 
-  letters(limit?: number): Promise<VerbReply<'actor.letters'>> {
-    return askVerb(this.#bus, this.#node, 'actor.letters', { id: this.id, limit });
+  /** Returns one page. The process cannot search its dead letters, so a filter reads all of them. */
+  async letterPage(filter: LetterFilter, after: number, signal: AbortSignal) {
+    const all = filter.search || filter.abandoned ? await this.allLetters(filter, signal) : undefined;
+    const { total, letters } = all
+      ? { total: all.length, letters: all.filter(({ number }) => number > after) }
+      : await this.letters(pageSize + 1, after);
+    const next = letters.length > pageSize ? String(letters[pageSize - 1]?.number) : undefined;
+    return { total, letters: letters.slice(0, pageSize), next };
   }
 
-  resend(letterNumber: number): Promise<VerbReply<'actor.resend'>> {
-    return askVerb(this.#bus, this.#node, 'actor.resend', { id: this.id, letter: letterNumber, by: auditClientName });
+  async allLetters({ search = '', abandoned }: LetterFilter, signal?: AbortSignal): Promise<readonly ListedLetter[]> {
+    const letters = await listAllLetters((after, limit) => {
+      signal?.throwIfAborted();
+      return this.letters(limit, after);
+    });
+    const hasText = (text = ''): boolean => text.toLowerCase().includes(search.trim().toLowerCase());
+    return letters.filter(
+      ({ key, event, reason, error, isInternal }) =>
+        (isInternal || !abandoned) && [key, eventText(event as ActorEvent), reason, error].some(hasText),
+    );
+  }
+
+  letters(limit: number, after = 0): Promise<VerbReply<'actor.letters'>> {
+    return askVerb(this.#bus, this.#node, 'actor.letters', { id: this.id, after, limit });
+  }
+
+  resend(letter: number, waitMs: number): Promise<VerbReply<'actor.resend'>> {
+    const request = { id: this.id, letter, waitMs, by: auditClientName };
+    return askVerb(this.#bus, this.#node, 'actor.resend', request, resendOptions);
   }
 
   async cancelJob(key: string): Promise<void> {
-    await askVerb(this.#bus, this.#node, 'actor.send', {
-      id: this.id,
-      key,
-      event: { type: 'cancel' },
-      by: auditClientName,
-    });
+    const request = { id: this.id, key, event: { type: 'cancel' }, by: auditClientName };
+    await askVerb(this.#bus, this.#node, 'actor.send', request);
   }
 
   async discard(letterNumber: number): Promise<void> {

@@ -1,0 +1,56 @@
+/** A polled list with a filter and pages. Both are stored in the browser's history entry, so going back restores them. */
+import { poll } from '../poll.ts';
+
+export const pageSize = 100;
+const refreshMs = 3_000;
+
+export interface Page {
+  readonly total: number;
+  /** The cursor of the next page, if there is one. */
+  readonly next?: string | undefined;
+}
+
+interface Position<Filter> {
+  readonly filter: Partial<Filter>;
+  /** Where each previous page ended. */
+  readonly cursors: readonly string[];
+}
+
+export class PagedList<Filter, Reply extends Page> {
+  readonly #name: string;
+  #requested = $state.raw<Position<Filter>>({ filter: {}, cursors: [] });
+  /** The latest reply with its own position, so that labels and commands refer to what the screen shows. */
+  shown = $state.raw<Position<Filter> & { readonly page: Reply }>();
+  errorMessage = $state('');
+  readonly filter = $derived(this.#requested.filter);
+
+  /** Must be called while a component is initialised. */
+  constructor(
+    name: string,
+    load: (filter: Partial<Filter>, after: string | undefined, signal: AbortSignal) => Promise<Reply>,
+  ) {
+    this.#name = name;
+    this.#requested = history.state?.[name] ?? this.#requested;
+    $effect(() => {
+      const { filter, cursors } = this.#requested;
+      const refresh = async (signal: AbortSignal): Promise<void> => {
+        const page = await load(filter, cursors.at(-1), signal);
+        if (!signal.aborted) this.shown = { filter, cursors, page };
+      };
+      return poll(refreshMs, refresh, (message) => (this.errorMessage = message));
+    });
+  }
+
+  filterBy(change: Partial<Filter>): void {
+    this.goTo([], { ...this.filter, ...change });
+  }
+
+  goTo(cursors: readonly string[], filter = this.filter): void {
+    this.#requested = { filter, cursors };
+    history.replaceState({ ...history.state, [this.#name]: this.#requested }, '');
+  }
+
+  reload(): void {
+    this.#requested = { ...this.#requested };
+  }
+}
