@@ -28,7 +28,9 @@ export const runLaneCommand = async (target: LaneTarget, command: LaneCommand): 
     if (options.ordered === true && command.limits.concurrency !== undefined)
       throw new DefinitionError(poolId, 'limits.concurrency', orderedConcurrencyMessage);
   }
-  const outcome = await actors.post(token, key, command);
+  // A call from a thread or process adds a signal to the command, which cannot be sent.
+  const event = command.type === 'setLimits' ? { type: command.type, limits: command.limits } : { type: command.type };
+  const outcome = await actors.post(token, key, event);
   if (isHandled(outcome)) return undefined;
   const reason = outcome.type === 'ignored' ? earlierOwnerText : `has not confirmed the change (${outcome.reason})`;
   throw new UnitStateError(`${poolId}/${token}`, reason);

@@ -24,6 +24,8 @@ test.each(isolations)(
     const system = await createSystem({ children, store: ':memory:', log: recordingLog([]) });
     onTestFinished(async () => void (await system.stop()));
     expect(await system.pool(caller).run('a', { id: 'a' })).toEqual({
+      laneStatus: { waiting: 1, running: 0, isPaused: true, limits: {} },
+      laneResult: 4,
       reply: 1,
       count: 1,
       submitted: { state: 'waiting' },

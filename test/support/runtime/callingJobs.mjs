@@ -35,7 +35,14 @@ export const caller = defineJob({
     const submitted = await pool.submit(1, { id: 'later', delayMs: 3_600_000 });
     const aborted = pool.resultOf('later', { signal: controller.signal }).catch((reason) => reason);
     controller.abort('enough');
+    const lane = pool.lane('acme');
+    await lane.pause();
+    await lane.submit(2, { id: 'good', priority: 1 });
+    const laneStatus = await lane.status();
+    await lane.resume();
     return {
+      laneStatus,
+      laneResult: await lane.resultOf('good'),
       reply,
       count: view.context.count,
       submitted,
