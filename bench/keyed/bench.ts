@@ -1,5 +1,6 @@
 /** `bench -- keyed` measures keyed actors and durable jobs. Each part is described in its own file. */
 import { defineBench } from '../report.ts';
+import { benchmarkBacklog, benchmarkLanes } from './lanes.ts';
 import { benchmarkListing } from './listing.ts';
 import { benchmarkNeighbour } from './neighbour.ts';
 import { benchmarkOverload } from './overload.ts';
@@ -48,6 +49,8 @@ const parts = {
   flushes: benchmarkFlushes,
   neighbour: benchmarkNeighbour,
   heap: benchmarkSmallHeap,
+  lanes: benchmarkLanes,
+  backlog: benchmarkBacklog,
 };
 
 export const keyedBench = defineBench<Plan>('keyed', parts, (isQuick, logProgress) => ({

@@ -1,6 +1,7 @@
 /**
  * The child process of one trial. It generates the load for the system under test, and sends the results to its parent.
  */
+import { backlogTrial, lanesTrial } from './lanes.ts';
 import { neighbourTrial } from './neighbour.ts';
 import { overloadTrial, serviceQueueCapacity } from './overload.ts';
 import type { TrialResults, WorkloadSize } from './plan.ts';
@@ -27,6 +28,8 @@ const run = (): Promise<TrialResults> => {
   if (part === 'flushes') return flushesTrial(directory, system, size);
   if (part === 'neighbour') return neighbourTrial(directory, system, size);
   if (part === 'heap') return smallHeapTrial(directory, system, size);
+  if (part === 'lanes') return lanesTrial(directory, system as Storage, size);
+  if (part === 'backlog') return backlogTrial(directory, system as Storage, size);
   if (part === 'scale') return scaleTrial(directory, system as Storage, size);
   return overloadTrial(directory, system as Storage, size, part === 'capacity' ? serviceQueueCapacity : undefined);
 };

@@ -15,7 +15,9 @@ export interface Trial {
     | 'sustained'
     | 'flushes'
     | 'neighbour'
-    | 'heap';
+    | 'heap'
+    | 'lanes'
+    | 'backlog';
   readonly system: string;
   /** Whether the trial and its servers run in a network namespace that has only a loopback interface. */
   readonly isOffline?: boolean;
