@@ -5,7 +5,7 @@
  */
 import type { Duplex } from 'node:stream';
 import type { MemoryHub } from '../memory.ts';
-import { readOperations, writeFrame } from './protocol.ts';
+import { readMessages, writeFrame } from './protocol.ts';
 
 /**
  * Links two hubs until the stream closes, like a NATS leaf node connection. Each end calls this with the subjects that
@@ -18,9 +18,9 @@ export const linkHub = (hub: MemoryHub, stream: Duplex, forwardedSubjects: reado
   stream.on('error', () => stream.destroy());
   stream.on('end', () => stream.destroy());
   stream.on('close', () => void transport.close());
-  readOperations(stream, hub.maxPayload, ({ message }) => {
-    if (message !== undefined) transport.publish(message.subject, message.data, message.headers, message.reply);
-  });
+  readMessages(stream, hub.maxPayload, ({ data, headers, reply, subject }) =>
+    transport.publish(subject, data, headers, reply),
+  );
   for (const subject of forwardedSubjects)
     transport.subscribe(subject, undefined, (frame) => writeFrame(stream, frame));
 };

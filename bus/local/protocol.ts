@@ -1,16 +1,9 @@
-/** Reads and writes the operations of the NATS client protocol, for connections that have no nats-server. */
+/** Reads and writes `PUB` and `HPUB` of the NATS client protocol, for connections that have no nats-server. */
 import type { Duplex } from 'node:stream';
 import type { Frame, HeaderList } from '../bus.ts';
 import { MemoryHeaders } from '../memory.ts';
 
-/** A control line, such as `SUB orders 1`. Only `PUB` and `HPUB` carry a message. */
-export interface Operation {
-  readonly name: string;
-  readonly args: readonly string[];
-  readonly message?: PublishedMessage;
-}
-
-export interface PublishedMessage {
+interface PublishedMessage {
   readonly subject: string;
   readonly reply: string | undefined;
   readonly headers: HeaderList | undefined;
@@ -26,33 +19,33 @@ const lineBytesMax = 4_096;
  */
 const unsentBytesMax = 16 * 1024 * 1024;
 
-/** Calls `onOperation` for each operation that arrives. Malformed input closes the connection. */
-export const readOperations = (
+/** Calls `onMessage` for each message that arrives. Malformed input closes the connection. */
+export const readMessages = (
   stream: Duplex,
   payloadBytesMax: number,
-  onOperation: (operation: Operation) => void,
+  onMessage: (message: PublishedMessage) => void,
 ): void => {
   let buffer: Buffer = Buffer.alloc(0);
   stream.on('data', (chunk: Buffer) => {
     buffer = Buffer.concat([buffer, chunk]);
     while (!stream.destroyed) {
-      const result = parseOperation(buffer, payloadBytesMax);
+      const result = parseMessage(buffer, payloadBytesMax);
       if (result === 'incomplete') return;
       if (result === 'malformed') return void stream.destroy();
       buffer = buffer.subarray(result.byteCount);
-      onOperation(result.operation);
+      onMessage(result.message);
     }
   });
 };
 
-type ParseResult = { readonly operation: Operation; readonly byteCount: number } | 'incomplete' | 'malformed';
+type ParseResult = { readonly message: PublishedMessage; readonly byteCount: number } | 'incomplete' | 'malformed';
 
-const parseOperation = (buffer: Buffer, payloadBytesMax: number): ParseResult => {
+const parseMessage = (buffer: Buffer, payloadBytesMax: number): ParseResult => {
   const lineBytes = buffer.indexOf(lineEnd);
   if (lineBytes < 0) return buffer.length > lineBytesMax ? 'malformed' : 'incomplete';
   const [name = '', ...args] = buffer.toString('utf8', 0, lineBytes).trim().split(/\s+/);
   const bodyStart = lineBytes + lineEnd.length;
-  if (name !== 'PUB' && name !== 'HPUB') return { operation: { name, args }, byteCount: bodyStart };
+  if (name !== 'PUB' && name !== 'HPUB') return 'malformed';
 
   // The line is `PUB subject [reply] size` or `HPUB subject [reply] headerSize totalSize`.
   const totalBytes = parseSize(args.pop());
@@ -63,10 +56,7 @@ const parseOperation = (buffer: Buffer, payloadBytesMax: number): ParseResult =>
   if (buffer.length < byteCount) return 'incomplete';
   const body = buffer.subarray(bodyStart, bodyStart + totalBytes);
   const headers = headerBytes === 0 ? undefined : parseHeaders(body.toString('utf8', 0, headerBytes));
-  return {
-    operation: { name, args, message: { subject, reply, headers, data: body.subarray(headerBytes) } },
-    byteCount,
-  };
+  return { message: { subject, reply, headers, data: body.subarray(headerBytes) }, byteCount };
 };
 
 const parseSize = (text = ''): number => (/^\d+$/.test(text) ? Number(text) : Number.NaN);

@@ -3,7 +3,6 @@ const tickMs = 1_000;
 
 export class ConnectionMonitor {
   readonly #silenceMsMax: number;
-  readonly #timer = setInterval(() => this.#check(), tickMs);
   /**
    * The time of the last message. It is not reactive state, because it changes with every message and needs no redraw.
    */
@@ -14,6 +13,7 @@ export class ConnectionMonitor {
 
   constructor(silenceMsMax: number) {
     this.#silenceMsMax = silenceMsMax;
+    setInterval(() => this.#check(), tickMs);
   }
 
   markAlive(): void {
@@ -25,10 +25,6 @@ export class ConnectionMonitor {
   markLost(): void {
     this.isLost = true;
     this.silentMs = Date.now() - this.#lastMessageMs;
-  }
-
-  close(): void {
-    clearInterval(this.#timer);
   }
 
   #check(): void {

@@ -37,7 +37,6 @@ export class ClusterWatch {
   readonly #bus: BrowserBus;
   readonly #gatherer: Gatherer;
   #timer: ReturnType<typeof setTimeout> | undefined;
-  #closed = false;
 
   /** `hasMembers` is false for standalone applications, which have no member list and are discovered through NATS. */
   constructor(bus: BrowserBus, { hasMembers }: { readonly hasMembers: boolean }) {
@@ -51,13 +50,6 @@ export class ClusterWatch {
       return this.#poll();
     });
     document.addEventListener('visibilitychange', this.#onVisibilityChange);
-  }
-
-  close(): void {
-    this.#closed = true;
-    this.connection.close();
-    clearTimeout(this.#timer);
-    document.removeEventListener('visibilitychange', this.#onVisibilityChange);
   }
 
   /** Reports whether a node, a server process or an actor is running, and if not, why. */
@@ -116,7 +108,6 @@ export class ClusterWatch {
       !(wasSuspended && hasTimeout) &&
       (!hasTimeout || (await this.#bus.isServerReachable()));
     const view = isReliable ? latestView : undefined;
-    if (this.#closed) return;
     if (isReliable) this.connection.markAlive();
     if (view !== undefined) {
       this.#bus.slowDevices.names = new Set(view.nodes.filter(isOnSlowLink).map(({ name }) => name));
