@@ -12,9 +12,9 @@ export interface ServerListeners {
 }
 
 /** Returns the listeners of a clustered server whose `server.json` is not on this machine. */
-export const defaultListeners = (url: string): ServerListeners => ({
+export const defaultListeners = (url: string, cluster: ServerListeners): ServerListeners => ({
   url,
-  websocketPort: defaultWebsocketPort(url),
+  websocketPort: cluster.websocketPort && defaultWebsocketPort(url),
   routes: { port: defaultRoutePort(url) },
 });
 

@@ -128,5 +128,5 @@ const listListeners = ({ globals }: Context, { dir, login }: OperatorConnection)
   if (urls === undefined) return [files.config.nats];
   const { node, nodes } = clusterPaths(dir);
   const serverFiles = existsSync(nodes) ? readdirSync(nodes).flatMap((name) => readServerFile(node(name)) ?? []) : [];
-  return urls.map((url) => serverFiles.find((file) => file.url === url) ?? defaultListeners(url));
+  return urls.map((url) => serverFiles.find((file) => file.url === url) ?? defaultListeners(url, files.config.nats));
 };

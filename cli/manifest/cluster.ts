@@ -82,6 +82,7 @@ export const clusterCommands = [
         value: choice('private', 'public', 'auto'),
         default: 'private',
       },
+      { name: 'websocket', summary: 'also open a WebSocket port on each server, for your own browser clients' },
       {
         name: 'epoch-duration',
         summary: 'epoch length (default: from the preset); short for --set epochDurationMs=time',

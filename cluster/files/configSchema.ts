@@ -158,7 +158,7 @@ export const clusterConfigSchema = z.strictObject({
     websocketPort: port
       .optional()
       .describe(
-        'The WebSocket port for the web UI. `init` sets it to the port in `url` plus 1,000. Without it, a single server has no WebSocket listener.',
+        'The WebSocket port of the server at `url`, which `init --websocket` sets. Without it, neither a single server nor a server that you add later has a WebSocket listener.',
       ),
     tls: tlsSchema.optional(),
   }),

@@ -42,8 +42,8 @@ import {
   createServerFiles,
   type PlannedServer,
   type PlannedServers,
-  type ServerEndpoint,
   serverMultiaddrs,
+  serverUrls,
 } from './servers/serverPlan.ts';
 import { jsonText, makeDirectory, type PendingFile, readableFile, secretFile, writeFilesAtomic } from './write.ts';
 
@@ -305,16 +305,11 @@ const buildAdminBundle = ({ cluster, nats, material, credentials }: ClusterToWri
     adminSeed: material.admin.seed,
     adminProof: material.adminProof,
     operatorSeed: credentials.operator.seed,
-    bootstrap: (nats.servers ?? [nats])
-      .flatMap((server) => [server.url, websocketUrl(server)])
-      .slice(0, bootstrapUrlsMax),
+    bootstrap: (nats.servers ?? [nats]).flatMap(serverUrls).slice(0, bootstrapUrlsMax),
   });
 
 /** The admin bundle format allows at most this many URLs. */
 const bootstrapUrlsMax = 16;
-
-const websocketUrl = ({ url, websocketPort }: ServerEndpoint): string =>
-  `${isTls({ url }) ? 'wss' : 'ws'}://${hostAndPort(url).host}:${websocketPort}`;
 
 /** Lists the servers' multiaddrs as libp2p `_dnsaddr` records. */
 const sampleDnsRecords = ({ cluster, nats }: ClusterToWrite): string =>

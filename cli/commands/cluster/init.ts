@@ -11,7 +11,8 @@ import { invalidNatsUrlMessage, normalizeServerUrl } from '../../../cluster/file
 import { type CreatedCluster, makeCluster, type NewCluster } from '../../../cluster/files/makeCluster.ts';
 import { readText } from '../../../cluster/files/read.ts';
 import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
-import { assertOwnAddress, planServer } from '../../../cluster/files/servers/serverPlan.ts';
+import { assertOwnAddress, planServer, type ServerEndpoint } from '../../../cluster/files/servers/serverPlan.ts';
+import { websocketListenersOf } from '../../../cluster/files/servers/websocketListeners.ts';
 import { planLocalServers, publicAddress } from '../../../cluster/host/servers/ports.ts';
 import { fromHex } from '../../../protocol/bytes.ts';
 import { macWithColons, readMac, validateSenderMac } from '../../../protocol/mac.ts';
@@ -25,11 +26,11 @@ import { parameterChanges } from './parameterChanges.ts';
 
 export const run = async (context: Context, args: Arguments<'init'>): Promise<undefined> => {
   const { clock, cwd, globals, output, random } = context;
-  const { validators } = args;
+  const { validators, websocket: hasWebsocket } = args;
   const nats =
     globals.nats === undefined
-      ? await planLocalServers(validators, random, resolveListenAddress(args.network))
-      : parseServers(globals.nats, validators);
+      ? await planLocalServers(validators, random, resolveListenAddress(args.network), { hasWebsocket })
+      : parseServers(globals.nats, validators, { hasWebsocket });
   const { preset } = args;
   const epochDurationMs = args.epochDuration;
   const parameters = {
@@ -81,7 +82,7 @@ const warnAboutLocalServer = async (
   isLocal: boolean,
 ): Promise<void> => {
   const { servers = [nats] } = nats;
-  const websockets = servers.map(({ url, websocketPort }) => ({ host: hostAndPort(url).host, port: websocketPort }));
+  const websockets = servers.flatMap(websocketListenersOf);
   const use = { serverCount: servers.length, isNetworked: isNetworkUrl(nats.url), ...(isLocal && { websockets }) };
   for (const { detail, status } of await localServerChecks(env, use)) if (status === 'warn') output.warn(detail);
 };
@@ -98,9 +99,13 @@ const resolveListenAddress = (network: Arguments<'init'>['network']): string | u
 };
 
 /** Parses one server URL, or a comma-separated URL for each validator. */
-const parseServers = (urls: string, validators: number): NewCluster['nats'] => {
-  const servers = urls.split(',').map(parseServer);
-  const [{ url, websocketPort } = parseServer(urls)] = servers;
+const parseServers = (
+  urls: string,
+  validators: number,
+  options: { readonly hasWebsocket: boolean },
+): NewCluster['nats'] => {
+  const servers = urls.split(',').map((text) => planServer(parseServerUrl(text), options));
+  const [{ url, websocketPort } = planServer(urls)] = servers;
   if (servers.length === 1) return { url, websocketPort };
   if (servers.length > validators)
     throw new UsageError(`--nats: expected at most one server per validator (${validators} in total), got '${urls}'`);
@@ -109,12 +114,12 @@ const parseServers = (urls: string, validators: number): NewCluster['nats'] => {
   return { url, websocketPort, servers };
 };
 
-const parseServer = (text: string) => {
+const parseServerUrl = (text: string): string => {
   const url = normalizeServerUrl(text);
   if (url === undefined) throw new UsageError(`--nats: ${invalidNatsUrlMessage}, got '${text}'`);
   if (url.startsWith('nats://') && !isLoopback(hostAndPort(url).host))
     throw new UsageError(`--nats: expected tls:// for a server on another machine, got '${url}'`);
-  return planServer(url);
+  return url;
 };
 
 const describeCluster = (
@@ -156,7 +161,7 @@ const remoteNextSteps = (dir: string, { servers, ...singleServer }: NewCluster['
     .map((line) => `  ${line}`),
   'Next:',
   servers === undefined
-    ? `  on the server's machine: install nats-server ${recommendedServerVersion} or later, and open ports ${formatPorts(singleServer)}`
+    ? `  on the server's machine: install nats-server ${recommendedServerVersion} or later, and open port ${formatPorts(singleServer)}`
     : `  on each validator's machine: install nats-server ${recommendedServerVersion} or later, and open its ports:`,
   ...(servers ?? []).map((server, index) => `    validator-${index + 1}: ${formatPorts(server)}`),
   '  copy each directory in nodes/ to its machine and start the node there, then check the status from here:',
@@ -164,15 +169,11 @@ const remoteNextSteps = (dir: string, { servers, ...singleServer }: NewCluster['
   `  ${commandText(['status', '--dir', dir])}`,
 ];
 
-const formatPorts = (server: {
-  readonly url: string;
-  readonly websocketPort: number;
-  readonly routePort?: number;
-}): string =>
+const formatPorts = (server: ServerEndpoint & { readonly routePort?: number }): string =>
   [
     `${hostAndPort(server.url).port} for nodes`,
     ...(server.routePort === undefined ? [] : [`${server.routePort} for the other servers`]),
-    `${server.websocketPort} for websockets (only the web UI needs it)`,
+    ...(server.websocketPort === undefined ? [] : [`${server.websocketPort} for WebSocket clients`]),
   ].join(', ');
 
 // ── Parsing --mac ───────────────────────────────────────────────────────────

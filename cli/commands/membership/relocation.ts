@@ -19,7 +19,7 @@ import {
   prepareServerFile,
   serverFilePath,
 } from '../../../cluster/files/servers/serverFile.ts';
-import { planServer } from '../../../cluster/files/servers/serverPlan.ts';
+import { planOf, planServer } from '../../../cluster/files/servers/serverPlan.ts';
 import type { DealtShares } from '../../../cluster/files/tokenKey.ts';
 import type { PendingFile } from '../../../cluster/files/write.ts';
 import type { Membership } from '../../../cluster/membership/members.ts';
@@ -64,7 +64,7 @@ export const relocateServer = async (
       ? currentServer
       : await planNewServer(files, currentMembership.snapshot, name, url, random, servers);
   if (server === undefined) return undefined;
-  const move = { from: planServer(currentServer.url, file), to: planServer(url) };
+  const move = { from: file === undefined ? planServer(currentServer.url) : planOf(file), to: planServer(url) };
   return { server, moves: url === currentServer.url ? [] : [move] };
 };
 

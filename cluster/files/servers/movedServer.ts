@@ -7,21 +7,20 @@ import { type ClusterFiles, clusterPaths } from '../clusterFiles.ts';
 import { nodePaths } from '../nodeFiles.ts';
 import { readText, withFileErrors } from '../read.ts';
 import { type PendingFile, readableFile, secretFile } from '../write.ts';
-import { hostAndPort } from './addresses.ts';
+import { defaultWebsocketPort, hostAndPort } from './addresses.ts';
 import { serverFilePath } from './serverFile.ts';
-import { type PlannedServer, serverMultiaddrs } from './serverPlan.ts';
+import { type PlannedServer, serverMultiaddrs, serverUrls } from './serverPlan.ts';
 
 /** Lists each form in which a server's address appears in files. The order is the same for every server. */
-const addressStrings = ({ url, websocketPort, routePort }: PlannedServer): readonly string[] => {
-  const { host } = hostAndPort(url);
-  const websocketScheme = url.startsWith('tls://') ? 'wss' : 'ws';
-  return [
-    url,
-    `${websocketScheme}://${host}:${websocketPort}`,
-    `${host}:${routePort}`,
-    ...serverMultiaddrs({ url, websocketPort }),
-  ];
-};
+const addressStrings = ({
+  url,
+  websocketPort = defaultWebsocketPort(url),
+  routePort,
+}: PlannedServer): readonly string[] => [
+  ...serverUrls({ url, websocketPort }),
+  `${hostAndPort(url).host}:${routePort}`,
+  ...serverMultiaddrs({ url, websocketPort }),
+];
 
 const escapeRegExp = (text: string): string => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&');
 
@@ -59,7 +58,7 @@ export const prepareMovedServerFiles = (
   // first server has moved.
   const { from, to } = moves.find((move) => move.from.url === nats.url) ?? {};
   const portSetting = (server: PlannedServer | undefined): string =>
-    server === undefined ? '' : `"websocketPort": ${server.websocketPort}`;
+    server === undefined ? '' : `"websocketPort": ${server.websocketPort ?? defaultWebsocketPort(server.url)}`;
   const replaceAddressesAndPort = (text: string): string =>
     replaceAddresses(text).replace(portSetting(from), portSetting(to));
   const names = readdirSync(nodes);

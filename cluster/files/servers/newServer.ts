@@ -25,7 +25,14 @@ import {
   readServerFile,
   type ServerJson,
 } from './serverFile.ts';
-import { createServerFiles, hasDefaultRoutePort, planServer, serverJson, serverMultiaddrs } from './serverPlan.ts';
+import {
+  createServerFiles,
+  hasDefaultRoutePort,
+  planOf,
+  planServer,
+  serverJson,
+  serverMultiaddrs,
+} from './serverPlan.ts';
 
 export interface NewServer extends NamedServer {
   readonly addresses: readonly string[];
@@ -54,7 +61,7 @@ export const listOrRecreateServers = ({ config, dir }: ClusterFiles, random: Ran
   const randomBytes = (length: number): Uint8Array => random.bytes(length);
   const { publicKey } = generateNkey(randomBytes);
   const plans = urls.map((url, index) => ({
-    ...planServer(url),
+    ...planServer(url, { hasWebsocket: websocketPort !== undefined }),
     ...(index === 0 && websocketPort && { websocketPort }),
   }));
   const files = createServerFiles(plans, { host: publicKey, operator: publicKey, viewer: publicKey }, randomBytes);
@@ -91,7 +98,9 @@ export const planNewServer = async (
     urlOfMissingNode(files, members, name) ??
     (hasEnoughServers ? undefined : await pickLocalUrl(template.file, random));
   if (url === undefined) return undefined;
-  const plan = planServer(url, previousFile?.url === url ? previousFile : undefined);
+  // A server that moves keeps its WebSocket listener, and an added one follows the cluster's setting.
+  const hasWebsocket = (previousFile ?? config.nats).websocketPort !== undefined;
+  const plan = previousFile?.url === url ? planOf(previousFile) : planServer(url, { hasWebsocket });
   const { logins, routes } = template.file;
   const peerRoutes = previousFile?.routes.others ?? chooseRoutes(name, template, config.nats.servers);
   const file = serverJson(plan, { logins, secret: routes.secret }, peerRoutes);

@@ -11,7 +11,7 @@ import { type ClusterConfigJson, type NodeConfigJson, nodeConfigSchema } from '.
 import { nodePaths, tlsFiles } from '../nodeFiles.ts';
 import { readTextIfExists, readValidatedJson } from '../read.ts';
 import { jsonText, type PendingFile, readableFile, writeFilesAtomic } from '../write.ts';
-import { defaultWebsocketPort, hostAndPort, withOwnServerFirst } from './addresses.ts';
+import { hostAndPort, withOwnServerFirst } from './addresses.ts';
 import { createCertificates, findClusterCa, foreignCaError } from './certificateFiles.ts';
 import { initialValidatorNames, prepareServerFile, type ServerJson } from './serverFile.ts';
 import { createServerFiles, type PlannedServer, planServer } from './serverPlan.ts';
@@ -63,7 +63,7 @@ export const migrateToServerPerValidator = async (
   const servers =
     requestedUrls === undefined
       ? await planLocalServers(config.nats, names, random)
-      : planServersFromUrls(requestedUrls, names);
+      : planServersFromUrls(config.nats, requestedUrls, names);
   const hasTls = servers.some(({ url }) => url.startsWith('tls://'));
   if (hasTls) assertNoForeignCa(dir);
   const urls = servers.map(({ url }) => url);
@@ -123,7 +123,7 @@ const assertNoJetStreamData = (dir: string): void => {
 
 /** Plans local servers. The first keeps the address of the existing server. */
 const planLocalServers = async (
-  { url, websocketPort = defaultWebsocketPort(url) }: ClusterConfigJson['nats'],
+  { url, websocketPort }: ClusterConfigJson['nats'],
   names: readonly string[],
   random: Random,
 ): Promise<readonly Server[]> => {
@@ -138,14 +138,21 @@ const planLocalServers = async (
     const scheme = new URL(url).protocol;
     return index === 0
       ? { name, url, websocketPort, routePort }
-      : { name, url: `${scheme}//${host}:${port}`, websocketPort: localWebsocketPort, routePort };
+      : { name, url: `${scheme}//${host}:${port}`, websocketPort: websocketPort && localWebsocketPort, routePort };
   });
 };
 
-const planServersFromUrls = (urls: readonly string[], names: readonly string[]): readonly Server[] => {
+const planServersFromUrls = (
+  { websocketPort }: ClusterConfigJson['nats'],
+  urls: readonly string[],
+  names: readonly string[],
+): readonly Server[] => {
   if (urls.length !== names.length)
     throw new UsageError(`--nats: expected ${names.length} URLs, for ${names.join(', ')}; got ${urls.length}`);
-  return names.map((name, index) => ({ name, ...planServer(urls[index] ?? '') }));
+  return names.map((name, index) => ({
+    name,
+    ...planServer(urls[index] ?? '', { hasWebsocket: websocketPort !== undefined }),
+  }));
 };
 
 const readPublicKeys = ({ dir }: ClusterFiles): ServerJson['logins'] => {

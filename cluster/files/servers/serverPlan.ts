@@ -10,7 +10,8 @@ import type { ServerJson } from './serverFile.ts';
 
 export interface ServerEndpoint {
   readonly url: string;
-  readonly websocketPort: number;
+  /** Undefined if the server has no WebSocket listener. */
+  readonly websocketPort?: number | undefined;
 }
 
 export interface PlannedServer extends ServerEndpoint {
@@ -22,14 +23,18 @@ export interface PlannedServers extends ServerEndpoint {
   readonly servers?: readonly PlannedServer[];
 }
 
-/**
- * Plans the server at a URL.
- * @param existingFile its existing file, whose ports may differ from the defaults
- */
-export const planServer = (url: string, existingFile?: ServerJson): PlannedServer => ({
+/** Plans a server with the default ports for its URL. */
+export const planServer = (url: string, { hasWebsocket = false } = {}): PlannedServer => ({
   url,
-  websocketPort: existingFile?.websocketPort ?? defaultWebsocketPort(url),
-  routePort: existingFile?.routes.port ?? defaultRoutePort(url),
+  websocketPort: hasWebsocket ? defaultWebsocketPort(url) : undefined,
+  routePort: defaultRoutePort(url),
+});
+
+/** Returns the plan of an existing server, whose ports may differ from the defaults. */
+export const planOf = ({ routes, url, websocketPort }: ServerJson): PlannedServer => ({
+  url,
+  websocketPort,
+  routePort: routes.port,
 });
 
 /** @param peerRoutes the `host:port` of each server that this server has a route to */
@@ -71,7 +76,7 @@ const multiaddrProtocol = (host: string): string => {
  */
 export const hasDefaultRoutePort = ({ routePort, url }: PlannedServer): boolean => routePort === defaultRoutePort(url);
 
-/** Returns a server's libp2p addresses, such as `/dns4/example.com/tcp/4222`: one for nodes and one for browsers. */
+/** Returns a libp2p address, such as `/dns4/example.com/tcp/4222`, for the client port and for any WebSocket port. */
 export const serverMultiaddrs = (server: ServerEndpoint): readonly string[] => {
   const { host, port } = hostAndPort(server.url);
   const hostPrefix = `/${multiaddrProtocol(host)}/${host.replace(/^\[|\]$/g, '')}`;
@@ -80,6 +85,16 @@ export const serverMultiaddrs = (server: ServerEndpoint): readonly string[] => {
   const tlsSuffix = isTls && isLoopback(host) ? '/tls' : '';
   return [
     `${hostPrefix}/tcp/${port}${tlsSuffix}`,
-    `${hostPrefix}/tcp/${server.websocketPort}/${isTls ? 'tls/ws' : 'ws'}`,
+    ...(server.websocketPort === undefined
+      ? []
+      : [`${hostPrefix}/tcp/${server.websocketPort}/${isTls ? 'tls/ws' : 'ws'}`]),
   ];
 };
+
+/** Returns the URL of the client port and of any WebSocket port. */
+export const serverUrls = ({ url, websocketPort }: ServerEndpoint): readonly string[] => [
+  url,
+  ...(websocketPort === undefined
+    ? []
+    : [`${url.startsWith('tls://') ? 'wss' : 'ws'}://${hostAndPort(url).host}:${websocketPort}`]),
+];

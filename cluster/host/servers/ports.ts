@@ -11,7 +11,7 @@ import type { PlannedServers } from '../../files/servers/serverPlan.ts';
  * gain.
  */
 export const serversMax = 5;
-/** Each server has a client port, a WebSocket port and a route port. */
+/** Each server has a client port and a route port, and may have a WebSocket port. */
 export const portsPerServer = 3;
 
 /**
@@ -22,6 +22,7 @@ export const planLocalServers = async (
   validators: number,
   random: Random,
   host = '127.0.0.1',
+  { hasWebsocket = false } = {},
 ): Promise<PlannedServers> => {
   const scheme = isLoopback(host) ? 'nats' : 'tls';
   const count = Math.min(validators, serversMax);
@@ -33,7 +34,7 @@ export const planLocalServers = async (
       : await findFreePorts(random, count * portsPerServer);
   const servers = Array.from({ length: count }, (_, index) => {
     const [port = 0, websocketPort = 0, routePort = 0] = ports.slice(index * portsPerServer);
-    return { url: `${scheme}://${host}:${port}`, websocketPort, routePort };
+    return { url: `${scheme}://${host}:${port}`, websocketPort: hasWebsocket ? websocketPort : undefined, routePort };
   });
   const [{ url, websocketPort } = { url: '', websocketPort: 0 }] = servers;
   return { url, websocketPort, ...(count > 1 || scheme === 'tls' ? { servers } : {}) };

@@ -35,7 +35,7 @@ beforeEach(async () => {
   dir = join(temporaryDirectory(), 'site');
   const nats = hosts.map((host) => `tls://${host}:4222`).join(',');
   const { context, release } = commandContext({ globals: { nats } });
-  await init(context, argumentsOf('init', { dir, validators: 3 }));
+  await init(context, argumentsOf('init', { dir, validators: 3, websocket: true }));
   await release();
 });
 

@@ -13,10 +13,10 @@ import { startClosingServer } from '../../../support/servers/closingServer.ts';
 
 const urlOf = (number: number) => `tls://v${number}.invalid:4222`;
 
-const createSite = async () => {
+const createSite = async (...options: readonly string[]) => {
   const cli = createCli();
   const dir = join(cli.root, 'site');
-  await cli.call('init', dir, '--validators', '3', '--devices', '0', '--nats', [1, 2, 3].map(urlOf).join());
+  await cli.call('init', dir, '--validators', '3', '--devices', '0', '--nats', [1, 2, 3].map(urlOf).join(), ...options);
   const offline = ['--dir', dir, '--nats', `tls://${await startClosingServer()}`, '--yes'];
   const change = async (...words: string[]) => {
     const { code, stderr } = await cli.call('membership', ...words, ...offline);
@@ -37,7 +37,7 @@ test('the list follows validators that are removed, added, and added again at an
 });
 
 test("neither a client nor doctor uses a removed validator's server", async () => {
-  const { change, dir } = await createSite();
+  const { change, dir } = await createSite('--websocket');
   await change('remove', 'validator-1');
   expect(readLogin(dir)).toMatchObject({ nats: urlOf(2), servers: [2, 3].map(urlOf) });
   const websockets = () => listWebsocketListeners(readClusterFiles(dir)).map(({ host, port }) => `${host}:${port}`);
