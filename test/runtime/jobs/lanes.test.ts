@@ -149,6 +149,35 @@ describe.each(storageKinds)('on %s', (storage) => {
   });
 });
 
+test("an action's submissions keep their order while no process runs the pool", async () => {
+  const { start, settle, clock } = createDeployment('a broker');
+  const started: string[] = [];
+  const job = defineJob({ name: 'hook', run: (id: string) => void started.push(id) });
+  const pool = (runsHere: boolean) => jobs(job, { ...poolOptions, lanes: { ordered: true }, runsHere });
+  let submitted: string[] = [];
+  const sender = defineActor({
+    name: 'sender',
+    machine: setup({ actions: { submitAll: action() } }).createMachine({ on: { submit: { actions: 'submitAll' } } }),
+    durable: { version: 1 },
+    effects: (world) => ({
+      submitAll: () => {
+        for (const id of submitted.slice(-3)) void world.pool(job).lane('acme').submit(id, { id });
+      },
+    }),
+  });
+  const { system } = await start([pool(false), keyed(sender)]);
+  // Each outage outlasts the timeout of a different submission.
+  for (const outageMs of [25_000, 45_000]) {
+    submitted = [...submitted, ...[1, 2, 3].map((number) => `${outageMs} ${number}`)];
+    await settle(system.actor(sender, 'one').send({ type: 'submit' }));
+    await clock.advance(outageMs);
+    const worker = await start([pool(true)], { name: 'worker' });
+    await clock.advance(60_000);
+    expect(started).toEqual(submitted);
+    await worker.stop();
+  }
+});
+
 describe('a refusal', () => {
   const job = defineJob({ name: 'hook', run: (name: string) => name });
 
