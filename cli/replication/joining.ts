@@ -1,11 +1,12 @@
 /** `isochron replicate invite` and `join` add a folder on another machine to a sync group. */
 
-import { existsSync, mkdirSync, readdirSync, rmdirSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { existsSync, readdirSync, rmdirSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { checkServers, isLoopback } from '../../bus/nats/servers.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { readInput } from '../../cluster/files/read.ts';
+import { makeDirectory } from '../../cluster/files/write.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { ownValue } from '../../protocol/ownValue.ts';
 import { hostRequestSubject } from '../../replication/host/hostConfig.ts';
@@ -136,12 +137,13 @@ export const readInvitation = async (
   const invitation = parseInvitation(text);
   checkOptions(args, invitation);
   // A failed join leaves these directories empty, and must not leave them behind.
-  const newDirs = [join(folder, privateDirName), folder].filter((dir) => !existsSync(dir));
+  const newDirs: string[] = [];
+  for (let dir = join(folder, privateDirName); !existsSync(dir); dir = dirname(dir)) newDirs.push(dir);
   context.onExit(() => {
     for (const dir of newDirs) if (existsSync(dir) && readdirSync(dir).length === 0) rmdirSync(dir);
   });
   // A user who has only the invitation should not need to create the folder first.
-  if (!existsSync(folder) && !args.dryRun) mkdirSync(folder);
+  if (!existsSync(folder) && !args.dryRun) makeDirectory(folder, 0o777);
   if (existsSync(folder)) checkFolder(folder);
   const preparedJoin = await prepareJoin({
     folder,
