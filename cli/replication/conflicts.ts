@@ -2,9 +2,11 @@
 import { resolve } from 'node:path';
 import { shellQuote } from '../../cluster/commandText.ts';
 import { UsageError } from '../../cluster/errors.ts';
+import { describeDelivery } from '../../replication/messages/summary.ts';
 import { callReplica } from '../../replication/process/controlApi.ts';
 import { mergeCommand, reftableRecoveryCommand } from '../../replication/process/mergeCommand.ts';
 import type { Conflict, ConflictVersion } from '../../replication/replica/status.ts';
+import { resultsMax } from '../../replication/replica/versionQueries.ts';
 import type { Arguments } from '../arguments.ts';
 import type { Context } from '../context.ts';
 import type { ExitCode } from '../exitCodes.ts';
@@ -45,11 +47,8 @@ export const run = async (context: Context, args: Arguments<'conflicts'>): Promi
     { ask: 'resolve', path, ...(chosenReplica === undefined ? {} : { take: chosenReplica }) },
     context,
   );
-  output.confirmation(
-    resolution,
-    () =>
-      `${plain(path)}: chose the version from ${resolution.region}; each computer, including this one, applies it when it next syncs`,
-  );
+  const delivery = describeDelivery(await callReplica(folder, { ask: 'status' }, context));
+  output.confirmation(resolution, () => `${plain(path)}: chose the version from ${resolution.region}; ${delivery}`);
   return undefined;
 };
 
@@ -59,6 +58,7 @@ const listConflicts = async (context: Context, args: Arguments<'conflicts'>): Pr
   const conflicts = await callReplica(folder, { ask: 'conflicts' }, context);
   for (const conflict of conflicts) output.result(conflict, () => formatConflict(conflict));
   if (conflicts.length === 0) output.message('no conflicts');
+  if (conflicts.length === resultsMax) output.message(`only the first ${resultsMax} conflicts are listed`);
 };
 
 const resolveFileArgument = ({ cwd }: Context, args: Arguments<'conflicts'>): FileInFolder => {

@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { cliProgramName, commandText } from '../../cluster/commandText.ts';
 import type { ReplicaState } from '../../replication/messages/regionState.ts';
+import { countOmittedProblems, listUnsynced } from '../../replication/messages/summary.ts';
 import type { TransferProgress } from '../../replication/replica/context.ts';
 import type { RegionStatus, RegionView } from '../../replication/replica/status.ts';
 import { withProgramName } from '../hints.ts';
@@ -15,27 +16,8 @@ const msPerSecond = 1_000;
 const barWidth = 20;
 
 /** Formats a summary such as `12 files, 3 to send, 1 conflict`. */
-export const formatSyncSummary = ({
-  conflicts,
-  due: incomingCount,
-  files,
-  ignored: ignoredCount = 0,
-  may: access,
-  queued: outgoingCount,
-  refused: problemCount,
-  unstored: notUploadedCount = 0,
-}: ReplicaState & Partial<RegionStatus>): string =>
-  [
-    formatCount(files, 'file'),
-    ignoredCount > 0 ? `${ignoredCount} ignored` : '',
-    outgoingCount > 0 ? `${outgoingCount} ${access === 'read' ? 'changed only here' : 'to send'}` : '',
-    incomingCount > 0 ? `${incomingCount} to receive` : '',
-    notUploadedCount > 0 ? `${notUploadedCount} not on the server yet` : '',
-    conflicts > 0 ? formatCount(conflicts, 'conflict') : '',
-    problemCount > 0 ? formatCount(problemCount, 'problem') : '',
-  ]
-    .filter((part) => part !== '')
-    .join(', ');
+export const formatSyncSummary = (replica: ReplicaState & Partial<RegionStatus>): string =>
+  [formatCount(replica.files, 'file'), ...listUnsynced(replica)].join(', ');
 
 /** Formats a transfer such as `receiving ████░░░░ 12 of 40 MB film.mp4`. */
 export const progressText = ({ bytes, doing: activity, of: totalBytes, path }: TransferProgress): string =>
@@ -120,6 +102,7 @@ export const statusLines = (status: FolderStatus, { folder, nowMs, ...options }:
     troubles: problems,
     versions,
   } = status;
+  const omittedCount = countOmittedProblems(status);
   const warnings = [
     ...failures,
     ...otherReplicas.flatMap(({ outage, region }) =>
@@ -133,6 +116,7 @@ export const statusLines = (status: FolderStatus, { folder, nowMs, ...options }:
       ({ path }) => `${path}: not on the server yet; leave a computer with this file online until it is uploaded`,
     ),
     ...problems.map(problemText),
+    ...(omittedCount > 0 ? [`and ${formatCount(omittedCount, 'earlier problem')}`] : []),
     ...(conflicts > 0
       ? [`${formatCount(conflicts, 'conflict')} to resolve: ${commandText(['conflicts', 'list', folder])}`]
       : []),

@@ -4,9 +4,11 @@ import { existsSync } from 'node:fs';
 import { dirname, isAbsolute, resolve } from 'node:path';
 import { shellQuote } from '../../cluster/commandText.ts';
 import { UsageError } from '../../cluster/errors.ts';
+import { describeDelivery, unsyncedRestoreText } from '../../replication/messages/summary.ts';
 import { type ControlReplies, callReplica } from '../../replication/process/controlApi.ts';
 import { findReplicatedFolder, toReplicatedPath } from '../../replication/process/regionFile.ts';
 import type { VersionView } from '../../replication/replica/status.ts';
+import { resultsMax } from '../../replication/replica/versionQueries.ts';
 import type { Arguments } from '../arguments.ts';
 import { confirm } from '../confirm.ts';
 import type { Context } from '../context.ts';
@@ -73,6 +75,7 @@ export const listVersions = async (context: Context, args: Arguments<'replicate'
     for (const location of unavailableLocations)
       if (oldVersions.some((version) => version.content === location))
         output.message(`${locationLabels[location]}: ${locationNotes[location]}`);
+    if (oldVersions.length === resultsMax) output.message(`only the latest ${resultsMax} versions are listed`);
     const restoreCommand = `isochron replicate restore ${shellQuote(pathArgument.startsWith('-') ? `./${pathArgument}` : pathArgument)} --at <time>`;
     const noVersionsText = existsSync(resolve(cwd, pathArgument))
       ? 'has no earlier versions on this computer'
@@ -138,6 +141,8 @@ export const restorePaths = async (context: Context, args: Arguments<'replicate'
     const reply = callReplica(folder, { ask: 'restore', ...request, ...(removeLater && { removeLater }) }, context);
     const result = await reply.finally(() => clock.cancel(timer));
     showResult(context, result);
+    if (changesFolder && result.restored.length + result.removed.length > (result.unsynced?.length ?? 0))
+      output.message(describeDelivery(await callReplica(folder, { ask: 'status' }, context)));
     const hasKeptLaterFiles = removeLater && result.newer.length > 0;
     if (hasKeptLaterFiles) output.warn('files added later were kept, because the restore is incomplete');
     if (hasKeptLaterFiles || result.failed.length > 0 || result.gaps.some(({ cause }) => cause === 'missing'))
@@ -157,6 +162,7 @@ const showGaps = ({ output }: Context, { gaps }: ControlReplies['preview']): voi
 
 const showResult = ({ output }: Context, result: ControlReplies['restore']): void => {
   for (const path of result.restored) output.result({ restored: path }, () => plain(path));
+  if (result.unsynced?.length) output.warn(`${abbreviatedList(result.unsynced)}: ${unsyncedRestoreText}`);
   for (const { path, reason } of result.failed) output.warn(plain(`${path}: not restored: ${reason}`));
   for (const path of result.removed)
     output.result({ removed: path }, () => `${plain(path)}  (added later; removed and kept as an old version)`);

@@ -44,6 +44,7 @@ const builtInPatterns = [
   // must be synced.
   ...['HEAD', 'config', 'gc.pid', 'index', 'packed-refs', 'shallow'].map((name) => `**/*.git/${name}.lock`),
   '**/*.git/gc.pid',
+  '**/*.git/**/fsmonitor--daemon.ipc',
   '**/*.git/objects/**/tmp_*',
 ];
 

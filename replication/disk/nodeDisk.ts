@@ -33,7 +33,7 @@ import { readDiskSpace } from '../../cluster/files/diskSpace.ts';
 import { moveFile, moveIfAbsent, partialFileName } from '../../cluster/files/move.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { pieceBytes } from '../messages/content.ts';
-import { ReplicationError } from '../messages/errors.ts';
+import { ReplicationError, specialFileReason } from '../messages/errors.ts';
 import { isWithin, joinPath, parentOf, pathProblem, privateDirName } from '../messages/paths.ts';
 import { isNarrower, type Readers } from '../messages/readers.ts';
 import {
@@ -299,11 +299,13 @@ export class NodeDisk implements Disk {
     return stats && Number(stats.ctimeMs);
   }
 
-  checkAccessible(path: string): void {
+  isSpecialFile(path: string): boolean {
     try {
-      lstatSync(this.#absolutePath(path), { throwIfNoEntry: false });
+      const stats = lstatSync(this.#absolutePath(path), { bigint: true, throwIfNoEntry: false });
+      return stats !== undefined && !isSyncableType(stats);
     } catch (error) {
       if (!isNotFoundError(error)) throw error;
+      return false;
     }
   }
 
@@ -368,7 +370,7 @@ export class NodeDisk implements Disk {
     const absolutePath = this.#absolutePath(path);
     const stats = tryLstat(absolutePath);
     if (stats !== undefined && !isSyncableType(stats))
-      throw new ReplicationError('PATH_INVALID', `${path}: a pipe, socket or device exists at this path`);
+      throw new ReplicationError('UNREADABLE', `${path}: ${specialFileReason}`);
     // The parent may still be the file that a directory is about to replace.
     if (this.#hasOnlyDirectoryAncestors(path)) accessSync(dirname(absolutePath), constants.W_OK | constants.X_OK);
     try {

@@ -4,6 +4,7 @@ import { type ErrorDetails, IsochronError } from '../../protocol/errors.ts';
 const statusByCode = {
   /** The path escapes the folder or is not a valid file name. */
   PATH_INVALID: 400,
+  UNREADABLE: 400,
   CHANGE_INVALID: 400,
   SIGNATURE_INVALID: 401,
   /** The content does not match its hash. */
@@ -31,6 +32,8 @@ const statusByCode = {
   FOLDER_AWAY: 503,
   /** Most files have disappeared at once. */
   MANY_DELETIONS: 409,
+  /** The folder has changed since the user saw what a command would do. */
+  PREVIEW_OUTDATED: 409,
   CONTENT_MISSING: 503,
   /** The server has no space for what this replica is sending. */
   STORE_FULL: 507,
@@ -38,6 +41,9 @@ const statusByCode = {
   VERSION_UNKNOWN: 404,
 } as const;
 type ReplicationCode = keyof typeof statusByCode;
+
+export const specialFileReason =
+  'pipes, sockets and devices cannot be synced; remove it, or list it in .isochronignore';
 
 /** Suggested fixes for a rejected file, by error code. */
 const remedies: Readonly<Record<string, string>> = {

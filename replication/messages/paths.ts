@@ -86,6 +86,9 @@ export const isWithin = (path: string, folder: string): boolean => path === fold
 
 export const parentOf = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
 
+export const commonAncestorOf = (folder: string, path: string): string =>
+  folder === '' || isWithin(path, folder) ? folder : commonAncestorOf(parentOf(folder), path);
+
 /** Returns the directories above a path, outermost first, without the synced folder itself. */
 export const ancestorsOf = (path: string): readonly string[] => {
   const parent = parentOf(path);

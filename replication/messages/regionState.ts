@@ -32,15 +32,21 @@ const replicaStateSchema = z.object({
   region: z.string(),
   /** When the state was published, in Unix ms. */
   atMs: z.number(),
-  /** Number of live (not deleted) files. */
+  /** Number of live (not deleted) files and links. Release 0.10 counts directories too. */
   files: z.number(),
   /** Number of local changes not yet sent. */
   queued: z.number(),
+  /** Number of a read-only replica's local changes. It publishes them here, because peers wait for `queued`. */
+  localOnly: z.number().optional(),
+  /** Number of deleted files that await the user's confirmation. */
+  doubted: z.number().optional(),
   /** Number of remote changes not yet written to disk. */
   due: z.number(),
   conflicts: z.number(),
   /** Number of changes and files that were rejected. */
   refused: z.number(),
+  /** Number of paths that are hidden by a mount or a link, or were moved out of the selection. */
+  blocked: z.number().optional(),
   /** Number of files in the sync group that this replica skips because of an ignore rule or `--only`. */
   ignored: z.number().optional(),
   /** Number of large files that this replica has but the server does not have yet. */

@@ -171,6 +171,9 @@ export const createForkChanges = (
   return [...copies, createResolutionChange(versions, region, fileAtOriginalPath)];
 };
 
+/** Whether a change is a conflict copy or a resolution that a replica made by itself, without an edit of its own. */
+export const isAutomatic = ({ clock, region }: ChangeEvent): boolean => counterOf(clock, region) === 0;
+
 /** Ensures that the clock has an entry for the sender, as every change requires. A missing entry is added as 0. */
 const ensureSenderInClock = (region: string, clock: VectorClock): VectorClock => ({
   ...clock,

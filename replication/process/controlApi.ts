@@ -19,6 +19,7 @@ import { NodeDisk } from '../disk/nodeDisk.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { privateDirName } from '../messages/paths.ts';
 import { createSharedState, type ReplicaContext } from '../replica/context.ts';
+import { countHeldFiles } from '../replica/deletionGuard.ts';
 import { type FolderActivity, recentActivity } from '../replica/history/activity.ts';
 import type { OperationContext, RestoreContext } from '../replica/history/restoreContext.ts';
 import { type RestoreResult, restoreVersions } from '../replica/history/restoring.ts';
@@ -74,6 +75,7 @@ export const controlRequestSchema = z.discriminatedUnion('ask', [
     only: z.array(z.string()).optional(),
     removeLater: z.boolean().optional(),
     deleted: z.boolean().optional(),
+    plan: z.object({ writes: z.string(), removals: z.string() }).optional(),
   }),
   /** A dry run of `restore`. */
   z.object({
@@ -83,8 +85,8 @@ export const controlRequestSchema = z.discriminatedUnion('ask', [
     to: z.string().optional(),
     deleted: z.boolean().optional(),
   }),
-  /** Confirms a mass deletion that has been held back. */
-  z.object({ ask: z.literal('allowDeletions') }),
+  /** Confirms a mass deletion that has been held back. `deletions` is the number of files that the user saw. */
+  z.object({ ask: z.literal('allowDeletions'), deletions: z.number().optional() }),
   /** The members of the sync group. This request and the following ones contact the server. */
   z.object({ ask: z.literal('people') }),
   z.object({ ask: z.literal('invite'), region: z.string().optional(), mayOnlyRead: z.boolean().optional() }),
@@ -100,7 +102,7 @@ export interface ControlReplies {
   readonly conflict: Conflict;
   readonly resolve: { readonly path: string; readonly region: string };
   readonly versions: readonly VersionView[];
-  readonly text: { readonly text?: string };
+  readonly text: { readonly text?: string; readonly hash?: string };
   readonly restore: RestoreResult;
   readonly preview: RestorePreview;
   readonly allowDeletions: { readonly deletions: number };
@@ -167,13 +169,17 @@ const handlers: { readonly [Q in ControlRequest['ask']]: Handler<Q> } = {
     ),
   preview: (replicaContext, request, context) =>
     (isOutsideFolder(request) ? previewExternalRestore : previewRestore)(requireDisk(replicaContext), request, context),
-  allowDeletions: async ({ allowDeletions, peers }) => {
+  allowDeletions: ({ allowDeletions, peers, replica }, request) => {
     if (peers === undefined)
       throw new ReplicationError(
         'FOLDER_AWAY',
         'this folder is not being synced right now; start it with --allow-deletions',
       );
-    return { deletions: (await allowDeletions?.()) ?? 0 };
+    const deletions = countHeldFiles(replica);
+    if (deletions !== (request.deletions ?? deletions))
+      throw new ReplicationError('PREVIEW_OUTDATED', 'the number of missing files has changed, so nothing was deleted');
+    allowDeletions?.();
+    return { deletions };
   },
   people: async (replicaContext, _request, context) => {
     const { coordinator, replicaConfig, fetchMembers } = await loadMembershipModules(replicaContext, context);

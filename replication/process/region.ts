@@ -137,7 +137,6 @@ export const startReplica = async (options: ReplicaOptions): Promise<RunningRepl
     context.deletionGuard.confirm();
     disk.acceptMasks();
     system.actor('folder').send({ type: 'operator.rescan' });
-    return context.deletionGuard.heldCount;
   };
   const stopController = new AbortController();
   const triggerSync = (): void => {

@@ -246,8 +246,8 @@ export interface GarbageCollectionPlan {
 // ── The context
 
 export interface ReplicaContext extends ReplicaContextOptions {
-  /** Releases the deletions that the mass-deletion guard is holding, and returns their number. */
-  allowDeletions?: () => number;
+  /** Releases the deletions that the mass-deletion guard is holding. */
+  allowDeletions?: () => void;
   /** Whether the initial scan is complete. It is kept here so that it survives a restart of the actors. */
   isScanned: boolean;
   /** Changed paths that are waiting to be scanned. */

@@ -4,8 +4,7 @@
  */
 import { join } from 'node:path';
 import { commandText } from '../../cluster/commandText.ts';
-import { isWithin, parentOf } from '../messages/paths.ts';
-import { noLimit } from './pagination.ts';
+import { commonAncestorOf } from '../messages/paths.ts';
 import type { Replica } from './replica.ts';
 
 /** Minimum number of files in a folder whose loss counts as a mass deletion. */
@@ -97,8 +96,23 @@ export class DeletionGuard {
   }
 }
 
-const commonAncestorOf = (folder: string, path: string): string =>
-  folder === '' || isWithin(path, folder) ? folder : commonAncestorOf(parentOf(folder), path);
+/** Metadata key for `DeletionGuard.heldCount`. It includes directories, and omits files whose content exists elsewhere. */
+export const heldDeletionsKey = 'doubted';
+/** Metadata key for `HeldFiles`. */
+export const heldFilesKey = 'heldFiles';
+
+export interface HeldFiles {
+  /** The number of files that a confirmation deletes. */
+  readonly count: number;
+  /** When the first of them disappeared, in Unix ms. */
+  readonly sinceMs: number;
+}
+
+/** Returns the number of deleted files that await confirmation, even while the replica is stopped. */
+export const countHeldFiles = ({ records }: Replica): number => {
+  const heldCount = Number(records.metadata(heldDeletionsKey) ?? 0);
+  return heldCount === 0 ? 0 : ((records.metadata(heldFilesKey) as HeldFiles | undefined)?.count ?? heldCount);
+};
 
 /**
  * Describes the part of a slow deletion that was synced before the guard held the rest, or returns '' if there is none.
@@ -112,9 +126,9 @@ export const describeSyncedDeletions = (
 ): string => {
   const paths = new Set<string>();
   let sinceMs = heldSinceMs;
-  for (const { file, region: author, type, untilMs } of history.list('', noLimit)) {
+  for (const { file, untilMs } of history.listDeletedBy(region)) {
     if (untilMs < sinceMs - windowMs) break;
-    if (type !== 'DELETE' || author !== region || records.file(file.path)?.disk !== undefined) continue;
+    if (records.file(file.path)?.disk !== undefined) continue;
     paths.add(file.path);
     sinceMs = Math.min(sinceMs, untilMs);
   }
@@ -129,5 +143,5 @@ export const describeSyncedDeletions = (
     new Date(sinceMs - 1).toISOString(),
   ]);
   const subject = paths.size === 1 ? '1 more file was' : `${paths.size} more files were`;
-  return `. ${subject} deleted just before, and that has already been synced. To restore all deleted files, run: ${command}`;
+  return `. ${subject} deleted just before and not held back, so other computers lose ${paths.size === 1 ? 'it' : 'them'} too. To restore all deleted files, run: ${command}`;
 };

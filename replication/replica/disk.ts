@@ -117,8 +117,11 @@ export interface Disk {
   stat(path: string): DiskEntry | undefined;
   /** Returns when an entry was last written or renamed (its ctime), in Unix ms, or undefined if it does not exist. */
   changedAtMs(path: string): number | undefined;
-  /** @throws the system error that hides a path from `stat`, unless the path simply does not exist */
-  checkAccessible(path: string): void;
+  /**
+   * Whether the path is a pipe, socket or device, which `stat` hides.
+   * @throws the system error that hides a path from `stat`, unless the path simply does not exist
+   */
+  isSpecialFile(path: string): boolean;
   /**
    * Returns the entry that prevents the creation of a path on a case-insensitive disk: the path itself or one of its
    * ancestors, in another letter case.

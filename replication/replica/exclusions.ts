@@ -4,6 +4,7 @@
  */
 
 import type { LocalContext } from './context.ts';
+import { heldDeletionsKey } from './deletionGuard.ts';
 import type { Mask } from './disk.ts';
 import { paginate } from './pagination.ts';
 import type { Yielder } from './yielder.ts';
@@ -16,8 +17,6 @@ const hiddenPathsFailureKey = 'disk_away';
  */
 const diskPathsKey = 'disks';
 const diskIdsKey = 'knownDisks';
-/** Metadata key for the number of deletions awaiting confirmation. */
-export const heldDeletionsKey = 'doubted';
 
 /**
  * Refreshes the ignore rules and masks. Returns whether they have changed since the last scan.

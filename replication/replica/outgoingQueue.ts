@@ -11,6 +11,7 @@ import { decodeCbor } from '../../bus/codec.ts';
 import type { Row } from '../../storage/store.ts';
 import { type ChangeEvent, type ChangeType, fromWire, priorityOf, type WireChange } from '../messages/change.ts';
 import { gitDeletionOrder, gitWriteOrder, isGitObject, repositoryOf } from '../messages/paths.ts';
+import { isAutomatic } from '../messages/versions.ts';
 import { type BatchingTables, buildInsertStatements } from './batchInsert.ts';
 import { pathRangeOf } from './pagination.ts';
 
@@ -75,6 +76,7 @@ const toQueuedChange = ([rowId, change, at, attempts]: Row): QueuedChange => ({
 export class OutgoingQueue {
   readonly #tables: BatchingTables;
   readonly #encode: (change: ChangeEvent) => Uint8Array;
+  #countedEdits = { queueState: '', count: 0 };
 
   constructor(tables: BatchingTables, encode: (change: ChangeEvent) => Uint8Array) {
     this.#tables = tables;
@@ -163,6 +165,14 @@ export class OutgoingQueue {
 
   get size(): number {
     return Number(this.#tables.rows('SELECT count(*) FROM queue')[0]?.[0] ?? 0);
+  }
+
+  /** The number of queued changes that a user has made. It is cached, because counting decodes the whole queue. */
+  get editCount(): number {
+    const queueState = this.#tables.rows('SELECT count(*), max(number) FROM queue').join();
+    if (queueState !== this.#countedEdits.queueState)
+      this.#countedEdits = { queueState, count: this.listAll().filter(({ change }) => !isAutomatic(change)).length };
+    return this.#countedEdits.count;
   }
 
   /** The time at which the oldest unsent change was queued. */

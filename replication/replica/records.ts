@@ -10,8 +10,8 @@
  *   `serverLostAt`, `clockRightAt` (when the server last confirmed the clock, in Unix ms) and `lockCopies` (hashes of
  *   mirrored lock files, by path). Version 0.5 added `unstored` and `unstoredBackfilled` (transfer/pendingUploads.ts).
  *   Version 0.8 added the `timeline` table, `scannedAt`, `caughtUpAt`, `lockout` and `removalRevision`.
- *   Releases after 0.10 add `readers` to the `disk` column, and the keys `unsentReaders`, `outdatedPeers` and
- *   `syncedDeletions`.
+ *   Releases after 0.10 add `readers` to the `disk` column, and the keys `unsentReaders`, `outdatedPeers`,
+ *   `heldFiles` and `access`.
  *   Each version ignores the keys that it does not know.
  * - Changes are CBOR, as defined in change.ts. Optional markers that start with `#` in the list of spared versions
  *   carry the permissions, the content clock and the lifetime.
@@ -29,7 +29,7 @@ import type { Readers } from '../messages/readers.ts';
 import type { Versions } from '../messages/versions.ts';
 import { BatchingTables, buildInsertStatements } from './batchInsert.ts';
 import { OutgoingQueue } from './outgoingQueue.ts';
-import { noLimit, pathRangeOf } from './pagination.ts';
+import { noLimit, paginate, pathRangeOf } from './pagination.ts';
 import { RejectionLog } from './rejections.ts';
 
 export const replicaDatabaseName = 'replication';
@@ -139,6 +139,10 @@ export class ReplicaRecords {
   readonly #prefetchedRecords = new Map<string, FileRecord | undefined>();
   /** The last encoded change, cached because it is stored first in its file row and then in the queue. */
   #lastEncoded: { readonly change: ChangeEvent; readonly wire: Uint8Array } | undefined;
+  /** The live directories, which no column tells from files. */
+  readonly #directories = new Set<string>();
+  /** The paths whose entry in `#directories` may be outdated. They are read back, because a write can be rolled back. */
+  #changedPaths: Set<string> | undefined;
 
   constructor(tables: Tables) {
     this.#tables = new BatchingTables(tables);
@@ -278,11 +282,27 @@ export class ReplicaRecords {
 
   /** Counts files by status. `due` is the number of pending writes, and `refused` the number of sync errors. */
   counts(): { files: number; due: number; conflicts: number; ignored: number; refused: number } {
+    this.#refreshDirectories();
     const countSql = (condition: string): string => `(SELECT count(*) FROM file WHERE ${condition})`;
-    const files = ['live = 1', pendingWriteSql, inConflictSql, `${heldBackSql} AND +live = 1`].map(countSql).join(', ');
+    const ignoredSql = `${heldBackSql} AND +live = 1 AND path NOT IN (SELECT value FROM json_each(?))`;
+    const files = ['live = 1', pendingWriteSql, inConflictSql, ignoredSql].map(countSql).join(', ');
     const sql = `SELECT ${files}, (SELECT count(*) FROM refused)`;
-    const [live, due, conflicts, ignored, refused] = (this.#tables.rows(sql)[0] ?? []).map(Number);
-    return { files: live ?? 0, due: due ?? 0, conflicts: conflicts ?? 0, ignored: ignored ?? 0, refused: refused ?? 0 };
+    const [row = []] = this.#tables.rows(sql, JSON.stringify([...this.#directories]));
+    const [live = 0, due = 0, conflicts = 0, ignored = 0, refused = 0] = row.map(Number);
+    return { files: live - this.#directories.size, due, conflicts, ignored, refused };
+  }
+
+  #refreshDirectories(): void {
+    // The stamp of a directory ends with `folder`, so the files that are on disk need not be decoded.
+    const condition =
+      "+live = 1 AND (due > 0 OR stamp IS NULL OR stamp GLOB '*folder') AND path > ? ORDER BY path LIMIT ?";
+    if (this.#changedPaths === undefined)
+      for (const page of paginate((after, limit) => this.#queryFiles(condition, after, limit)))
+        for (const { path, versions } of page) if (versions[0].file.kind === 'folder') this.#directories.add(path);
+    for (const path of this.#changedPaths ?? [])
+      if (this.file(path)?.versions[0].file.kind === 'folder') this.#directories.add(path);
+      else this.#directories.delete(path);
+    this.#changedPaths = new Set();
   }
 
   countOnDisk(): number {
@@ -291,6 +311,7 @@ export class ReplicaRecords {
 
   put({ path, versions, conflict, writeState, disk }: FileRecord): void {
     this.#prefetchedRecords.delete(path);
+    if (versions[0].file.kind === 'folder' || this.#directories.has(path)) this.#changedPaths?.add(path);
     this.#tables.insert(
       fileInsert,
       path,
@@ -307,6 +328,7 @@ export class ReplicaRecords {
 
   remove(path: string): void {
     this.#prefetchedRecords.delete(path);
+    if (this.#directories.has(path)) this.#changedPaths?.add(path);
     this.#tables.change('DELETE FROM file WHERE path = ?', path);
   }
 

@@ -15,14 +15,20 @@ import { errorText } from '../../protocol/errors.ts';
 import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import { contentlessMetadata, type FileMetadata } from '../messages/change.ts';
 import { contentHash, hashOf, inlineBytesMax, pieceBytes, releasePieceBuffer } from '../messages/content.ts';
-import { ReplicationError } from '../messages/errors.ts';
+import { ReplicationError, specialFileReason } from '../messages/errors.ts';
 import { gitWriteOrder, isGitObject, isWithin, joinPath, privateDirName, repositoryOf } from '../messages/paths.ts';
 import type { ScannedFile } from './comparing.ts';
 import { recordReadersOnce } from './compat.ts';
 import type { FolderContext, LocalContext, ReplicaContext } from './context.ts';
-import { describeSyncedDeletions, massDeletionCountMin } from './deletionGuard.ts';
+import {
+  describeSyncedDeletions,
+  type HeldFiles,
+  heldDeletionsKey,
+  heldFilesKey,
+  massDeletionCountMin,
+} from './deletionGuard.ts';
 import { type DiskEntry, isChangeIgnored, isSystemError, readAndHash } from './disk.ts';
-import { acceptMatchingDisks, heldDeletionsKey, refreshRules, reportHiddenPaths } from './exclusions.ts';
+import { acceptMatchingDisks, refreshRules, reportHiddenPaths } from './exclusions.ts';
 import { packedRefsDirs, unpackBranches } from './git/repositories.ts';
 import {
   type DateChange,
@@ -48,8 +54,6 @@ const logSyncIntervalMs = 30_000;
 const logGrowthFractionMax = 0.01;
 /** The key under which held deletions are reported in `ReplicaContext.failures`. */
 const heldDeletionsFailureKey = 'deletions_wait';
-/** Metadata key for the description of the deletions that were synced before the rest was held. */
-const syncedDeletionsKey = 'syncedDeletions';
 
 /** The error code for a file that cannot be read or whose name cannot be synced. */
 const unreadableCode = 'UNREADABLE';
@@ -135,6 +139,11 @@ export const scanChanged = async (world: ActorWorld, context: FolderContext, sig
       await scan.collectMissing(path);
     });
   await scan.finish({ isFullScan: false });
+  const { records, tables } = context.replica;
+  if (!records.rejections.hasEntries) return;
+  // An entry that could never be synced has no record, so no deletion is recorded that would clear its error.
+  for (const path of paths.filter((path) => records.file(path) === undefined && context.disk.isDeleted(path)))
+    await tables.write(() => records.rejections.clear(path));
 };
 
 class Scan {
@@ -153,6 +162,8 @@ class Scan {
   readonly #busyRepositories = new Set<string>();
   #changeCount = 0;
   #createdCount = 0;
+  /** The numbers of missing and known files, without directories. `#countVanished` sets them. */
+  #fileCounts = { gone: 0, all: 0 };
   /**
    * Whether this scan has already offered a file to peers before hashing it. Only one such offer is made per scan,
    * because a peer can stage only one unhashed file from each sender.
@@ -191,7 +202,7 @@ class Scan {
     const entry = path === '' ? undefined : disk.stat(path);
     if (entry === undefined) {
       this.#clearPathState(path);
-      disk.checkAccessible(path);
+      if (disk.isSpecialFile(path)) this.reportUnreadable(path, specialFileReason);
     } else this.#context.deletionBatch?.dates.delete(path);
     if (entry?.kind === 'link' && this.#isMaskingLink(path)) return;
     const writtenStamp = writtenStamps.get(path);
@@ -373,29 +384,35 @@ class Scan {
       nowMs: deletionBatch?.seriesStartMs ?? this.#world.clock.elapsed(),
       countVanished: () => this.#countVanished(),
     });
-    if (vanishedCount > 0 || isFullScan) await this.#recordHeldDeletions(vanishedCount, fileCount);
+    if (vanishedCount > 0 || isFullScan) await this.#recordHeldDeletions(vanishedCount);
     return vanishedCount > 0;
   }
 
   /** Stores how many deletions await confirmation, and reports them as a failure. A count of 0 clears the failure. */
-  async #recordHeldDeletions(vanishedCount: number, fileCount: number): Promise<void> {
-    const { deletionGuard, disk, failures, onFailure, replica } = this.#context;
-    if (deletionGuard.heldCount === 0 && vanishedCount > 0) {
-      const [firstPath = ''] = this.#context.deletionBatch?.dates.keys() ?? this.#missingPaths;
-      const text = describeSyncedDeletions(disk.root, replica, this.#missingPaths, this.#dateChange(firstPath).sinceMs);
-      await replica.tables.write(() => replica.records.setMetadata(syncedDeletionsKey, text));
-    }
-    if (deletionGuard.heldCount !== vanishedCount)
-      await replica.tables.write(() => replica.records.setMetadata(heldDeletionsKey, vanishedCount));
+  async #recordHeldDeletions(vanishedCount: number): Promise<void> {
+    const { deletionBatch, deletionGuard, disk, failures, host, onFailure, replica } = this.#context;
+    const { all, gone } = this.#fileCounts;
+    const [firstPath = ''] = deletionBatch?.dates.keys() ?? this.#missingPaths;
+    const earlier =
+      deletionGuard.heldCount > 0 ? (replica.records.metadata(heldFilesKey) as HeldFiles | undefined) : undefined;
+    const sinceMs = earlier?.sinceMs ?? this.#dateChange(firstPath).sinceMs;
+    if (deletionGuard.heldCount !== vanishedCount || (vanishedCount > 0 && earlier?.count !== gone))
+      await replica.tables.write(() => {
+        replica.records.setMetadata(heldDeletionsKey, vanishedCount);
+        replica.records.setMetadata(heldFilesKey, { count: gone, sinceMs } satisfies HeldFiles);
+      });
     deletionGuard.heldCount = vanishedCount;
     if (vanishedCount === 0) {
       failures.delete(heldDeletionsFailureKey);
       return;
     }
+    const subject = gone > 0 ? `${gone} of ${all} files` : `${vanishedCount} empty directories`;
+    const syncedPart =
+      host?.may === 'read' ? '' : describeSyncedDeletions(disk.root, replica, this.#missingPaths, sinceMs);
     const error = new ReplicationError(
       'MANY_DELETIONS',
-      `${vanishedCount} of ${fileCount} files have vanished; the deletions were not synced to other computers. Is a disk unmounted? If you deleted them, run: isochron replicate allow-deletions${replica.records.metadata(syncedDeletionsKey) ?? ''}`,
-      { gone: vanishedCount, all: fileCount },
+      `${subject} have vanished; these deletions were not synced to other computers. Is a disk unmounted? If you deleted them, run: isochron replicate allow-deletions${syncedPart}`,
+      { gone, all },
     );
     if (!failures.has(heldDeletionsFailureKey)) onFailure?.(error);
     failures.set(heldDeletionsFailureKey, error.message);
@@ -408,9 +425,12 @@ class Scan {
     const { records } = this.#context.replica;
     const missingHashes: string[] = [];
     const remainingHashes = new Set<string>();
+    this.#fileCounts = { gone: 0, all: 0 };
     for (const page of paginate((after, limit) => records.diskRecordsBelow('', after, limit)))
-      for (const { hash, path } of page) {
+      for (const { hash, kind, path } of page) {
         await this.#yielder.yieldIfDue();
+        if (kind !== 'folder') this.#fileCounts.all++;
+        if (kind !== 'folder' && this.#missingPaths.has(path)) this.#fileCounts.gone++;
         if (!this.#missingPaths.has(path)) remainingHashes.add(hash);
         else if (!this.#isPackedGitObject(path)) missingHashes.push(hash);
       }
@@ -537,8 +557,9 @@ class Scan {
 
   readonly reportUnreadable = (path: string, reason: string): void => {
     const { replica } = this.#context;
-    // These two hold no changes of the user, and only root can read the `lost+found` of a mounted disk.
-    if (!isWithin(path, archivePath) && path !== 'lost+found') this.#context.skippedPaths.add(path);
+    // These hold no changes of the user, and only root can read the `lost+found` of a mounted disk.
+    if (!isWithin(path, archivePath) && path !== 'lost+found' && reason !== specialFileReason)
+      this.#context.skippedPaths.add(path);
     this.#world.log.warn('file_refused', { path, reason });
     // Ignore a failure to record the error, for example on a full disk. The next scan reports it again.
     replica.recordRejection({ region: replica.region, path, code: unreadableCode, reason }).catch(() => undefined);

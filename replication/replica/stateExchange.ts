@@ -13,7 +13,7 @@ import { parseReplicaState, type ReplicaState, stateKeyPrefix } from '../message
 import type { ReplicaContext } from './context.ts';
 import { customRetentionMsOf } from './history/retention.ts';
 import { announceStateChange, listLocalLocks } from './openDocuments.ts';
-import { buildReplicaState, evictedUntilKey, findOutage, isReadOnlyReplica } from './status.ts';
+import { accessKey, buildReplicaState, evictedUntilKey, findOutage, isReadOnlyReplica } from './status.ts';
 import { resumePlan } from './transfer/collectionPlan.ts';
 import { listLocalPendingUploads } from './transfer/pendingUploads.ts';
 
@@ -23,6 +23,9 @@ export const refreshHostState = async (context: ReplicaContext): Promise<void> =
   if (host === undefined) return;
   context.host = host;
   context.onHost?.(host);
+  const { records, tables } = context.replica;
+  if (host.may !== (records.metadata(accessKey) ?? 'write'))
+    await tables.write(() => records.setMetadata(accessKey, host.may));
 };
 
 /**
@@ -86,7 +89,7 @@ export const exchangeState = async (
     publicKey: world.identity.peerId,
     turn: serverUpdateCount + 1,
   };
-  if (isReadOnlyReplica(context)) state.queued = 0;
+  if (isReadOnlyReplica(context)) Object.assign(state, { localOnly: state.queued, queued: 0 });
   // A stopped replica's status should report another replica's eviction too.
   if ((state.evictedUntilMs ?? 0) > Number(replica.records.metadata(evictedUntilKey) ?? 0))
     await replica.tables.write(() => replica.records.setMetadata(evictedUntilKey, state.evictedUntilMs));

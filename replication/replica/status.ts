@@ -7,7 +7,9 @@ import type { MetricTable } from '../../runtime/observability/metrics/metricsTab
 import { explainSyncFailure, remedyFor, simplifyErrorText } from '../messages/errors.ts';
 import type { AccessLevel } from '../messages/hosting.ts';
 import { isOnline, type ReplicaState } from '../messages/regionState.ts';
+import { selectionExitCode } from '../messages/summary.ts';
 import type { ReplicaContext, TransferProgress } from './context.ts';
+import { countHeldFiles } from './deletionGuard.ts';
 import type { ReftableConflict } from './git/reftables.ts';
 import type { BranchConflict } from './git/repositories.ts';
 import type { ContentLocation } from './history/availability.ts';
@@ -24,18 +26,33 @@ type StatusContext = Pick<ReplicaContext, 'replica' | 'share'> &
   Partial<
     Pick<
       ReplicaContext,
-      'disk' | 'deletionBatch' | 'deletionGuard' | 'failures' | 'host' | 'link' | 'outages' | 'transfers' | 'peers'
+      | 'busyFiles'
+      | 'disk'
+      | 'deletionBatch'
+      | 'failures'
+      | 'host'
+      | 'isScanned'
+      | 'link'
+      | 'outages'
+      | 'transfers'
+      | 'peers'
     >
   >;
 
 /** Whether the replica has read-only access, in which case its local changes are never sent. */
 export const isReadOnlyReplica = ({ host }: Pick<Partial<ReplicaContext>, 'host'>): boolean => host?.may === 'read';
 
+/** Metadata key for the last known access level, which the status shows until the server has replied. */
+export const accessKey = 'access';
+
+export const accessLevelOf = ({ host, replica }: StatusContext): AccessLevel =>
+  host?.may ?? (replica.records.metadata(accessKey) === 'read' ? 'read' : 'write');
+
 /** Returns the age in seconds of the oldest change still in flight in either direction. */
 export const replicationLagSeconds = (context: StatusContext, nowMs: number): number => {
   const { link, replica } = context;
   const backlogSinceMs = link?.backlogSinceMs ?? nowMs;
-  const queuedMs = isReadOnlyReplica(context) ? nowMs : (replica.records.queue.oldestMs ?? nowMs);
+  const queuedMs = accessLevelOf(context) === 'read' ? nowMs : (replica.records.queue.oldestMs ?? nowMs);
   return Math.max(0, nowMs - Math.min(queuedMs, backlogSinceMs)) / 1_000;
 };
 
@@ -50,9 +67,13 @@ export const findOutage = ({ disk, outages }: StatusContext): string | undefined
 
 export const buildReplicaState = (context: StatusContext, nowMs: number): ReplicaState => {
   const { region, records } = context.replica;
+  // A read-only replica never sends its queue, so the conflict copies that every replica makes stay in it.
+  const queuedCount = accessLevelOf(context) === 'read' ? records.queue.editCount : records.queue.size;
   const counts = {
     ...records.counts(),
-    queued: records.queue.size + (context.deletionBatch?.dates.size ?? 0),
+    queued: queuedCount + (context.deletionBatch?.dates.size ?? 0),
+    doubted: countHeldFiles(context.replica),
+    blocked: (context.disk?.masks.length ?? 0) + listExitProblems(context).length,
     unstored: listLocalPendingUploads(context.replica).length,
   };
   const outage = findOutage(context);
@@ -122,6 +143,8 @@ export interface RegionStatus extends RegionView {
   readonly share: string;
   /** The access level. A read-only replica's changes stay local and are counted in `queued`. */
   readonly may: AccessLevel;
+  /** Whether the counts may be incomplete, because the first scan is running or a file is still being written. */
+  readonly isScanning: boolean;
   /** The server's remaining capacity, if `isochron replicate serve` runs it. */
   readonly server?: { readonly freeBytes: number; readonly isNearlyFull: boolean };
   /** Set if the server may know the key of this encrypted sync group. */
@@ -140,14 +163,14 @@ export interface RegionStatus extends RegionView {
     readonly keptMs: number;
     /** The size limit of the archive, if there is one. */
     readonly bytesMax?: number;
+    /** A number that changes whenever a version is replaced, even if this disk keeps no file for it. */
+    readonly revision: number;
   };
   /** Documents that are open on this or another machine. */
   readonly open: readonly OpenDocument[];
   /** The errors that currently block syncing. */
   readonly failures: readonly string[];
-  /** Number of deletions awaiting confirmation. */
-  readonly doubted: number;
-  /** The files that could not be synced. */
+  /** The files that could not be synced. Of the rejected ones, only the latest are listed. */
   readonly troubles: readonly FileProblem[];
 }
 
@@ -180,13 +203,13 @@ const listExitProblems = ({ disk, replica }: StatusContext): readonly FileProble
   return listSelectionExits(disk, replica)
     .toReversed()
     .map((exit) => {
-      const text = `moved to ${exit.to}, which --only does not select, so it is no longer synced and is deleted on the other replicas`;
-      const remedy = `move it back, add the new path to --only, or run: ${restoreCommand(disk, exit)}`;
+      const text = `moved to ${exit.to}, which is outside the selection, so it is no longer synced and is deleted on the other replicas`;
+      const remedy = `move it back, select the new path with isochron replicate --only, or run: ${restoreCommand(disk, exit)}`;
       return {
         at: exit.atMs,
         region: replica.region,
         path: exit.from,
-        code: 'LEFT_SELECTION',
+        code: selectionExitCode,
         reason: text,
         text,
         remedy,
@@ -211,23 +234,26 @@ export const buildReplicaStatus = (context: StatusContext, nowMs: number): Regio
     ...(context.failures?.values() ?? (typeof lockout === 'string' ? [lockout] : [])),
     ...transfers.flatMap((transfer) => describeRepeatedFailure(transfer) ?? []),
   ]);
+  const isSyncedFile = (path: string): boolean => disk?.stat(path) !== undefined && !disk.isIgnored(path, false);
   return {
     ...buildReplicaState(context, nowMs),
     isRunning: context.peers !== undefined,
     share: context.share,
-    may: isReadOnlyReplica(context) ? 'read' : 'write',
+    isScanning: context.isScanned === false || [...(context.busyFiles?.keys() ?? [])].some(isSyncedFile),
+    sequence: replica.position?.sequence ?? 0,
+    may: accessLevelOf(context),
     ...(context.host && { server: { freeBytes: context.host.freeBytes, isNearlyFull: context.host.isNearlyFull } }),
     others: peerViews.map(({ locks: _locks, publicKey: _publicKey, uploading: _uploading, ...view }) => view),
     unstoredFiles: pendingUploads.slice(0, pendingUploadsShownMax).map(({ path, size }) => ({ path, size })),
     versions: {
       ...replica.history.totals(),
       keptMs: retentionMsOf(replica),
+      revision: replica.history.timeline.revision,
       ...(bytesMax === undefined ? {} : { bytesMax }),
     },
     open: listOpenDocuments({ disk, replica }, peerViews, nowMs),
     moving: transfers,
     failures: [...failures].map(simplifyErrorText),
-    doubted: context.deletionGuard?.heldCount ?? 0,
     troubles: [
       ...listExitProblems(context),
       ...replica.records.rejections.list(problemsMax).map((rejection) => {

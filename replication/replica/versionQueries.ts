@@ -57,7 +57,7 @@ const describeConflict = (
   };
 };
 
-const resultsMax = 1_000;
+export const resultsMax = 1_000;
 export const listConflicts = (replica: Replica): readonly Conflict[] =>
   replica.records.conflicts(resultsMax).map((record) => describeConflict(replica, record));
 
@@ -156,10 +156,11 @@ export const loadVersionText = async (
   context: RestoreContext,
   path: string,
   hash?: string,
-): Promise<{ readonly text?: string }> => {
+): Promise<{ readonly text?: string; readonly hash?: string }> => {
   const { history, records } = context.replica;
   const currentFile = records.file(path)?.versions[0].file;
   const file =
     hash === undefined ? currentFile : history.list(path, noLimit).find((version) => version.file.hash === hash)?.file;
-  return file === undefined || file.kind === 'deleted' ? { text: '' } : decodeIfText(await loadContent(context, file));
+  if (file === undefined || file.kind === 'deleted') return hash === undefined ? { text: '' } : {};
+  return { ...decodeIfText(await loadContent(context, file)), hash: file.hash };
 };

@@ -1,7 +1,7 @@
 /** The activity feed of a folder: who added, changed or deleted which files. */
-import { detectedAtMs } from '../../messages/change.ts';
-import { isGitBranch, parentOf, repositoryOf } from '../../messages/paths.ts';
-import { originalPathOf } from '../../messages/versions.ts';
+import { type ChangeEvent, startOf } from '../../messages/change.ts';
+import { commonAncestorOf, isGitBranch, parentOf, repositoryOf } from '../../messages/paths.ts';
+import { isAutomatic } from '../../messages/versions.ts';
 import type { Replica } from '../replica.ts';
 
 /** A group of similar changes. */
@@ -13,6 +13,10 @@ export interface FolderActivity {
   /** Time of the latest change in the group, in Unix ms. */
   readonly atMs: number;
   readonly count: number;
+  /** Whether the group may have more paths than `count`, because only the latest changes were read. */
+  readonly isPartial: boolean;
+  /** The deepest directory that contains all paths, or an empty string for the root. */
+  readonly folder: string;
   /** The first paths in the group. For commits, this is the repository's directory. */
   readonly paths: readonly string[];
 }
@@ -25,26 +29,40 @@ const pathsPerGroupMax = 100;
 
 type Activity = Pick<FolderActivity, 'region' | 'what' | 'atMs'> & { readonly path: string };
 
-/** Returns the recent activity, newest first. */
+/** Returns the recent activity, newest first. Each version is one activity, so both sides of a conflict appear. */
 export const recentActivity = ({ history, records }: Replica): readonly FolderActivity[] => {
-  const additions = records.newestFiles(rowsMax).flatMap(({ path, versions: [winner] }): Activity[] => {
-    const isNew = winner.file.kind === 'file' && winner.type === 'CREATE' && originalPathOf(path) === path;
-    if (!isNew || repositoryOf(path) !== undefined) return [];
-    return [{ path, region: winner.region, what: 'added', atMs: detectedAtMs(winner) }];
-  });
-  const modifications = [...history.list('', rowsMax), ...history.listBranchVersions(rowsMax)].flatMap(
-    (oldVersion): Activity[] => {
-      const { path } = oldVersion.file;
-      const authorAndTime = { region: oldVersion.region, atMs: oldVersion.untilMs };
-      if (oldVersion.region === '') return [];
-      if (repositoryOf(path) === undefined)
-        return [{ ...authorAndTime, path, what: oldVersion.type === 'DELETE' ? 'deleted' : 'changed' }];
-      return isGitBranch(path) && oldVersion.type !== 'DELETE'
-        ? [{ ...authorAndTime, path: parentOf(repositoryOf(path) ?? ''), what: 'committed' }]
-        : [];
-    },
+  const replaced = history.timeline.listNewest(rowsMax);
+  const newest = records.newestFiles(rowsMax).flatMap(({ versions }) => versions);
+  const replacedFiles = new Set(replaced.filter(({ file }) => file.kind === 'file').map(({ file }) => file.path));
+  const successors = [...replacedFiles].flatMap((path) => records.file(path)?.versions ?? []);
+  const current = [...newest, ...successors, ...records.conflicts(rowsMax).flatMap(({ versions }) => versions)];
+  // A replaced creation says little, unless another replica created the same path.
+  const creations = replaced.filter(({ type }) => type === 'CREATE');
+  const isContested = ({ file, region }: ChangeEvent): boolean =>
+    creations.some((other) => other.region !== region && other.file.path === file.path);
+  const activities = [...current, ...replaced.filter((version) => version.type !== 'CREATE' || isContested(version))]
+    .filter(({ file }) => file.kind === 'file' || (file.kind === 'deleted' && replacedFiles.has(file.path)))
+    .flatMap(toActivities);
+  // Changes up to these times may be missing, because their list was cut off.
+  const cutoffTimes = [
+    replaced.length < rowsMax ? 0 : Math.min(...successors.map(startOf)),
+    newest.length < rowsMax ? 0 : startOf(newest.at(-1) as ChangeEvent),
+  ];
+  return groupActivities(
+    activities.sort((a, b) => b.atMs - a.atMs),
+    Math.max(...cutoffTimes),
   );
-  return groupActivities([...additions, ...modifications].sort((a, b) => b.atMs - a.atMs));
+};
+
+const toActivities = (version: ChangeEvent): readonly Activity[] => {
+  const { file, region, type } = version;
+  if (isAutomatic(version) || type === 'METADATA') return [];
+  const authorAndTime = { region, atMs: startOf(version) };
+  const repository = repositoryOf(file.path);
+  const what = file.kind === 'deleted' ? 'deleted' : type === 'CREATE' ? 'added' : 'changed';
+  if (repository === undefined) return [{ ...authorAndTime, path: file.path, what }];
+  const isCommit = isGitBranch(file.path) && what === 'changed';
+  return isCommit ? [{ ...authorAndTime, path: parentOf(repository), what: 'committed' }] : [];
 };
 
 interface ActivityGroup {
@@ -54,12 +72,13 @@ interface ActivityGroup {
   sinceMs: number;
 }
 
-const groupActivities = (newestFirst: readonly Activity[]): readonly FolderActivity[] => {
+const groupActivities = (newestFirst: readonly Activity[], cutoffMs: number): readonly FolderActivity[] => {
   const groups: ActivityGroup[] = [];
   for (const activity of newestFirst) {
     const acceptsActivity = ({ newestActivity, sinceMs }: ActivityGroup): boolean =>
       newestActivity.region === activity.region &&
       newestActivity.what === activity.what &&
+      (activity.what !== 'committed' || newestActivity.path === activity.path) &&
       sinceMs - activity.atMs < groupGapMs;
     const group = groups.findLast(acceptsActivity);
     if (group === undefined && groups.length === groupsMax) break;
@@ -70,11 +89,13 @@ const groupActivities = (newestFirst: readonly Activity[]): readonly FolderActiv
       group.sinceMs = activity.atMs;
     }
   }
-  return groups.map(({ newestActivity: { atMs, region, what }, paths }) => ({
+  return groups.map(({ newestActivity: { atMs, region, what }, paths, sinceMs }) => ({
     region,
     what,
     atMs,
     count: paths.size,
+    isPartial: sinceMs - cutoffMs < groupGapMs,
+    folder: [...paths].map(parentOf).reduce(commonAncestorOf),
     paths: [...paths].slice(0, pathsPerGroupMax),
   }));
 };

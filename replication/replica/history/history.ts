@@ -235,9 +235,9 @@ export class VersionHistory {
     );
   }
 
-  /** Returns the old versions of git branches, newest first. Each commit produces one. */
-  listBranchVersions(limit: number): readonly OldVersion[] {
-    return this.#listNewest(limit, "path LIKE '%.git/refs/heads/%'");
+  /** Returns the last versions of the files that a replica has deleted, including git's, newest first. */
+  listDeletedBy(region: string): readonly OldVersion[] {
+    return this.#listNewest(noLimit, "type = 'DELETE' AND region = ?", region);
   }
 
   /** Returns the old versions of exactly this path, newest first. */

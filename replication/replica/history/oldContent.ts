@@ -117,7 +117,7 @@ export class OldContentReader {
   async #download(file: FileMetadata, blobHash: string): Promise<Uint8Array> {
     const { coordinator, peers, publishMissingBlobs } = this.#context;
     if (coordinator === undefined)
-      throw new Error('its content is not on this disk; retry while isochron replicate is running');
+      throw new Error('its content is not on this disk; retry while this folder is syncing');
     while (this.#serverError === undefined) {
       const content = await coordinator.loadBlob(blobHash).catch((cause: unknown) => {
         this.#serverError = new Error(`its content is not on this disk, and ${simplifyErrorText(errorText(cause))}`);

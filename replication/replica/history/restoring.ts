@@ -23,12 +23,15 @@ import {
   hashFileOnDisk,
   isAlreadyAt,
   type PointInTimeView,
+  planOf,
   type RestoreRequest,
 } from './rewinding.ts';
 
 export interface RestoreResult {
   /** Files and links that were written. */
   readonly restored: readonly string[];
+  /** The restored files that this replica does not sync, because of an ignore rule or its selection. */
+  readonly unsynced?: readonly string[];
   /** Number of files that were already in the requested state. */
   readonly same: number;
   /** Paths in the directory that were created after the requested time. */
@@ -42,7 +45,7 @@ export interface RestoreResult {
   readonly gaps: readonly HistoryGap[];
 }
 
-/** @throws ReplicationError `VERSION_UNKNOWN` */
+/** @throws ReplicationError `VERSION_UNKNOWN`, `PREVIEW_OUTDATED` */
 export const restoreVersions = async (
   context: RestoreContext,
   request: RestoreRequest,
@@ -79,6 +82,9 @@ interface Step {
   readonly path: string;
   readonly stagedName: string;
 }
+
+const filePathsOf = (steps: readonly Step[]): readonly string[] =>
+  steps.filter(({ file }) => file.kind !== 'folder').map(({ path }) => path);
 
 /** Returns the entry that prevents a write: another kind of entry, or another letter case, at the path or above it. */
 const findObstacle = (disk: Disk, path: string, kind: FileMetadata['kind']): string | undefined => {
@@ -117,15 +123,18 @@ class FolderRestore {
 
   async run(): Promise<RestoreResult> {
     const { gaps, isNewer, later } = this.#view;
+    const laterPaths = later.filter(({ kind }) => kind !== 'folder').map(({ path }) => path);
     const stepsByObstacle = await this.#plan();
+    this.#checkPreviewedPlan([...stepsByObstacle.values()].flat(), laterPaths);
     await this.#writeInBatches(stepsByObstacle.get(undefined) ?? []);
     for (const [obstacle, steps] of stepsByObstacle)
       if (obstacle !== undefined) await this.#attempt(steps, () => this.#replace(obstacle, steps));
     if (this.#request.removeLater === true) await this.#removeLater();
     await this.#context.disk.flush();
-    const laterPaths = later.filter(({ kind }) => kind !== 'folder').map(({ path }) => path);
+    const restored = filePathsOf(this.#restored);
     return {
-      restored: this.#restored.filter(({ file }) => file.kind !== 'folder').map(({ path }) => path),
+      restored,
+      unsynced: restored.filter((path) => this.#context.disk.isIgnored(path, false)),
       same: this.#sameCount,
       newer: laterPaths.filter((path) => !this.#removed.has(path)),
       removed: laterPaths.filter((path) => this.#removed.has(path)),
@@ -133,6 +142,17 @@ class FolderRestore {
       failed: this.#failed,
       gaps,
     };
+  }
+
+  #checkPreviewedPlan(steps: readonly Step[], laterPaths: readonly string[]): void {
+    const { plan, removeLater = false } = this.#request;
+    if (plan === undefined) return;
+    const { removals, writes } = planOf(this.#context.disk, filePathsOf(steps), laterPaths);
+    if (writes !== plan.writes || (removeLater && removals !== plan.removals))
+      throw new ReplicationError(
+        'PREVIEW_OUTDATED',
+        'the folder has changed since the preview, so nothing was restored',
+      );
   }
 
   /** Returns the necessary writes, grouped by the entry that is in their way. */
@@ -144,8 +164,7 @@ class FolderRestore {
       await this.#attempt([{ path }], async () => {
         const problem = pathProblem(path);
         if (problem !== undefined) throw new Error(`its name ${problem}`);
-        if (disk.isMasked(path))
-          throw new Error('it is not being synced at the moment; see: isochron replicate status');
+        if (disk.isMasked(path)) throw new Error('it is not being synced at the moment; see the status of this folder');
         if (await isAlreadyAt(this.#context, path, file, this.#yielder)) {
           if (file.kind !== 'folder') this.#sameCount++;
           return;

@@ -5,7 +5,9 @@
  * commits. A deleted repository is restored in full.
  */
 
+import { utf8 } from '../../../protocol/bytes.ts';
 import { contentlessMetadata, type FileMetadata, isSameFile } from '../../messages/change.ts';
+import { hashOf } from '../../messages/content.ts';
 import { ancestorsOf, ignoreFile, isWithin, joinPath, parentOf, repositoryOf } from '../../messages/paths.ts';
 import { limitReaders, type Readers } from '../../messages/readers.ts';
 import { type Disk, type DiskEntry, readAndHash } from '../disk.ts';
@@ -32,7 +34,17 @@ export interface RestoreRequest {
   readonly removeLater?: boolean | undefined;
   /** Whether to restore only the paths that no longer exist, so that no edit is reverted. */
   readonly deleted?: boolean | undefined;
+  /** The plan of a preview. The restore is refused if it would now write or remove other files. */
+  readonly plan?: RestorePlan | undefined;
 }
+
+/** Fingerprints of the paths that a restore writes, and of those that `removeLater` removes. */
+type RestorePlan = Readonly<Record<'writes' | 'removals', string>>;
+
+export const planOf = (disk: Disk, writtenPaths: readonly string[], laterPaths: readonly string[]): RestorePlan => ({
+  writes: hashOf(utf8(JSON.stringify(writtenPaths.filter((path) => !disk.isMasked(path)).sort()))),
+  removals: hashOf(utf8(JSON.stringify(laterPaths))),
+});
 
 /** What a restore would do. */
 export interface RestorePreview {
@@ -59,6 +71,8 @@ export interface RestorePreview {
   readonly gaps: readonly HistoryGap[];
   /** Whether later files are kept even with `removeLater`, because some files from that time are unknown. */
   readonly isPartial: boolean;
+  /** Absent for a destination outside the folder, where nothing is overwritten. */
+  readonly plan?: RestorePlan;
 }
 
 export interface PointInTimeView {
@@ -272,7 +286,9 @@ export const previewRestore = async (
     else writes.push({ file, path: target, isNew: context.disk.stat(target) === undefined });
   }
   const laterPaths = later.filter(({ kind }) => kind !== 'folder').map(({ path }) => path);
-  return { ...(await previewWrites(context, writes)), same, later: laterPaths, repositories, gaps, isPartial };
+  const writtenPaths = writes.map(({ path }) => path);
+  const plan = planOf(context.disk, writtenPaths, laterPaths);
+  return { ...(await previewWrites(context, writes)), same, later: laterPaths, repositories, gaps, isPartial, plan };
 };
 
 /** Whether the disk already has this version at `path`. */

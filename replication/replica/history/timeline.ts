@@ -178,6 +178,16 @@ export class Timeline {
     return this.#query('path = ? AND since >= ?', path, timeMs).map(({ version }) => version);
   }
 
+  /** Returns the versions that were replaced last, newest first. Of git's files, only branches are included. */
+  listNewest(limit: number): readonly ChangeEvent[] {
+    const condition = "(path NOT LIKE '%.git/%' OR path LIKE '%.git/refs/heads/%') ORDER BY until DESC LIMIT ?";
+    return this.#query(condition, limit).map(({ version }) => version);
+  }
+
+  get revision(): number {
+    return this.#hasTable ? Number(this.#tables.row('SELECT max(rowid) FROM timeline')?.[0] ?? 0) : 0;
+  }
+
   /** Returns the replaced versions of a path with this content, newest first. */
   withContent(path: string, hash: string): readonly ChangeEvent[] {
     return this.#query('path = ? AND hash = ? ORDER BY since DESC', path, hash).map(({ version }) => version);

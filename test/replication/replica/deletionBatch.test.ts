@@ -65,9 +65,9 @@ test('a single deletion counts as queued for two seconds, and keeps its date', a
   const { eu, deletePhotos, countPhotosElsewhere, status } = await startReplica();
   const deletedAtMs = clock.now();
   await deletePhotos(1, 1, 1_900);
-  expect([status().queued, status().files]).toEqual([1, 332]);
+  expect([status().queued, status().files]).toEqual([1, 330]);
   await clock.advance(400);
-  expect([status().queued, status().files]).toEqual([0, 331]);
+  expect([status().queued, status().files]).toEqual([0, 329]);
   expect(eu.site.replica.history.list('photos', 1)[0]?.untilMs).toBeLessThan(deletedAtMs + 100);
   expect(await countPhotosElsewhere()).toBe(photoCount - 1);
 });
@@ -83,7 +83,7 @@ test('a file that is back within two seconds is not deleted', async () => {
 test('deletions that never pause are synced after a minute', async () => {
   const { deletePhotos, status } = await startReplica();
   await deletePhotos(62, 1, 1_000);
-  expect(status().files).toBeLessThanOrEqual(332 - 60);
+  expect(status().files).toBeLessThanOrEqual(330 - 60);
 });
 
 test.each([

@@ -240,6 +240,7 @@ it('a directory can be previewed and rewound, archiving later files and leaving 
   const site = { ...us.site, disk: us.site.disk as Disk };
   const before = treeOf(there);
   expect(await previewRestore(site, request, context)).toEqual({
+    plan: { writes: expect.any(String), removals: expect.any(String) },
     missing: ['work/b', 'work/gone/.git/HEAD'],
     changed: ['work/a', 'work/site/page'],
     same: 0,
