@@ -2,16 +2,16 @@
 /** A conflict in a Git branch or a reftable repository, with the command that merges both sides. */
 import { escapeControlChars } from '../text.ts';
 import CopyText from './CopyText.svelte';
-import type { ConflictWithCommand, Folder } from './folders.svelte.ts';
+import type { ConflictWithCommand } from './folders.svelte.ts';
 
 interface Props {
-  readonly folder: Folder;
   readonly conflict: ConflictWithCommand;
   readonly canEdit: boolean;
-  /** Called with a confirmation message after the conflict is resolved. */
-  readonly onresolved: (text: string) => void;
+  readonly isBusy: boolean;
+  /** Called with the name of the branch or repository. */
+  readonly ondismiss: (subject: string) => void;
 }
-const { conflict, folder, canEdit, onresolved }: Props = $props();
+const { conflict, canEdit, isBusy, ondismiss }: Props = $props();
 const git = $derived(conflict.git);
 const subject = $derived(git?.branch ?? conflict.reftable?.directory ?? '');
 const explanation = $derived.by(() => {
@@ -28,16 +28,6 @@ const explanation = $derived.by(() => {
   const names = [winningReplica, ...git.others.map(({ region }) => region)].join(' and ');
   return `${names} committed to ${escapeControlChars(git.branch)} concurrently. Nothing was lost: the branch has the commit from ${winningReplica}, and ${otherCommitTexts.join(', ')}.`;
 });
-let errorMessage = $state('');
-
-const dismiss = async (): Promise<void> => {
-  try {
-    await folder.request({ ask: 'resolve', path: conflict.path });
-    onresolved(`Left ${escapeControlChars(subject)} unchanged`);
-  } catch (error) {
-    errorMessage = (error as Error).message;
-  }
-};
 </script>
 
 <p>{explanation}</p>
@@ -46,10 +36,7 @@ const dismiss = async (): Promise<void> => {
   <CopyText text={conflict.command} />
 {/if}
 {#if canEdit}
-  <button onclick={dismiss}>Dismiss</button>
-{/if}
-{#if errorMessage !== ''}
-  <p class="bad" role="alert">{escapeControlChars(errorMessage)}</p>
+  <button disabled={isBusy} onclick={() => ondismiss(subject)}>Dismiss</button>
 {/if}
 
 <style>

@@ -1,7 +1,11 @@
 <script lang="ts">
 /** Lists the computers that share a folder. Operators can invite and remove computers. */
 import type { RegionAnswers, RegionStatus } from '../../../replication/index.ts';
-import { countText, dateTimeText, durationSummary, escapeControlChars, formatNumber } from '../text.ts';
+import { hasLatestChanges, listUnsynced } from '../../../replication/messages/summary.ts';
+import { Command } from '../commands/command.svelte.ts';
+import OutcomeText from '../commands/OutcomeText.svelte';
+import { uiErrorText } from '../commands/outcome.ts';
+import { dateTimeText, durationSummary, escapeControlChars } from '../text.ts';
 import CopyText from './CopyText.svelte';
 import type { Folder } from './folders.svelte.ts';
 import { FolderMembers } from './people.svelte.ts';
@@ -18,54 +22,53 @@ const isRunning = $derived(status.isRunning);
 $effect(() => (isRunning ? members.follow() : undefined));
 
 type Peer = RegionStatus['others'][number];
-const syncSummary = ({ due: pendingCount, ignored = 0 }: Peer): string => {
-  const unsyncedParts = [
-    pendingCount > 0 ? countText(pendingCount, 'change') : '',
-    ignored > 0 ? `${formatNumber(ignored)} ignored` : '',
-  ];
-  return pendingCount + ignored === 0 ? 'All synced' : `All except ${unsyncedParts.filter(Boolean).join(' and ')}`;
+const syncSummary = (replica: Peer): string => {
+  const unsynced = listUnsynced(replica).join(', ');
+  if (hasLatestChanges(replica, status)) return unsynced === '' ? 'All synced' : `All except ${unsynced}`;
+  return unsynced === '' ? 'Not confirmed yet' : unsynced;
 };
 const offlineDuration = ({ atMs }: Peer): string => durationSummary(Math.max(0, Date.now() - atMs));
 
-/** The state of the invite and remove dialogs. */
-let replicaToRemove = $state<string>();
-let notes = $state.raw<readonly string[]>();
-let isInviting = $state(false);
+const removal = new Command();
+const remove = (region: string): void =>
+  void removal.run(
+    async () => {
+      const { notes } = await folder.request({ ask: 'remove', region });
+      await Promise.all([members.refresh(), folder.refresh()]);
+      return [`${region} was removed.`, ...notes].join('\n');
+    },
+    {
+      confirm: {
+        question: `Remove ${region} from this folder?`,
+        loss: `${region} will stop receiving changes, and its unsent changes will not arrive. Files already on that computer will stay there.`,
+        action: `Remove ${region}`,
+      },
+    },
+  );
+
+/** The command of the invitation dialog, while that is open. */
+let inviting = $state.raw<Command>();
 let name = $state('');
 let mayOnlyRead = $state(false);
 let invitation = $state.raw<RegionAnswers['invite']>();
-let isBusy = $state(false);
-let errorMessage = $state('');
 
-const closeDialog = (): void => {
-  replicaToRemove = undefined;
-  notes = undefined;
-  isInviting = false;
+const openDialog = (): void => {
+  inviting = new Command();
   invitation = undefined;
-  errorMessage = '';
   name = '';
   mayOnlyRead = false;
 };
-const runDialogAction = async (work: () => Promise<void>): Promise<void> => {
-  isBusy = true;
-  errorMessage = '';
-  try {
-    await work();
-  } catch (error) {
-    errorMessage = (error as Error).message;
-  }
-  isBusy = false;
+const closeDialog = (): void => {
+  inviting = undefined;
 };
-const remove = (region: string): Promise<void> =>
-  runDialogAction(async () => {
-    ({ notes } = await folder.request({ ask: 'remove', region }));
-    await Promise.all([members.refresh(), folder.refresh()]);
-  });
 const invite = (event: SubmitEvent): void => {
   event.preventDefault();
-  void runDialogAction(async () => {
-    const region = name.trim();
-    invitation = await folder.request({ ask: 'invite', mayOnlyRead, ...(region === '' ? {} : { region }) });
+  const command = inviting;
+  void command?.run(async () => {
+    const reply = await folder.request({ ask: 'invite', mayOnlyRead, region: name.trim() || undefined });
+    // A dialog that has been opened since may ask for another name or access level.
+    if (command === inviting) invitation = reply;
+    return undefined;
   });
 };
 const mayInvite = $derived(canEdit && members.people?.mayInvite === true);
@@ -87,7 +90,7 @@ const mayInvite = $derived(canEdit && members.people?.mayInvite === true);
     <tbody>
       <tr>
         <th scope="row">{status.region}</th>
-        <td>this computer</td>
+        <td>this computer{status.isRunning ? '' : ', stopped'}</td>
         <td>{syncSummary(status)}</td>
         {#if mayInvite}
           <td></td>
@@ -103,7 +106,7 @@ const mayInvite = $derived(canEdit && members.people?.mayInvite === true);
           </th>
           {#if peer.isRunning && peer.outage !== undefined}
             <td class="bad">not syncing</td>
-            <td>{escapeControlChars(peer.outage)}</td>
+            <td>{escapeControlChars(uiErrorText(peer.outage))}</td>
           {:else}
             <td class={peer.isRunning ? 'good' : 'dim'}>
               {peer.isRunning ? 'connected' : `${peer.isStopped ? 'stopped' : 'offline'} for ${offlineDuration(peer)}`}
@@ -112,7 +115,12 @@ const mayInvite = $derived(canEdit && members.people?.mayInvite === true);
           {/if}
           {#if mayInvite}
             <td class="number">
-              <button class="quiet" aria-label="Remove {peer.region}" onclick={() => (replicaToRemove = peer.region)}>
+              <button
+                class="quiet"
+                aria-label="Remove {peer.region}"
+                disabled={removal.isRunning}
+                onclick={() => remove(peer.region)}
+              >
                 Remove…
               </button>
             </td>
@@ -121,6 +129,7 @@ const mayInvite = $derived(canEdit && members.people?.mayInvite === true);
       {/each}
     </tbody>
   </table>
+  <OutcomeText outcome={removal.outcome} />
   {#if status.needsKeyRotation}
     <p class="bad">
       The server may know this folder's encryption key. A member with write access should run
@@ -133,7 +142,7 @@ const mayInvite = $derived(canEdit && members.people?.mayInvite === true);
     <p class="dim">Other computers are listed only while this one is connected.</p>
   {/if}
   {#if mayInvite}
-    <button onclick={() => (isInviting = true)}>Invite someone…</button>
+    <button onclick={openDialog}>Invite someone…</button>
   {:else if status.others.length === 0 && status.isRunning}
     <p class="dim">
       To create an invitation, run <code>isochron replicate invite {escapeControlChars(folder.quotedPath)}</code>.
@@ -141,30 +150,14 @@ const mayInvite = $derived(canEdit && members.people?.mayInvite === true);
   {/if}
 </section>
 
-{#if replicaToRemove !== undefined || isInviting}
+{#if inviting !== undefined}
   <dialog
     class="panel"
     aria-labelledby="people-title"
     {@attach (dialog: HTMLDialogElement) => dialog.showModal()}
     onclose={closeDialog}
   >
-    {#if replicaToRemove !== undefined}
-      {@const region = replicaToRemove}
-      <h2 id="people-title">{notes === undefined ? `Remove ${region} from this folder?` : `${region} was removed`}</h2>
-      {#if notes === undefined}
-        <p>{region} will stop receiving changes. Files already on that computer will stay there.</p>
-      {:else}
-        {#each notes as note (note)}
-          <p>{escapeControlChars(note)}</p>
-        {/each}
-      {/if}
-      <div class="end">
-        {#if notes === undefined}
-          <button class="bad" disabled={isBusy} onclick={() => remove(region)}>Remove {region}</button>
-        {/if}
-        <button onclick={closeDialog}>{notes === undefined ? 'Cancel' : 'Close'}</button>
-      </div>
-    {:else if invitation === undefined}
+    {#if invitation === undefined}
       <form onsubmit={invite}>
         <h2 id="people-title">Invite someone</h2>
         <label for="invited">Name of the other computer, such as <code>anna</code> (optional)</label>
@@ -179,7 +172,7 @@ const mayInvite = $derived(canEdit && members.people?.mayInvite === true);
           <label><input type="checkbox" bind:checked={mayOnlyRead}> Read-only access</label>
         {/if}
         <div class="end">
-          <button class="primary" disabled={isBusy}>Create invitation</button>
+          <button class="primary" disabled={inviting.isRunning}>Create invitation</button>
           <button type="button" onclick={closeDialog}>Cancel</button>
         </div>
       </form>
@@ -196,9 +189,7 @@ const mayInvite = $derived(canEdit && members.people?.mayInvite === true);
         <button onclick={closeDialog}>Close</button>
       </div>
     {/if}
-    {#if errorMessage !== ''}
-      <p class="bad" role="alert">{escapeControlChars(errorMessage)}</p>
-    {/if}
+    <OutcomeText outcome={inviting.outcome} />
   </dialog>
 {/if}
 
@@ -220,6 +211,10 @@ td .quiet {
 
 section > button {
   margin-top: 8px;
+}
+
+td:first-of-type {
+  white-space: nowrap;
 }
 
 td:last-child {

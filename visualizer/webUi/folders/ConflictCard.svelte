@@ -1,6 +1,7 @@
 <script lang="ts">
-/** Shows the versions of a conflicting file, with buttons that resolve the conflict on all computers. */
+/** Shows the versions of a conflicting file, with buttons that resolve the conflict. */
 import type { ConflictVersion } from '../../../replication/index.ts';
+import { uiErrorText } from '../commands/outcome.ts';
 import { dateTimeText, escapeControlChars, fileSizeText } from '../text.ts';
 import Comparison from './Comparison.svelte';
 import type { ConflictWithCommand, Folder } from './folders.svelte.ts';
@@ -9,50 +10,25 @@ interface Props {
   readonly folder: Folder;
   readonly conflict: ConflictWithCommand;
   readonly canEdit: boolean;
-  /** Called with a confirmation message after the conflict is resolved. */
-  readonly onresolved: (text: string) => void;
+  readonly isBusy: boolean;
+  readonly onchoose: (version: ConflictVersion) => void;
 }
-const { conflict, folder, canEdit, onresolved }: Props = $props();
+const { conflict, folder, canEdit, isBusy, onchoose }: Props = $props();
 
 const winner = $derived(conflict.versions[0]);
 const losers = $derived(conflict.versions.slice(1));
 const files = $derived(conflict.versions.filter(({ kind }) => kind !== 'deleted'));
-/** The conflict including its file contents, or undefined until they have loaded. */
-let loadedConflict = $state.raw<ConflictWithCommand>();
-let isResolving = $state(false);
-let errorMessage = $state('');
 
+/** Every poll replaces `conflict`, so the contents depend only on these two strings. */
+const path = $derived(conflict.path);
 const ids = $derived(conflict.versions.map(({ id }) => id).join());
-$effect(() => {
-  if (ids === '') return;
-  loadedConflict = undefined;
-  folder.request({ ask: 'conflict', path: conflict.path }).then(
-    (reply) => {
-      loadedConflict = reply;
-    },
-    ({ message }: Error) => {
-      errorMessage = message;
-    },
-  );
-});
-const versionText = ({ id }: ConflictVersion): string | undefined =>
-  loadedConflict?.versions.find((fileVersion) => fileVersion.id === id)?.text;
+const contents = $derived(ids === '' ? undefined : folder.request({ ask: 'conflict', path }));
+const textOf = (loaded: ConflictWithCommand | undefined, { id }: ConflictVersion): string | undefined =>
+  loaded?.versions.find((fileVersion) => fileVersion.id === id)?.text;
 
 const buttonLabel = ({ isWinner, kind }: ConflictVersion): string => {
   if (kind === 'deleted') return 'Delete the file';
   return isWinner ? 'Keep this version' : 'Use this version';
-};
-const resolve = async (chosenVersion: ConflictVersion): Promise<void> => {
-  isResolving = true;
-  try {
-    await folder.request({ ask: 'resolve', path: conflict.path, take: chosenVersion.id });
-    onresolved(
-      `Resolved ${escapeControlChars(conflict.path)} on all computers with the version from ${chosenVersion.region}`,
-    );
-  } catch (error) {
-    errorMessage = (error as Error).message;
-    isResolving = false;
-  }
 };
 </script>
 
@@ -70,7 +46,7 @@ const resolve = async (chosenVersion: ConflictVersion): Promise<void> => {
       </span>
     </p>
     {#if canEdit}
-      <button class="primary" disabled={isResolving} onclick={() => resolve(fileVersion)}>
+      <button class="primary" disabled={isBusy} onclick={() => onchoose(fileVersion)}>
         {buttonLabel(fileVersion)}<span class="unseen">: the version from {fileVersion.region}</span>
       </button>
     {/if}
@@ -79,30 +55,31 @@ const resolve = async (chosenVersion: ConflictVersion): Promise<void> => {
 
 {#if winner !== undefined}
   {#each losers as loser (loser.id)}
-    {@const left = versionText(winner)}
-    {@const right = versionText(loser)}
     <div class="pair">
       {@render version(winner, 'left')}
       {@render version(loser, 'right')}
     </div>
-    {#if left !== undefined && right !== undefined}
-      <Comparison {left} {right} />
-    {:else if winner.kind !== 'deleted' && loser.kind !== 'deleted'}
-      <p class="dim note">
-        {loadedConflict === undefined && errorMessage === ''
-          ? 'Loading…'
-          : 'These files cannot be compared as text. Both are in the folder, so you can open them there.'}
-      </p>
-    {/if}
+    {#await contents}
+      <p class="dim note">Loading…</p>
+    {:then loaded}
+      {@const left = textOf(loaded, winner)}
+      {@const right = textOf(loaded, loser)}
+      {#if left !== undefined && right !== undefined}
+        <Comparison {left} {right} />
+      {:else if winner.kind !== 'deleted' && loser.kind !== 'deleted'}
+        <p class="dim note">
+          These files cannot be compared as text. Both are in the folder, so you can open them there.
+        </p>
+      {/if}
+    {:catch error}
+      <p class="bad" role="alert">{escapeControlChars(uiErrorText(error))}</p>
+    {/await}
   {/each}
   {#if canEdit && files.length > 1}
     <p class="dim last">
       The other version stays in the folder, with <code>.conflict-</code> in its name, until you delete it.
     </p>
   {/if}
-{/if}
-{#if errorMessage !== ''}
-  <p class="bad" role="alert">{escapeControlChars(errorMessage)}</p>
 {/if}
 
 <style>

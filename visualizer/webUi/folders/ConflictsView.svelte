@@ -1,6 +1,10 @@
 <script lang="ts">
 /** Lists the files that were changed concurrently on several computers. */
 import { type Snippet, tick } from 'svelte';
+import type { ConflictVersion } from '../../../replication/index.ts';
+import { Command } from '../commands/command.svelte.ts';
+import OutcomeText from '../commands/OutcomeText.svelte';
+import { type Outcome, outcomeOfError, uiErrorText } from '../commands/outcome.ts';
 import { countText, escapeControlChars } from '../text.ts';
 import BranchCard from './BranchCard.svelte';
 import ConflictCard from './ConflictCard.svelte';
@@ -17,13 +21,16 @@ const { folderSelector, folder, canEdit }: Props = $props();
 const refreshMs = 10_000;
 /** A filter field appears if there are more conflicts than this. */
 const filterThreshold = 10;
+/** The maximum number of conflicts in one response. */
+const conflictsMax = 1_000;
 let conflicts = $state.raw<readonly ConflictWithCommand[]>();
 let filter = $state('');
 let expandedPath = $state<string>();
-let confirmation = $state('');
+const command = new Command();
 let errorMessage = $state('');
 let list = $state<HTMLElement>();
 
+const isBusy = $derived(command.isRunning);
 const conflictCount = $derived(folder.status?.conflicts);
 const visibleConflicts = $derived.by(() => {
   const words = filter.toLowerCase().split(/\s+/).filter(Boolean);
@@ -37,7 +44,7 @@ const refresh = async (): Promise<void> => {
     conflicts = reply as readonly ConflictWithCommand[];
     errorMessage = '';
   } catch (error) {
-    errorMessage = (error as Error).message;
+    errorMessage = uiErrorText(error);
   }
 };
 $effect(() => {
@@ -65,17 +72,27 @@ const titleOf = ({
   };
 };
 
-/** Removes a resolved conflict from the list, then opens and focuses the next one. */
-const handleResolved = async ({ path }: ConflictWithCommand, text: string): Promise<void> => {
+/** Resolves a conflict and removes it from the list, then opens and focuses the next one. */
+const resolve = async ({ path }: ConflictWithCommand, take: string | undefined, text: string): Promise<string> => {
+  await folder.request({ ask: 'resolve', path, take });
   const index = visibleConflicts.findIndex((conflict) => conflict.path === path);
   const next = visibleConflicts[index + 1] ?? visibleConflicts[index - 1];
   conflicts = (conflicts ?? []).filter((conflict) => conflict.path !== path);
   expandedPath = next?.path;
-  confirmation = text;
   await tick();
   list?.querySelector<HTMLElement>('[aria-expanded="true"]')?.focus();
-  await folder.refresh();
+  return folder.describeChange(text);
 };
+const choose = (conflict: ConflictWithCommand, { id, region }: ConflictVersion): void =>
+  void command.run(() => resolve(conflict, id, `Chose the version of ${conflict.path} from ${region}`));
+const dismiss = (conflict: ConflictWithCommand, subject: string): void =>
+  void command.run(() => resolve(conflict, undefined, `Dismissed the conflict in ${subject}`), {
+    confirm: {
+      question: `Dismiss the conflict in ${subject}?`,
+      loss: 'Nothing is merged, and the command that recovers the other commits is no longer shown.',
+      action: 'Dismiss',
+    },
+  });
 
 // ── Bulk resolution ─────────────────────────────────────────────────────────
 
@@ -83,62 +100,55 @@ const handleResolved = async ({ path }: ConflictWithCommand, text: string): Prom
 const keepCurrent = '';
 /** The number of concurrent requests. Each spends most of its time waiting for the disk. */
 const concurrency = 5;
-let isResolvingAll = $state(false);
+/** The conflicts in the open dialog. A poll must not add any that the user has not seen. */
+let bulkConflicts = $state.raw<readonly ConflictWithCommand[]>();
 let preferredReplica = $state(keepCurrent);
-/** The number of conflicts resolved so far, or undefined before the run starts. */
-let processedCount = $state<number>();
-let bulkError = $state('');
+let processedCount = $state(0);
 
 /** The conflicts that can be resolved in bulk. Diverged Git branches must be merged with a command instead. */
 const fileConflicts = $derived(visibleConflicts.filter((conflict) => !isGitConflict(conflict)));
 const replicas = $derived(
-  [...new Set(fileConflicts.flatMap(({ versions }) => versions.map(({ region }) => region)))].sort(),
+  [...new Set(bulkConflicts?.flatMap(({ versions }) => versions.map(({ region }) => region)))].sort(),
 );
-/** The conflicts that the chosen option resolves, which excludes files that the chosen replica did not change. */
-const affectedConflicts = $derived(
-  preferredReplica === keepCurrent
-    ? fileConflicts
-    : fileConflicts.filter(({ versions }) => versions.some(({ region }) => region === preferredReplica)),
+/** The version that the chosen option takes for each file. It skips the files that the chosen replica did not change. */
+const choices = $derived(
+  (bulkConflicts ?? []).flatMap(({ path, versions }) => {
+    const version = versions.find(({ region }) => preferredReplica === keepCurrent || region === preferredReplica);
+    return version === undefined ? [] : [{ path, take: version.id }];
+  }),
 );
 
-const resolveAll = async (event: SubmitEvent): Promise<void> => {
-  event.preventDefault();
-  const targets = affectedConflicts;
-  const resolution = preferredReplica === keepCurrent ? {} : { take: preferredReplica };
-  const failures: string[] = [];
-  for (
-    processedCount = 0;
-    processedCount < targets.length && isResolvingAll;
-    processedCount = Math.min(targets.length, processedCount + concurrency)
-  ) {
+const resolveAll = async (): Promise<Outcome> => {
+  const [startedConflicts, targets] = [bulkConflicts, choices];
+  const problems: Outcome[] = [];
+  for (processedCount = 0; processedCount < targets.length && bulkConflicts === startedConflicts; ) {
     const batch = targets.slice(processedCount, processedCount + concurrency);
-    const requests = batch.map(({ path }) => folder.request({ ask: 'resolve', path, ...resolution }));
     // One failure, such as a conflict already resolved elsewhere, does not stop the rest.
-    for (const result of await Promise.allSettled(requests))
-      if (result.status === 'rejected') failures.push((result.reason as Error).message);
+    for (const result of await Promise.allSettled(batch.map((choice) => folder.request({ ask: 'resolve', ...choice }))))
+      if (result.status === 'rejected') problems.push(outcomeOfError(result.reason));
+    processedCount += batch.length;
   }
-  if (failures.length === 0) return closeBulkDialog();
-  bulkError = `${countText(failures.length, 'conflict')} could not be resolved: ${failures[0]}`;
-  processedCount = undefined;
-};
-const closeBulkDialog = async (): Promise<void> => {
-  if (!isResolvingAll) return;
-  const resolvedCount = processedCount;
-  isResolvingAll = false;
-  preferredReplica = keepCurrent;
-  processedCount = undefined;
-  bulkError = '';
-  if (resolvedCount === undefined) return;
-  confirmation = `${countText(resolvedCount, 'conflict')} resolved`;
-  await folder.refresh();
+  closeBulkDialog();
   await refresh();
+  const resolvedCount = processedCount - problems.length;
+  const text = await folder.describeChange(`Resolved ${resolvedCount} of ${countText(targets.length, 'conflict')}`);
+  const [problem] = problems;
+  return problem === undefined ? { kind: 'succeeded', text } : { ...problem, text: `${text}\n${problem.text}` };
+};
+const submitBulkDialog = (event: SubmitEvent): void => {
+  event.preventDefault();
+  void command.run(resolveAll);
+};
+const closeBulkDialog = (): void => {
+  bulkConflicts = undefined;
+  preferredReplica = keepCurrent;
 };
 </script>
 
 <div class="view">
   {@render folderSelector()}
   <div class="tools">
-    {#if (conflicts?.length ?? 0) > filterThreshold}
+    {#if (conflicts?.length ?? 0) > filterThreshold || filter !== ''}
       <input type="search" aria-label="Filter conflicts" placeholder="Filter by name" bind:value={filter}>
     {/if}
     {#if conflicts !== undefined && conflicts.length > 0}
@@ -148,11 +158,17 @@ const closeBulkDialog = async (): Promise<void> => {
           : `${visibleConflicts.length} of ${conflicts.length}`}</span
       >
     {/if}
-    <span class="good space" role="status">{confirmation}</span>
+    {#if conflicts !== undefined && conflicts.length >= conflictsMax}
+      <span class="dim">Only the first {conflicts.length} of {conflictCount} are listed.</span>
+    {/if}
+    <span class="space"></span>
     {#if canEdit && fileConflicts.length > 1}
-      <button onclick={() => (isResolvingAll = true)}>Resolve all {fileConflicts.length}…</button>
+      <button disabled={isBusy} onclick={() => (bulkConflicts = fileConflicts)}>
+        Resolve all {fileConflicts.length}…
+      </button>
     {/if}
   </div>
+  <OutcomeText outcome={command.outcome} />
   {#if errorMessage !== '' || folder.errorMessage !== ''}
     <p class="bad" role="alert">{escapeControlChars(errorMessage || folder.errorMessage)}</p>
   {/if}
@@ -164,7 +180,7 @@ const closeBulkDialog = async (): Promise<void> => {
         choose one.
       </p>
     </section>
-  {:else if conflicts !== undefined}
+  {:else if visibleConflicts.length > 0}
     <section class="panel list" aria-label="Conflicts" bind:this={list}>
       {#each visibleConflicts as conflict (conflict.path)}
         {@const isOpen = expandedPath === conflict.path}
@@ -184,9 +200,15 @@ const closeBulkDialog = async (): Promise<void> => {
           {#if isOpen}
             <div class="card">
               {#if !isGitConflict(conflict)}
-                <ConflictCard {folder} {conflict} {canEdit} onresolved={(text) => handleResolved(conflict, text)} />
+                <ConflictCard
+                  {folder}
+                  {conflict}
+                  {canEdit}
+                  {isBusy}
+                  onchoose={(version) => choose(conflict, version)}
+                />
               {:else}
-                <BranchCard {folder} {conflict} {canEdit} onresolved={(text) => handleResolved(conflict, text)} />
+                <BranchCard {conflict} {canEdit} {isBusy} ondismiss={(subject) => dismiss(conflict, subject)} />
               {/if}
             </div>
           {/if}
@@ -196,16 +218,16 @@ const closeBulkDialog = async (): Promise<void> => {
   {/if}
 </div>
 
-{#if isResolvingAll}
+{#if bulkConflicts !== undefined}
   <dialog
     class="panel"
     aria-labelledby="all-title"
     {@attach (dialog: HTMLDialogElement) => dialog.showModal()}
     onclose={closeBulkDialog}
   >
-    <form onsubmit={resolveAll}>
-      <h2 id="all-title">Resolve {countText(fileConflicts.length, 'conflict')}</h2>
-      <fieldset disabled={processedCount !== undefined}>
+    <form onsubmit={submitBulkDialog}>
+      <h2 id="all-title">Resolve {countText(bulkConflicts.length, 'conflict')}</h2>
+      <fieldset disabled={isBusy}>
         <label><input type="radio" bind:group={preferredReplica} value={keepCurrent}> Keep the current versions</label>
         {#each replicas as region (region)}
           <label
@@ -214,15 +236,12 @@ const closeBulkDialog = async (): Promise<void> => {
           >
         {/each}
       </fieldset>
-      {#if processedCount !== undefined}
-        <progress value={processedCount} max={affectedConflicts.length} aria-label="Resolving"></progress>
-      {/if}
-      {#if bulkError !== ''}
-        <p class="bad" role="alert">{escapeControlChars(bulkError)}</p>
+      {#if isBusy}
+        <progress value={processedCount} max={choices.length} aria-label="Resolving"></progress>
       {/if}
       <div class="end">
-        <button class="primary" disabled={processedCount !== undefined}>Resolve {affectedConflicts.length}</button>
-        <button type="button" onclick={closeBulkDialog}>{processedCount === undefined ? 'Cancel' : 'Stop'}</button>
+        <button class="primary" disabled={isBusy}>Resolve {choices.length}</button>
+        <button type="button" onclick={closeBulkDialog}>{isBusy ? 'Stop' : 'Cancel'}</button>
       </div>
     </form>
   </dialog>

@@ -1,6 +1,10 @@
 <script lang="ts">
 /** The status card of one synced folder. */
 import type { RegionStatus } from '../../../replication/index.ts';
+import { countOmittedProblems, countOutgoing, listUnsynced } from '../../../replication/messages/summary.ts';
+import { Command } from '../commands/command.svelte.ts';
+import OutcomeText from '../commands/OutcomeText.svelte';
+import { uiErrorText } from '../commands/outcome.ts';
 import type { Router } from '../router.svelte.ts';
 import {
   countText,
@@ -38,57 +42,54 @@ const notUploadedNames = $derived.by(() => {
 
 /** A sync lag shorter than this is normal, and is not shown. */
 const lagShownMs = 5_000;
-let isConfirmingDeletion = $state(false);
-let errorMessage = $state('');
 
 const describeSyncState = (status: RegionStatus): { readonly tone: string; readonly text: string } => {
-  const {
-    due: pendingDownloads,
-    failures,
-    isRunning,
-    lagSeconds,
-    may: accessLevel,
-    queued,
-    refused: rejectedCount,
-    unstored: notUploadedCount = 0,
-  } = status;
+  const { due, failures, ignored = 0, isRunning, isScanning, lagSeconds, refused: rejectedCount } = status;
   if (!isRunning) return { tone: 'bad', text: 'Stopped' };
   const lagMs = lagSeconds * 1_000;
   const lag = lagMs < lagShownMs ? '' : ` for ${durationSummary(lagMs)}`;
   if (failures.length > 0) return { tone: 'warn', text: `Waiting${lag}` };
-  // A read-only replica never uploads its queued changes.
-  const pendingUploads = accessLevel === 'read' ? 0 : queued;
-  if (pendingUploads + pendingDownloads > rejectedCount) return { tone: 'active', text: `Syncing${lag}` };
+  const pendingCount = countOutgoing(status) + due;
+  if (isScanning || pendingCount > rejectedCount || (pendingCount === 0 && lagMs > 0))
+    return { tone: 'active', text: `Syncing${lag}` };
   if (rejectedCount > 0) return { tone: 'warn', text: `${countText(rejectedCount, 'file')} not synced` };
-  const movedCount = status.troubles.filter(({ code }) => code === 'LEFT_SELECTION').length;
-  if (movedCount > 0) return { tone: 'warn', text: `${countText(movedCount, 'item')} no longer synced` };
-  if (notUploadedCount > 0)
-    return { tone: 'active', text: `${countText(notUploadedCount, 'file')} not on the server yet` };
-  return queued > 0
-    ? { tone: 'warn', text: `${countText(queued, 'change')} only on this computer` }
-    : { tone: 'good', text: 'Up to date' };
+  const unsynced = listUnsynced({ ...status, ignored: 0 });
+  if (unsynced.length > 0) return { tone: 'warn', text: unsynced.join(', ') };
+  return { tone: 'good', text: ignored > 0 ? `Up to date, except ${numberText(ignored)} ignored` : 'Up to date' };
 };
 
-const toSentence = (text: string): string => `${escapeControlChars(text.slice(0, 1).toUpperCase() + text.slice(1))}.`;
+/** A text that ends with a command gets no full stop, which would be copied along with it. */
+const toSentence = (text: string): string =>
+  escapeControlChars(`${text.slice(0, 1).toUpperCase()}${text.slice(1)}${/run: |[.?]$/.test(text) ? '' : '.'}`);
 
-/** A remedy that ends with a command gets no full stop, which would be copied along with it. */
-const remedyText = (remedy: string | undefined): string =>
-  remedy === undefined ? '' : ` To fix this, ${escapeControlChars(remedy)}${remedy.includes('run: ') ? '' : '.'}`;
+/** The UI replaces this advice in a failure message with a button. */
+const allowDeletionsAdvice = / If [^,.]*, run: isochron replicate allow-deletions\.?/;
+const failureText = (failure: string): string =>
+  toSentence(uiErrorText(canEdit ? failure.replace(allowDeletionsAdvice, '') : failure));
 
-/** The UI replaces this suggested command in a failure message with a button. */
-const allowDeletionsCommand = 'isochron replicate allow-deletions';
-const needsConfirmation = (failure: string): boolean => failure.includes(allowDeletionsCommand);
-
-const allowDeletions = async (): Promise<void> => {
-  isConfirmingDeletion = false;
-  try {
-    await folder.request({ ask: 'allowDeletions' });
-    errorMessage = '';
-    await folder.refresh();
-  } catch (error) {
-    errorMessage = (error as Error).message;
-  }
+const deletion = new Command();
+/** One confirmation covers both the vanished files and those that a missing disk or a link hides. */
+const describeDeletion = ({ doubted = 0, failures, may }: RegionStatus): string => {
+  const hasHiddenFiles = failures.some((failure) => failure.includes('permanently gone'));
+  const files = [doubted > 0 && countText(doubted, 'file'), hasHiddenFiles && 'the inaccessible files'];
+  const subject = files.filter(Boolean).join(' and ') || 'the directories';
+  return `Delete ${subject} on ${may === 'read' ? 'this computer' : 'all computers'}`;
 };
+const allowDeletions = (shownStatus: RegionStatus): void =>
+  void deletion.run(
+    async () => {
+      await folder.request({ ask: 'allowDeletions', deletions: shownStatus.doubted });
+      await folder.refresh();
+      return undefined;
+    },
+    {
+      confirm: {
+        question: `${describeDeletion(shownStatus)}?`,
+        loss: 'Continue only if you meant to delete these files. They can be restored as old versions only for a limited time.',
+        action: 'Delete',
+      },
+    },
+  );
 </script>
 
 <article class="panel" aria-labelledby="folder-{folderIndex}">
@@ -105,9 +106,7 @@ const allowDeletions = async (): Promise<void> => {
   {:else if status === undefined}
     <p class="dim">Loading…</p>
   {/if}
-  {#if errorMessage !== ''}
-    <p class="bad" role="alert">{escapeControlChars(errorMessage)}</p>
-  {/if}
+  <OutcomeText outcome={deletion.outcome} />
 
   {#if status !== undefined}
     {#if !status.isRunning ||
@@ -123,17 +122,15 @@ const allowDeletions = async (): Promise<void> => {
           </li>
         {/if}
         {#each status.failures as failure (failure)}
-          <li>
-            {#if needsConfirmation(failure) && canEdit}
-              {escapeControlChars(failure.slice(0, failure.indexOf(allowDeletionsCommand)))}
-              <button onclick={() => (isConfirmingDeletion = true)}>
-                Delete {status.doubted > 0 ? countText(status.doubted, 'file') : 'the files'} on all computers…
-              </button>
-            {:else}
-              {toSentence(failure)}
-            {/if}
-          </li>
+          <li>{failureText(failure)}</li>
         {/each}
+        {#if canEdit && status.failures.some((failure) => allowDeletionsAdvice.test(failure))}
+          <li>
+            <button disabled={deletion.isRunning} onclick={() => allowDeletions(status)}>
+              {describeDeletion(status)}…
+            </button>
+          </li>
+        {/if}
         {#if status.unstoredFiles.length > 0}
           <li>
             Not on the server yet: {notUploadedNames}. Leave a computer that has
@@ -176,10 +173,16 @@ const allowDeletions = async (): Promise<void> => {
               {#each status.troubles as syncError (`${syncError.path} ${syncError.code} ${syncError.reason}`)}
                 <li>
                   <strong>{escapeControlChars(syncError.path)}</strong>
-                  <span class="warn">{toSentence(syncError.text)}{remedyText(syncError.remedy)}</span>
+                  <span class="warn"
+                    >{toSentence(uiErrorText(syncError.text))}
+                    {syncError.remedy && toSentence(`to fix this, ${syncError.remedy}`)}</span
+                  >
                 </li>
               {/each}
             </ul>
+            {#if countOmittedProblems(status) > 0}
+              <p class="dim">And {countText(countOmittedProblems(status), 'earlier error')}.</p>
+            {/if}
           </section>
         {/if}
       </div>
@@ -199,31 +202,6 @@ const allowDeletions = async (): Promise<void> => {
     </p>
   {/if}
 </article>
-
-{#if isConfirmingDeletion && status !== undefined}
-  <dialog
-    class="panel"
-    aria-labelledby="deleting-title"
-    {@attach (dialog: HTMLDialogElement) => dialog.showModal()}
-    onclose={() => (isConfirmingDeletion = false)}
-  >
-    <h2 id="deleting-title">
-      {status.doubted > 0
-        ? `Delete ${countText(status.doubted, 'file')} on all computers?`
-        : 'Delete the files of the disconnected disk on all computers?'}
-    </h2>
-    <p>
-      Continue only if you meant to delete these files. The other computers will keep them as old versions for a limited
-      time.
-    </p>
-    <div class="end">
-      <button class="bad" onclick={allowDeletions}>
-        Delete {status.doubted > 0 ? countText(status.doubted, 'file') : 'the files'}
-      </button>
-      <button onclick={() => (isConfirmingDeletion = false)}>Cancel</button>
-    </div>
-  </dialog>
-{/if}
 
 <style>
 article > * {

@@ -17,7 +17,7 @@ let activities = $state.raw<readonly FolderActivity[]>();
 let showsAll = $state(false);
 
 /** The list is reloaded whenever one of these counts changes. */
-const reloadKey = $derived(`${status.files} ${status.versions.count} ${status.queued}`);
+const reloadKey = $derived(`${status.files} ${status.versions.revision} ${status.conflicts}`);
 $effect(() => {
   if (reloadKey === '') return;
   const loadActivities = (): void => {
@@ -34,18 +34,12 @@ $effect(() => {
   return () => clearInterval(timer);
 });
 
-/** Returns the deepest folder that contains all paths, or an empty string for the root. */
-const commonFolder = (paths: readonly string[]): string => {
-  const [first = [], ...otherPaths] = paths.map((path) => path.split('/').slice(0, -1));
-  const mismatchIndex = first.findIndex((name, index) => otherPaths.some((segments) => segments[index] !== name));
-  return (mismatchIndex < 0 ? first : first.slice(0, mismatchIndex)).join('/');
-};
-const activityText = ({ count: fileCount, paths, what: action }: FolderActivity): string => {
+const activityText = ({ count: fileCount, folder: parent, isPartial, paths, what: action }: FolderActivity): string => {
   const [first = ''] = paths;
   if (action === 'committed') return `committed to ${first === '' ? 'the repository' : first}`;
   if (fileCount === 1) return `${action} ${first}`;
-  const parentFolder = commonFolder(paths);
-  return `${action} ${countText(fileCount, 'file')}${parentFolder === '' ? '' : ` in ${parentFolder}`}`;
+  if (isPartial) return `${action} at least ${countText(fileCount, 'file')}`;
+  return `${action} ${countText(fileCount, 'file')}${parent ? ` in ${parent}` : ''}`;
 };
 /** Lists the first few file names of a change that affects several files. */
 const fileNamesText = ({ count: fileCount, paths, what: action }: FolderActivity): string => {
@@ -61,7 +55,10 @@ const fileNamesText = ({ count: fileCount, paths, what: action }: FolderActivity
     <ul>
       {#each showsAll
         ? activities
-        : activities.slice(0, shownMax) as activity (`${activity.atMs} ${activity.region} ${activity.what}`)}
+        : activities.slice(
+            0,
+            shownMax,
+          ) as activity (`${activity.atMs} ${activity.region} ${activity.what} ${activity.paths[0]}`)}
         {@const names = fileNamesText(activity)}
         <li>
           <span class="what">

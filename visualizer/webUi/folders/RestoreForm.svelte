@@ -1,8 +1,9 @@
 <script lang="ts">
 /** Point-in-time restore of a whole folder, with a preview of the changes. */
 import type { RestorePreview } from '../../../replication/index.ts';
+import { Preview } from '../commands/preview.svelte.ts';
 import { countText, dateTimeText, escapeControlChars } from '../text.ts';
-import type { Folder } from './folders.svelte.ts';
+import type { Folder, RestoreRequest } from './folders.svelte.ts';
 
 interface Props {
   readonly folder: Folder;
@@ -12,11 +13,7 @@ interface Props {
   readonly changedMs: number | undefined;
   readonly canEdit: boolean;
   readonly isBusy: boolean;
-  readonly onrestore: (request: {
-    readonly path: string;
-    readonly atMs: number;
-    readonly removeLater: boolean;
-  }) => void;
+  readonly onrestore: (request: RestoreRequest) => void;
 }
 const { changedMs, folder, isBusy, canEdit, onrestore, path }: Props = $props();
 
@@ -29,30 +26,27 @@ const toInputValue = (ms: number): string =>
 let chosenTime = $state<string>();
 /** The time to restore to. It defaults to just before the latest change. */
 const restoreTime = $derived(chosenTime ?? (changedMs === undefined ? '' : toInputValue(changedMs)));
-let preview = $state.raw<RestorePreview & { readonly path: string; readonly atMs: number }>();
+const restorePreview = new Preview<Pick<RestoreRequest, 'path' | 'atMs'>, RestorePreview>(() => ({
+  path,
+  atMs: new Date(restoreTime).getTime(),
+}));
+const { errorMessage, isLoading = false, shown } = $derived(restorePreview.state);
 let removeLater = $state(false);
-let errorMessage = $state('');
 
 const title = $derived(path === '' ? folder.name : path);
 const dayText = (ms: number): string =>
-  `${new Date(ms).toLocaleDateString('en', { weekday: 'long' })}, ${dateTimeText(ms).slice(0, -3)}`;
+  `${new Date(ms).toLocaleDateString('en', { weekday: 'long' })}, ${dateTimeText(ms)}`;
 
-const loadPreview = async (event: SubmitEvent): Promise<void> => {
+const loadPreview = (event: SubmitEvent): void => {
   event.preventDefault();
-  const atMs = new Date(restoreTime).getTime();
-  errorMessage = '';
-  preview = undefined;
-  try {
-    preview = { ...(await folder.request({ ask: 'preview', path, atMs })), path, atMs };
-    removeLater = false;
-  } catch (error) {
-    errorMessage = (error as Error).message;
-  }
+  // Otherwise the next change in the folder would move the default time, and so discard the preview.
+  chosenTime = restoreTime;
+  removeLater = false;
+  void restorePreview.load((inputs) => folder.request({ ask: 'preview', ...inputs }));
 };
 const restore = (): void => {
-  if (preview === undefined) return;
-  onrestore({ path: preview.path, atMs: preview.atMs, removeLater });
-  preview = undefined;
+  if (shown !== undefined) onrestore({ ...shown.inputs, removeLater, plan: shown.result.plan });
+  restorePreview.discard();
 };
 </script>
 
@@ -83,20 +77,20 @@ const restore = (): void => {
       type="datetime-local"
       step="1"
       required
-      max={toInputValue(Date.now())}
       bind:value={() => restoreTime, (value) => (chosenTime = value)}
     >
-    <button disabled={isBusy || restoreTime === ''}>Preview changes</button>
+    <button disabled={isBusy || isLoading || restoreTime === ''}>Preview changes</button>
   </form>
-  {#if errorMessage !== ''}
+  {#if errorMessage !== undefined}
     <p class="bad" role="alert">{escapeControlChars(errorMessage)}</p>
   {/if}
-  {#if preview !== undefined}
+  {#if shown !== undefined}
+    {@const preview = shown.result}
     {@const { changed: changedPaths, later: newerPaths, missing: missingPaths, repositories } = preview}
     {@const { notFound, unchecked } = preview}
     {@const writeCount = changedPaths.length + missingPaths.length + notFound.length + unchecked.length}
     <div class="preview" role="status">
-      <h2>{escapeControlChars(title)} on {dayText(preview.atMs)}</h2>
+      <h2>{escapeControlChars(title)} on {dayText(shown.inputs.atMs)}</h2>
       {#each preview.gaps as gap (gap.cause)}
         <div class="bad">
           {@render files(
@@ -143,11 +137,15 @@ const restore = (): void => {
       {/if}
       <div class="end">
         {#if canEdit && writeCount + newerPaths.length > 0}
-          <button class="primary" disabled={isBusy || (writeCount === 0 && !removeLater)} onclick={restore}>
+          <button
+            class="primary"
+            disabled={isBusy || isLoading || (writeCount === 0 && !removeLater)}
+            onclick={restore}
+          >
             Restore folder
           </button>
         {/if}
-        <button onclick={() => (preview = undefined)}>Close</button>
+        <button onclick={() => restorePreview.discard()}>Close</button>
         {#if writeCount + newerPaths.length > 0}
           <span class="dim">The current files are kept as old versions, so you can undo this.</span>
         {/if}

@@ -1,6 +1,7 @@
 <script lang="ts">
 /** Shows the progress of transfers between computers. */
 import type { RegionStatus } from '../../../replication/index.ts';
+import { countOutgoing } from '../../../replication/messages/summary.ts';
 import { countText, durationSummary, escapeControlChars, fileSizeText, formatNumber } from '../text.ts';
 import type { Folder } from './folders.svelte.ts';
 
@@ -16,7 +17,7 @@ const batchSizeMin = 20;
 /** The batches of changes that are in progress. */
 const batches = $derived(
   [
-    { label: 'Sending', remainingCount: status.queued, batchSize: folder.peakQueues.queued },
+    { label: 'Sending', remainingCount: countOutgoing(status), batchSize: folder.peakQueues.queued },
     { label: 'Receiving', remainingCount: status.due, batchSize: folder.peakQueues.due },
   ].filter(({ remainingCount, batchSize }) => status.isRunning && remainingCount > 0 && batchSize >= batchSizeMin),
 );

@@ -1,11 +1,15 @@
 <script lang="ts">
 /** Lists the old versions of changed and deleted files, and restores them. */
 import type { Snippet } from 'svelte';
-import type { RegionQuestion, VersionView } from '../../../replication/index.ts';
+import type { RegionAnswers, VersionView } from '../../../replication/index.ts';
+import { unsyncedRestoreText } from '../../../replication/messages/summary.ts';
+import { Command } from '../commands/command.svelte.ts';
+import OutcomeText from '../commands/OutcomeText.svelte';
+import { type Outcome, uiErrorText } from '../commands/outcome.ts';
 import type { Router } from '../router.svelte.ts';
 import { countText, dateTimeText, durationSummary, escapeControlChars, fileSizeText } from '../text.ts';
 import Comparison from './Comparison.svelte';
-import type { Folder } from './folders.svelte.ts';
+import type { Folder, RestoreRequest } from './folders.svelte.ts';
 import RestoreForm from './RestoreForm.svelte';
 
 interface Props {
@@ -37,20 +41,15 @@ const locationTexts = {
 let searchText = $state('');
 let versions = $state.raw<readonly VersionView[]>();
 let errorMessage = $state('');
-/** The error of the last restore. It is separate from `errorMessage`, which every reload of the list clears. */
-let restoreError = $state('');
-let progressText = $state('');
-let isBusy = $state(false);
+const command = new Command();
+const isBusy = $derived(command.isRunning);
 /** The expanded groups, and the version being viewed. */
 let expandedGroups = $state.raw<ReadonlySet<string>>(new Set());
-let openDiff = $state.raw<{
-  readonly key: string;
-  readonly oldContent: string | undefined;
-  readonly currentContent: string | undefined;
-}>();
+let viewedKey = $state<string>();
+let contents = $state.raw<{ readonly key: string; readonly texts: readonly RegionAnswers['text'][] }>();
 
 const versionKey = ({ path, untilMs }: VersionView): string => `${untilMs} ${path}`;
-const alertText = $derived([...new Set([restoreError, errorMessage || folder.errorMessage])].join('\n').trim());
+const alertText = $derived(errorMessage || folder.errorMessage);
 const retentionMs = $derived(folder.status?.versions.keptMs ?? 0);
 
 interface Group {
@@ -71,11 +70,12 @@ const groups = $derived.by<readonly Group[]>(() => {
     if (isSameGroup) group?.push(version);
     else batches.push([version]);
   }
+  // A group is identified by its oldest version, so that it stays expanded when newer ones join it.
   return batches
     .flatMap((batch) =>
       batch.length < groupSizeMin || searchText.trim() !== '' ? batch.map((version) => [version]) : [batch],
     )
-    .map((batch) => ({ key: batch.map(versionKey)[0] ?? '', versions: batch }));
+    .map((batch) => ({ key: batch.map(versionKey).at(-1) ?? '', versions: batch }));
 });
 
 const loadVersions = async (): Promise<void> => {
@@ -85,46 +85,48 @@ const loadVersions = async (): Promise<void> => {
     if (query.path !== router.path || query.name !== searchText) return;
     versions = reply;
     errorMessage = '';
+    await loadContents();
   } catch (error) {
-    errorMessage = (error as Error).message;
+    errorMessage = uiErrorText(error);
   }
 };
-const reloadKey = $derived(`${router.path}\0${searchText}\0${folder.status?.versions.count}`);
+const reloadKey = $derived(
+  [router.path, searchText, folder.status?.versions.count, folder.status?.versions.revision].join('\0'),
+);
 $effect(() => {
   if (reloadKey === '') return;
   const timer = setTimeout(() => void loadVersions(), debounceMs);
   return () => clearTimeout(timer);
 });
 
-const restore = async (request: Omit<Extract<RegionQuestion, { ask: 'restore' }>, 'ask'>): Promise<void> => {
-  isBusy = true;
-  restoreError = '';
-  progressText = 'Restoring…';
-  try {
-    const {
-      failed,
-      newer,
-      removed,
-      restored,
-      same: unchangedCount,
-    } = await folder.request({ ask: 'restore', ...request });
-    const parts = [
-      { count: restored.length, outcome: 'restored' },
-      { count: removed.length, outcome: 'deleted' },
-      { count: unchangedCount, outcome: 'unchanged' },
-      { count: newer.length, outcome: 'created later and kept' },
-    ] as const;
-    progressText = parts
-      .filter(({ count }) => count > 0)
-      .map(({ count, outcome }) => `${countText(count, 'file')} ${outcome}`)
-      .join(', ');
-    restoreError = failed.map(({ path, reason }) => `${escapeControlChars(path)}: ${reason}`).join('\n');
-  } catch (error) {
-    progressText = '';
-    restoreError = (error as Error).message;
-  }
-  isBusy = false;
-  await folder.refresh();
+const sendRestore = async (request: RestoreRequest): Promise<Outcome> => {
+  const {
+    failed,
+    newer,
+    removed,
+    restored,
+    same,
+    unsynced = [],
+  } = await folder.request({ ask: 'restore', ...request });
+  const syncedCount = restored.length - unsynced.length;
+  const parts = [
+    { count: syncedCount, outcome: 'restored' },
+    { count: removed.length, outcome: 'deleted' },
+    { count: same, outcome: 'unchanged' },
+    { count: newer.length, outcome: 'created later and kept' },
+    { count: unsynced.length, outcome: unsyncedRestoreText },
+    { count: failed.length, outcome: 'not restored' },
+  ] as const;
+  const counts = parts
+    .filter(({ count }) => count > 0)
+    .map(({ count, outcome }) => `${countText(count, 'file')} ${outcome}`)
+    .join(', ');
+  const summary = syncedCount + removed.length > 0 ? await folder.describeChange(counts) : counts;
+  const reasons = failed.map(({ path, reason }) => `${escapeControlChars(path)}: ${uiErrorText(reason)}`);
+  return { kind: failed.length > 0 ? 'failed' : 'succeeded', text: [summary, ...reasons].join('\n') };
+};
+const restore = async (request: RestoreRequest): Promise<void> => {
+  await command.run(() => sendRestore(request));
   await loadVersions();
 };
 /** Restores a group of files that changed together. */
@@ -135,21 +137,19 @@ const restoreGroup = (batch: readonly VersionView[]): Promise<void> =>
     only: batch.map(({ path }) => path),
   });
 
-const toggleDiff = async (version: VersionView): Promise<void> => {
-  const key = versionKey(version);
-  if (openDiff?.key === key) {
-    openDiff = undefined;
-    return;
-  }
-  try {
-    const [oldContent, currentContent] = await Promise.all([
-      folder.request({ ask: 'text', path: version.path, hash: version.hash }),
-      folder.request({ ask: 'text', path: version.path }),
-    ]);
-    openDiff = { key, oldContent: oldContent.text, currentContent: currentContent.text };
-  } catch (error) {
-    errorMessage = (error as Error).message;
-  }
+/** Loads the viewed version and the current one, which can change while the comparison is open. */
+const loadContents = async (): Promise<void> => {
+  const key = viewedKey;
+  const version = versions?.find((candidate) => versionKey(candidate) === key);
+  if (key === undefined || version === undefined) return;
+  const { hash, path } = version;
+  const texts = await Promise.all([folder.request({ ask: 'text', path, hash }), folder.request({ ask: 'text', path })]);
+  if (key === viewedKey) contents = { key, texts };
+};
+const toggleDiff = (key: string): void => {
+  viewedKey = viewedKey === key ? undefined : key;
+  contents = undefined;
+  loadContents().catch((error: unknown) => (errorMessage = uiErrorText(error)));
 };
 
 const toggleGroup = (key: string): void => {
@@ -174,7 +174,7 @@ const commonFolder = (batch: readonly VersionView[]): string =>
 )}
   {@const key = versionKey(version)}
   {@const nameStart = version.path.lastIndexOf('/') + 1}
-  {@const isViewed = openDiff?.key === key}
+  {@const isViewed = viewedKey === key}
   <li data-path={version.path}>
     <div class="row">
       <div class="what">
@@ -200,7 +200,7 @@ const commonFolder = (batch: readonly VersionView[]): string =>
         class="quiet"
         aria-expanded={isViewed}
         aria-label="View {escapeControlChars(version.path)}"
-        onclick={() => toggleDiff(version)}
+        onclick={() => toggleDiff(key)}
       >
         View
       </button>
@@ -214,11 +214,16 @@ const commonFolder = (batch: readonly VersionView[]): string =>
         </button>
       {/if}
     </div>
-    {#if isViewed && openDiff !== undefined}
+    {#if contents?.key === key}
+      {@const [old, current] = contents.texts}
       <div class="text">
-        {#if openDiff.oldContent !== undefined && openDiff.currentContent !== undefined}
+        {#if current?.hash === version.hash}
+          <p class="dim">This version is identical to the current one.</p>
+        {:else if old?.text === '' && current?.text === ''}
+          <p class="dim">This version is an empty file.</p>
+        {:else if old?.text !== undefined && current?.text !== undefined}
           <p class="sides dim"><span>Old version</span><span>Current version</span></p>
-          <Comparison left={openDiff.oldContent} right={openDiff.currentContent} />
+          <Comparison left={old.text} right={current.text} />
         {:else}
           <p class="dim">
             This file cannot be shown as text. Restore it to open it. The current file is kept as an old version.
@@ -252,10 +257,11 @@ const commonFolder = (batch: readonly VersionView[]): string =>
         <a href={router.folderHref('versions', folderIndex)}>all folders</a>
       </span>
     {/if}
-    <span class="good space" role="status">{progressText}</span>
+    <span class="dim space" role="status">{isBusy ? 'Restoring…' : ''}</span>
   </div>
+  <OutcomeText outcome={command.outcome} />
   {#if alertText !== ''}
-    <p class="bad reasons" role="alert">{escapeControlChars(alertText, '\n')}</p>
+    <p class="bad" role="alert">{escapeControlChars(alertText)}</p>
   {/if}
   {#if versions?.length === 0}
     <section class="panel empty">
@@ -328,13 +334,6 @@ const commonFolder = (batch: readonly VersionView[]): string =>
 
 p {
   margin: 0;
-}
-
-.reasons {
-  overflow: auto;
-  max-height: 30vh;
-  overflow-wrap: anywhere;
-  white-space: pre-wrap;
 }
 
 .empty p {

@@ -1,7 +1,10 @@
 /** The client for the synced-folder API of the web UI server. */
 import { BusUnavailableError, RemoteError } from '../../../bus/errors.ts';
 import type { Conflict, RegionAnswers, RegionQuestion, RegionStatus } from '../../../replication/index.ts';
+import { describeDelivery } from '../../../replication/messages/summary.ts';
 import { serverGoneText } from '../accessText.ts';
+
+export type RestoreRequest = Omit<Extract<RegionQuestion, { ask: 'restore' }>, 'ask'>;
 
 /** A conflict. If it is in a Git repository, `command` is the shell command that merges both sides. */
 export type ConflictWithCommand = Conflict & { readonly command?: string };
@@ -76,6 +79,14 @@ export class Folder {
     }
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => void this.refresh(), this.status?.isRunning === true ? pollMs : idlePollMs);
+  }
+
+  /** Completes the report of a local change with whether it will reach the other computers. */
+  async describeChange(text: string): Promise<string> {
+    await this.refresh();
+    return this.status === undefined || this.errorMessage !== ''
+      ? `${text}; it is unknown whether other computers will get the change.`
+      : `${text}; ${describeDelivery(this.status)}.`;
   }
 
   close(): void {
