@@ -52,9 +52,8 @@ const cancelAll = async (target: LaneTarget): Promise<{ readonly cancelled: numb
       const message = `the lane '${lane}' must be paused, or each cancellation would let its next job start`;
       throw new IsochronError('LANE_NOT_PAUSED', 409, message, { details: { cancelled } });
     }
-    const page = await actors.reading.keys({ state: 'working', search: `~${lane}~`, after });
-    const jobs = page.actors.filter((job) => parseLaneKey(job.key)?.lane === lane);
-    cancelled += (await Promise.all(jobs.map((job) => cancel(job.key)))).filter(Boolean).length;
+    const page = await actors.reading.keys({ state: 'working', lane, after });
+    cancelled += (await Promise.all(page.actors.map((job) => cancel(job.key)))).filter(Boolean).length;
     if (page.next === undefined) return { cancelled };
     after = page.next;
   }

@@ -10,8 +10,16 @@ import type { DeadLetterReason } from './deadLetters.ts';
 import type { Envelope, EventOutcome } from './envelope.ts';
 import type { StoredEvent } from './recipient.ts';
 
+/** The fields that only a job in a lane has. */
+export interface JobInLane {
+  /** The name of the job's lane. */
+  readonly lane?: string;
+  /** The job's id within its lane. */
+  readonly id?: string;
+}
+
 /** A stored dead letter. */
-export interface StoredDeadLetter {
+export interface StoredDeadLetter extends JobInLane {
   /** The dead letter's sequence number, which is unique among all actors of one definition. */
   readonly number: number;
   /** When the event became a dead letter, in Unix milliseconds. */
@@ -57,7 +65,7 @@ export const toStoppedDeadLetter = ({ event, origin }: StoredEvent): FailedEvent
 });
 
 export interface DeadLettersPage {
-  /** The number of dead letters for the requested key, or for all keys. */
+  /** The number of dead letters for the requested key or lane, or for all keys. */
   readonly total: number;
   /** The dead letters on this page, oldest first. */
   readonly letters: readonly StoredDeadLetter[];
@@ -66,6 +74,8 @@ export interface DeadLettersPage {
 export interface DeadLettersQuery {
   /** Lists only the dead letters of the actor with this key. */
   readonly key?: string | undefined;
+  /** Lists only the dead letters of a pool's lane with exactly this name. It cannot be combined with `key`. */
+  readonly lane?: string | undefined;
   /** Lists only dead letters with a higher number. */
   readonly after?: number | undefined;
   /** The maximum number of dead letters. The default is 100. */
@@ -81,11 +91,14 @@ export interface FailedEvent
   readonly eviction?: Eviction | undefined;
 }
 
+/** One actor's token, or the numbers of dead letters in ascending order. */
+export type LetterSelection = string | readonly number[];
+
 export interface StoredDeadLetters {
   /** @internal Stores the dead letters of outbox events. @throws if they are not stored */
   addOrThrow(token: string, key: string, letters: readonly FailedEvent[]): Promise<void>;
   add(token: string, key: string, letters: readonly FailedEvent[]): Promise<void>;
-  list(token?: string, query?: DeadLettersQuery): Promise<DeadLettersPage>;
+  list(selection?: LetterSelection, query?: DeadLettersQuery): Promise<DeadLettersPage>;
   find(number: number): Promise<StoredDeadLetter | undefined>;
   /** @internal Returns the first dead letter whose number is above `after`. */
   next(after: number): Promise<StoredDeadLetter | undefined>;
@@ -97,10 +110,19 @@ export interface StoredDeadLetters {
   close(): void;
 }
 
+export interface LaneLetters {
+  /** @internal Whether these actors are the durable jobs of a pool. */
+  readonly holdsJobs: boolean;
+  /** @internal Returns the numbers of a lane's dead letters, oldest first. */
+  findLaneLetters(letters: StoredDeadLetters, lane: string): Promise<readonly number[]>;
+}
+
 /** The dead letters of one definition, and the way to resend one to its actor. */
 export interface DeadLetterSource {
   readonly definition: Pick<AnyDefinition, 'accepts' | 'name'>;
   readonly letters: StoredDeadLetters;
+  /** A singleton has none. */
+  readonly reading?: LaneLetters;
   post(token: string, key: string, event: AnyEventObject, options?: PostOptions): Promise<EventOutcome>;
 }
 

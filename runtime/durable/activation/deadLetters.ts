@@ -19,6 +19,7 @@ import type {
   DeadLettersPage,
   DeadLettersQuery,
   FailedEvent,
+  LetterSelection,
   StoredDeadLetter,
   StoredDeadLetters,
 } from '../../core/messaging/deadLetterQueue.ts';
@@ -171,13 +172,16 @@ export class DeadLetterStore implements StoredDeadLetters {
     return this.#storage.count(token);
   }
 
-  /** Lists the dead letters after the number `after`, oldest first: those of one actor, or of all without `token`. */
-  async list(token?: string, { after = 0, limit = defaultLimit }: DeadLettersQuery = {}): Promise<DeadLettersPage> {
+  /** Lists the selected dead letters after the number `after`, oldest first. */
+  async list(
+    selection?: LetterSelection,
+    { after = 0, limit = defaultLimit }: DeadLettersQuery = {},
+  ): Promise<DeadLettersPage> {
     const letters: StoredDeadLetter[] = [];
-    const total = await this.#storage.count(token);
+    const total = typeof selection === 'object' ? selection.length : await this.#storage.count(selection);
     let bytes = 0;
     for (let number = after; letters.length < Math.min(limit, total); ) {
-      const storedDeadLetter = await this.#storage.next(number, token);
+      const storedDeadLetter = await this.#nextSelected(number, selection);
       if (storedDeadLetter === undefined) break;
       bytes += storedDeadLetter.data.length;
       if (letters.length > 0 && bytes > pageBytesMax) break;
@@ -185,6 +189,15 @@ export class DeadLetterStore implements StoredDeadLetters {
       letters.push(decodeDeadLetter(storedDeadLetter));
     }
     return { total, letters };
+  }
+
+  async #nextSelected(after: number, selection: LetterSelection | undefined): ReturnType<DeadLetterLog['next']> {
+    if (typeof selection !== 'object') return this.#storage.next(after, selection);
+    for (const number of selection) {
+      const storedLetter = number > after ? await this.#storage.next(number - 1) : undefined;
+      if (storedLetter?.number === number) return storedLetter;
+    }
+    return undefined;
   }
 
   async find(number: number): Promise<StoredDeadLetter | undefined> {

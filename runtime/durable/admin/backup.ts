@@ -23,6 +23,7 @@ import { createSha512 } from '../../../protocol/crypto.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { StoredItem } from '../../../storage/actorStorage.ts';
 import { syncFolder } from '../../../storage/sqlite/bulkFile.ts';
+import { isLaneRecord } from '../keyed/laneKeys.ts';
 import { isRemnant } from '../record.ts';
 import { findDamage } from './itemDamage.ts';
 
@@ -68,6 +69,9 @@ export class BackupInvalidError extends IsochronError {
 /** Whether the item is an actor's state, as opposed to its history, a dead letter or the remnant of a deleted actor. */
 export const isActorState = ({ kind, data }: StoredItem): boolean =>
   (kind === 'record' && !isRemnant(data)) || kind === 'singleton';
+
+/** Whether summaries count the item as an actor or a job. A lane record is restored like one, but is neither. */
+export const isCountedActor = (item: StoredItem): boolean => isActorState(item) && !isLaneRecord(item.name);
 
 /** What a backup holds, in ascending order of value. Other data is histories, dead letters and `world.store` entries. */
 const contentRanks = { nothing: 0, otherData: 1, actors: 2 } as const;
@@ -125,7 +129,7 @@ export const writeActorBackup = async (
         isInAppendix = true;
       }
       itemCount++;
-      if (isActorState(item)) actorCount++;
+      if (isCountedActor(item)) actorCount++;
       contentRank = Math.max(contentRank, contentRankOf(item));
       text += `${JSON.stringify({ ...item, data: toBase64(item.data) })}\n`;
       if (text.length < writeBufferChars) continue;

@@ -15,7 +15,7 @@ import { ownValue } from '../../../protocol/ownValue.ts';
 import type { StoredItem } from '../../../storage/actorStorage.ts';
 import { type RestoreMarker, RestoreUnfinishedError } from '../../../storage/restoreMarker.ts';
 import { keyOf } from '../record.ts';
-import { isActorState } from './backup.ts';
+import { isActorState, isCountedActor } from './backup.ts';
 import { DatabaseTarget, throwWithMoveAdvice } from './restore/databaseTarget.ts';
 import { hashOf, Inventory } from './restore/inventory.ts';
 import { Comparison, formatKeys } from './restore/plan.ts';
@@ -157,7 +157,7 @@ class Restore {
         continue;
       }
       await writer.write(item);
-      if (!isActorState(item)) continue;
+      if (!isCountedActor(item)) continue;
       count++;
       if (lostSources !== undefined) repairedKeys.push(item.kind === 'record' ? keyOf(item.name) : item.actor);
     }

@@ -15,6 +15,7 @@ import { matchesState } from '../../../core/machine/xstate.ts';
 import type { KeyedActorSummary, KeyStatus, KeysPage, KeysQuery } from '../../../core/messaging/keyedActors.ts';
 import { DefinitionError } from '../../../options/definitionError.ts';
 import { isValidKey, keyOf, tokenOf } from '../../record.ts';
+import { checkLane, isLaneRecord, laneOfToken, parseLaneKey } from '../laneKeys.ts';
 import { ActorTable, type IndexedActor, type Order, type Position } from './actorTable.ts';
 import { decodeTimeCursor, encodeCursor } from './cursors.ts';
 import type { FieldColumn } from './fieldColumn.ts';
@@ -51,9 +52,9 @@ export class KeyIndex implements RecordVisitor {
     this.jobs = createJobIndex?.(this.#table);
   }
 
-  /** Called by a scan for each stored record. The pages that belong to a record are not actors, and are skipped. */
+  /** Called by a scan for each stored record. The pages of a record, and lane records, are not actors. */
   set(token: string, data: Uint8Array): void {
-    if (isPageToken(token)) return;
+    if (isPageToken(token) || (this.jobs !== undefined && isLaneRecord(token))) return;
     this.readCount++;
     const actor = this.#summarize(token, data);
     if (actor === undefined) {
@@ -108,9 +109,10 @@ export class KeyIndex implements RecordVisitor {
     // One more row shows whether there is a next page.
     const rows = await this.#listRows(matches, order, start, pageSize + 1);
     const actors: KeyedActorSummary[] = [];
-    await forEachItem(this.#turns, rows.slice(0, pageSize), (row) =>
-      actors.push({ ...table.summaryAt(row), ...(table.states.get(row).hasAbandonedTask && { abandoned: true }) }),
-    );
+    await forEachItem(this.#turns, rows.slice(0, pageSize), (row) => {
+      const actor = { ...table.summaryAt(row), ...(this.jobs && parseLaneKey(table.keyAt(row))) };
+      actors.push(table.states.get(row).hasAbandonedTask ? { ...actor, abandoned: true } : actor);
+    });
     const lastRow = rows[actors.length - 1];
     if (lastRow === undefined) return { total: matches.total, actors };
     const end = table.positionAt(lastRow);
@@ -169,12 +171,19 @@ export class KeyIndex implements RecordVisitor {
   }
 
   /** Returns the tests for the filters that an actor's state alone does not decide. */
-  #rowTestsOf({ where = {}, abandoned, search }: KeysQuery, keysWithLetter: Iterable<string>): readonly RowTest[] {
+  #rowTestsOf(
+    { where = {}, abandoned, search, lane }: KeysQuery,
+    keysWithLetter: Iterable<string>,
+  ): readonly RowTest[] {
     const table = this.#table;
     const tests = Object.entries(where).map(([field, expected]) => this.#indexedField(field).matcherOf(expected));
     if (abandoned !== undefined) {
       const rowsWithLetter = new Set(Array.from(keysWithLetter, (key) => this.#rowOfKey(key)));
       tests.push((row) => (table.states.get(row).hasAbandonedTask || rowsWithLetter.has(row)) === abandoned);
+    }
+    if (lane !== undefined) {
+      const prefix = checkLane(this.#definition.name, lane, this.jobs !== undefined);
+      tests.push((row) => laneOfToken(table.tokenAt(row)) === prefix);
     }
     const text = search?.toLowerCase();
     if (text !== undefined) tests.push((row) => table.keyAt(row).toLowerCase().includes(text));

@@ -9,9 +9,10 @@ import { coalesced } from '../../../../timing/promises.ts';
 import { settlesWithin } from '../../../../timing/waiting.ts';
 import type { AnyDefinition } from '../../../core/definition/define.ts';
 import type { KeysPage, KeysQuery, QuerySource, ScanProgress } from '../../../core/messaging/keyedActors.ts';
-import { InternalLetters } from './internalLetters.ts';
+import { parseLaneKey } from '../laneKeys.ts';
 import { isDetailedJobState, JobIndex, type JobOwners } from './jobIndex.ts';
 import { KeyIndex } from './keyIndex.ts';
+import { LetterIndex, type LetterQueue } from './letterIndex.ts';
 import { scanSlicesOf } from './scanSlices.ts';
 
 interface WaitingQuery {
@@ -27,7 +28,12 @@ export class QueryRunner {
   readonly #waitingQueries: WaitingQuery[] = [];
   /** Queries that arrive during a slow round share the next one. */
   readonly #joinRound = coalesced(() => this.#runRound());
-  #letters: InternalLetters | undefined;
+  /**
+   * The actors that have a dead letter from their own timer, schedule or task. An abandoned timer leaves no other trace,
+   * because it is removed from the stored state.
+   */
+  #letters: LetterIndex | undefined;
+  #lettersByLane: LetterIndex | undefined;
   /** The round that the callers of `prepare` are waiting for, and the number of records that were read before it. */
   #preparation: { readonly round: Promise<void>; readonly startCount: number } | undefined;
   /** The value of the index's `readCount` when the last round ended. */
@@ -74,8 +80,14 @@ export class QueryRunner {
     return undefined;
   }
 
+  findLaneLetters(letters: LetterQueue, lane: string): Promise<readonly number[]> {
+    this.#lettersByLane ??= new LetterIndex(letters, this.#turns, ({ key }) => parseLaneKey(key)?.lane);
+    return this.#lettersByLane.numbersOf(lane);
+  }
+
   #attach(source: QuerySource | undefined): void {
-    this.#letters ??= source && new InternalLetters(source.letters, this.#turns);
+    this.#letters ??=
+      source && new LetterIndex(source.letters, this.#turns, ({ key, isInternal }) => (isInternal ? key : undefined));
   }
 
   async #runRound(): Promise<void> {

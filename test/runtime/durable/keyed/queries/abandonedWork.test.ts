@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { createMachine, fromPromise } from 'xstate';
 import { defineActor, keyed } from '../../../../../index.ts';
 import type { StoredDeadLetter } from '../../../../../runtime/core/messaging/deadLetterQueue.ts';
-import { InternalLetters } from '../../../../../runtime/durable/keyed/queries/internalLetters.ts';
+import { LetterIndex } from '../../../../../runtime/durable/keyed/queries/letterIndex.ts';
 import { withoutPauses } from '../../../../../storage/turns.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../../../support/durable/deployment.ts';
 import { wasHandled } from '../../../../support/durable/sends.ts';
@@ -112,7 +112,8 @@ it('the tracked keys match the queue after any additions, removals and renumberi
   const round = fc.record({ operations: fc.array(operation), listedKeys: fc.array(key) });
   const property = fc.asyncProperty(fc.array(round), async (rounds) => {
     const queue = createQueue();
-    const tracker = new InternalLetters(queue, withoutPauses);
+    const tracker = new LetterIndex(queue, withoutPauses, ({ key, isInternal }) => (isInternal ? key : undefined));
+    const lister = new LetterIndex(queue, withoutPauses, (letter) => letter.key);
     for (const { operations, listedKeys } of rounds) {
       for (const step of operations) {
         if (step === 'recreate') Object.assign(queue, { letters: [], lastNumber: 0 });
@@ -124,6 +125,9 @@ it('the tracked keys match the queue after any additions, removals and renumberi
       expect(listedKeys.filter((listed) => tracker.has(listed))).toEqual(
         listedKeys.filter((listed) => queue.letters.some((letter) => letter.isInternal && letter.key === listed)),
       );
+      expect(await Promise.all(listedKeys.map((listed) => lister.numbersOf(listed)))).toEqual(
+        listedKeys.map((listed) => queue.letters.filter((letter) => letter.key === listed).map(({ number }) => number)),
+      );
     }
   });
   await fc.assert(property, { numRuns: 1_000 });
@@ -133,7 +137,7 @@ it('dead letters are read once and in turns, and a removal costs only the lookup
   const queue = createQueue();
   for (let count = 0; count < 250; count++) queue.add(`key${count}`, true);
   let turnCount = 0;
-  const tracker = new InternalLetters(queue, { enter: () => void turnCount++ });
+  const tracker = new LetterIndex(queue, { enter: () => void turnCount++ }, ({ key }) => key);
   await tracker.update();
   expect([queue.readCount, turnCount]).toEqual([250, 250]);
   queue.readCount = 0;

@@ -1,9 +1,8 @@
 /**
- * Tracks which keyed actors have a stored dead letter from their own timer, schedule or task. An abandoned timer leaves
- * no other trace, because it is removed from the stored state.
+ * A secondary index of the stored dead letters, such as by lane. It holds the letters' numbers for each key.
  *
  * Each dead letter is normally read once. The queue's extent reveals that some letter was removed, but not which. An
- * internal dead letter is then looked up again, but only when a query's result depends on it.
+ * indexed dead letter is then looked up again, but only when a query's result depends on it.
  */
 import type { DeadLetterExtent } from '../../../../storage/actorStorage.ts';
 import type { Turns } from '../../../../storage/turns.ts';
@@ -17,24 +16,29 @@ const emptyExtent = { lastNumber: 0, count: 0 };
 
 const removedCountOf = ({ lastNumber, count }: DeadLetterExtent): number => lastNumber - count;
 
-/** Calls of its methods must not overlap. */
-export class InternalLetters {
+/** Calls of its methods must not overlap, except those of `numbersOf`. */
+export class LetterIndex {
   readonly #letters: LetterQueue;
   readonly #turns: Turns;
-  /** The numbers of each actor's internal dead letters. */
+  readonly #keyOf: (letter: StoredDeadLetter) => string | undefined;
   readonly #numbersByKey = new Map<string, number[]>();
-  /** The actors that are known to have had such a letter since the last removal. */
+  /** The keys that are known to have had a letter since the last removal. */
   readonly #confirmedKeys = new Set<string>();
+  /** The keys whose letters have all been looked up since the last removal. */
+  readonly #exactKeys = new Set<string>();
   /** The newest letters that were read. While one is still there, the numbering up to it has not restarted. */
   readonly #landmarks: Pick<StoredDeadLetter, 'number' | 'atMs'>[] = [];
   #extent = emptyExtent;
+  #lastListing: Promise<readonly number[]> = Promise.resolve([]);
 
-  constructor(letters: LetterQueue, turns: Turns) {
+  /** @param keyOf returns undefined for a letter that is not indexed */
+  constructor(letters: LetterQueue, turns: Turns, keyOf: (letter: StoredDeadLetter) => string | undefined) {
+    this.#keyOf = keyOf;
     this.#letters = letters;
     this.#turns = turns;
   }
 
-  /** The actors that have an internal dead letter. An actor that `confirm` has not covered may have lost it. */
+  /** The keys that have a dead letter. A key that `confirm` has not covered may have lost it. */
   get keys(): Iterable<string> {
     return this.#numbersByKey.keys();
   }
@@ -48,7 +52,10 @@ export class InternalLetters {
     const extent = await this.#letters.extent();
     await this.#rewindToLandmark();
     const previous = extent.lastNumber < this.#extent.lastNumber ? emptyExtent : this.#extent;
-    if (previous === emptyExtent || removedCountOf(extent) !== removedCountOf(previous)) this.#confirmedKeys.clear();
+    if (previous === emptyExtent || removedCountOf(extent) !== removedCountOf(previous)) {
+      this.#confirmedKeys.clear();
+      this.#exactKeys.clear();
+    }
     const landmarkNumber = this.#landmarks.at(-1)?.number;
     let number = landmarkNumber === undefined ? 0 : Math.max(landmarkNumber, previous.lastNumber);
     while (number < extent.lastNumber && extent.count > 0) {
@@ -61,7 +68,7 @@ export class InternalLetters {
     this.#extent = extent;
   }
 
-  /** Drops those of the given actors whose internal dead letters have all been removed. */
+  /** Drops those of the given keys whose dead letters have all been removed. */
   async confirm(keys: Iterable<string>): Promise<void> {
     for (const key of keys) {
       const numbers = this.#numbersByKey.get(key);
@@ -75,9 +82,28 @@ export class InternalLetters {
     }
   }
 
-  #add({ key, number, atMs, isInternal }: StoredDeadLetter): void {
+  /** Updates the index, and returns the numbers of a key's letters, oldest first. */
+  numbersOf(key: string): Promise<readonly number[]> {
+    const list = async (): Promise<readonly number[]> => {
+      await this.update();
+      const numbers: number[] = [];
+      for (const number of this.#numbersByKey.get(key) ?? []) {
+        await this.#turns.enter();
+        if (this.#exactKeys.has(key) || (await this.#letters.find(number)) !== undefined) numbers.push(number);
+      }
+      if (this.has(key)) this.#numbersByKey.set(key, numbers);
+      if (numbers.length > 0) this.#exactKeys.add(key);
+      return numbers;
+    };
+    this.#lastListing = this.#lastListing.then(list, list);
+    return this.#lastListing;
+  }
+
+  #add(letter: StoredDeadLetter): void {
+    const { number, atMs } = letter;
     if (this.#landmarks.push({ number, atMs }) > landmarksMax) this.#landmarks.shift();
-    if (isInternal !== true) return;
+    const key = this.#keyOf(letter);
+    if (key === undefined) return;
     this.#numbersByKey.set(key, [...(this.#numbersByKey.get(key) ?? []), number]);
     this.#confirmedKeys.add(key);
   }
