@@ -40,6 +40,7 @@ const idArguments: { readonly [Name in CommandName]?: (args: Arguments<Name>) =>
   explain: ({ ids }) => ids,
   inspect: ({ id }) => [id],
   kill: ({ ids }) => ids,
+  lane: ({ pool }) => [pool],
   logs: ({ ids }) => ids.filter((id) => id.includes('/')),
   ps: ({ id, keyed }) => [keyed ?? id],
   restart: ({ ids }) => ids,
@@ -76,7 +77,7 @@ export const chooseTarget = async (
 };
 
 /** These commands can change their target, so they never reach a cluster if the user has selected an application. */
-const changingCommands: readonly CommandName[] = ['dead-letters', 'kill', 'restart', 'send', 'start', 'stop'];
+const changingCommands: readonly CommandName[] = ['dead-letters', 'kill', 'lane', 'restart', 'send', 'start', 'stop'];
 
 /** These commands show an application without further arguments. */
 const overviewCommands: readonly CommandName[] = ['dead-letters', 'ps', 'status', 'tail', 'top', 'tree', 'viz'];

@@ -28,6 +28,7 @@ const handlerLoaders: { readonly [Name in CommandName]: () => Promise<Handler<Na
   join: async () => (await import('./commands/membership/join.ts')).run,
   keys: async () => (await import('./commands/membership/keys.ts')).run,
   kill: async () => (await import('./commands/actors/control.ts')).kill,
+  lane: async () => (await import('./commands/actors/lane.ts')).run,
   ledger: async () => (await import('./commands/ledger.ts')).run,
   logs: async () => (await import('./commands/cluster/logs.ts')).run,
   ls: async () => (await import('./commands/cluster/ls.ts')).ls,

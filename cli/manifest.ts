@@ -5,6 +5,7 @@ import { controlCommands } from './manifest/control.ts';
 import { deliveryCommand } from './manifest/delivery.ts';
 import { folderCommands } from './manifest/folders.ts';
 import { type CommandGroup, commandGroups } from './manifest/groups.ts';
+import { laneCommand } from './manifest/lanes.ts';
 import { maintenanceCommands } from './manifest/maintenance.ts';
 import { membershipCommands } from './manifest/membership.ts';
 import { monitoringCommands } from './manifest/monitoring.ts';
@@ -18,6 +19,7 @@ const allCommands = [
   ...maintenanceCommands,
   ...monitoringCommands,
   ...controlCommands,
+  laneCommand,
   ...membershipCommands,
   deliveryCommand,
   ...folderCommands,

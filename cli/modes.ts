@@ -33,6 +33,7 @@ const declaredModes: { readonly [Name in CommandName]?: readonly DeclaredMode<Na
       isActive: (args) => (args.resend ?? args.discard) !== undefined,
       refuses: ['limit'],
     },
+    { text: 'with --key', isActive: ({ key }) => key !== undefined, refuses: ['lane'] },
   ],
   delivery: [
     { text: 'with --cancel', isActive: ({ cancel }) => cancel, refuses: ['threshold', 'to', 'adminKey'] },
@@ -65,7 +66,7 @@ const declaredModes: { readonly [Name in CommandName]?: readonly DeclaredMode<Na
     {
       text: 'without --keyed',
       isActive: ({ keyed }) => keyed === undefined,
-      refuses: ['state', 'status', 'abandoned', 'where', 'search'],
+      refuses: ['state', 'status', 'abandoned', 'where', 'search', 'lane'],
     },
   ],
   replay: [{ text: 'without --verify', isActive: ({ verify }) => !verify, refuses: ['actors'] }],

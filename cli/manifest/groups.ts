@@ -1,7 +1,7 @@
 /** All commands grouped by task, in the order in which help and docs list them. */
 export const commandGroups = {
   'Getting started': ['up', 'tour', 'tree', 'status', 'ps', 'viz', 'kill'],
-  Applications: ['send', 'dead-letters', 'check', 'migrate', 'accept-loss'],
+  Applications: ['send', 'dead-letters', 'lane', 'check', 'migrate', 'accept-loss'],
   'Cluster management': ['init', 'down', 'ls', 'node', 'doctor', 'config', 'upgrade', 'deputies'],
   Backups: ['backup', 'restore', 'rebuild'],
   Membership: ['membership', 'join', 'replace', 'move', 'enrol'],

@@ -80,7 +80,7 @@ export const monitoringCommands = [
     summary: 'list nodes or processes (add -a to include their actors)',
     description:
       'Shows one row per node: status, restarts, election state (epoch state for a device), uptime, pid, queued messages, memory and CPU time. With --watch, the CPU column shows the current use, where 100% is one core. A node that is running but not responding has the status silent. For an application, it shows one row per process.\n\nWith --keyed, it lists stored actors with their states. In a pipe, it prints only the keys, unless you add --json.',
-    json: '{cluster, units: [{id, role, activity, status, restarts, uptimeMs, pid, mailbox, lastExit, usage, …}]}; with --keyed, {actor, keys, actors: [{key, value, status, abandoned?, fields, atMs}]}',
+    json: '{cluster, units: [{id, role, activity, status, restarts, uptimeMs, pid, mailbox, lastExit, usage, …}]}; with --keyed, {actor, keys, actors: [{key, lane?, id?, value, status, abandoned?, fields, atMs}]}',
     args: [subtreeArgument],
     options: [
       { name: 'all', short: 'a', summary: 'show all processes and actors' },
@@ -106,6 +106,7 @@ export const monitoringCommands = [
         value: text('json'),
       },
       { name: 'search', summary: 'with --keyed: show only keys that contain this text', value: text('text') },
+      { name: 'lane', summary: "with --keyed: show only the jobs of a pool's lane", value: text('name') },
     ],
     examples: {
       'isochron ps': 'list the nodes of the running cluster',
@@ -211,7 +212,7 @@ export const monitoringCommands = [
     summary: 'list, resend or discard undelivered and failed events',
     description:
       'Lists the unresolved dead letters in time order, with their receiver, reason and event.\n\nFailed events of keyed actors and singletons, and failed jobs that have an id, are stored in full under a number, until you use --resend or --discard. Of the others, each node retains the most recent in memory. A resent event is removed once it is handled. If it fails or is refused, for example by its guards, it stays stored and the command exits 1. The command prints what each event did. A task or job counts as handled once it has started again; the command waits up to two seconds for its result, and exits 1 if it fails again.',
-    json: '{cluster, total, dropped, letters: [{node, atMs, to, key?, incarnation, event, reason, stack?}], unresolved: [{node, atMs, to, key?, number?, event, reason, error?, stack?}]}, where total, dropped and letters describe all failures since the nodes started; with --kept, {total, letters: [{number, atMs, key, event, cut?, reason, error?}]}; with --resend, {handled, left, letters: [{number, outcome, report?, rerun?}]}',
+    json: '{cluster, total, dropped, letters: [{node, atMs, to, key?, incarnation, event, reason, stack?}], unresolved: [{node, atMs, to, key?, number?, event, reason, error?, stack?}]}, where total, dropped and letters describe all failures since the nodes started; with --kept, {total, letters: [{number, atMs, key, lane?, id?, event, cut?, reason, error?}]}; with --resend, {handled, left, letters: [{number, outcome, report?, rerun?}]}',
     args: [optionalIdArgument],
     options: [
       {
@@ -223,6 +224,7 @@ export const monitoringCommands = [
       },
       { name: 'kept', summary: 'list only the stored dead letters, oldest first' },
       { ...keyOption, summary: 'filter by actor key or job id' },
+      { name: 'lane', summary: "filter by a pool's lane", value: text('name') },
       {
         name: 'resend',
         summary: 'resend a stored dead letter by number, or all of them',
@@ -245,6 +247,7 @@ export const monitoringCommands = [
       'isochron dead-letters order --kept --nats nats://127.0.0.1:4222': 'list failed events of the keyed actor order',
       'isochron dead-letters order --resend 17 --data \'{"amount":5}\' --nats nats://127.0.0.1:4222':
         'correct an event and resend it',
+      'isochron dead-letters hook --lane acme --resend all': "resend one tenant's failed jobs",
     },
   },
   {

@@ -42,6 +42,7 @@ export const scopes: Readonly<Record<CommandName, Scope>> = {
   join: none,
   keys: { ...cluster, acceptsNode: true, advice: 'to list its keyed actors, run: isochron ps --keyed NAME' },
   kill: all,
+  lane: all,
   ledger: cluster,
   logs: {
     ...cluster,

@@ -1,5 +1,6 @@
 /** How the CLI and the web UI call `actor.keys`. */
 import type { VerbReply, VerbRequest } from '../verbs.ts';
+import { checkLaneFilter } from './lanes.ts';
 
 type Request = VerbRequest<'actor.keys'>;
 type Reply = VerbReply<'actor.keys'>;
@@ -21,7 +22,7 @@ export const listKeysAfterScan = async (
 ): Promise<Reply> => {
   for (;;) {
     const reply = await send({ ...request, waitMs: progressIntervalMs }, requestOptions);
-    if (reply.scanning === undefined) return reply;
+    if (reply.scanning === undefined) return checkLaneFilter(request, reply);
     onProgress(reply.scanning.read);
   }
 };

@@ -20,6 +20,12 @@ const actorIdSchema = z
   .max(400)
   .describe('A node (`validator-1`), or an actor on the receiving node (`validator-1/election`).');
 const actorKeySchema = z.string().min(1).max(128).optional().describe('The key of a keyed actor (docs/keyed.md).');
+const laneSchema = z.string().min(1).max(128).describe("The exact name of a pool's lane (docs/lanes.md).");
+const laneFields = {
+  lane: laneSchema.optional().describe('For a job in a lane: the name of the lane.'),
+  id: z.string().optional().describe('For a job in a lane: its ID within the lane.'),
+};
+const appliedLaneSchema = laneSchema.optional().describe('The `lane` of the request, which release 0.10 ignores.');
 const eventSchema = z.looseObject({ type: z.string().max(128) });
 const doneReplySchema = z.object({ done: z.literal(true) });
 
@@ -216,6 +222,7 @@ const cursorLengthMax = 528;
 
 const listedActorSchema = z.object({
   key: z.string(),
+  ...laneFields,
   value: z.unknown().describe('State value of the statechart.'),
   status: keyStatusSchema.optional(),
   abandoned: z.literal(true).optional().describe('Set if the actor has an abandoned task, timer or schedule.'),
@@ -248,6 +255,7 @@ const storedDeadLetterSchema = z.object({
   number: z.int().describe('A sequence number that identifies the dead letter within its actor definition.'),
   atMs: z.number().describe('Unix ms.'),
   key: z.string().describe('The key of the target actor, or the job ID.'),
+  ...laneFields,
   event: z.unknown().describe("The event as plain data. If `cut` is true, `'…'` replaces the truncated parts."),
   cut: z.literal(true).optional(),
   reason: z.string().describe('`crashed`, `hung`, `deadly` (a poison message) or `invalid`; `failed` for a job.'),
@@ -431,6 +439,9 @@ const controlMethod = (summary: string) =>
 /** Settings for read-only methods, which viewers may also call. */
 const readOnlyMethodOptions = { askedBy: observerRoles, answeredBy: supervisingRoles, any: false } as const;
 
+const rateLimitSchema = z.object({ max: z.number(), perMs: z.number() });
+const laneRequestSchema = z.object({ id: actorIdSchema, lane: laneSchema, by: callerSchema });
+
 export const supervisorMethods = {
   'supervisor.tree': {
     summary: 'Returns the supervision tree.',
@@ -577,6 +588,7 @@ export const supervisorMethods = {
         .optional()
         .describe('Returns only actors with these values in the fields listed in `durable.index`.'),
       search: z.string().max(128).optional().describe('Returns only keys that contain this text, ignoring case.'),
+      lane: laneSchema.optional(),
       work: z
         .boolean()
         .optional()
@@ -594,6 +606,7 @@ export const supervisorMethods = {
     reply: z.object({
       total: z.int().describe('Number of matching actors across all pages.'),
       keys: z.array(z.string()),
+      lane: appliedLaneSchema,
       next: z.string().optional().describe('An opaque cursor for `after`. It is missing on the last page.'),
       scanning: z
         .object({ read: z.int().describe('Number of records read so far.') })
@@ -639,11 +652,13 @@ export const supervisorMethods = {
     request: z.object({
       id: actorIdSchema,
       key: actorKeySchema,
+      lane: laneSchema.optional(),
       after: z.int().min(0).optional().describe('Returns only dead letters with a higher number.'),
       limit: z.int().min(1).max(deadLettersMax).optional().describe(`Default: ${defaultDeadLetterLimit}.`),
     }),
     reply: z.object({
-      total: z.int().describe('Number of dead letters for this key, or for all actors of the definition.'),
+      total: z.int().describe('Number of dead letters for this key or lane, or for all actors of the definition.'),
+      lane: appliedLaneSchema,
       letters: z
         .array(storedDeadLetterSchema)
         .describe('The dead letters, oldest first. A lower limit leaves room for more of each event.'),
@@ -672,6 +687,28 @@ export const supervisorMethods = {
   'actor.discard': {
     ...controlMethod('Permanently deletes a dead letter.'),
     request: z.object({ id: actorIdSchema, letter: deadLetterNumberSchema, by: callerSchema }),
+  },
+  'lane.status': {
+    summary: "Returns the status of a pool's lane. A name that has never been used has no jobs, and is not paused.",
+    request: z.object({ id: actorIdSchema, lane: laneSchema }),
+    reply: z.object({
+      waiting: z.int().describe('Number of jobs that are waiting for their turn. Delayed jobs are not counted.'),
+      running: z.int(),
+      isPaused: z.boolean(),
+      limits: z
+        .object({ concurrency: z.int().optional(), rateLimit: rateLimitSchema.optional() })
+        .describe("The effective limits, which are the lane's own or else the pool's."),
+    }),
+    ...readOnlyMethodOptions,
+  },
+  'lane.pause': { ...controlMethod('Pauses a lane. Its running attempts finish.'), request: laneRequestSchema },
+  'lane.resume': { ...controlMethod('Resumes a paused lane.'), request: laneRequestSchema },
+  'lane.cancelAll': {
+    ...controlMethod('Cancels up to 1,000 unfinished jobs of a paused lane. Repeat it while the reply has `next`.'),
+    request: laneRequestSchema.extend({
+      after: z.string().max(cursorLengthMax).optional().describe('The last `next`.'),
+    }),
+    reply: z.object({ cancelled: z.int().describe('Counts only this request.'), next: z.string().optional() }),
   },
   'actor.definition': {
     summary: "Returns an actor's statechart as data.",

@@ -10,6 +10,7 @@ const secondsPerMs = 1e-3;
 interface PoolLoad {
   readonly waiting: number;
   readonly running: number;
+  readonly oldestMs?: number;
   readonly stalledMs?: number | undefined;
 }
 
@@ -57,9 +58,10 @@ export class JobMeters {
     this.#updateGauges({ waiting: 0, running: 0 });
   }
 
-  #updateGauges({ waiting, running, stalledMs = 0 }: PoolLoad): void {
+  #updateGauges({ waiting, running, oldestMs = 0, stalledMs = 0 }: PoolLoad): void {
     const { metrics } = this.#world;
     metrics.gauge('jobs_waiting', waiting, { pool: this.#pool });
+    metrics.gauge('jobs_oldest_waiting_seconds', oldestMs * secondsPerMs, { pool: this.#pool });
     metrics.gauge('jobs_stalled_seconds', stalledMs * secondsPerMs, { pool: this.#pool });
     metrics.gauge('jobs_running', running, { pool: this.#pool });
   }

@@ -22,7 +22,7 @@ const earlierOwnerText = 'is owned by a process of release 0.10, which has no la
 export const runLaneCommand = async (target: LaneTarget, command: LaneCommand): Promise<unknown> => {
   const { actors, token, key, poolId, options } = target;
   if (command.type === 'status') return readStatus(target);
-  if (command.type === 'cancelAll') return cancelAll(target);
+  if (command.type === 'cancelAll') return cancelAll(target, command.after, command.isOnePage);
   if (command.type === 'setLimits') {
     checkOptions('setLimits', { limits: command.limits }, optionTable.setLimits);
     if (options.ordered === true && command.limits.concurrency !== undefined)
@@ -43,11 +43,11 @@ const readStatus = async ({ actors, token, key, poolId }: LaneTarget): Promise<L
 };
 
 /** The jobs are listed from the store, because the owner does not keep delayed jobs in memory. */
-const cancelAll = async (target: LaneTarget): Promise<{ readonly cancelled: number }> => {
+const cancelAll = async (target: LaneTarget, start: string | undefined, isOnePage = false) => {
   const { actors, key, cancel } = target;
   const lane = parseLaneKey(key)?.lane;
   let cancelled = 0;
-  for (let after: string | undefined; ; ) {
+  for (let after = start; ; ) {
     if (!(await readStatus(target)).isPaused) {
       const message = `the lane '${lane}' must be paused, or each cancellation would let its next job start`;
       throw new IsochronError('LANE_NOT_PAUSED', 409, message, { details: { cancelled } });
@@ -55,6 +55,7 @@ const cancelAll = async (target: LaneTarget): Promise<{ readonly cancelled: numb
     const page = await actors.reading.keys({ state: 'working', lane, after });
     cancelled += (await Promise.all(page.actors.map((job) => cancel(job.key)))).filter(Boolean).length;
     if (page.next === undefined) return { cancelled };
+    if (isOnePage) return { cancelled, next: page.next };
     after = page.next;
   }
 };

@@ -14,6 +14,7 @@ import type { ReportListener } from '../core/messaging/envelope.ts';
 import { validateCopy } from '../core/messaging/validateEvent.ts';
 import { restartableTag } from '../durable/activation/deadLetters.ts';
 import { parseEditedEvent } from '../durable/editedEvent.ts';
+import { parseLaneKey } from '../durable/keyed/laneKeys.ts';
 import { tokenOf } from '../durable/record.ts';
 import { DeadLetterQueue, LetterNotFoundError, resendLetter } from '../durable/requests.ts';
 import { withoutSecrets } from '../observability/log/redact.ts';
@@ -52,13 +53,16 @@ export const resendAsOperator = async (
   const outcome = await resendLetter(tree.deadLettersOf(id), letter, () => event, onReport);
   const reply = { ...outcome, ...(report && { report }), ...(ignoredFields.length > 0 && { ignoredFields }) };
   if (outcome.outcome !== 'handled' || !(isJob || report?.effect === 'rerun')) return reply;
-  if (after === undefined) return { ...reply, rerun: stillRunning };
+  // A lane's pause or limits may hold the job for a long time, so it must not be reported as started.
+  const isInLane = isJob && parseLaneKey(letter.key) !== undefined;
+  const unfinished = isInLane ? { report: { effect: 'queued' as const } } : { rerun: stillRunning };
+  if (after === undefined) return { ...reply, ...unfinished };
   const findResult = async () => (await findFailure(queue, letter, after)) ?? findCompletion(tree, id, letter, report);
   // The letter has been resent, so a failure to follow its task must not fail the request.
   const rerun = await pollUntil(tree.clock, findResult, { intervalMs: pollIntervalMs, timeoutMs: waitMs }).catch(
     (error: unknown): Rerun => ({ ...stillRunning, error: withoutSecrets(errorText(error)) }),
   );
-  return { ...reply, rerun: rerun ?? stillRunning };
+  return { ...reply, ...(rerun === undefined ? unfinished : { rerun }) };
 };
 
 const stillRunning: Rerun = { status: 'running' };

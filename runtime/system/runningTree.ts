@@ -15,7 +15,7 @@ import { FactBoard } from '../core/messaging/facts.ts';
 import type { KeyedActors, KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { checkEvent, type SendResult } from '../core/messaging/mailbox.ts';
 import type { Notices } from '../core/messaging/notices.ts';
-import type { NamedDefinition } from '../core/messaging/recipient.ts';
+import { type NamedDefinition, throwPoolUnavailable } from '../core/messaging/recipient.ts';
 import type { Observer, RuntimeWorld } from '../core/runtimeWorld.ts';
 import { createDurableExtension } from '../durable/destinations.ts';
 import { IsolatedChild } from '../isolation/isolatedUnit.ts';
@@ -158,6 +158,14 @@ export class RunningTree {
    */
   deadLettersOf(id: string): DeadLetterSource {
     return this.child(id).destination.deadLetters ?? this.actorsOf(id);
+  }
+
+  /** @throws UnitStateError unless the child is a running pool with durable jobs */
+  durablePoolOf(id: string) {
+    const { definition, reading } = this.actorsOf(id);
+    if (!reading.holdsJobs) throw new UnitStateError(id, 'is not a job pool, so it has no lanes');
+    const job = { name: definition.name, retries: 0, retriesErrors: false };
+    return (this.directory.pool ?? throwPoolUnavailable)(job, id);
   }
 
   /** Whether there is a child with that id. */

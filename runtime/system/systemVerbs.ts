@@ -15,12 +15,14 @@ import type { DeepReadonly, RpcMethodSpec } from '../../protocol/declaration.ts'
 import { type HistoryStep, supervisorMethods, type TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { isPlainObject } from '../../protocol/valueTypes.ts';
 import { noMachineMessage } from '../core/child/child.ts';
+import type { LaneCommand } from '../core/definition/job.ts';
 import { NoStateError, NotOperableError, UnitStateError } from '../core/errors.ts';
 import type { StateEntry } from '../core/evolution/matchStored.ts';
 import { Instance } from '../core/instance/instance.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { KeyedActorSummary } from '../core/messaging/keyedActors.ts';
 import { pendingWorkOf } from '../core/state/pendingWork.ts';
+import { laneKeyOf } from '../durable/keyed/laneKeys.ts';
 import { initialViewOf } from '../durable/keyed/queries/initialView.ts';
 import { idPartOf, tokenOf } from '../durable/record.ts';
 import { DeadLetterQueue, LetterNotFoundError } from '../durable/requests.ts';
@@ -109,6 +111,11 @@ export const serveSystemMethods = (
       if (await new DeadLetterQueue(() => tree.deadLettersOf(id)).remove(letterNumber)) return { done: true };
       throw new LetterNotFoundError(id, letterNumber);
     },
+    'lane.status': ({ payload }) => controlLane(tree, payload, { type: 'status' }),
+    'lane.pause': ({ payload }) => controlLane(tree, payload, { type: 'pause' }).then(() => ({ done: true })),
+    'lane.resume': ({ payload }) => controlLane(tree, payload, { type: 'resume' }).then(() => ({ done: true })),
+    'lane.cancelAll': ({ payload }) =>
+      controlLane(tree, payload, { type: 'cancelAll', after: payload.after, isOnePage: true }),
     'actor.definition': ({ payload: { id } }) => {
       const { baseDefinition, current } = tree.child(id);
       // Return the statechart even if the actor is down, because it is needed to show the history.
@@ -130,6 +137,9 @@ export const serveSystemMethods = (
   );
 };
 
+const controlLane = <Reply>(tree: RunningTree, { id, lane }: VerbRequest<'lane.status'>, command: LaneCommand) =>
+  tree.durablePoolOf(id).controlLane(laneKeyOf(id, lane, ''), command) as Promise<Reply>;
+
 /** Accepts a child's name or its id. @throws WrongNodeError, UnitNotFoundError */
 const childNameOf = (tree: RunningTree, nameOrId: string): string => {
   const isId = tree.has(nameOrId) || (nameOrId.includes('/') && tree.resolve(tree.idOf(nameOrId)) === undefined);
@@ -150,14 +160,16 @@ const withViewerCheck = (verb: Verb, handler: RequestHandler): RequestHandler =>
 };
 
 /** The common shape of audited requests, all of which identify a child by `id`. */
-type ChangeRequest = BusRequest<VerbRequest<'supervisor.stop'> & { event?: AnyEventObject; key?: string }>;
+type ChangeRequest = BusRequest<
+  VerbRequest<'supervisor.stop'> & { event?: AnyEventObject; key?: string; lane?: string }
+>;
 
 const withAuditLog = (log: Log, verb: Verb, handler: RequestHandler): RequestHandler => {
   const spec: RpcMethodSpec = supervisorMethods[verb];
   if (spec.audited === undefined) return handler;
   return (request) => {
-    const { id, event, key } = (request as ChangeRequest).payload;
-    audit(log, request as ChangeRequest, { id, key, event: event?.type });
+    const { id, event, key, lane } = (request as ChangeRequest).payload;
+    audit(log, request as ChangeRequest, { id, key, lane, event: event?.type });
     return handler(request);
   };
 };
@@ -289,7 +301,8 @@ const listKeys = async (
   const { reading: storedActors, letters } = tree.actorsOf(id);
   const scanning = waitMs === undefined ? undefined : await storedActors.prepare({ letters }, waitMs);
   if (scanning !== undefined) return { total: 0, keys: [], scanning };
-  const { actors, ...page } = await storedActors.keys(query, { letters, withWork: work, withCounts: details });
+  const { actors, ...counts } = await storedActors.keys(query, { letters, withWork: work, withCounts: details });
+  const page = { ...counts, ...(query.lane !== undefined && { lane: query.lane }) };
   const keys = actors.map(({ key }) => key);
   if (!details) return { ...page, keys };
   const { items = [], jobStates } = work ? await storedActors.listWork(actors) : {};
@@ -328,7 +341,7 @@ const listDeadLetters = async (tree: RunningTree, { id, ...query }: VerbRequest<
       ...(error && { error: withoutSecrets(error) }),
     };
   });
-  return { total: page.total, letters };
+  return { total: page.total, ...(query.lane !== undefined && { lane: query.lane }), letters };
 };
 
 const resolveDestination = (tree: RunningTree, id: string, key: string | undefined): Destination =>

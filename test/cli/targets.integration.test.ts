@@ -140,8 +140,8 @@ const clusterLines = namesWith('cluster')
 const succeedsWithoutArguments =
   /^(?:backup |config|epoch|keys|logs|servers|membership (?:show|status)|mat list|ledger status|delivery (?:status|holders))/;
 
-/** The commands whose command lines or results differ by target. Each has its own test below. */
-const specialCommands: readonly CommandName[] = ['accept-loss', 'doctor', 'export', 'send', 'tail', 'viz'];
+/** The commands whose command lines or results differ by target. Each has its own test, here or in its file. */
+const specialCommands: readonly CommandName[] = ['accept-loss', 'doctor', 'export', 'lane', 'send', 'tail', 'viz'];
 
 test('every command that applies to applications is covered', () => {
   expect([...Object.keys(applicationLines), ...specialCommands].sort()).toEqual(namesWith('all').toSorted());

@@ -67,6 +67,7 @@ const operands: Record<string, readonly string[]> = {
   export: ['machine.mjs'],
   init: ['new', 'new --nats nats://127.0.0.1:1'],
   join: ['device-9 --system-pubkey SYSTEM_KEY --cluster lab --nats nats://127.0.0.1:1'],
+  ...Object.fromEntries(['status', 'pause', 'resume', 'cancel-all'].map((action) => [`lane ${action}`, ['hook acme']])),
   'membership add': ['device-9 --role device'],
   'membership apply': ['--yes'],
   'membership remove': ['validator-2'],
@@ -92,7 +93,7 @@ const operands: Record<string, readonly string[]> = {
 const texts: Record<string, string> = {
   ...Object.fromEntries(['out', 'output', 'npz', 'mat', 'trace', 'to'].map((name) => [name, `${name}.new`])),
   ...Object.fromEntries(
-    ['name', 'namespace', 'actor', 'key', 'task', 'search', 'ignore', 'client', 'take', 'cluster', 'state'].map(
+    ['name', 'namespace', 'actor', 'key', 'task', 'lane', 'search', 'ignore', 'client', 'take', 'cluster', 'state'].map(
       (name) => [name, 'anna'],
     ),
   ),

@@ -22,7 +22,7 @@ import { formatCount, plain } from '../../render/text.ts';
 import { formatDuration, timeText } from '../../times.ts';
 
 export const run = async (context: Context, args: Arguments<'dead-letters'>): Promise<ExitCode | undefined> => {
-  if (args.kept || [args.key, args.resend, args.data, args.discard].some((value) => value !== undefined))
+  if (args.kept || [args.key, args.lane, args.resend, args.data, args.discard].some((value) => value !== undefined))
     return (await import('./storedDeadLetters.ts')).run(context, args);
   const { clock, output } = context;
   const connection = await connectTarget(context);

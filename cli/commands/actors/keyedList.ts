@@ -58,7 +58,7 @@ export const listKeyedActors = async (context: Context, name: string, args: Argu
     );
 };
 
-const parseFilter = ({ abandoned, search, state, status, where }: Arguments<'ps'>) => {
+const parseFilter = ({ abandoned, lane, search, state, status, where }: Arguments<'ps'>) => {
   const fields = where === undefined ? undefined : parseJsonOption('--where', where);
   if (fields !== undefined && (typeof fields !== 'object' || fields === null))
     throw new UsageError(`--where: expected a JSON object, such as '{"customer":"Ann"}'`);
@@ -67,6 +67,7 @@ const parseFilter = ({ abandoned, search, state, status, where }: Arguments<'ps'
     status,
     abandoned: abandoned || undefined,
     search,
+    lane,
     where: fields as Record<string, unknown> | undefined,
   };
 };

@@ -7,6 +7,7 @@ import { callerName, connectTarget } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { resolveKeyedAddress, resolveUnambiguousKeyedAddress } from '../../../cluster/keyedRouting.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
+import { checkLaneFilter, laneRequestOptions } from '../../../protocol/supervisor/lanes.ts';
 import {
   type LetterPage,
   type ListedLetter,
@@ -29,7 +30,7 @@ import { readJsonObject } from './send.ts';
 export const run = async (context: Context, args: Arguments<'dead-letters'>): Promise<ExitCode> => {
   const text = args.id;
   if (text === undefined) throw new UsageError('specify a keyed actor or job pool, such as order');
-  const { resend, discard, data } = args;
+  const { resend, discard, data, key, lane } = args;
   if (resend !== undefined && discard !== undefined) throw new UsageError('--resend and --discard cannot be combined');
   if (data !== undefined && resend === undefined) throw new UsageError('--data can only be used with --resend');
   const event = data === undefined ? undefined : await readJsonObject(context, data);
@@ -38,11 +39,11 @@ export const run = async (context: Context, args: Arguments<'dead-letters'>): Pr
     discard === undefined
       ? await resolveKeyedAddress(connection, text, context.output)
       : await resolveUnambiguousKeyedAddress(connection, text);
-  const client = new DeadLetterClient(connection, address, args.key);
+  const client = new DeadLetterClient(connection, address, { key, lane });
   const selection = resend ?? discard;
   if (selection === undefined) return printPage(context, await client.fetchPage(0, args.limit));
   const numbers = selection === 'all' ? client.listNumbers() : [parseDeadLetterNumber(selection)];
-  if (selection !== 'all') await client.checkKey(parseDeadLetterNumber(selection));
+  if (selection !== 'all') await client.checkFilter(parseDeadLetterNumber(selection));
   return discard === undefined ? resendAll(context, client, numbers, event) : discardAll(context, client, numbers);
 };
 
@@ -51,32 +52,37 @@ const parseDeadLetterNumber = (text: string): number => {
   return Number(text);
 };
 
+type LetterFilter = Pick<Arguments<'dead-letters'>, 'key' | 'lane'>;
+
 class DeadLetterClient {
   readonly #connection: Connection;
   readonly #address: ActorAddress;
-  readonly #key: string | undefined;
+  readonly #filter: LetterFilter;
 
-  constructor(connection: Connection, address: ActorAddress, key: string | undefined) {
+  constructor(connection: Connection, address: ActorAddress, filter: LetterFilter) {
     this.#connection = connection;
     this.#address = address;
-    this.#key = key;
+    this.#filter = filter;
   }
 
-  fetchPage(after: number, limit: number): Promise<LetterPage> {
-    const { id } = this.#address;
-    return requestForActor(this.#connection, this.#address, 'actor.letters', { id, key: this.#key, after, limit });
+  async fetchPage(after: number, limit: number): Promise<LetterPage> {
+    const request = { id: this.#address.id, ...this.#filter, after, limit };
+    const page = await requestForActor(this.#connection, this.#address, 'actor.letters', request, laneRequestOptions);
+    return checkLaneFilter(request, page);
   }
 
   async *listNumbers(): AsyncIterable<number> {
     for (const { number } of await listAllLetters((after, limit) => this.fetchPage(after, limit))) yield number;
   }
 
-  /** A mistyped number must not select the letter of another key than the one in `--key`. */
-  async checkKey(number: number): Promise<void> {
-    if (this.#key === undefined) return;
+  /** A mistyped number must not select a letter that `--key` or `--lane` excludes. */
+  async checkFilter(number: number): Promise<void> {
+    const { key, lane } = this.#filter;
+    if (key === undefined && lane === undefined) return;
+    const owner = lane === undefined ? `the key '${key}'` : `the lane '${lane}'`;
     const [letter] = (await this.fetchPage(Math.max(0, number - 1), 1)).letters;
     if (letter?.number !== number)
-      throw new IsochronError('NOT_FOUND', 404, `the key '${this.#key}' has no dead letter ${number}`);
+      throw new IsochronError('NOT_FOUND', 404, plain(`${owner} has no dead letter ${number}`));
   }
 
   resend(deadLetterNumber: number, event: Readonly<Record<string, unknown>> | undefined, waitMs: number) {

@@ -166,7 +166,13 @@ export const runtimeMetrics = {
   jobs_stalled_seconds: gauge('Time since a job last started or ended, while others wait for a worker. Otherwise 0.', {
     pool: poolLabelHelp,
   }),
-  jobs_waiting: gauge('Jobs waiting for a worker.', { pool: poolLabelHelp }),
+  jobs_waiting: gauge("Jobs waiting for a worker or for their lane's turn, even in a paused lane.", {
+    pool: poolLabelHelp,
+  }),
+  jobs_oldest_waiting_seconds: gauge(
+    'Age of the oldest waiting job, or 0. For durable jobs, it can lag by one scrape.',
+    { pool: poolLabelHelp },
+  ),
   jobs_running: gauge('Jobs currently running.', { pool: poolLabelHelp }),
   jobs_total: counter('Finished jobs, by outcome.', {
     pool: poolLabelHelp,

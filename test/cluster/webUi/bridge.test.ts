@@ -45,12 +45,12 @@ const methods = {
   reads: words(`
     epoch.get epoch.valid config.get election.get membership.get membership.status presence.status
     supervisor.tree supervisor.deadLetters supervisor.explain live.watch
-    actor.snapshot actor.keys actor.history actor.letters actor.definition actor.preview
+    actor.snapshot actor.keys actor.history actor.letters actor.definition actor.preview lane.status
     mat.verify mat.state delivery.list ledger.status ledger.show`),
   signedMemberships: ['membership.push'],
   operatorOnly: words(`
     supervisor.restart supervisor.stop supervisor.start supervisor.kill log.read mat.list
-    actor.send actor.interrupt actor.delete actor.resend actor.discard`),
+    actor.send actor.interrupt actor.delete actor.resend actor.discard lane.pause lane.resume lane.cancelAll`),
   nobody: words(`
     membership.offer presence.ping health.get health.counters hardware.status hardware.capture
     keys.derive keys.get keys.replicate keys.enrol keys.enrolled keys.agree keys.confirm

@@ -254,7 +254,13 @@ describe('a worker pool', () => {
     expect(values()).toMatchObject({ jobs_waiting: 2, jobs_running: 1 });
     await clock.advance(100);
     await results;
-    expect(values()).toEqual({ jobs_waiting: 0, jobs_running: 0, jobs_stalled_seconds: 0, jobs_total: 3 });
+    expect(values()).toEqual({
+      jobs_waiting: 0,
+      jobs_oldest_waiting_seconds: 0,
+      jobs_running: 0,
+      jobs_stalled_seconds: 0,
+      jobs_total: 3,
+    });
   });
 
   test('reports all invalid options at once', () => {

@@ -106,12 +106,14 @@ test('a viewer can change nothing, even if the server lets its requests through'
   const { send, callAsViewer } = await setUp();
   await send(false);
   const commands = ['stop', 'start', 'restart', 'kill'].map((command) => `supervisor.${command}`);
+  commands.push('lane.pause', 'lane.resume', 'lane.cancelAll');
   for (const verb of ['actor.send', 'actor.interrupt', 'actor.delete', 'actor.resend', 'actor.discard', ...commands])
-    await expect(callAsViewer(verb, { event: { type: 'password' }, letter: 1, task: 'a' }), verb).rejects.toMatchObject(
-      {
-        code: 'BUS_DENIED',
-      },
-    );
+    await expect(
+      callAsViewer(verb, { event: { type: 'password' }, letter: 1, task: 'a', lane: 'a' }),
+      verb,
+    ).rejects.toMatchObject({
+      code: 'BUS_DENIED',
+    });
 });
 
 test('an event that crashes a keyed actor is not reported as rejected', async () => {

@@ -59,7 +59,7 @@ export const actorEvents = {
     help: '`httpHandler` responded with 500 or 503, and the caller does not see this cause.',
   }),
   audit: info('the control command <verb> was received[ from <from>]', {
-    fields: ['id', 'key', 'by', 'about', 'did', 'admin'],
+    fields: ['id', 'key', 'lane', 'by', 'about', 'did', 'admin'],
     help: '`by` is the user name that the caller reported.',
   }),
 };
