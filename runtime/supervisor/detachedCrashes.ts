@@ -1,6 +1,7 @@
 /**
  * Remembers the crashes that a child's own entry in the tree cannot show, because the entry does not outlive the crash.
- * A temporary child is removed, and the children of a supervisor that escalates are replaced.
+ * A temporary child is removed, the children of a supervisor that escalates are replaced, and a restart for a sibling
+ * replaces the last exit.
  */
 import type { DetachedCrash } from '../../protocol/supervisor/verbs.ts';
 import { describeExit, type ExitReason, stackOf } from '../core/child/exitReason.ts';
@@ -13,6 +14,7 @@ interface Crash {
   readonly supervisorId: string;
   readonly supervisorDefinition: SupervisorDefinition;
   readonly reason: ExitReason;
+  readonly isShown: () => boolean;
   /** Monotonic time. */
   readonly atMs: number;
 }
@@ -32,7 +34,8 @@ export class DetachedCrashes {
 
   /** Lists the latest crash of each child, oldest first. `nowMs` is monotonic time. */
   list(nowMs: number): DetachedCrash[] {
-    return this.#crashes.map(({ id, name, actor, supervisorId, supervisorDefinition, reason, atMs }) => {
+    const detached = this.#crashes.filter(({ isShown }) => !isShown());
+    return detached.map(({ id, name, actor, supervisorId, supervisorDefinition, reason, atMs }) => {
       const position = supervisorDefinition.children.findIndex((child) => childNameOf(child) === name);
       const exit = { type: reason.type, detail: describeExit(reason) };
       return { id, actor, supervisorId, ...(position >= 0 && { position }), exit, agoMs: Math.round(nowMs - atMs) };

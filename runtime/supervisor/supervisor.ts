@@ -328,8 +328,7 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
       }
       case 'report':
         this.#reportChildExit(action.id, action.reason, action.next);
-        if (action.next === 'give up' || this.childState(action.id) === undefined)
-          this.#recordDetachedCrash(action.id, action.reason);
+        this.#recordDetachedCrash(action.id, action.reason);
         break;
       case 'forget':
         this.#remove(action.id);
@@ -360,7 +359,7 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
     else log.info('unit_exited', fields);
   }
 
-  /** Records a failure that the tree would otherwise stop showing, because the child or its supervisor is removed. */
+  /** Records a failure, which the child's entry stops showing once the child is removed or exits again. */
   #recordDetachedCrash(name: string, reason: ExitReason): void {
     const child = this.#children.get(name);
     const hasEscalated = reason.type === 'shutdown' && reason.gaveUp !== undefined;
@@ -372,6 +371,7 @@ export class RunningSupervisor implements ParentSupervisor, AttributionTarget {
       supervisorId: this.id,
       supervisorDefinition: this.#definition,
       reason,
+      isShown: () => this.directory.children.get(child.id)?.lastExit === reason,
       atMs: this.world.clock.elapsed(),
     });
   }

@@ -22,7 +22,7 @@ export interface Branch extends Omit<TreeNode, 'children' | 'status'> {
   readonly status: string;
   readonly parentId: string | undefined;
   readonly incident: Incident | undefined;
-  /** Set if the last exit is a crash that removed the child or made its supervisor escalate. */
+  /** Set if `lastExit` is a crash that the child's own entry no longer shows. */
   readonly crashedAgoMs?: number;
   readonly children: readonly Branch[];
 }
@@ -88,8 +88,9 @@ const toTree = (root: TreeNode, rootParentId: string | undefined): Branch => {
       if (crash.supervisorId === node.id && !ids.has(crash.id))
         children.splice(crash.position ?? children.length, 0, withCrash(removedBranch(crash), crash));
     const branch = { ...node, name: nameOf(node.id), parentId, incident, children };
-    // A child's own last exit is more recent than the crash of its predecessor.
-    const crash = node.lastExit === undefined ? crashes.find(({ id }) => id === node.id) : undefined;
+    // A child's own crash is the more recent one. A kill that nobody requested may be a restart for a sibling.
+    const hasOwnCrash = hasCrashed(node) && (node.lastExit?.type !== 'killed' || node.killedBy !== undefined);
+    const crash = hasOwnCrash ? undefined : crashes.find(({ id }) => id === node.id);
     return crash === undefined ? branch : withCrash(branch, crash);
   };
   return toBranch(root, rootParentId);

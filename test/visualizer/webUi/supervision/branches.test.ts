@@ -103,3 +103,14 @@ test('a temporary child that finished leaves no trace', () => {
   stage.ends('temp', { type: 'normal' });
   expect(root().children.map(({ name }) => name)).toEqual(['line', 'other']);
 });
+
+test('a crash stays in the list after a sibling has restarted that child', async () => {
+  const { stage, root, clock } = startLine();
+  stage.ends('c');
+  await clock.advance(20_000);
+  stage.ends('a');
+  expect(flattenBranches(root()).filter(hasCrashed)).toMatchObject([
+    { name: 'a' },
+    { name: 'c', lastExit: { detail: 'error(CRASH): boom' }, crashedAgoMs: 20_000, incident: 'restarted' },
+  ]);
+});
