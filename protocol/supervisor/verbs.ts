@@ -139,7 +139,7 @@ const treeNodeFieldsSchema = z.object({
   detachedCrashes: z
     .array(detachedCrashSchema)
     .optional()
-    .describe('For the root: the last 20 crashes after which the child was removed or its supervisor escalated.'),
+    .describe('For the root: those of the last 20 crashes that are not shown as a last exit in the tree.'),
   usage: processUsageSchema.optional().describe('For a process: its memory and CPU use, if they were requested.'),
 });
 
@@ -414,6 +414,7 @@ export const previewSchema = z.object({
   actions: z
     .array(z.object({ type: z.string(), params: z.unknown().optional() }))
     .describe('The actions that would run, in order.'),
+  needsPayload: z.boolean().optional().describe('Set if the event has no payload, although the machine uses one.'),
 });
 
 const keysPerReplyMax = 5_000;
@@ -515,6 +516,8 @@ export const supervisorMethods = {
         .max(5_000)
         .optional()
         .describe('How long to wait for the report of an event in a mailbox or inbox. Default: 800.'),
+      requestId: z.string().min(1).max(200).optional().describe('A repeated ID delivers no second event.'),
+      creates: z.boolean().optional().describe('If false, a key without an actor is an error. Default: true.'),
       by: callerSchema,
     }),
     reply: doneReplySchema.extend({

@@ -49,8 +49,8 @@ export class PreviewError extends IsochronError {
 
 /** The child cannot perform the operation in its current state. */
 export class UnitStateError extends IsochronError {
-  constructor(id: string, message: string) {
-    super('UNIT_STATE', 409, `'${id}' ${message}`, { details: { id } });
+  constructor(id: string, message: string, details: { readonly outcome?: 'unknown' } = {}) {
+    super('UNIT_STATE', 409, `'${id}' ${message}`, { details: { id, ...details } });
   }
 }
 

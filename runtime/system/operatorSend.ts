@@ -4,10 +4,11 @@ import { reportText } from '../../protocol/supervisor/reportText.ts';
 import type { EventReport } from '../../protocol/supervisor/verbs.ts';
 import { deferred } from '../../timing/promises.ts';
 import type { RequestError } from '../core/definition/replies.ts';
-import { UnitStateError } from '../core/errors.ts';
+import { NoStateError, UnitStateError } from '../core/errors.ts';
 import { withCaller } from '../core/messaging/caller.ts';
 import { isHandled, type ReportListener } from '../core/messaging/envelope.ts';
 import type { CallResult } from '../core/messaging/keyedActors.ts';
+import { syntheticSenderId } from '../durable/activation/outcomes.ts';
 import { tokenOf } from '../durable/record.ts';
 import { decodeCallReply, toPublicOutcome } from '../durable/requests.ts';
 import type { RunningTree } from './runningTree.ts';
@@ -17,6 +18,8 @@ interface OperatorEvent {
   readonly key?: string | undefined;
   readonly event: AnyEventObject;
   readonly waitMs?: number | undefined;
+  readonly requestId?: string | undefined;
+  readonly creates?: boolean | undefined;
 }
 
 interface KeyedEvent extends OperatorEvent {
@@ -25,18 +28,35 @@ interface KeyedEvent extends OperatorEvent {
 
 /** How long the reply waits for an event that is queued. It is well below the timeouts that callers commonly use. */
 const defaultWaitMs = 800;
+const unknownOutcome = { outcome: 'unknown' } as const;
+const rememberedRepliesMax = 100;
+
+/** Answers a repeated request ID with the first reply. Keyed actors also store the ID, so it outlives this process. */
+export const createOperatorSender = (tree: RunningTree) => {
+  const replies = new Map<string, ReturnType<typeof sendAsOperator>>();
+  return (request: OperatorEvent) => {
+    if (request.requestId === undefined) return sendAsOperator(tree, request);
+    const replyKey = JSON.stringify([request.id, request.key, request.requestId]);
+    const reply = replies.get(replyKey) ?? sendAsOperator(tree, request);
+    replies.set(replyKey, reply);
+    reply.catch(() => replies.delete(replyKey));
+    for (const oldKey of [...replies.keys()].slice(0, -rememberedRepliesMax)) replies.delete(oldKey);
+    return reply;
+  };
+};
 
 /** @throws UnitStateError if the actor is not running, or if a keyed actor or singleton does not accept the event */
 export const sendAsOperator = async (
   tree: RunningTree,
-  { id, key, event: sent, waitMs = defaultWaitMs }: OperatorEvent,
+  { id, key, event: sent, waitMs = defaultWaitMs, requestId, creates }: OperatorEvent,
 ) => {
   if (tree.child(id).current === undefined) throw new UnitStateError(id, 'is not running');
   const event = withCaller({ ...sent }, undefined);
   const isNew = key !== undefined && (await isNewKey(tree, id, key));
+  if (isNew && creates === false) throw new NoStateError(id, key);
   const report = await (key === undefined
     ? sendToChild(tree, id, event, waitMs)
-    : sendToKeyedActor(tree, { id, key, event }, isNew));
+    : sendToKeyedActor(tree, { id, key, event, requestId }, isNew));
   const isIgnored = report?.effect === 'rejected' || report?.effect === 'unhandled';
   return {
     done: true as const,
@@ -71,7 +91,8 @@ const sendToChild = async (
     const report = await Promise.race([reported.promise, timedOut.promise]);
     if (!isLost && (!isSingleton || report?.reason !== 'stopped')) return report;
     const cause = report?.error === undefined ? ', or did not acknowledge it in time' : `: ${reportText(report)}`;
-    throw new UnitStateError(id, `did not accept the event ${event.type}${cause}`);
+    const details = report?.error === undefined && report?.effect !== 'failed' ? unknownOutcome : {};
+    throw new UnitStateError(id, `did not accept the event ${event.type}${cause}`, details);
   } finally {
     tree.clock.cancel(timer);
     unsubscribe();
@@ -83,7 +104,7 @@ const sendToKeyedActor = async (
   request: KeyedEvent,
   isNew: boolean,
 ): Promise<EventReport | undefined> => {
-  const { id, key, event } = request;
+  const { id, key, event, requestId } = request;
   const actors = tree.actorsOf(id);
   const { name, errors = {} } = actors.definition;
   const token = tokenOf(name, key);
@@ -91,14 +112,16 @@ const sendToKeyedActor = async (
   const onReport: ReportListener = (received) => {
     report = received;
   };
+  const options = { onReport, sender: requestId && syntheticSenderId('request', requestId) };
   // Only a request evaluates the `errors` entry, which explains a refusal.
-  const result: CallResult = Object.hasOwn(errors, event.type)
-    ? await actors.postForReply(token, key, event, { onReport })
-    : { outcome: await actors.post(token, key, event, { onReport }) };
+  const result: CallResult =
+    Object.hasOwn(errors, event.type) || requestId !== undefined
+      ? await actors.postForReply(token, key, event, options)
+      : { outcome: await actors.post(token, key, event, options) };
   if (isHandled(result.outcome)) return report;
   const failure = describeFailure(`the event ${event.type} for the key '${key}'`, result, report);
-  const isAbsent = isNew && result.outcome.reason !== 'away';
-  throw new UnitStateError(id, isAbsent ? `${failure}; that key has no actor, and none was created` : failure);
+  if (result.outcome.reason === 'away') throw new UnitStateError(id, failure, unknownOutcome);
+  throw new UnitStateError(id, isNew ? `${failure}; that key has no actor, and none was created` : failure);
 };
 
 /** Only a rejected event is safe to send again: a failed one can be resent as a dead letter, and a late one may arrive. */

@@ -39,7 +39,7 @@ import { supervisorMachine } from '../supervisor/views.ts';
 import type { Log, World } from '../world/world.ts';
 import { interruptAsOperator } from './operatorInterrupt.ts';
 import { type EventEdits, resendAsOperator } from './operatorResend.ts';
-import { sendAsOperator } from './operatorSend.ts';
+import { createOperatorSender } from './operatorSend.ts';
 import { withExitStack, withNewestStacks } from './operatorStacks.ts';
 import type { RunningTree } from './runningTree.ts';
 
@@ -70,6 +70,7 @@ export const serveSystemMethods = (
 ): readonly (() => void)[] => {
   const { bus, clock, log } = world;
   const usageMeter = new UsageMeter(clock);
+  const send = createOperatorSender(tree);
   /** A background request omits the readiness checks and the event loop lag. */
   const describeTree = (isBackground = false): TreeNode => {
     if (isBackground) return { ...tree.tree(), nowMs: clock.now() };
@@ -88,7 +89,7 @@ export const serveSystemMethods = (
     'supervisor.kill': ({ from, payload }) => handleKill(tree, payload.id, payload.by ?? from),
     'supervisor.deadLetters': ({ payload }) => listRecentDeadLetters(tree, payload),
     'supervisor.explain': ({ payload }) => tree.explain(payload.id),
-    'actor.send': ({ payload }) => handleSend(tree, payload),
+    'actor.send': ({ payload }) => send(checkOperable(tree, payload)),
     'actor.interrupt': ({ payload }) => interruptAsOperator(tree, world, payload, () => readWork(tree, world, payload)),
     'actor.delete': ({ payload }) => handleDelete(tree, payload),
     // Activating a keyed actor runs its timers and tasks, so a viewer gets the stored or initial state instead.
@@ -187,11 +188,11 @@ const handleKill = (tree: RunningTree, id: string, requester: string): { done: t
   return { done: true };
 };
 
-const handleSend = (tree: RunningTree, request: VerbRequest<'actor.send'>) => {
+const checkOperable = (tree: RunningTree, request: VerbRequest<'actor.send'>) => {
   const { id, event } = request;
   const { operable } = describeMachine(tree, id);
   if (!operable.includes(event.type)) throw new NotOperableError(id, event.type, operable);
-  return sendAsOperator(tree, request);
+  return request;
 };
 
 const handleDelete = async (tree: RunningTree, { id, key }: VerbRequest<'actor.delete'>) => {

@@ -13,6 +13,8 @@ export interface EventPreview {
   /** False if the actor would ignore the event. */
   readonly changed: boolean;
   readonly taken: TakenTransition[];
+  /** Set if the event has no payload, although the machine reads one. */
+  readonly needsPayload?: true;
   /** The actions, in the order in which they would run. */
   readonly actions: { readonly type: string; readonly params?: unknown }[];
 }
@@ -26,6 +28,7 @@ type NextSnapshot = Pick<EventPreview, 'value' | 'status'> & {
 interface ListedAction {
   readonly type: string;
   readonly params: unknown;
+  readonly exec?: unknown;
 }
 
 /** Maximum size of an action's displayed parameters. */
@@ -44,14 +47,27 @@ export const previewEvent = (
   const listedActions: ListedAction[] = [];
   const scope = createSandboxScope(templateActor, (action) => listedActions.push(action));
   const snapshot = { ...view, context: deepCopy(view.context) };
-  const runTransition = () => machine.transition(snapshot as never, event, scope as never) as NextSnapshot;
+  const isEmpty = Object.keys(event).length === 1;
+  // Reading a field that the event lacks reaches its prototype. The event itself is no proxy, so that it can be cloned.
+  let readsPayload = false;
+  const get = (target: object, field: string | symbol): unknown => {
+    readsPayload ||= typeof field === 'string' && !(field in target);
+    return Reflect.get(target, field);
+  };
+  const probe = isEmpty ? Object.setPrototypeOf({ ...event }, new Proxy({}, { get })) : event;
+  const runTransition = () => machine.transition(snapshot as never, probe, scope as never) as NextSnapshot;
   const { next: nextSnapshot, taken } = collectMicrosteps(scope, runTransition);
   // A machine can also fail without throwing, if the event reports an error that it does not handle.
   if (nextSnapshot.status === 'error') throw nextSnapshot.error;
   const { value, tags, status } = nextSnapshot;
   const actions = listedActions.filter(isListedAction).map(describeAction);
-  return { value, tags: [...tags], status, changed: taken.length > 0, taken: [...taken], actions };
+  const preview = { value, tags: [...tags], status, changed: taken.length > 0, taken: [...taken], actions };
+  return readsPayload || (isEmpty && listedActions.some(mentionsEvent)) ? { ...preview, needsPayload: true } : preview;
 };
+
+/** Custom actions do not run in a preview, so only their source shows whether they use the event. */
+const mentionsEvent = ({ type, exec }: ListedAction): boolean =>
+  !type.startsWith('xstate.') && /\bevent\b/.test(String(exec));
 
 /** An undelayed `raise` is not listed, because the preview has already processed it and `taken` shows the result. */
 const isListedAction = ({ type, params }: ListedAction): boolean =>

@@ -241,3 +241,36 @@ test('live.watch accepts the name or the id of an actor', async () => {
     expect(await ask('live.watch', { actor: name, ttlMs: 100 })).toMatchObject({ subject: 'live.one.order' });
   await expect(ask('live.watch', { actor: 'two/order', ttlMs: 100 })).rejects.toThrow('two');
 });
+
+describe.each(['actor', 'keyed', 'singleton'] as const)('a request ID (%s)', (kind) => {
+  test('delivers one event, whether it is repeated at once or later', async () => {
+    const { shop, ask, send } = await setUp(kind, 'a broker');
+    const pay = (requestId: string) => ask('actor.send', { event: { type: 'pay' }, requestId });
+    const [first, second] = await Promise.all([pay('a'), pay('a')]);
+    expect(second).toEqual(first);
+    await send('refund');
+    expect(await pay('a')).toEqual(first);
+    expect(shop.charges).toBe(1);
+    await pay('b');
+    expect(shop.charges).toBe(2);
+  });
+});
+
+test('a keyed actor recognises a request ID that its process has forgotten', { tags: 'slow' }, async () => {
+  const { shop, ask } = await setUp('keyed', 'a broker');
+  await ask('actor.send', { event: { type: 'pay' }, requestId: 'a' });
+  for (let count = 0; count < 100; count++)
+    await ask('actor.send', { event: { type: 'touch' }, requestId: `${count}` });
+  await ask('actor.send', { event: { type: 'refund' } });
+  await ask('actor.send', { event: { type: 'pay' }, requestId: 'a' });
+  expect(shop.charges).toBe(1);
+});
+
+test('an event that must not create an actor is refused for an unknown key', async () => {
+  const { shop, ask } = await setUp('keyed', 'a broker');
+  const request = { event: { type: 'pay' }, creates: false };
+  await expect(ask('actor.send', { ...request, key: 'A 2' })).rejects.toMatchObject({ status: 404 });
+  expect(shop.charges).toBe(0);
+  await ask('actor.send', request);
+  expect(shop.charges).toBe(1);
+});
